@@ -41,6 +41,7 @@ pub(crate) static CATALOG: &[&FaultSpec] = &[
     &f::failpoint::HOLD,
     &f::failpoint::HALT,
     &f::failpoint::THROW,
+    &f::stall_clients::FAULT,
 ];
 
 /// The faults that need only a node's process and network, and so can target an auxiliary node.

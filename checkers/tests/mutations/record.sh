@@ -63,6 +63,7 @@ if is_wanted faults; then
     # In the first run, these may find the node stopped by another fault.
     faults --nemesis restart,replace-disk --target n4 --nemesis-interval 8s --time-limit 18s
     faults --nemesis add-partitions --nemesis-interval 3s --time-limit 4s
+    faults --time-limit 4s --nemesis-script '2s stall-clients 2 on n4 by length-prefix 100'
     faults --system kafka --log-dirs 2 --nemesis log-dir-error --target n4 --time-limit 12s
     faults --system kafka --time-limit 40s --nemesis-script \
       '2s hold-thread n4 at entry of FileRecords.append; 5s release;

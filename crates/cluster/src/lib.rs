@@ -46,6 +46,7 @@ pub mod server_properties;
 mod shortage;
 mod shutdown;
 mod slow_image;
+mod stalled_clients;
 mod suggestions;
 mod system;
 #[doc(hidden)]
@@ -100,4 +101,5 @@ pub mod internal {
     pub use crate::external::health::{check_health, intolerance};
     pub use crate::file_calls::kind_of as file_kind;
     pub use crate::placeholders::{Part, Syntax};
+    pub use crate::stalled_clients::{Stall, StalledClients};
 }

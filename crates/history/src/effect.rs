@@ -43,7 +43,7 @@ pub enum Effect {
     ReplicaCorruption,
     /// Changes the replica set of the partition `key`.
     Reassignment,
-    /// The fault only sends ordinary admin requests, so it does not excuse an outage.
+    /// The fault only sends requests that an admin or any client may send, so it excuses no outage.
     AdminOnly,
     /// Makes one log directory of `nodes` inaccessible, without destroying its data.
     LogDirFailure,

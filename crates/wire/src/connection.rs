@@ -8,7 +8,7 @@ use bytes::BytesMut;
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse, RequestHeader};
 use kafka_protocol::protocol::Request;
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::{sleep, sleep_until};
 
 use crate::api::{Api, Call, Exchange, Message, RawResponse};
@@ -216,6 +216,34 @@ impl Connection {
         ApiVersionsRequest::decode_response(
             self.round_trip(Outgoing { version: 0, ..request }).await?,
         )
+    }
+
+    /// Announces a request of `bytes` and never sends it. The connection is unusable afterwards.
+    #[doc(hidden)]
+    pub async fn send_length_prefix(&mut self, bytes: u32) -> Result<(), WireError> {
+        self.write(&bytes.to_be_bytes()).await
+    }
+
+    /// Sends `request` `count` times. The connection is unusable afterwards.
+    #[doc(hidden)]
+    pub async fn send_without_reading(
+        &mut self,
+        versions: Versions,
+        request: &impl Api,
+        count: usize,
+    ) -> Result<(), WireError> {
+        let mut frames = Vec::new();
+        for _ in 0..count {
+            frames.extend(self.encode(&versions, request)?.frame);
+        }
+        self.write(&frames).await
+    }
+
+    /// Waits for the first byte of a response to [`Self::send_without_reading`].
+    #[doc(hidden)]
+    pub async fn await_response_start(&mut self) -> Result<(), WireError> {
+        let byte = self.stream.read_u8().await;
+        byte.map(drop).map_err(|error| WireError::disconnected(self.address(), &error))
     }
 
     pub(crate) const fn has_request_in_flight(&self) -> bool {

@@ -29,6 +29,7 @@ mod restart_nodes;
 pub(crate) mod slow;
 pub(crate) mod slow_disk;
 pub(crate) mod spoof;
+pub(crate) mod stall_clients;
 pub(crate) mod stop;
 pub(crate) mod topics;
 pub(crate) mod upgrade;

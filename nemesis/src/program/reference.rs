@@ -232,6 +232,16 @@ const MESSAGES: &[Row] = &[
         "impersonates these followers in Fetch requests, so that the leader considers them caught \
          up",
     ),
+    (
+        &[
+            "stall-clients 3 on L by length-prefix 1000000",
+            "stall-clients 10 on L by unread-fetch at t-0",
+            "stall-clients 50 on L by abandoned-fetch at t-0",
+        ],
+        "opens connections that only announce a request of this many bytes, that never read their \
+         Fetch responses, or that close while a fetch waits. Unread responses block only if the \
+         partition holds more than about 100 kB",
+    ),
 ];
 
 const ADMIN: &[Row] = &[
@@ -291,6 +301,10 @@ const HEALING: &[Row] = &[
     (
         &["reset-config", "reset-config L with num.replica.fetchers=2"],
         "deletes all configs of `configure-broker`, or the one with the same arguments",
+    ),
+    (
+        &["close-clients", "close-clients 3 on L by length-prefix 1000000"],
+        "closes all connections of `stall-clients`, or those with the same arguments",
     ),
     (&["kill L as 1", "heal 1"], "numbers any fault step; heals only that fault"),
     (&["heal"], "heals all faults and starts nodes that have exited"),

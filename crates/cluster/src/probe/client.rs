@@ -16,7 +16,7 @@ use crate::deadline::Deadline;
 use crate::node::{NodeSpec, OBSERVER_PORT};
 
 /// Returns a request timeout that is extended while the run is starved of CPU.
-pub(super) const fn request_timeout(duration: Duration) -> Timeout {
+pub(crate) const fn request_timeout(duration: Duration) -> Timeout {
     Timeout {
         duration,
         sleep: |budget| {

@@ -1,0 +1,139 @@
+//! Opens client connections that stop in the middle of a request or a response. Healed by closing
+//! them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cluster::internal::{Stall, StalledClients};
+use cluster::{Cluster, NodeName};
+use history::internal::fault::FaultTargets;
+use history::{Effect, Key};
+use serde_json::json;
+
+use crate::fault::Fault;
+use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::outcome::{Outcome, TargetResults};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+
+const MAX_CLIENTS: u16 = 500;
+/// Timeout for one client to connect and stall.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(crate) static FAULT: FaultSpec = FaultSpec {
+    name: "stall-clients",
+    heal_name: "close-clients",
+    sentence: "Open client connections that stop within a request or a response, or that close \
+        while a fetch waits. Healed by closing those that are open. The fault excuses no outage. \
+        Kafka allocates a request's buffer when it reads the length prefix, so keep the announced \
+        sizes well below its heap.",
+    effects: &[Effect::AdminOnly],
+    needs: Needs::Nothing,
+    victims: Victims::Target,
+    healed_by: HealedBy::Words("close-clients"),
+    steps: &[StepForm { pattern: "stall-clients COUNT on NODES by HOW [at KEY]", read }],
+    by_schedule: None,
+    heal_fallback: HealFallback::Nothing,
+};
+
+fn read(args: &Arguments) -> Result<Constructor, String> {
+    let count = args.word(0).parse().ok().filter(|count| (1..=MAX_CLIENTS).contains(count));
+    let count = count.ok_or_else(|| format!("expected 1 to {MAX_CLIENTS} clients"))?;
+    let how = args.word(1).to_owned();
+    let stall = parse_stall(&how, args.key.clone())?;
+    constructor(move |step| StallClients {
+        targets: FaultTargets {
+            key: step.key.as_ref().map(Key::to_string),
+            ..FaultTargets::of_nodes(&step.nodes())
+        }
+        .with_detail("what", how),
+        nodes: step.nodes(),
+        stall,
+        count,
+        stalled: BTreeMap::new(),
+    })
+}
+
+fn parse_stall(how: &str, key: Option<Key>) -> Result<Stall, String> {
+    match (how.split_once(' ').unwrap_or((how, "")), key) {
+        (("length-prefix", bytes), None) => {
+            let length = bytes.parse::<i32>().ok().filter(|length| *length > 0);
+            length.map(|length| Stall::LengthPrefix(length.unsigned_abs())).ok_or_else(|| {
+                format!("`length-prefix` takes 1 to {} bytes, got `{bytes}`", i32::MAX)
+            })
+        }
+        (("unread-fetch", ""), Some(key)) => Ok(Stall::UnreadFetch(key)),
+        (("abandoned-fetch", ""), Some(key)) => Ok(Stall::AbandonedFetch(key)),
+        _ => Err("expected `length-prefix BYTES`, `unread-fetch at KEY` or \
+            `abandoned-fetch at KEY`"
+            .into()),
+    }
+}
+
+struct StallClients {
+    targets: FaultTargets,
+    nodes: BTreeSet<NodeName>,
+    stall: Stall,
+    count: u16,
+    stalled: BTreeMap<NodeName, StalledClients>,
+}
+
+#[async_trait]
+impl Fault for StallClients {
+    fn targets(&self) -> FaultTargets {
+        self.targets.clone()
+    }
+
+    /// One stalled client installs the fault, because it may be the reason why the next one fails.
+    async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        let mut results = TargetResults::default();
+        for node in &self.nodes {
+            let mut clients = StalledClients::default();
+            let added = match cluster.spec(*node) {
+                Ok(spec) => clients.add(spec, &self.stall, self.count, TIMEOUT).await,
+                Err(error) => Err(error.to_string()),
+            };
+            let evidence = match (clients.count(), added) {
+                (0, Err(error)) => Err(error),
+                (count, Err(error)) => Ok(json!({ "stalled": count, "next_failed": error })),
+                (count, Ok(())) => Ok(json!({ "stalled": count })),
+            };
+            results.add(node, evidence);
+            self.stalled.insert(*node, clients);
+        }
+        Outcome::of_injection(results, false)
+    }
+
+    async fn heal(&mut self, _: &Arc<Cluster>) -> Outcome {
+        let mut results = TargetResults::default();
+        for (node, clients) in std::mem::take(&mut self.stalled) {
+            results.evidence.insert(node.to_string(), json!({ "closed": clients.count() }));
+        }
+        Outcome::of_heal(results)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::FaultStep;
+
+    #[test]
+    fn only_fetches_name_a_partition() {
+        let key = Key::new("t", 0);
+        assert_eq!(parse_stall("length-prefix 9", None), Ok(Stall::LengthPrefix(9)));
+        assert_eq!(parse_stall("unread-fetch", Some(key.clone())), Ok(Stall::UnreadFetch(key)));
+        for (arguments, expected) in [
+            ("1 on n1 by length-prefix 9 at t-0", "expected `length-prefix BYTES`"),
+            ("1 on n1 by abandoned-fetch", "`abandoned-fetch at KEY`"),
+            ("1 on n1 by length-prefix 1MiB", "bytes, got `1MiB`"),
+            ("1 on n1 by length-prefix 2147483648", "1 to 2147483647 bytes"),
+            ("0 on n1 by length-prefix 9", "1 to 500 clients"),
+            ("501 on n1 by length-prefix 9", "1 to 500 clients"),
+        ] {
+            let error = FaultStep::try_from(format!("stall-clients {arguments}")).unwrap_err();
+            assert!(error.contains(expected), "{arguments}: {error}");
+        }
+    }
+}
