@@ -104,6 +104,10 @@ pub const CAUSES: &[(&str, &str)] = &[
         "A follower stayed out of the ISR after its disk was full.",
     ),
     (
+        "follower.stopped-after-io-error",
+        "A follower stayed out of the ISR after an I/O error while it opened its log.",
+    ),
+    (
         "follower.index-overflow",
         "A broker exited because a segment needs more entries than its index can hold.",
     ),

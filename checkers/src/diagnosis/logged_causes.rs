@@ -72,6 +72,27 @@ pub(super) fn undated_segment(loss_case: &Case, last: i64) -> Option<Conclusion>
 }
 
 impl Symptom<'_> {
+    /// Matches only if every replica outside the ISR logged the error after a disk fault, and has
+    /// not become a leader or a follower since.
+    pub(super) fn follower_after_io_error(&self) -> Option<Conclusion> {
+        let (state, partition) = (self.partition_state()?, self.example.key.as_deref()?);
+        let failure = |node: &String| {
+            let mut earlier = messages(self.history, partition).filter(|it| self.follows(it.index));
+            let last = earlier.rfind(|it| it.value.node == *node)?;
+            let mut disk_faults =
+                self.faults.iter().filter(|it| it.has_any(&[Effect::DiskError, Effect::DiskFull]));
+            // The fault is reported as injected only after the call has failed.
+            let is_injected =
+                disk_faults.any(|it| it.affects(Some(node)) && it.requested.index < last.index);
+            (is_injected && last.value.event == NodeEvent::FollowerIoError).then_some(last.index)
+        };
+        let failures: Vec<u64> =
+            state.replicas.difference(&state.isr).map(failure).collect::<Option<_>>()?;
+        let text = "the follower failed to open its log, and did not start fetching afterwards";
+        (!failures.is_empty())
+            .then(|| inferred("follower.stopped-after-io-error", text).citing(failures))
+    }
+
     /// Matches only a timestamp lookup that found nothing.
     pub(super) fn lookup_after_truncation(&self) -> Option<Conclusion> {
         let Self { history, faults, example } = *self;

@@ -87,6 +87,7 @@ impl Symptom<'_> {
             "wrong-user" => self.lost_user(),
             "stuck-replica" => self
                 .replaced_reassignment()
+                .or_else(|| self.follower_after_io_error())
                 .or_else(|| self.failed_follower())
                 .or_else(|| self.follower_with_full_index()),
             "node-crash" => self.crash_on_full_index(),
@@ -124,7 +125,7 @@ impl Symptom<'_> {
         Some(&wait.value)
     }
 
-    fn partition_state(&self) -> Option<&PartitionState> {
+    pub(super) fn partition_state(&self) -> Option<&PartitionState> {
         self.wait()?.observed.partitions.get(self.example.key.as_ref()?)
     }
 
@@ -272,7 +273,9 @@ impl Symptom<'_> {
                     && fault.affects(Some(node))
                     && self.follows(fault.injected().index)
             })?;
-            last.has_any(&[Effect::DiskFull]).then_some(last.injected().index)
+            // A failed system call cannot cause the defect, which needs a write to a mapped file.
+            let is_full = last.has_any(&[Effect::DiskFull]) && !last.has_any(&[Effect::DiskError]);
+            is_full.then_some(last.injected().index)
         };
         let faults: Vec<u64> =
             state.replicas.difference(&state.isr).map(full_disk).collect::<Option<_>>()?;

@@ -207,6 +207,19 @@ fn stuck_replica_is_explained_only_if_fault_and_state_match_a_known_defect() {
     assert_eq!(cause(new().fault("disk-full", "n2"), both), "follower.stopped-after-disk-full");
     assert_eq!(cause(new().fault("disk-full", "n1"), both), unexplained);
     assert_eq!(cause(new().fault("disk-full", "n2").fault("kill", "n2"), both), unexplained);
+    assert_eq!(cause(new().fault("io-error-at", "n2"), both), unexplained);
+    for (node, events, expected) in [
+        ("n2", ["follower-io-error"].as_slice(), "follower.stopped-after-io-error"),
+        ("n2", &["follower-io-error", "following"], unexplained),
+        ("n1", &["follower-io-error"], unexplained),
+    ] {
+        let mut fixture = new();
+        fixture.fault("io-error-at", node);
+        for event in events {
+            fixture.log("n2", event, 0);
+        }
+        assert_eq!(cause(&mut fixture, both), expected, "{node} {events:?}");
+    }
 }
 
 #[test]

@@ -78,6 +78,9 @@ pub fn kafka_events() -> Vec<LogPattern> {
              {}largestRecordTimestamp=0) due to {}retention time",
             NodeEvent::UndatedSegmentDeletion,
         ),
+        ("Unable to start fetching {partition} {}due to IOException", NodeEvent::FollowerIoError),
+        // FileSystemException or FileNotFoundException.
+        ("Unable to start fetching {partition} {}due to File", NodeEvent::FollowerIoError),
         ("]: Error due to", NodeEvent::ThreadDeath),
         ("Uncaught exception in thread", NodeEvent::ThreadDeath),
         ("Encountered fatal fault", NodeEvent::FatalFault),

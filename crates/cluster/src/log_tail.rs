@@ -145,5 +145,11 @@ mod tests {
         let following = "INFO [Broker id=2] Follower a.b-0 starts at leader epoch 3 from offset 21 with \
                          partition epoch 4 and high watermark 20. Current leader is 1.\n";
         assert_eq!(append(following), event(NodeEvent::Following, 7, Some(20)));
+        let failure = "ERROR [Broker id=3] Unable to start fetching a.b-0 with topic ID qm1s due to \
+                       IOException (logger)\n";
+        assert_eq!(append(failure), event(NodeEvent::FollowerIoError, 8, None));
+        let subclass = failure.replace("IO", "FileSystem");
+        assert_eq!(append(&subclass), event(NodeEvent::FollowerIoError, 9, None));
+        assert_eq!(append(&failure.replace("IO", "InconsistentTopicId")), []);
     }
 }

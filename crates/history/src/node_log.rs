@@ -35,6 +35,8 @@ pub enum NodeEvent {
     Panic,
     /// Retention deleted the segment at `offset`, because its largest timestamp was 0.
     UndatedSegmentDeletion = 12,
+    /// An I/O error kept the replica from becoming a follower.
+    FollowerIoError = 13,
     /// An event recorded by a later release. It keeps its released discriminant.
     #[serde(other)]
     Unknown = 11,
