@@ -1,6 +1,7 @@
 """Converts the output of each command to table rows, and decides whether its claim holds."""
 import dataclasses
 import json
+import re
 import statistics
 from typing import Any
 
@@ -125,12 +126,18 @@ def reordering(version: str, may_reorder: bool, output: Output) -> Result:
     return Result(verdict["valid"] is True and (may_reorder or reordered == 0), [row])
 
 
+def anomalies_of(labels: list[str]) -> list[str]:
+    """Returns the distinct anomalies in labels such as `node-crash (crash:Error), lost-write`."""
+    plain = (re.sub(r" \([^)]*\)", "", label) for label in labels)
+    return sorted({name for label in plain for name in label.split(", ")})
+
+
 def search(system: str, output: Output) -> Result:
     hunt = output.json()
     experiments = hunt["experiments"]
     per_hour = experiments["judged"] * 3_600_000 / hunt["took_ms"]
     counts = [experiments[name] for name in ("judged", "unreached", "unknown", "enumerated")]
-    found = [names(list(hunt[name])) for name in ("anomalies", "known")]
+    found = [names(anomalies_of(list(hunt[name]))) for name in ("anomalies", "known")]
     row = [system, f"{hunt['took_ms'] / 60_000:.0f}", f"{per_hour:.0f}", *map(str, counts), *found]
     return Result(experiments["judged"] > 0, [row])
 
