@@ -1,6 +1,7 @@
 //! Client connections that stop in the middle of a request or a response.
 //!
-//! Each connection first completes `ApiVersions`, which proves that the broker has accepted it.
+//! Each connection first completes a Metadata request, which proves that the broker has admitted
+//! it. A broker may respond to `ApiVersions` even on a connection that it rejects.
 
 use std::time::Duration;
 
@@ -35,13 +36,12 @@ pub enum Stall {
 #[derive(Debug, Default)]
 pub struct StalledClients {
     open: Vec<Connection>,
-    count: u16,
 }
 
 impl StalledClients {
-    /// Returns the number of clients that have stalled, including those that closed.
-    pub const fn count(&self) -> u16 {
-        self.count
+    /// Closes the open connections, and returns their number.
+    pub fn close(&mut self) -> usize {
+        std::mem::take(&mut self.open).len()
     }
 
     /// Stalls `count` clients of `node`, one at a time.
@@ -61,10 +61,10 @@ impl StalledClients {
             Stall::UnreadFetch(key) | Stall::AbandonedFetch(key) => fetch_all(node, key).await?,
         };
         let address = node.client_endpoint();
-        for _ in 0..count {
+        for number in 1..=count {
             let stalled = request_timeout(timeout).run(&address, connect(&address, stall, &fetch));
-            self.open.extend(stalled.await.map_err(|error| error.to_string())?);
-            self.count += 1;
+            let failure = |error| format!("client {number} of {count} failed: {error}");
+            self.open.extend(stalled.await.map_err(failure)?);
         }
         Ok(())
     }
@@ -88,6 +88,7 @@ async fn connect(
 ) -> Result<Option<Connection>, WireError> {
     let mut connection =
         Connection::open_with_receive_buffer(address, Some(RECEIVE_BUFFER_BYTES)).await?;
+    connection.send(versions::METADATA, &requests::metadata(&[])).await?;
     match stall {
         Stall::LengthPrefix(bytes) => connection.send_length_prefix(*bytes).await?,
         Stall::UnreadFetch(_) => {

@@ -45,7 +45,7 @@ fn read(args: &Arguments) -> Result<Constructor, String> {
     constructor(move |step| StallClients {
         targets: FaultTargets {
             key: step.key.as_ref().map(Key::to_string),
-            ..FaultTargets::of_nodes(&step.nodes())
+            ..FaultTargets::of_nodes(step.nodes())
         }
         .with_detail("what", how),
         nodes: step.nodes(),
@@ -85,30 +85,24 @@ impl Fault for StallClients {
         self.targets.clone()
     }
 
-    /// One stalled client installs the fault, because it may be the reason why the next one fails.
+    /// On failure the outcome is indeterminate, because some clients may have stalled.
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         for node in &self.nodes {
-            let mut clients = StalledClients::default();
+            let clients = self.stalled.entry(*node).or_default();
             let added = match cluster.spec(*node) {
                 Ok(spec) => clients.add(spec, &self.stall, self.count, TIMEOUT).await,
                 Err(error) => Err(error.to_string()),
             };
-            let evidence = match (clients.count(), added) {
-                (0, Err(error)) => Err(error),
-                (count, Err(error)) => Ok(json!({ "stalled": count, "next_failed": error })),
-                (count, Ok(())) => Ok(json!({ "stalled": count })),
-            };
-            results.add(node, evidence);
-            self.stalled.insert(*node, clients);
+            results.add(node, added.map(|()| json!({ "stalled": self.count })));
         }
-        Outcome::of_injection(results, false)
+        Outcome::of_injection(results, true)
     }
 
     async fn heal(&mut self, _: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
-        for (node, clients) in std::mem::take(&mut self.stalled) {
-            results.evidence.insert(node.to_string(), json!({ "closed": clients.count() }));
+        for (node, clients) in &mut self.stalled {
+            results.evidence.insert(node.to_string(), json!({ "closed": clients.close() }));
         }
         Outcome::of_heal(results)
     }
