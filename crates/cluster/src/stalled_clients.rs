@@ -56,6 +56,9 @@ impl StalledClients {
         count: u16,
         timeout: Duration,
     ) -> Result<(), String> {
+        if !node.role.is_broker() {
+            return Err(format!("{} is not a broker, so it has no clients", node.name));
+        }
         let fetch = match stall {
             Stall::LengthPrefix(_) => FetchRequest::default(),
             Stall::UnreadFetch(key) | Stall::AbandonedFetch(key) => fetch_all(node, key).await?,
@@ -73,7 +76,8 @@ impl StalledClients {
 /// Builds a fetch from the first record of `key`.
 async fn fetch_all(node: &NodeSpec, key: &Key) -> Result<FetchRequest, String> {
     let found = offsets(node, [key], LogOffset::Since(0)).await;
-    let first = found.map_err(|error| error.to_string())?.remove(key).transpose()?;
+    let first = found.map_err(|error| error.to_string())?.remove(key).transpose();
+    let first = first.map_err(|error| format!("{} must lead {key}: {error}", node.name))?;
     let first = first.filter(|offset| *offset >= 0);
     let first = first.ok_or_else(|| format!("{key} has no records on {}", node.name))?;
     let position = target(key, NO_EPOCH).map(|target| target.at(first));

@@ -25,9 +25,11 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "stall-clients",
     heal_name: "close-clients",
     sentence: "Open client connections that stop within a request or a response, or that close \
-        while a fetch waits. Healed by closing those that are open. The fault excuses no outage. \
+        while a fetch waits (`length-prefix BYTES`, `unread-fetch`, `abandoned-fetch`). \
+        Healed by closing those that are open. The fault excuses no outage. \
         Kafka allocates a request's buffer when it reads the length prefix, so keep the announced \
-        sizes well below its heap.",
+        sizes well below its heap. A broker closes the connection at once if the size exceeds \
+        `socket.request.max.bytes`.",
     effects: &[Effect::AdminOnly],
     needs: Needs::Nothing,
     victims: Victims::Target,
@@ -60,7 +62,10 @@ fn parse_stall(how: &str, key: Option<Key>) -> Result<Stall, String> {
         (("length-prefix", bytes), None) => {
             let length = bytes.parse::<i32>().ok().filter(|length| *length > 0);
             length.map(|length| Stall::LengthPrefix(length.unsigned_abs())).ok_or_else(|| {
-                format!("`length-prefix` takes 1 to {} bytes, got `{bytes}`", i32::MAX)
+                format!(
+                    "`length-prefix` takes a plain number from 1 to {}, got `{bytes}`",
+                    i32::MAX
+                )
             })
         }
         (("unread-fetch", ""), Some(key)) => Ok(Stall::UnreadFetch(key)),
@@ -121,8 +126,8 @@ mod tests {
         for (arguments, expected) in [
             ("1 on n1 by length-prefix 9 at t-0", "expected `length-prefix BYTES`"),
             ("1 on n1 by abandoned-fetch", "`abandoned-fetch at KEY`"),
-            ("1 on n1 by length-prefix 1MiB", "bytes, got `1MiB`"),
-            ("1 on n1 by length-prefix 2147483648", "1 to 2147483647 bytes"),
+            ("1 on n1 by length-prefix 1MiB", "a plain number"),
+            ("1 on n1 by length-prefix 2147483648", "1 to 2147483647"),
             ("0 on n1 by length-prefix 9", "1 to 500 clients"),
             ("501 on n1 by length-prefix 9", "1 to 500 clients"),
         ] {

@@ -238,9 +238,10 @@ const MESSAGES: &[Row] = &[
             "stall-clients 10 on L by unread-fetch at t-0",
             "stall-clients 50 on L by abandoned-fetch at t-0",
         ],
-        "opens connections that only announce a request of this many bytes, that never read their \
-         Fetch responses, or that close while a fetch waits. Unread responses block only if the \
-         partition holds more than about 100 kB",
+        "opens up to 500 connections per broker that only announce a request of this many bytes, \
+         that never read their Fetch responses, or that close while a fetch waits. The fetches \
+         need the leader of a partition with records, and unread responses block only if it holds \
+         more than about 100 kB",
     ),
 ];
 
