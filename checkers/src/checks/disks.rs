@@ -51,7 +51,10 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut keys: BTreeMap<NameId, (Vec<&OnDisk>, Vec<StoredBatch<'_>>)> = BTreeMap::new();
     for replica in &history.disks {
         let (replicas, _) = keys.entry(replica.key).or_default();
-        match orders.losses.on_disk(replica.key).filter(|_| is_left_behind(history, replica)) {
+        let partition = Subject::Partition(history.probed.get(replica.key));
+        let deletion = || orders.permissions.all(Act::DeleteTopic, partition).next();
+        let change = orders.losses.on_disk(replica.key).or_else(deletion);
+        match change.filter(|_| is_left_behind(history, replica)) {
             Some(permission) => findings.waivers.add(permission, UNCOMPARED_DISKS, 1),
             None => replicas.push(replica),
         }
@@ -129,7 +132,8 @@ fn first_missing_offset(history: &History, replica: &OnDisk) -> i64 {
 }
 
 /// Returns true if the replica's node never came back. If the partition lost committed records, such
-/// a replica had no chance to truncate to the leader's log, so it may diverge.
+/// a replica had no chance to truncate to the leader's log, so it may diverge. If the topic was
+/// deleted, the replica's log or checkpoint may belong to the earlier topic.
 fn is_left_behind(history: &History, replica: &OnDisk) -> bool {
     history.recovery.last().is_some_and(|wait| wait.value.silent.contains(&replica.value.node))
 }
