@@ -81,6 +81,22 @@ impl Outcome {
         }
     }
 
+    /// Describes why an injection or heal was not verified on every target.
+    pub(crate) fn failure(&self) -> String {
+        let summary = match self.status {
+            Status::Installed => "the fault was injected on only some targets",
+            Status::Skipped => "the fault was skipped",
+            Status::Indeterminate => "the fault was not confirmed",
+            Status::Healed => "the heal was not confirmed",
+            Status::Failed => "the heal failed",
+        };
+        if self.problems.is_empty() {
+            summary.to_owned()
+        } else {
+            format!("{summary}: {}", format_problems(&self.problems))
+        }
+    }
+
     /// Summarizes a heal, which fails if any target reported a problem.
     pub(crate) fn of_heal(results: TargetResults) -> Self {
         let status = if results.problems.is_empty() { Status::Healed } else { Status::Failed };
@@ -113,6 +129,12 @@ impl TargetResults {
             }
         }
     }
+}
+
+/// Formats failure reasons, by node or link, on one line.
+pub(crate) fn format_problems(problems: &BTreeMap<String, String>) -> String {
+    let problems = problems.iter().map(|(targets, reason)| format!("{targets}: {reason}"));
+    problems.collect::<Vec<_>>().join("; ")
 }
 
 /// Converts to whole milliseconds for the history, saturating on overflow.

@@ -5,18 +5,23 @@ use std::fmt::Write as _;
 use history::internal::fault::{FaultOutcome, FaultTargets, FaultValue};
 
 use crate::catalog::display_name;
+use crate::outcome::format_problems;
 
 /// Maximum number of nodes or links to list before "and N more".
 const MAX_NAMES: usize = 4;
 
 /// Formats the outcome of an injection or heal. Returns `None` for other events.
 pub(crate) fn progress(name: &str, value: &FaultValue) -> Option<String> {
-    let problems = value.problems.iter().map(|(targets, why)| format!("{targets}: {why}"));
-    let problems = problems.collect::<Vec<_>>().join("; ");
+    let problems = format_problems(&value.problems);
     let healed = value.of.as_deref().unwrap_or(name);
     let name = display_name(name);
     Some(match value.outcome? {
-        FaultOutcome::Installed => format!("{name} {}", format_targets(value)),
+        FaultOutcome::Installed if problems.is_empty() => {
+            format!("{name} {}", format_targets(value))
+        }
+        FaultOutcome::Installed => {
+            format!("{name} {} partly failed: {problems}", format_targets(value))
+        }
         FaultOutcome::Healed => format!("healed: {}", shorten(healed)),
         FaultOutcome::Failed => format!("heal failed: {healed}: {problems}"),
         FaultOutcome::Skipped => {
@@ -95,5 +100,12 @@ mod tests {
         assert_eq!(message("start", healed).unwrap(), "healed: kill n1, n3");
         let skipped = json!({ "nodes": [], "phase": "done", "outcome": "skipped", "problems": { "n1": "it is down" } });
         assert_eq!(message("pause", skipped).unwrap(), "pause  was skipped: n1: it is down");
+    }
+
+    #[test]
+    fn injection_reports_the_targets_that_failed() {
+        let value = json!({ "nodes": ["n1", "n2"], "outcome": "installed", "problems": { "n2": "it is down" } });
+        let message = progress("pause", &serde_json::from_value(value).unwrap());
+        assert_eq!(message.unwrap(), "pause n1, n2 partly failed: n2: it is down");
     }
 }

@@ -461,7 +461,7 @@ fn retry<'p>(queue: &mut VecDeque<Queued<'p>>, injection: Queued<'p>, now: Durat
 /// Checks that a fault was verified on all of its targets.
 fn installed(outcome: &Outcome) -> Result<(), StepError> {
     let is_installed = outcome.status == Status::Installed && outcome.problems.is_empty();
-    if is_installed { Ok(()) } else { Err(StepError::because(json!(outcome))) }
+    if is_installed { Ok(()) } else { Err(StepError(outcome.failure())) }
 }
 
 /// Checks that at least one fault was healed and that no heal failed.
@@ -470,12 +470,25 @@ fn healed(outcomes: &[Outcome]) -> Result<(), StepError> {
         return Err(StepError::because("no active fault matches this step"));
     }
     let failed = outcomes.iter().find(|outcome| outcome.status == Status::Failed);
-    failed.map_or(Ok(()), |failed| Err(StepError::because(json!(failed))))
+    failed.map_or(Ok(()), |failed| Err(StepError(failed.failure())))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn failed_step_gives_the_reason_of_each_target() {
+        let mut outcome = Outcome::skipped("no node is running");
+        let reason = |outcome: &Outcome| installed(outcome).unwrap_err().0;
+        assert_eq!(reason(&outcome), "the fault was skipped: all: no node is running");
+        outcome.status = Status::Installed;
+        outcome.problems = ["n1", "n2"].map(|node| (node.into(), "it is down".into())).into();
+        assert_eq!(
+            reason(&outcome),
+            "the fault was injected on only some targets: n1: it is down; n2: it is down"
+        );
+    }
 
     #[test]
     fn skipped_injection_is_retried_in_time_order_until_its_heal_is_due() {

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use history::internal::fault::FaultEvent;
-use serde_json::json;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -76,5 +75,5 @@ async fn attempt(
     let outcome = healed.filter(|_| step.node().is_some()).unwrap_or(injected);
     let is_done = matches!(outcome.status, Status::Installed | Status::Healed)
         && !outcome.evidence.is_empty();
-    if is_done { Ok(()) } else { Err(json!(outcome.problems).to_string()) }
+    if is_done { Ok(()) } else { Err(outcome.failure()) }
 }
