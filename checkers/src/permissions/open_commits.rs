@@ -27,6 +27,10 @@ struct Commit<'a> {
 
 /// Returns one permission per group, from its earliest open commit on.
 pub(super) fn permissions(history: &History) -> Vec<Permission> {
+    // Only the conformance checker uses this permission.
+    if history.conformance.is_empty() {
+        return Vec::new();
+    }
     let mut commits = consumer_commits(history);
     commits.extend(history.members.iter().filter_map(member_commit));
     commits.sort_by_key(|commit| commit.sent_ns);
