@@ -24,6 +24,9 @@ const CONTROLLER: &str = "C";
 const POINT_MARGIN_MS: u64 = 1_500;
 /// The delay of a file system call or a thread. It outlasts a broker's session.
 const CALL_DELAY: &str = "3s";
+/// The longest that fault 1 waits for a restarted broker. A held thread of the controller can block
+/// the broker's registration, and must resume before the operation's admin requests time out.
+const RESTART_TIMEOUT: &str = "15s";
 /// The requests that carry no admin change. Any other one, delivered after the next admin request,
 /// could rightly undo it, or write to a recreated topic.
 const REPLICATION_APIS: [&str; 5] =
@@ -247,8 +250,10 @@ impl Site<'_> {
         restarted.dedup();
         let restarts = restarted.into_iter().map(|node| {
             let mut steps = vec![format!("then try kill {node} as 2"), "then try heal 2".into()];
-            steps.push(format!("then try boot {node}"));
             let registers = node != CONTROLLER;
+            let responds = format!("then try await {node} responds within {RESTART_TIMEOUT}");
+            steps.extend(registers.then_some(responds));
+            steps.push(format!("then try boot {node}"));
             steps.extend(registers.then(|| format!("then try await {node} is alive within 10s")));
             steps.push("try heal 1".to_owned());
             (Action::AcrossRestart, node.to_owned(), steps)

@@ -83,6 +83,14 @@ fn crash_during_startup_precedes_the_operations_own_start() {
 }
 
 #[test]
+fn held_thread_is_released_if_the_restarted_broker_does_not_respond() {
+    let steps = steps_of("transaction", "commit: Log.roll on L: hold across a restart of X");
+    let expected = "then try await X responds within 15s\nthen try boot X\n\
+        then try await X is alive within 10s\ntry heal 1\n";
+    assert!(steps.contains(expected), "{steps}");
+}
+
+#[test]
 fn request_of_the_last_phase_is_delivered_during_the_repetition() {
     let id = "abort: requests Produce from clients to L: deliver after the next phase";
     let steps = steps_of("transaction", id);
