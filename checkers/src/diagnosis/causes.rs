@@ -108,6 +108,10 @@ pub const CAUSES: &[(&str, &str)] = &[
         "A follower stayed out of the ISR after an I/O error while it opened its log.",
     ),
     (
+        "leader.stopped-after-io-error",
+        "A leader did not serve its partition after an I/O error while it opened its log.",
+    ),
+    (
         "follower.index-overflow",
         "A broker exited because a segment needs more entries than its index can hold.",
     ),

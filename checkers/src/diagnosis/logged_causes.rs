@@ -14,17 +14,24 @@ use super::probes::probes_of;
 type Message = At<NodeLogValue>;
 
 const CLEAN_STOP: &[Effect] = &[Effect::Shutdown, Effect::RollingRestart];
+const DISK_FAILURE: &[Effect] = &[Effect::DiskError, Effect::DiskFull];
+/// A message can be recorded this long after the fault that caused it was healed.
+const MAX_LOG_DELAY_NS: u64 = 2_000_000_000;
 
-/// Returns the messages about `partition`. A history calls a recreated topic `NAME.INCARNATION`,
-/// whereas the nodes log only its name.
+/// Returns the name by which the nodes know a partition of a recreated topic. A history's operations
+/// call that topic `NAME.INCARNATION`.
+fn plain_name(partition: &str) -> Option<String> {
+    let (topic, index) = partition.rsplit_once('-')?;
+    let (name, incarnation) = topic.rsplit_once('.')?;
+    incarnation.parse::<u32>().is_ok().then(|| format!("{name}-{index}"))
+}
+
+/// Returns the messages about `partition`.
 fn messages<'a>(
     history: &'a History,
     partition: &'a str,
 ) -> impl DoubleEndedIterator<Item = &'a Message> + Clone {
-    let plain = partition.rsplit_once('-').and_then(|(topic, index)| {
-        let (name, incarnation) = topic.rsplit_once('.')?;
-        incarnation.parse::<u32>().is_ok().then(|| format!("{name}-{index}"))
-    });
+    let plain = plain_name(partition);
     history.node_logs.iter().filter(move |message| {
         let logged = message.value.partition.as_deref();
         logged.is_some_and(|it| it == partition || Some(it) == plain.as_deref())
@@ -79,8 +86,7 @@ impl Symptom<'_> {
         let failure = |node: &String| {
             let mut earlier = messages(self.history, partition).filter(|it| self.follows(it.index));
             let last = earlier.rfind(|it| it.value.node == *node)?;
-            let mut disk_faults =
-                self.faults.iter().filter(|it| it.has_any(&[Effect::DiskError, Effect::DiskFull]));
+            let mut disk_faults = self.faults.iter().filter(|it| it.has_any(DISK_FAILURE));
             // The fault is reported as injected only after the call has failed.
             let is_injected =
                 disk_faults.any(|it| it.affects(Some(node)) && it.requested.index < last.index);
@@ -91,6 +97,34 @@ impl Symptom<'_> {
         let text = "the follower failed to open its log, and did not start fetching afterwards";
         (!failures.is_empty())
             .then(|| inferred("follower.stopped-after-io-error", text).citing(failures))
+    }
+
+    /// Matches only if the leader reports no high watermark, failed to apply a topic change during
+    /// a fault of its disk, and has not logged anything about the partition since.
+    pub(super) fn leader_after_io_error(&self) -> Option<Conclusion> {
+        let Self { history, faults, example } = *self;
+        let partition = example.key.as_deref()?;
+        // An unavailable partition has no wait of its own.
+        let state = self.partition_state().or_else(|| {
+            let wait = history.waits.iter().rfind(|it| self.follows(it.index))?;
+            let states = &wait.value.observed.partitions;
+            states.get(partition).or_else(|| states.get(&plain_name(partition)?))
+        })?;
+        let leader = state.leader.as_ref().filter(|it| !state.high_watermarks.contains_key(*it))?;
+        let is_own = |it: &&Message| it.value.node == *leader && self.follows(it.index);
+        let mut own = history.node_logs.iter().filter(is_own);
+        let error = own.rfind(|it| it.value.event == NodeEvent::TopicChangeError)?;
+        let has_resumed =
+            messages(history, partition).filter(is_own).any(|it| it.index > error.index);
+        let is_injected = faults.iter().any(|it| {
+            it.has_any(DISK_FAILURE)
+                && it.affects(Some(leader))
+                && it.requested.index < error.index
+                && it.overlaps(error.time_ns.saturating_sub(MAX_LOG_DELAY_NS), u64::MAX)
+        });
+        let text = "the leader failed to open its log, and remained the leader without serving it";
+        (is_injected && !has_resumed)
+            .then(|| inferred("leader.stopped-after-io-error", text).citing([error.index]))
     }
 
     /// Matches only a timestamp lookup that found nothing.

@@ -90,6 +90,7 @@ impl Symptom<'_> {
                 .or_else(|| self.follower_after_io_error())
                 .or_else(|| self.failed_follower())
                 .or_else(|| self.follower_with_full_index()),
+            "stuck-hw" | "unavailable" => self.leader_after_io_error(),
             "node-crash" => self.crash_on_full_index(),
             "fatal-fault" => self.fatal_fault_on_full_index(),
             "leftover-settings" => self.after_restart(inherited_configs()),

@@ -44,9 +44,13 @@ impl Fixture {
 
     /// Returns the cause of `anomaly`, assuming that the last event proves it.
     fn cause_of(&self, anomaly: &str) -> String {
+        self.cause_on("t-0", anomaly)
+    }
+
+    fn cause_on(&self, partition: &str, anomaly: &str) -> String {
         let history = self.history();
         let example = Example {
-            key: Some("t-0".into()),
+            key: Some(partition.into()),
             ops: vec![history.events - 1],
             ..Example::default()
         };
@@ -219,6 +223,33 @@ fn stuck_replica_is_explained_only_if_fault_and_state_match_a_known_defect() {
             fixture.log("n2", event, 0);
         }
         assert_eq!(cause(&mut fixture, both), expected, "{node} {events:?}");
+    }
+}
+
+#[test]
+fn stopped_leader_needs_its_own_error_during_a_fault_of_its_disk() {
+    let (stopped, other) = ("leader.stopped-after-io-error", "stuck-hw.unexplained");
+    let error = ["topic-change-error"].as_slice();
+    for (fault, node, delay_ms, events, high_watermarks, expected) in [
+        ("io-error-at", "n1", 0, error, json!({}), stopped),
+        ("io-error-at", "n2", 0, error, json!({}), other),
+        ("pause", "n1", 0, error, json!({}), other),
+        ("io-error-at", "n1", 5_000, error, json!({}), other),
+        ("io-error-at", "n1", 0, &[], json!({}), other),
+        ("io-error-at", "n1", 0, &["topic-change-error", "election"], json!({}), other),
+        ("io-error-at", "n1", 0, error, json!({ "n1": 0 }), other),
+    ] {
+        let mut fixture = Fixture::default();
+        fixture.fault(fault, node).heal().wait_ms(delay_ms);
+        for event in events {
+            fixture.log("n1", event, 0);
+        }
+        let state = json!({ "leader": "n1", "high_watermarks": high_watermarks });
+        let cause = fixture.wait(&json!({ "partitions": { "t-0": state } })).cause_of("stuck-hw");
+        assert_eq!(cause, expected, "{fault} {node} {delay_ms} {events:?} {state}");
+        // The closing write fails later, and names the topic's incarnation.
+        let cause = fixture.send(0, 10).cause_on("t.2-0", "unavailable");
+        assert_eq!(cause == stopped, expected == stopped, "{cause}");
     }
 }
 

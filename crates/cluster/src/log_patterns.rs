@@ -81,6 +81,7 @@ pub fn kafka_events() -> Vec<LogPattern> {
         ("Unable to start fetching {partition} {}due to IOException", NodeEvent::FollowerIoError),
         // FileSystemException or FileNotFoundException.
         ("Unable to start fetching {partition} {}due to File", NodeEvent::FollowerIoError),
+        ("metadata publishing fault: Error applying topics delta", NodeEvent::TopicChangeError),
         ("]: Error due to", NodeEvent::ThreadDeath),
         ("Uncaught exception in thread", NodeEvent::ThreadDeath),
         ("Encountered fatal fault", NodeEvent::FatalFault),

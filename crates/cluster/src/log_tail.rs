@@ -124,7 +124,7 @@ mod tests {
             log.write_all(text.as_bytes()).unwrap();
             let events = tail.poll().unwrap().into_iter();
             events
-                .map(|it| (it.event, it.line, it.partition.unwrap(), it.offset))
+                .map(|it| (it.event, it.line, it.partition.unwrap_or_default(), it.offset))
                 .collect::<Vec<_>>()
         };
         let event = |event, line, offset| vec![(event, line, "a.b-0".to_owned(), offset)];
@@ -151,5 +151,8 @@ mod tests {
         let subclass = failure.replace("IO", "FileSystem");
         assert_eq!(append(&subclass), event(NodeEvent::FollowerIoError, 9, None));
         assert_eq!(append(&failure.replace("IO", "InconsistentTopicId")), []);
+        let fault = "ERROR Encountered metadata publishing fault: Error applying topics delta in \
+                     MetadataDelta up to 31 (LoggingFaultHandler)\n";
+        assert_eq!(append(fault), [(NodeEvent::TopicChangeError, 11, String::new(), None)]);
     }
 }

@@ -37,6 +37,8 @@ pub enum NodeEvent {
     UndatedSegmentDeletion = 12,
     /// An I/O error kept the replica from becoming a follower.
     FollowerIoError = 13,
+    /// The broker failed to apply a change of its topics or partitions, and kept running.
+    TopicChangeError = 14,
     /// An event recorded by a later release. It keeps its released discriminant.
     #[serde(other)]
     Unknown = 11,
