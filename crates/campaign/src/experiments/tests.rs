@@ -84,7 +84,7 @@ fn crash_during_startup_precedes_the_operations_own_start() {
 
 #[test]
 fn held_thread_is_released_if_the_restarted_broker_does_not_respond() {
-    let steps = steps_of("transaction", "commit: Log.roll on L: hold across a restart of X");
+    let steps = steps_of("transaction", "write: Log.roll on L: hold across a restart of X");
     let expected = "then try await X responds within 15s\nthen try boot X\n\
         then try await X is alive within 10s\ntry heal 1\n";
     assert!(steps.contains(expected), "{steps}");
