@@ -10,8 +10,9 @@
 //! | `schedule` | the order of trials, and the steps of a trial |
 //! | `rounds` | running all trials and saving results after each |
 //! | `turn` | running one trial on a fresh cluster |
-//! | `warm_up`, `compilers` | warm-up and JIT compiler activity |
+//! | `warm_up`, `cpu` | warm-up, and the CPU time of the nodes and their JIT compilers |
 //! | `start`, `memory`, `failover` | cold start, memory and failover measurements |
+//! | `sendfile` | the bound for Fetch throughput |
 //! | `record` | the format of `bench.json` |
 //! | `stats`, `summary`, `table` | medians, ranges and ratios, and the text report |
 //! | `machine` | host properties |
@@ -25,8 +26,8 @@ mod args;
 mod baseline;
 mod change_table;
 mod compare;
-mod compilers;
 mod conditions;
+mod cpu;
 mod failover;
 mod machine;
 mod memory;
@@ -35,6 +36,7 @@ mod plan;
 mod record;
 mod rounds;
 mod schedule;
+mod sendfile;
 mod start;
 mod stats;
 mod stored;

@@ -4,7 +4,9 @@
 //! - `memory` is the RSS and PSS of the brokers, 3 s after the start and after `produce`.
 //! - `produce` uses one idempotent librdkafka producer with acks=all, linger 5 ms, batches of 128
 //!   KiB, 5 requests in flight, no compression and at most 4 MiB unacknowledged.
-//! - `consume` and `fetch` read everything back, repeatedly for at least `--duration`.
+//! - `consume` and `fetch` read everything back, repeatedly for at least `--duration`. Broker CPU
+//!   is the user and system time of all nodes meanwhile. `fetch` is followed by a plain `sendfile`
+//!   loop over the same links, whose bytes all count as payload.
 //! - `latency` sends records of 1 KiB without linger, and measures from each one's scheduled time.
 //! - `transactions` uses four librdkafka producers, which commit 60 records of 100 B back to back
 //!   over all partitions, with linger 1 ms and transaction version 1. A commit is timed from the
@@ -101,6 +103,8 @@ pub(crate) const PSS_SUM_MIB: &str = "pss_sum_mib";
 pub(crate) const PSS_MAX_MIB: &str = "pss_max_mib";
 pub(crate) const MB_PER_S: &str = "throughput_mb_per_s";
 pub(crate) const RECORDS_PER_S: &str = "throughput_records_per_s";
+pub(crate) const CPU_PER_GB_MS: &str = "broker_cpu_per_gb_ms";
+pub(crate) const SENDFILE_PERCENT: &str = "share_of_sendfile_percent";
 pub(crate) const ACK_P50_MS: &str = "ack_p50_ms";
 pub(crate) const ACK_P99_MS: &str = "ack_p99_ms";
 pub(crate) const ACK_P999_MS: &str = "ack_p999_ms";
@@ -114,7 +118,7 @@ pub(crate) const TIME_TO_OK_MS: &str = "time_to_ok_ms";
 pub(crate) const TIME_TO_LEADER_MS: &str = "time_to_leader_ms";
 
 /// All compared metrics, in table order.
-pub(crate) const METRICS: [Metric; 25] = {
+pub(crate) const METRICS: [Metric; 28] = {
     use Better::{Higher, Lower};
     use Measure::{Consume, Failover, Fetch, Latency, Memory, Produce, Start, Transactions};
     [
@@ -131,7 +135,10 @@ pub(crate) const METRICS: [Metric; 25] = {
         metric(Produce, ACK_P999_MS, "send to ack p99.9, ms", Lower),
         metric(Consume, MB_PER_S, "throughput, MB/s", Higher),
         metric(Consume, RECORDS_PER_S, "throughput, records/s", Higher),
+        metric(Consume, CPU_PER_GB_MS, "broker CPU per GB, ms", Lower),
         metric(Fetch, MB_PER_S, "throughput, MB/s", Higher),
+        metric(Fetch, SENDFILE_PERCENT, "share of a sendfile loop, %", Higher),
+        metric(Fetch, CPU_PER_GB_MS, "broker CPU per GB, ms", Lower),
         metric(Latency, ACK_P50_MS, "send to ack p50, ms", Lower),
         metric(Latency, ACK_P99_MS, "send to ack p99, ms", Lower),
         metric(Latency, ACK_P999_MS, "send to ack p99.9, ms", Lower),
@@ -164,7 +171,7 @@ mod tests {
         assert_eq!(places.len(), METRICS.len());
         for metric in METRICS {
             let unit = metric.name.rsplit_once('_').unwrap().1;
-            assert!(["ms", "mib", "s"].contains(&unit), "{}", metric.name);
+            assert!(["ms", "mib", "s", "percent"].contains(&unit), "{}", metric.name);
         }
     }
 }

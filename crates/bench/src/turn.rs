@@ -20,14 +20,15 @@ use tracing::{info, warn};
 
 use super::failover::failover;
 use super::metric::{
-    ACK_P50_MS, ACK_P99_MS, ACK_P999_MS, COMMIT_P50_MS, COMMIT_P99_MS, END_TO_END_P50_MS,
-    END_TO_END_P99_MS, MB_PER_S, METRICS, RECORDS_PER_S, TRANSACTION_P50_MS, TRANSACTIONS_PER_S,
+    ACK_P50_MS, ACK_P99_MS, ACK_P999_MS, COMMIT_P50_MS, COMMIT_P99_MS, CPU_PER_GB_MS,
+    END_TO_END_P50_MS, END_TO_END_P99_MS, MB_PER_S, METRICS, RECORDS_PER_S, SENDFILE_PERCENT,
+    TRANSACTION_P50_MS, TRANSACTIONS_PER_S,
 };
 use super::plan::{BenchPlan, RecordSize, SystemPlan};
 use super::record::{Measurement, Numbers, SystemFacts, Taken};
 use super::schedule::{Moment, Step, TRANSACTIONAL_RECORD_BYTES, Work, steps};
 use super::warm_up::{LOOK, until_steady};
-use super::{memory, start};
+use super::{cpu, memory, sendfile, start};
 
 /// Quiet period before a ready cluster counts as idle.
 const IDLE_AFTER: Duration = Duration::from_secs(3);
@@ -285,13 +286,24 @@ impl<'a> TurnOf<'a> {
             })
             .await?;
         }
+        let cpu_before = cpu::total(cluster).await;
         let read = read_back(work, &topic, how).await?;
-        let seconds = seconds(&read);
-        Ok(Numbers::new([
-            (MB_PER_S, megabytes(&read) / seconds),
-            (RECORDS_PER_S, read.records as f64 / seconds),
-        ])
-        .with(json!({
+        let (seconds, megabytes) = (seconds(&read), megabytes(&read));
+        let mut values =
+            vec![(MB_PER_S, megabytes / seconds), (RECORDS_PER_S, read.records as f64 / seconds)];
+        if let Some((before, after)) = cpu_before.zip(cpu::total(cluster).await) {
+            let cpu_ms = after.saturating_sub(before).as_secs_f64() * 1e3;
+            values.push((CPU_PER_GB_MS, cpu_ms / (megabytes / 1e3)));
+        } else {
+            warn!("broker CPU is not measured, because the nodes' processes are not in /proc");
+        }
+        if matches!(work, Work::Fetch(_)) {
+            match sendfile::mb_per_s(cluster).await {
+                Ok(bound) => values.push((SENDFILE_PERCENT, 100.0 * megabytes / seconds / bound)),
+                Err(error) => warn!("the sendfile loop is not measured: {error:#}"),
+            }
+        }
+        Ok(Numbers::new(values).with(json!({
             "records": read.records,
             "took_ms": seconds * 1000.0,
             "passes": read.passes,

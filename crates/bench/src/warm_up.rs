@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use cluster::Cluster;
 use tracing::{info, warn};
 
-use super::compilers::Compilers;
+use super::cpu::Compilers;
 
 /// Duration of one warm-up sample.
 pub(super) const LOOK: Duration = Duration::from_secs(2);

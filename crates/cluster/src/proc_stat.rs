@@ -1,5 +1,6 @@
 //! Reads process state from `/proc/PID`.
 
+use std::time::Duration;
 use std::{fmt, fs};
 
 use nix::sys::signal::Signal;
@@ -14,6 +15,11 @@ pub fn start_ticks(pid: u32) -> Option<u64> {
 pub(crate) fn user_ticks(pid: u32) -> Option<u64> {
     // `utime` is field 14 of the file, and the fields after the name start at field 3.
     fields_after_name(&read(pid)?)?.split(' ').nth(11)?.parse().ok()
+}
+
+/// Returns a process's user and system CPU time, including that of its exited threads.
+pub fn cpu_time(pid: i32) -> Option<Duration> {
+    parse_cpu_time(&read(pid)?)
 }
 
 /// Returns whether a process is stopped, or `None` if it has exited.
@@ -78,6 +84,13 @@ fn parse_start_ticks(stat: &str) -> Option<u64> {
     (!matches!(state, "Z" | "X")).then_some(ticks)
 }
 
+fn parse_cpu_time(stat: &str) -> Option<Duration> {
+    /// `USER_HZ` is 100.
+    const TICK_MS: u64 = 10;
+    let user_and_system = fields_after_name(stat)?.split(' ').skip(11).take(2);
+    user_and_system.map(|it| Some(Duration::from_millis(it.parse::<u64>().ok()? * TICK_MS))).sum()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -88,6 +101,13 @@ mod tests {
         assert!(stop_is_pending(&status("0000000000040000")));
         assert!(!stop_is_pending(&status("0000000000004000")));
         assert!(!stop_is_pending(""));
+    }
+
+    #[test]
+    fn cpu_time_is_user_plus_system_time() {
+        let stat = "7 (a) b) S 1 7 7 0 -1 4194560 100 200 3 4 25 6 900 800 20 0 1 0";
+        assert_eq!(parse_cpu_time(stat), Some(Duration::from_millis(310)));
+        assert_eq!(parse_cpu_time(""), None);
     }
 
     #[test]

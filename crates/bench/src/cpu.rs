@@ -1,15 +1,31 @@
-//! Measures JVM JIT compiler activity. Compilation competes with the benchmark for CPU, and means
-//! that some code is not yet optimized.
+//! Measures the CPU time of the nodes, and that of their JIT compilers. Compilation competes with
+//! the benchmark for CPU, and means that some code is not yet optimized.
 
 use std::fs;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use cluster::internal::cpu_time;
 use cluster::{Cluster, Status};
 
 use super::machine::members;
 
 /// Substring that identifies JIT compiler threads by name.
 const NAME: &str = "Compil";
+
+async fn processes(cluster: &Cluster) -> Vec<i32> {
+    let mut processes = Vec::new();
+    for node in cluster.nodes() {
+        if let Ok(Status::Running { pid }) = cluster.backend().status(node.name).await {
+            processes.extend(members(pid).unwrap_or_default());
+        }
+    }
+    processes
+}
+
+/// Returns the CPU time of the running nodes so far, or `None` if their processes are not visible.
+pub(super) async fn total(cluster: &Cluster) -> Option<Duration> {
+    processes(cluster).await.into_iter().filter_map(cpu_time).reduce(|sum, time| sum + time)
+}
 
 /// CPU usage tracker for the JIT compiler threads of a cluster.
 pub(super) struct Compilers {
@@ -21,12 +37,7 @@ pub(super) struct Compilers {
 impl Compilers {
     /// Starts tracking the running nodes. Nodes without a JVM contribute nothing.
     pub(super) async fn of(cluster: &Cluster) -> Self {
-        let mut processes = Vec::new();
-        for node in cluster.nodes() {
-            if let Ok(Status::Running { pid }) = cluster.backend().status(node.name).await {
-                processes.extend(members(pid).unwrap_or_default());
-            }
-        }
+        let processes = processes(cluster).await;
         let spent_ns = spent_ns(&processes);
         Self { processes, spent_ns, since: Instant::now() }
     }
