@@ -1,12 +1,14 @@
 //! Decides whether timing explains why two runs are in different states after a step.
 //!
 //! A step does not wait for its effects, so one run is often ahead of the other. Only waiting steps
-//! bring the runs back in line, so the search for a common state extends to the nearest of those.
+//! bring the runs back in line, so the search for a common state extends to the waits beyond the
+//! neighboring actions. A sample from beyond those actions never counts as the step's own state.
 //!
 //! - Unequal values are attributed to timing if one is changing and they meet by the next wait, or
 //!   if they agree before the next action.
 //! - So is a run that merely lags, unless it had 10 s to catch up (2 s for the high watermark)
-//!   since the last action or election.
+//!   since the last action or election. An offset can pass the other run's value between two
+//!   samples, which counts as reaching it if the runs then meet.
 
 use nemesis::internal::{Action, Step};
 
@@ -80,13 +82,17 @@ impl<'a> Window<'a> {
         let end_ns = end_of(index);
         let distance = |position: &usize| points[*position].requested_ns.abs_diff(end_ns);
         let mut around = before(end_ns)..=after(end_ns);
-        let current =
-            around.clone().min_by_key(distance).filter(|it| distance(it) <= MAX_DISTANCE_NS)?;
-        let last_action = previous(index + 1, acts);
-        let next_action_ns = next(index + 1, acts).map_or(points[last].received_ns, start_of);
+        let (last_action, next_action) = (previous(index + 1, acts), next(index + 1, acts));
+        let is_own = |position: &usize| {
+            points[*position].received_ns >= start_of(last_action)
+                && points[*position].requested_ns <= next_action.map_or(u64::MAX, end_of)
+                && distance(position) <= MAX_DISTANCE_NS
+        };
+        let current = around.clone().filter(is_own).min_by_key(distance)?;
+        let next_action_ns = next_action.map_or(points[last].received_ns, start_of);
         let from_ns = start_of(previous(previous(last_action, waits), acts));
-        let until_ns =
-            next(index + 1, waits).and_then(|wait| next(wait, acts)).map_or(u64::MAX, start_of);
+        let next_wait = next_action.and_then(|action| next(action, waits));
+        let until_ns = next_wait.and_then(|wait| next(wait, acts)).map_or(u64::MAX, start_of);
         let last_under_other_leader =
             points[..current].iter().rposition(|it| it.leader != points[current].leader);
         let elected_ns = last_under_other_leader.map_or(0, |it| points[it + 1].requested_ns);
@@ -104,7 +110,19 @@ impl<'a> Window<'a> {
     /// other has just left and the scenario gave it less than `settle_ns` to follow.
     fn lags(&self, other: &Self, settle_ns: u64) -> bool {
         self.undisturbed_ns < settle_ns
-            && (other.current.is_in(self.later) || self.current.is_in(other.earlier))
+            && (other.current.is_in(self.later)
+                || self.current.is_in(other.earlier)
+                || self.passes(other))
+    }
+
+    /// Returns true if this run's offset passes the other's, to a value that the other reaches too.
+    fn passes(&self, other: &Self) -> bool {
+        let offset = |point: &Point| point.value.parse::<i64>().ok();
+        let Some((own, ahead)) = offset(self.current).zip(offset(other.current)) else {
+            return false;
+        };
+        let next = self.later.iter().find(|it| offset(it) > Some(ahead));
+        own < ahead && next.is_some_and(|it| it.is_in(other.later))
     }
 
     /// Returns true if timing explains unequal values. A change takes at most `settle_ns`.

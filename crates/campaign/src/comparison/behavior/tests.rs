@@ -1,7 +1,8 @@
 use history::Event;
 use nemesis::internal::parse_steps;
+use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Exit;
-use rig::internal::scenario::find;
+use rig::internal::scenario::{Expectation, find};
 use serde_json::json;
 
 use super::align::{Cell, Field, Status, align};
@@ -96,6 +97,64 @@ fn high_watermark_may_lag_after_an_election_that_took_long() {
 }
 
 #[test]
+fn offset_may_pass_the_other_run_between_samples_if_they_then_meet() {
+    let steps = parse_steps(&"send 2 to t-0\n".repeat(6)).unwrap();
+    let run = |offsets: [i64; 6]| {
+        let states = offsets.map(|offset| format!("1 123 {offset}"));
+        timeline(states.each_ref().map(String::as_str))
+    };
+    let is_different = |offsets| {
+        let aligned = align(&steps, [&run([0, 2, 4, 4, 4, 4]), &run(offsets)]);
+        aligned[1].cells.iter().any(|it| it.status == Status::Different)
+    };
+    assert!(!is_different([0, 1, 4, 4, 4, 4]));
+    assert!(is_different([0, 1, 3, 3, 3, 3]));
+}
+
+#[test]
+fn run_may_catch_up_after_an_action_that_follows_several_waits() {
+    let wait = "await isr of t-0 has n2\n";
+    let steps = parse_steps(&format!("kill n1\n{wait}{wait}start n1\n{wait}{wait}")).unwrap();
+    let differences = |last| {
+        let slow = timeline(["1 123 5", "2 2 5", "2 2 5", "2 2 5", last, last]);
+        let fast = timeline(["1 123 5", "2 23 5", "2 23 5", "2 23 5", "2 23 5", "2 23 5"]);
+        Difference::find_all(&align(&steps, [&slow, &fast])).len()
+    };
+    assert_eq!([differences("2 23 5"), differences("2 2 5")], [0, 1]);
+}
+
+#[test]
+fn sample_from_before_the_last_action_is_not_the_state_after_it() {
+    let mut silent = timeline(FAILOVER);
+    silent.partitions.get_mut("t-0").unwrap().retain(|it| it.received_ns < 2_000_000_000);
+    silent.steps[2].end_ns = 2_100_000_000;
+    let aligned = align(&parse_steps(STEPS).unwrap(), [&timeline(FAILOVER), &silent]);
+    assert_eq!(
+        [1, 2].map(|step| aligned[step].cells[1].status),
+        [Status::Same, Status::Unobserved]
+    );
+}
+
+#[test]
+fn concurrent_steps_keep_their_results_and_end_at_their_join() {
+    let steps = "sleep 1s\ntrack\nattempt 1 to t-0 within 9s\ntrack\nsleep 1s\njoin\nsleep 1s";
+    let done = [(1, 1, 0), (5, 2, 0), (3, 9, 1), (7, 10, 0)].into_iter().enumerate();
+    let lines = done.map(|(index, (number, time, unanswered))| {
+        let value =
+            json!({ "number": number, "phase": "done", "found": { "unanswered": unanswered } });
+        let event = json!({
+            "index": index, "time": time, "process": "nemesis", "type": "info", "f": "step",
+            "value": value,
+        });
+        format!("{event}\n")
+    });
+    let events = Event::read_all(lines.collect::<Vec<_>>().concat().as_bytes()).unwrap();
+    let played = Timeline::new(&parse_steps(steps).unwrap(), &events).unwrap().steps;
+    assert_eq!(played.iter().map(|it| it.end_ns).collect::<Vec<_>>(), [1, 9, 9, 9, 9, 9, 10]);
+    assert_eq!(played.iter().position(|it| it.result == "timed out"), Some(2));
+}
+
+#[test]
 fn changing_value_differs_if_the_runs_never_meet() {
     let mut lossy = timeline(FAILOVER);
     let last = lossy.partitions.get_mut("t-0").unwrap().iter_mut().rev();
@@ -165,6 +224,21 @@ fn deliberate_differences_name_existing_scenarios_and_match_exact_values() {
     assert!(is_documented(["kafka", "highwater"], ["wrong-lookup", "valid"]));
     assert!(!is_documented(["kafka", "kafka"], ["valid", "wrong-lookup"]));
     assert!(!is_documented(["highwater", "kafka"], ["valid", "lost-write"]));
+}
+
+#[test]
+fn scenarios_that_expect_different_verdicts_are_documented() {
+    let deliberate = Deliberate::built_in().unwrap();
+    let cases: Vec<_> = deliberate.difference.iter().flat_map(|entry| &entry.cases).collect();
+    for scenario in find(&["all".to_owned()]).unwrap() {
+        let [ours, kafka] =
+            [SystemKind::Highwater, SystemKind::Kafka].map(|it| scenario.expected(it));
+        let is_compared =
+            ![&ours, &kafka].iter().any(|it| matches!(it, Expectation::Unsupported(_)));
+        if is_compared && ours != kafka {
+            assert!(cases.iter().any(|it| it.scenario == scenario.name), "{}", scenario.name);
+        }
+    }
 }
 
 #[test]

@@ -12,6 +12,7 @@ use serde_json::Value as Json;
 /// The result of a step whose sends neither all succeeded nor returned a broker error.
 pub(super) const TIMED_OUT: &str = "timed out";
 const NOT_SATISFIED: &str = "not satisfied";
+const SKIPPED: &str = "skipped";
 
 /// A step that ran.
 #[derive(Clone, Debug, Default)]
@@ -46,6 +47,7 @@ impl Timeline {
     pub(super) fn new(steps: &[Step], events: &[Event]) -> Result<Self, serde_json::Error> {
         let mut timeline = Self::default();
         let mut caches = MetadataCaches::default();
+        let mut recorded = BTreeMap::new();
         for event in events {
             let Value::Json(value) = &event.body.value else { continue };
             match event.body.function.as_str() {
@@ -66,20 +68,17 @@ impl Timeline {
                         // A recreated topic starts again at leader epoch 0.
                         caches = MetadataCaches::default();
                     }
-                    timeline.skip_steps(steps, index);
                     let found = &value["found"];
                     let nodes = Vec::deserialize(found).unwrap_or_default();
-                    timeline.steps.push(Played {
-                        end_ns: event.time_ns,
-                        result: value["unmet"].as_str().map_or_else(|| result(found), failure),
-                        nodes,
-                    });
+                    let result = value["unmet"].as_str().map_or_else(|| result(found), failure);
+                    recorded.insert(index, Played { end_ns: event.time_ns, result, nodes });
                 }
                 "step" if value["number"] == 1 => timeline.start_ns = event.time_ns,
                 _ => {}
             }
         }
-        timeline.skip_steps(steps, steps.len());
+        timeline.steps = in_program_order(steps, recorded);
+        end_tracks_together(steps, &mut timeline.steps);
         Ok(timeline)
     }
 
@@ -95,16 +94,38 @@ impl Timeline {
     pub(super) fn keep_satisfied_steps(&mut self) {
         self.steps.truncate(self.steps.iter().take_while(|it| it.result != NOT_SATISFIED).count());
     }
+}
 
-    /// Adds the `then` steps before `index` that were skipped, which leave no event.
-    fn skip_steps(&mut self, steps: &[Step], index: usize) {
-        let Some(last) = self.steps.last().filter(|last| last.result == NOT_SATISFIED) else {
-            return;
-        };
-        let skipped = Played { end_ns: last.end_ns, result: "skipped".to_owned(), nodes: vec![] };
-        while self.steps.len() < index && steps[self.steps.len()].follows {
-            self.steps.push(skipped.clone());
+/// Lists the steps that ran. `track`, `join` and skipped `then` steps leave no event.
+fn in_program_order(steps: &[Step], mut recorded: BTreeMap<usize, Played>) -> Vec<Played> {
+    let mut ordered: Vec<Played> = Vec::new();
+    for (index, step) in steps.iter().enumerate() {
+        let last = ordered.last().cloned().unwrap_or_default();
+        let is_skipped = step.follows
+            && (last.result == NOT_SATISFIED || last.result == SKIPPED || !recorded.is_empty());
+        let unrecorded =
+            |result: &str| Played { end_ns: last.end_ns, result: result.to_owned(), nodes: vec![] };
+        ordered.push(match recorded.remove(&index) {
+            Some(played) => played,
+            None if matches!(step.action, Action::Track | Action::Join) => unrecorded("ok"),
+            None if is_skipped => unrecorded(SKIPPED),
+            None => break,
+        });
+    }
+    ordered
+}
+
+/// Gives concurrent steps the end of the last one, because their order differs between runs.
+fn end_tracks_together(steps: &[Step], mut played: &mut [Played]) {
+    for stage in steps.split_inclusive(|step| step.action == Action::Join) {
+        let (own, rest) = played.split_at_mut(stage.len().min(played.len()));
+        let fork = stage.iter().position(|step| step.action == Action::Track);
+        let concurrent = fork.and_then(|fork| own.get_mut(fork..)).unwrap_or_default();
+        let end_ns = concurrent.iter().map(|it| it.end_ns).max().unwrap_or_default();
+        for it in concurrent {
+            it.end_ns = end_ns;
         }
+        played = rest;
     }
 }
 
