@@ -62,7 +62,8 @@ def scenario_claims() -> list[Claim]:
         for name, variant in variants.items():
             expect = file.get("expect", {}) | variant.get("expect", {})
             kafka, highwater = (expect.get(it, "valid") for it in ("kafka", "highwater"))
-            flags = " --seed 1" + (" --client java" if file.get("needs-java-client") else "")
+            needs_java = any(it.get("needs-java-client") for it in (file, variant))
+            flags = " --seed 1" + (" --client java" if needs_java else "")
             compare = f"compare --scenarios {name}{flags}"
             claims.append(Claim("comparison", name, compare, results.comparison))
             if "unsupported" in kafka:

@@ -1,4 +1,5 @@
 """Renders the records as the Markdown pages in docs/data."""
+import collections
 import dataclasses
 import re
 
@@ -12,6 +13,8 @@ class Table:
     title: str
     about: str
     columns: str
+    # The column by whose values the rows are counted and ordered, if any.
+    grouped_by: int | None = None
 
 
 SCENARIO_COLUMNS = "scenario|expected|result"
@@ -62,10 +65,17 @@ PAGES = {
             "comparison",
             "Behavior of the in-repo broker and Kafka",
             "Each scenario runs once on each system. Leader, ISR, high watermark, last stable "
-            "offset and error code are [compared](../comparison.md) after every step. For "
-            "performance, see [speed](speed.md).",
+            "offset and error code are [compared](../comparison.md) after every step.",
             "scenario|behavior|differences",
-        )
+            grouped_by=1,
+        ),
+        Table(
+            "bench",
+            "Speed",
+            "Medians and ranges of three rounds in one run. The ratio is that of the in-repo "
+            "broker to Kafka. See the [method](../comparison.md#benchmarks).",
+            "measure|case|metric|in-repo broker|Kafka|ratio",
+        ),
     ],
     "applications.md": [
         Table(
@@ -96,17 +106,11 @@ PAGES = {
     ],
     "speed.md": [
         Table(
-            "bench",
-            "Speed of the in-repo broker and Kafka",
-            "Medians and ranges of three rounds in one run.",
-            "measure|case|metric|in-repo broker|Kafka|ratio",
-        ),
-        Table(
             "checkers",
             "Speed of the checkers",
             "One check of a generated valid history in the page cache.",
             "operations|time|peak memory",
-        ),
+        )
     ],
 }
 
@@ -138,6 +142,10 @@ def section(table: Table, claims: list[Claim], records: dict[str, Record]) -> li
                 sources.append(source)
             rows += [[*row, str(sources.index(source) + 1)] for row in record.rows]
             blocks += [record.summary] if record.summary else []
+    if rows and (column := table.grouped_by) is not None:
+        rows.sort(key=lambda row: row[column])
+        counts = collections.Counter(row[column] for row in rows)
+        blocks.append(f"**{', '.join(f'{count} {value}' for value, count in counts.items())}.**")
     if rows:
         numbered = [[str(number), *source] for number, source in enumerate(sources, 1)]
         blocks.append(markdown([*table.columns.split("|"), "source"], rows))

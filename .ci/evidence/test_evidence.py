@@ -55,6 +55,16 @@ class Evidence(unittest.TestCase):
             output = results.Output(json.dumps({"lines": [line]}), 0, 0, 0)
             self.assertEqual(results.targeted_detection(output).holds, clean)
 
+    def test_comparison_counts_its_outcomes_and_lists_differences_first(self):
+        claims = [it for it in CLAIMS if it.table == "comparison"][:3]
+        known = {
+            claim.name: dataclasses.replace(record(claim, 1), rows=[[claim.subject, outcome, ""]])
+            for claim, outcome in zip(claims, ["same", "different", "same"])
+        }
+        page = pages.render(claims, known)["comparison.md"]
+        self.assertIn("**1 different, 2 same.**", page)
+        self.assertLess(page.index("| different |"), page.index("| same |"))
+
     def test_claim_without_a_record_is_listed_as_not_measured(self):
         first, second = [it for it in CLAIMS if it.table == "search"][:2]
         page = pages.render([first, second], {first.name: record(first, 1)})["search.md"]
