@@ -45,8 +45,8 @@ pub(super) async fn mb_per_s(cluster: &Cluster) -> Result<f64> {
 
 async fn open(cluster: &Cluster, node: &NodeSpec) -> Result<Link> {
     let mut file = tempfile::tempfile_in(&node.dir)?;
-    let fill = move || io::copy(&mut io::repeat(1).take(FILE_BYTES), &mut file).map(|_| file);
-    let file = spawn_blocking(fill).await??;
+    let write = move || io::copy(&mut io::repeat(1).take(FILE_BYTES), &mut file).map(|_| file);
+    let file = spawn_blocking(write).await??;
     let socket = cluster.backend().open_tcp(node.name).await?;
     socket.bind(SocketAddr::from((node.address, 0)))?;
     let listener = socket.listen(1)?;

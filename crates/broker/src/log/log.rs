@@ -40,6 +40,8 @@ pub struct Log {
     pub(super) start: Offset,
     pub(super) end: Offset,
     pub(super) synced_end: Offset,
+    /// Bytes appended since the last fsync began.
+    pub(super) dirty_bytes: usize,
     /// First dirty offset for compaction.
     pub(super) cleaned_to: Offset,
     /// Number of truncations.
@@ -96,6 +98,10 @@ impl Log {
     /// Returns the offset below which all records are durable.
     pub const fn synced_end(&self) -> Offset {
         self.synced_end
+    }
+
+    pub(crate) const fn dirty_bytes(&self) -> usize {
+        self.dirty_bytes
     }
 
     /// The leader epoch cache (R21).
@@ -208,6 +214,7 @@ impl Log {
             segment.note(batch, position, interval);
             self.epochs_unwritten |= self.epochs.assign(batch.leader_epoch, batch.base_offset);
             self.end = batch.next_offset();
+            self.dirty_bytes += batch.bytes;
         }
         Ok(found.into_iter().map(|(_, batch)| batch).collect())
     }
@@ -273,6 +280,7 @@ impl Log {
         if self.epochs_unwritten {
             self.write_epochs()?;
         }
+        self.dirty_bytes = 0;
         let mut files = self.unsynced.clone();
         files.extend(self.segments.values().next_back().map(|segment| Arc::clone(&segment.file)));
         let dir = self.is_dir_dirty().then(|| self.dir.clone());

@@ -58,6 +58,7 @@ impl Log {
             start,
             end: start,
             synced_end: start,
+            dirty_bytes: 0,
             cleaned_to: Offset::ZERO,
             cuts: 0,
             unsynced: Vec::new(),

@@ -16,6 +16,8 @@ use crate::replica::store::StoreError;
 
 /// Interval between `flush.ms` checks.
 const FLUSH_CHECK: Duration = Duration::from_secs(1);
+/// Interval between checks for busy logs.
+const WRITEBACK_CHECK: Duration = Duration::from_millis(250);
 
 /// Spawns the periodic tasks, which exit once `replicas` is dropped.
 pub(super) fn start(replicas: &Arc<Replicas>) {
@@ -42,6 +44,10 @@ pub(super) fn start(replicas: &Arc<Replicas>) {
         for partition in replicas.all() {
             partition.request_sync_if_due();
         }
+    });
+    every(WRITEBACK_CHECK, replicas, |replicas| {
+        let synced = replicas.all().iter().try_for_each(|partition| partition.write_back());
+        log_failure("cannot flush a busy log", synced.map_err(StoreError::broken));
     });
     every(times.compaction_check, replicas, compact);
     every(times.retention_check, replicas, |replicas| {

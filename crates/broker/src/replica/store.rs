@@ -266,6 +266,13 @@ impl Store {
             && now.since(self.flushed_at) >= self.log.settings().flush_ms
     }
 
+    /// Returns true if so much is unsynced that the log should be flushed early. The kernel would
+    /// otherwise write back gigabytes at once, and appends would wait for that.
+    pub(super) const fn needs_writeback(&self) -> bool {
+        const MAX_DIRTY_BYTES: usize = 4 << 20;
+        self.log.dirty_bytes() >= MAX_DIRTY_BYTES
+    }
+
     /// Appends a batch as leader. For a duplicate, returns the original offsets, or an empty range
     /// at the log end if it is a marker.
     pub(super) fn append(

@@ -60,6 +60,12 @@ impl Partition {
         if self.recovery_point() < self.progress().log_end { self.sync() } else { Ok(()) }
     }
 
+    /// Calls [`Self::sync`] if [`Store::needs_writeback`].
+    pub(super) fn write_back(&self) -> Result<(), String> {
+        let is_needed = self.lock().store.needs_writeback();
+        if is_needed { self.sync() } else { Ok(()) }
+    }
+
     /// Queues an fsync if `flush.ms` has elapsed.
     pub(super) fn request_sync_if_due(&self) {
         if self.lock().store.is_flush_due(clock::now()) {
