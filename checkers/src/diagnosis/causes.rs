@@ -21,6 +21,11 @@ pub const CAUSES: &[(&str, &str)] = &[
         "A client driver acknowledged records that no broker appears to have received.",
     ),
     (
+        "client.stale-assignment",
+        "librdkafka processed a partition of its first KIP-848 assignment that another member \
+         already had.",
+    ),
+    (
         "unclean-election",
         "The logs record an unclean election, or the config allowed one and the new leader was \
          out of sync.",
@@ -131,7 +136,7 @@ pub const CAUSES: &[(&str, &str)] = &[
     ("list-offsets.time-index-lost", "A timestamp lookup skipped records after a power loss."),
     (
         "list-offsets.timestamp-lost-in-truncation",
-        "A timestamp lookup found nothing after a replica restarted cleanly and truncated its \
+        "A timestamp lookup missed a segment after a replica restarted cleanly and truncated its \
          log.",
     ),
     (

@@ -1,9 +1,14 @@
-//! Keeps a diagnosis from blaming the cluster for what a client driver may have misreported.
+//! Keeps a diagnosis from blaming the cluster for what a client may have done or misreported.
+
+use std::collections::BTreeSet;
+
+use history::{Change, History, Operation};
 
 use crate::is_gray_box;
 
 use super::case::{Acks, Case};
 use super::finding::{Basis, Conclusion, Diagnosis};
+use super::patterns::inferred;
 
 /// Attributes a loss to the client if nothing shows that a broker ever had the records.
 pub(super) fn early_ack(case: &Case) -> Option<Conclusion> {
@@ -25,6 +30,47 @@ pub(super) fn early_ack(case: &Case) -> Option<Conclusion> {
     Some(Conclusion::new("client.early-ack", Basis::Inferred, text))
 }
 
+/// Attributes two transactions on the same input to librdkafka with KIP-848. Matches only if a
+/// member's first assignment had `partition`, and another member got it before the first gave it up,
+/// too soon for an eviction.
+pub(super) fn stale_assignment(
+    history: &History,
+    partition: &str,
+    txn: &Operation,
+) -> Option<Conclusion> {
+    /// Less than the shortest session timeout that Kafka permits by default.
+    const MAX_OVERLAP_DELAY_NS: u64 = 5_000_000_000;
+    let protocol = &history.plan.as_ref()?["queue"]["consumer"]["extra"]["group.protocol"];
+    let key = history.names.find(partition)?;
+    if protocol != "consumer" || !history.client.is_empty() {
+        return None;
+    }
+    let group =
+        |op: &Operation| history.consumer_groups.get(&history.processes[op.process as usize]);
+    let rebalances = history.setups.values().flatten().filter_map(|setup| match &setup.change {
+        Change::Rebalance { keys } => Some((history.op(setup.op), keys.contains(&key))),
+        _ => None,
+    });
+    let mut rebalances: Vec<_> = rebalances.filter(|(op, _)| group(op).is_some()).collect();
+    rebalances.sort_by_key(|(op, _)| op.completed);
+    let mut members = BTreeSet::new();
+    rebalances.iter().enumerate().find_map(|(position, (assigned, has_partition))| {
+        if !members.insert(assigned.process) || !has_partition {
+            return None;
+        }
+        let later = rebalances[position + 1..].iter().filter(|(_, has_partition)| *has_partition);
+        let mut later = later.map(|(op, _)| op).filter(|op| group(op) == group(assigned));
+        let other = later.next().filter(|op| op.process != assigned.process)?;
+        let revoked = later.find(|op| op.process == assigned.process)?;
+        let is_stale = other.completed_ns.abs_diff(assigned.completed_ns) < MAX_OVERLAP_DELAY_NS
+            && (assigned.completed..revoked.completed).contains(&txn.invoked);
+        let text = "librdkafka applied a member's first assignment after the coordinator had given \
+                    this partition to another member";
+        let events = [assigned.completed, other.completed, revoked.completed].map(u64::from);
+        is_stale.then(|| inferred("client.stale-assignment", text).citing(events))
+    })
+}
+
 /// Adds a caveat to a diagnosis that relies on the results that `client` reported.
 pub(super) fn qualify(diagnosis: &mut Diagnosis, client: &str) {
     let uses_client =
@@ -44,6 +90,43 @@ mod tests {
 
     use super::super::diagnose;
     use super::super::fixture::Fixture;
+    use super::*;
+
+    #[test]
+    fn assignment_is_stale_only_if_it_is_the_first_and_overlaps_another_at_once() {
+        for (protocol, polls, is_stale) in [
+            ("consumer", [(1, "t-0", 1), (2, "t-0", 2), (1, "t-0", 9), (2, "t-1", 9)], true),
+            ("classic", [(1, "t-0", 1), (2, "t-0", 2), (1, "t-0", 9), (2, "t-1", 9)], false),
+            // An eviction, an orderly handover, and a later assignment.
+            ("consumer", [(1, "t-0", 1), (2, "t-0", 8), (1, "t-0", 9), (2, "t-1", 9)], false),
+            ("consumer", [(1, "t-0", 1), (2, "t-1", 1), (1, "t-0", 2), (2, "t-0", 3)], false),
+            ("consumer", [(1, "t-1", 1), (1, "t-0", 1), (2, "t-0", 2), (1, "t-0", 9)], false),
+        ] {
+            let plan =
+                json!({ "queue": { "consumer": { "extra": { "group.protocol": protocol } } } });
+            let observed =
+                |f, value| json!({ "process": "observer", "type": "info", "f": f, "value": value });
+            let member =
+                |process| observed("consumer-group", json!({ "process": process, "group": "g" }));
+            let mut events = vec![(0, observed("plan", plan)), (0, member(1)), (0, member(2))];
+            for (process, key, second) in polls {
+                let invoke = json!({ "process": process, "type": "invoke", "f": "poll", "value": [["poll"]] });
+                let ok = json!({
+                    "process": process, "type": "ok", "f": "poll", "value": [["poll", {}]],
+                    "rebalance-log": [{ "event": "assign", "keys": [key] }],
+                });
+                events.extend([(second, invoke), (second, ok)]);
+            }
+            let lines = events.into_iter().enumerate().map(|(index, (second, mut event))| {
+                event["index"] = json!(index);
+                event["time"] = json!(second * 1_000_000_000_u64);
+                event.to_string() + "\n"
+            });
+            let history = History::read(lines.collect::<String>().as_bytes()).unwrap();
+            let found = stale_assignment(&history, "t-0", history.op(2));
+            assert_eq!(found.is_some(), is_stale, "{protocol} {polls:?}");
+        }
+    }
 
     #[test]
     fn loss_is_attributed_to_the_client_only_if_nothing_else_explains_it() {

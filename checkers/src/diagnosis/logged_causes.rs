@@ -2,6 +2,7 @@
 //!
 //! Each rule requires the message and, on the same node and before it, the defect's trigger.
 
+use history::conformance::Outcome;
 use history::wait::Response;
 use history::{At, Effect, ExtraValue, History, NodeEvent, NodeLogValue, ReadFrom};
 
@@ -78,6 +79,13 @@ pub(super) fn undated_segment(loss_case: &Case, last: i64) -> Option<Conclusion>
     })
 }
 
+fn timestamp_lost() -> Conclusion {
+    inferred(
+        "list-offsets.timestamp-lost-in-truncation",
+        "a truncation after a clean restart erased a segment's largest timestamp",
+    )
+}
+
 impl Symptom<'_> {
     /// Matches only if every replica outside the ISR logged the error after a disk fault, and has
     /// not become a leader or a follower since.
@@ -129,22 +137,44 @@ impl Symptom<'_> {
 
     /// Matches only a timestamp lookup that found nothing.
     pub(super) fn lookup_after_truncation(&self) -> Option<Conclusion> {
-        let Self { history, faults, example } = *self;
+        let Self { history, example, .. } = *self;
         let read = history.extra.iter().rfind(|it| example.ops.last() == Some(&it.index));
         let is_empty = match read.map(|event| &event.value) {
             Some(ExtraValue::Read { from: ReadFrom::Time(_), records, .. }) => records.is_empty(),
             Some(_) => false,
             None => matches!(self.wait()?.observed.response, Some(Response::Offset(..0))),
         };
-        let mut truncations = messages(history, example.key.as_deref()?).filter(|message| {
-            is_empty && message.value.event == NodeEvent::Truncation && self.follows(message.index)
+        let events = self.truncation_after_restart(example.key.as_deref()?, 0)?;
+        is_empty.then(|| timestamp_lost().citing(events))
+    }
+
+    /// Matches only if each changed offset of the largest timestamp moved forward, to a record that
+    /// preceded such a truncation. Recovery reads the segment again and so restores its timestamp.
+    pub(super) fn timestamp_regained_in_restart(&self) -> Option<Conclusion> {
+        let offset = |outcome: &Outcome| match outcome {
+            Outcome::Value(text) => text.parse::<i64>().ok(),
+            _ => None,
+        };
+        let mut events = Vec::new();
+        for change in self.restart_changes("max-timestamp-offset")? {
+            let (before, after) = offset(&change.expected).zip(offset(&change.actual))?;
+            let truncation = self.truncation_after_restart(&change.subject, after + 1);
+            events.extend(truncation.filter(|_| before < after)?);
+        }
+        Some(timestamp_lost().citing(events))
+    }
+
+    /// Returns the events of a clean stop, and of that node's later truncation of `partition` to at
+    /// least `min_offset`.
+    fn truncation_after_restart(&self, partition: &str, min_offset: i64) -> Option<[u64; 2]> {
+        let mut truncations = messages(self.history, partition).filter(|message| {
+            message.value.event == NodeEvent::Truncation
+                && message.value.offset.unwrap_or(0) >= min_offset
+                && self.follows(message.index)
         });
         truncations.find_map(|truncation| {
-            let stop =
-                last_fault(faults, STOPPING, truncation).filter(|it| it.has_any(CLEAN_STOP))?;
-            let text = "a truncation after a clean restart erased a segment's largest timestamp";
-            let cause = inferred("list-offsets.timestamp-lost-in-truncation", text);
-            Some(cause.citing([stop.injected().index, truncation.index]))
+            let stop = last_fault(self.faults, STOPPING, truncation)?;
+            stop.has_any(CLEAN_STOP).then(|| [stop.injected().index, truncation.index])
         })
     }
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::Example;
-use history::conformance::Outcome;
+use history::conformance::{Observation, Outcome};
 use history::observation::{Check, Metadata, Observed, WriteOutcome};
 use history::wait::{PartitionState, Response, WaitValue};
 use history::{At, Effect, ExtraValue, History, ReadFrom};
@@ -94,7 +94,9 @@ impl Symptom<'_> {
             "node-crash" => self.crash_on_full_index(),
             "fatal-fault" => self.fatal_fault_on_full_index(),
             "leftover-settings" => self.after_restart(inherited_configs()),
-            "wrong-answer" => self.configs_gained_in_restart(),
+            "wrong-answer" => {
+                self.configs_gained_in_restart().or_else(|| self.timestamp_regained_in_restart())
+            }
             "sequence-refused" => self.after_restart(inferred(
                 "producer.retry-rejected-after-restart",
                 "a restarted broker remembered only the producer's last batch",
@@ -162,13 +164,18 @@ impl Symptom<'_> {
         is_too_late.then(|| cause().citing([power_loss.injected().index]))
     }
 
-    /// Matches only if topics gained overrides. A lost or changed override is another defect.
-    fn configs_gained_in_restart(&self) -> Option<Conclusion> {
-        self.example.check.as_ref().filter(|id| *id == "conformance.restart.topic-configs")?;
+    /// Returns all changes that `check` saw across the restart, if the symptom is one of them.
+    pub(super) fn restart_changes(&self, check: &str) -> Option<Vec<&Observation>> {
+        let id = self.example.check.as_deref()?;
+        id.strip_prefix("conformance.restart.").filter(|name| *name == check)?;
         let mut attempts = self.history.conformance.iter();
         let attempt = attempts.rfind(|it| self.example.ops.contains(&it.index))?;
-        let mut changes = attempt.value.unexpected().filter(|it| it.check == "topic-configs");
-        let only_gained = changes.all(|change| {
+        Some(attempt.value.unexpected().filter(|it| it.check == check).collect())
+    }
+
+    /// Matches only if topics gained overrides. A lost or changed override is another defect.
+    fn configs_gained_in_restart(&self) -> Option<Conclusion> {
+        let only_gained = self.restart_changes("topic-configs")?.into_iter().all(|change| {
             let configs = overrides(&change.expected).zip(overrides(&change.actual));
             configs.is_some_and(|(before, after)| before.is_subset(&after))
         });

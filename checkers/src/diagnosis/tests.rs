@@ -505,6 +505,28 @@ fn lookup_after_truncation_must_be_empty_and_follow_a_clean_restart_of_that_node
 }
 
 #[test]
+fn largest_timestamp_is_regained_only_below_a_truncation_after_a_clean_restart() {
+    let other = "conformance.restart.max-timestamp-offset";
+    for (fault, before, after, cause) in [
+        ("stop", "3", "8", "list-offsets.timestamp-lost-in-truncation"),
+        ("kill", "3", "8", other),
+        ("stop", "8", "3", other),
+        ("stop", "3", "9", other),
+    ] {
+        let change = json!([{
+            "check": "max-timestamp-offset", "subject": "t-0",
+            "expected": { "value": before }, "actual": { "value": after },
+        }]);
+        let mut fixture = Fixture::default();
+        fixture.fault(fault, "n1").heal().log("n1", "truncation", 9);
+        fixture
+            .observe("conformance", json!({ "suite": "restart", "attempt": 1, "one_shot": true }))
+            .with("observations", change);
+        assert_eq!(signatures_of(&fixture), [Some(cause.into())].into(), "{fault} {after}");
+    }
+}
+
+#[test]
 fn high_watermark_is_adopted_only_if_the_replica_had_not_committed_the_records() {
     let (adopted, other) =
         ("follower.hw-adopted-before-truncation", "truncation-below-hw.unexplained");

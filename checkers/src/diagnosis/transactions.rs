@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use history::{History, OpId, Outcome};
 
 use super::case::Case;
+use super::client::stale_assignment;
 use super::faults::Fault;
 use super::finding::{Basis, Conclusion};
 use super::patterns::{Symptom, inferred};
@@ -138,7 +139,12 @@ impl Symptom<'_> {
                 let text = "The broker or the client did not filter out the aborted record.";
                 by_marker(false, "transaction.aborted-records-served", text)
             }),
-            "duplicate-output" => wrong_marker().or_else(|| duplicate_output(history, &txns)),
+            "duplicate-output" => wrong_marker()
+                .or_else(|| {
+                    let partition = example.key.as_deref()?;
+                    txns.iter().find_map(|op| stale_assignment(history, partition, history.op(*op)))
+                })
+                .or_else(|| duplicate_output(history, &txns)),
             "missing-output" => wrong_marker().or_else(|| {
                 let text = "the group's offsets advanced although their transaction was aborted";
                 (history.op(*txns.first()?).outcome != Outcome::Ok)
