@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use history::{Change, History, Operation};
+use history::{Change, History, OpId, Operation};
 
 use crate::is_gray_box;
 
@@ -36,7 +36,7 @@ pub(super) fn early_ack(case: &Case) -> Option<Conclusion> {
 pub(super) fn stale_assignment(
     history: &History,
     partition: &str,
-    txn: &Operation,
+    txns: &[OpId],
 ) -> Option<Conclusion> {
     /// Less than the shortest session timeout that Kafka permits by default.
     const MAX_OVERLAP_DELAY_NS: u64 = 5_000_000_000;
@@ -62,8 +62,9 @@ pub(super) fn stale_assignment(
         let mut later = later.map(|(op, _)| op).filter(|op| group(op) == group(assigned));
         let other = later.next().filter(|op| op.process != assigned.process)?;
         let revoked = later.find(|op| op.process == assigned.process)?;
+        let held = assigned.completed..revoked.completed;
         let is_stale = other.completed_ns.abs_diff(assigned.completed_ns) < MAX_OVERLAP_DELAY_NS
-            && (assigned.completed..revoked.completed).contains(&txn.invoked);
+            && txns.iter().any(|txn| held.contains(&history.op(*txn).invoked));
         let text = "librdkafka applied a member's first assignment after the coordinator had given \
                     this partition to another member";
         let events = [assigned.completed, other.completed, revoked.completed].map(u64::from);
@@ -123,7 +124,7 @@ mod tests {
                 event.to_string() + "\n"
             });
             let history = History::read(lines.collect::<String>().as_bytes()).unwrap();
-            let found = stale_assignment(&history, "t-0", history.op(2));
+            let found = stale_assignment(&history, "t-0", &[2]);
             assert_eq!(found.is_some(), is_stale, "{protocol} {polls:?}");
         }
     }

@@ -144,8 +144,8 @@ impl Symptom<'_> {
             Some(_) => false,
             None => matches!(self.wait()?.observed.response, Some(Response::Offset(..0))),
         };
-        let events = self.truncation_after_restart(example.key.as_deref()?, 0)?;
-        is_empty.then(|| timestamp_lost().citing(events))
+        let partition = example.key.as_deref().filter(|_| is_empty)?;
+        Some(timestamp_lost().citing(self.truncation_after_restart(partition, 0)?))
     }
 
     /// Matches only if each changed offset of the largest timestamp moved forward, to a record that

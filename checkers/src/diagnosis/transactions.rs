@@ -140,10 +140,7 @@ impl Symptom<'_> {
                 by_marker(false, "transaction.aborted-records-served", text)
             }),
             "duplicate-output" => wrong_marker()
-                .or_else(|| {
-                    let partition = example.key.as_deref()?;
-                    txns.iter().find_map(|op| stale_assignment(history, partition, history.op(*op)))
-                })
+                .or_else(|| stale_assignment(history, example.key.as_deref()?, &txns))
                 .or_else(|| duplicate_output(history, &txns)),
             "missing-output" => wrong_marker().or_else(|| {
                 let text = "the group's offsets advanced although their transaction was aborted";

@@ -4,10 +4,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use cluster::internal::cpu_time;
+use cluster::internal::{cpu_time, pids_in_namespace_of};
 use cluster::{Cluster, Status};
-
-use super::machine::members;
 
 /// Substring that identifies JIT compiler threads by name.
 const NAME: &str = "Compil";
@@ -16,7 +14,7 @@ async fn processes(cluster: &Cluster) -> Vec<i32> {
     let mut processes = Vec::new();
     for node in cluster.nodes() {
         if let Ok(Status::Running { pid }) = cluster.backend().status(node.name).await {
-            processes.extend(members(pid).unwrap_or_default());
+            processes.extend(pids_in_namespace_of(pid));
         }
     }
     processes

@@ -46,15 +46,6 @@ pub(crate) fn load_1min() -> f64 {
     text.split(' ').next().and_then(|word| word.parse().ok()).unwrap_or(-1.0)
 }
 
-/// Returns all processes in the PID namespace of `pid`, or `None` if it has exited.
-pub(super) fn members(pid: i32) -> Option<Vec<i32>> {
-    let space_of = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
-    let space = space_of(pid)?;
-    let listed = fs::read_dir("/proc").ok()?.flatten();
-    let processes = listed.filter_map(|entry| entry.file_name().to_str()?.parse::<i32>().ok());
-    Some(processes.filter(|other| space_of(*other).as_ref() == Some(&space)).collect())
-}
-
 /// Returns the value of the first `name: value` line in the text of a `/proc` file.
 pub(super) fn field<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     text.lines()

@@ -2,12 +2,13 @@
 
 use std::fs;
 
+use cluster::internal::pids_in_namespace_of;
 use cluster::{Cluster, NodeName};
 use serde::Serialize;
 use serde_json::json;
 use tokio::task::spawn_blocking;
 
-use super::machine::{field, kib, members};
+use super::machine::{field, kib};
 use super::metric::{PSS_MAX_MIB, PSS_SUM_MIB, RSS_MAX_MIB, RSS_SUM_MIB};
 use super::record::Numbers;
 
@@ -55,9 +56,8 @@ fn numbers(nodes: &[NodeMemory]) -> Numbers {
 
 /// Memory of the node whose main process is `pid`.
 fn of_node(node: NodeName, pid: i32) -> Result<NodeMemory, String> {
-    let members = members(pid).ok_or_else(|| format!("{node}: process {pid} is gone"))?;
     let mut memory = NodeMemory { node, rss_kib: 0, pss_kib: 0 };
-    for member in members {
+    for member in pids_in_namespace_of(pid) {
         match of_process(member) {
             Ok((rss_kib, pss_kib)) => {
                 memory.rss_kib += rss_kib;
@@ -102,6 +102,6 @@ mod tests {
     fn memory_is_readable_only_for_existing_process() {
         let (rss_kib, pss_kib) = of_process(std::process::id().cast_signed()).unwrap();
         assert!(rss_kib > 0 && pss_kib > 0);
-        assert!(of_node(NodeName::new(7), i32::MAX).unwrap_err().starts_with("n7: process"));
+        assert!(of_node(NodeName::new(7), i32::MAX).unwrap_err().starts_with("n7: /proc/"));
     }
 }

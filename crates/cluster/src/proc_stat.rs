@@ -13,8 +13,7 @@ pub fn start_ticks(pid: u32) -> Option<u64> {
 
 /// Returns a process's user CPU time in clock ticks, or `None` if it does not exist.
 pub(crate) fn user_ticks(pid: u32) -> Option<u64> {
-    // `utime` is field 14 of the file, and the fields after the name start at field 3.
-    fields_after_name(&read(pid)?)?.split(' ').nth(11)?.parse().ok()
+    parse_cpu_ticks(&read(pid)?).map(|(user, _)| user)
 }
 
 /// Returns a process's user and system CPU time, including that of its exited threads.
@@ -35,8 +34,9 @@ pub(crate) fn is_stopped(pid: i32) -> Option<bool> {
     }
 }
 
-/// Returns the processes in the pid namespace of `member`, by their pids in the driver's.
-pub(crate) fn pids_in_namespace_of(member: i32) -> Vec<i32> {
+/// Returns the processes in the pid namespace of `member`, by their pids in the driver's. If the
+/// namespace cannot be read, the result has only `member`.
+pub fn pids_in_namespace_of(member: i32) -> Vec<i32> {
     let namespace_of = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
     let (Some(namespace), Ok(entries)) = (namespace_of(member), fs::read_dir("/proc")) else {
         return vec![member];
@@ -87,8 +87,14 @@ fn parse_start_ticks(stat: &str) -> Option<u64> {
 fn parse_cpu_time(stat: &str) -> Option<Duration> {
     /// `USER_HZ` is 100.
     const TICK_MS: u64 = 10;
-    let user_and_system = fields_after_name(stat)?.split(' ').skip(11).take(2);
-    user_and_system.map(|it| Some(Duration::from_millis(it.parse::<u64>().ok()? * TICK_MS))).sum()
+    parse_cpu_ticks(stat).map(|(user, system)| Duration::from_millis((user + system) * TICK_MS))
+}
+
+/// Parses `utime` and `stime`.
+fn parse_cpu_ticks(stat: &str) -> Option<(u64, u64)> {
+    // `utime` is field 14 of the file, and the fields after the name start at field 3.
+    let mut fields = fields_after_name(stat)?.split(' ').skip(11);
+    Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
 }
 
 #[cfg(test)]
