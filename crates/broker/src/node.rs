@@ -33,6 +33,9 @@ use crate::server::listener::accept;
 use crate::server::listener_kind::ListenerKind;
 use crate::server::services::NodeServices;
 
+/// The maximum time for which a starting broker delays its clients. See [`await_unfencing`].
+const MAX_CLIENT_DELAY: Duration = Duration::from_secs(2);
+
 /// A startup failure or fatal runtime error.
 #[derive(Debug, Error)]
 pub enum NodeError {
@@ -173,16 +176,24 @@ impl Node {
         stopped: &watch::Receiver<bool>,
     ) -> Result<(), NodeError> {
         let limits = Arc::new(ConnectionLimits::new(&self.config, self.files.connections));
+        let stage = self.lifecycle.as_ref().map(|lifecycle| lifecycle.stage.clone());
         for (listener, socket) in listeners {
             let listener_kind = listener_kind(&self.config, &listener.name);
-            tokio::spawn(accept(
+            let awaited = stage.clone().filter(|_| listener_kind == ListenerKind::Clients);
+            let accepting = accept(
                 socket,
                 listener.name,
                 listener_kind,
                 Arc::clone(&limits),
                 Arc::clone(&self.services),
                 stopped.clone(),
-            ));
+            );
+            tokio::spawn(async move {
+                if let Some(stage) = awaited {
+                    await_unfencing(stage).await;
+                }
+                accepting.await;
+            });
         }
         if let Some(address) = self.config.admin {
             let socket = TcpListener::bind(address).await.map_err(|reason| NodeError::Listen {
@@ -190,10 +201,7 @@ impl Node {
                 address: address.to_string(),
                 reason,
             })?;
-            let admin = AdminState {
-                services: Arc::clone(&self.services),
-                stage: self.lifecycle.as_ref().map(|lifecycle| lifecycle.stage.clone()),
-            };
+            let admin = AdminState { services: Arc::clone(&self.services), stage };
             tokio::spawn(admin::accept(socket, admin, stopped.clone()));
         }
         info!(node = self.config.node.0, roles = ?self.config.roles, "node started");
@@ -231,6 +239,13 @@ impl Node {
         info!("shutdown completed");
         Ok(())
     }
+}
+
+/// Waits until the broker is unfenced. Until then its metadata may be from before its restart, and
+/// show a full ISR although no replica has rejoined. The wait is limited, so that a broker that
+/// cannot reach a controller can still be inspected.
+async fn await_unfencing(mut stage: watch::Receiver<Stage>) {
+    let _ = timeout(MAX_CLIENT_DELAY, stage.wait_for(|stage| *stage == Stage::Serving)).await;
 }
 
 fn disk(path: &std::path::Path, error: &dyn std::error::Error) -> NodeError {
@@ -303,8 +318,49 @@ fn millis(duration: Duration) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpStream;
+    use tokio::time::Instant;
+
     use super::*;
     use crate::server::services::Services;
+
+    #[tokio::test]
+    async fn broker_without_a_controller_serves_clients_only_after_the_delay() {
+        /// The length, API key, version, correlation ID and null client ID of `ApiVersions` v0.
+        const REQUEST: [u8; 14] = [0, 0, 0, 10, 0, 18, 0, 0, 0, 0, 0, 1, 255, 255];
+        let dir = tempfile::tempdir().unwrap();
+        let silent_controller = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let voters = format!("2@{}", silent_controller.local_addr().unwrap());
+        let settings = [
+            ("node.id", "1"),
+            ("process.roles", "broker"),
+            ("controller.quorum.voters", voters.as_str()),
+            ("listeners", "CLIENT://127.0.0.1:0,BROKER://127.0.0.1:0"),
+            ("log.dirs", dir.path().to_str().unwrap()),
+        ];
+        let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let config = Arc::new(Config::from_settings(settings.into()).unwrap());
+        let listeners = bind(&config).await.unwrap();
+        let address = listeners[0].1.local_addr().unwrap();
+        let node = Node::open(config, OpenFiles::raise(10), Fatal::default()).await.unwrap();
+        let ((_stopping, stopped), started_at) = (watch::channel(false), Instant::now());
+        node.serve(listeners, &stopped).await.unwrap();
+        let mut client = TcpStream::connect(address).await.unwrap();
+        client.write_all(&REQUEST).await.unwrap();
+        timeout(Duration::from_secs(60), client.read_u32()).await.unwrap().unwrap();
+        assert!(started_at.elapsed() >= MAX_CLIENT_DELAY);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn clients_wait_for_a_fenced_broker_but_not_for_an_unfenced_one() {
+        for (stage, delay) in [(Stage::Fenced, MAX_CLIENT_DELAY), (Stage::Serving, Duration::ZERO)]
+        {
+            let ((_sender, stage), started_at) = (watch::channel(stage), Instant::now());
+            await_unfencing(stage).await;
+            assert_eq!(started_at.elapsed(), delay);
+        }
+    }
 
     /// Opens a node that neither listens nor connects: it is its own quorum and is not a broker.
     async fn released_services(dir: &tempfile::TempDir) -> Services {
