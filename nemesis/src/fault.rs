@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::network::Cut;
+use cluster::probe::Placement;
 use cluster::{Cluster, NodeName};
 use history::Record;
 use history::internal::fault::FaultTargets;
@@ -42,7 +43,7 @@ pub(crate) trait Fault: Send {
     fn configure(&mut self, _context: &Context) {}
 }
 
-/// The runner's recorder and timeouts.
+/// The runner's recorder and settings.
 #[derive(Clone)]
 pub(crate) struct Context {
     pub(crate) recorder: Arc<dyn Record>,
@@ -50,4 +51,6 @@ pub(crate) struct Context {
     pub(crate) recovery_timeout: Duration,
     /// Time allowed for an injection to take effect, if the caller cannot continue without it.
     pub(crate) step_timeout: Option<Duration>,
+    /// The placement of added partitions.
+    pub(crate) placement: Placement,
 }

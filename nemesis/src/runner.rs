@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use cluster::probe::{CoordinatorKind, coordinator};
+use cluster::probe::{CoordinatorKind, Placement, coordinator};
 use cluster::{Cluster, NodeName};
 use history::internal::fault::{CrashedValue, FaultEvent, FaultPhase, FaultTargets, FaultValue};
 use history::{NodeEvent, Record};
@@ -120,8 +120,12 @@ impl NemesisRunner {
         recorder: Arc<dyn Record>,
         active: Arc<ActiveFaults>,
     ) -> Self {
-        let context =
-            Context { recorder, recovery_timeout: DEFAULT_RECOVERY_TIMEOUT, step_timeout: None };
+        let context = Context {
+            recorder,
+            recovery_timeout: DEFAULT_RECOVERY_TIMEOUT,
+            step_timeout: None,
+            placement: Placement::Automatic,
+        };
         Self {
             cluster,
             context,
@@ -142,6 +146,12 @@ impl NemesisRunner {
     #[doc(hidden)]
     pub fn set_zones(&mut self, zones: Vec<Vec<NodeName>>) {
         self.zones = zones;
+    }
+
+    /// Sets the placement of the partitions that faults add.
+    #[doc(hidden)]
+    pub const fn set_placement(&mut self, placement: Placement) {
+        self.context.placement = placement;
     }
 
     /// Sets the IDs among whose coordinators a coordinator target of this `kind` chooses.

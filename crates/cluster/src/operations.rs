@@ -14,6 +14,7 @@ use crate::node::{NodeName, NodeSpec};
 use crate::not_done::NotDone;
 use crate::probe::client::send;
 use crate::probe::retries::{Retries, should_retry_write};
+use crate::probe::{Placement, broker_ids, round_robin};
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Broker-side request timeout.
@@ -130,6 +131,7 @@ pub async fn add_partitions(
     nodes: &[NodeSpec],
     topic: &str,
     count: u16,
+    placement: Placement,
     timeout: Duration,
 ) -> Result<Range<i32>, NotDone> {
     // Every attempt requests the same total, so that a retry cannot add partitions twice.
@@ -145,7 +147,12 @@ pub async fn add_partitions(
         if existing >= total {
             return Ok(Vec::new());
         }
-        let topics = vec![requests::new_partitions(topic, total, None)];
+        // CreatePartitions requires as many replicas as partition 0 has.
+        let first = known.partitions.iter().find(|it| it.partition_index == 0);
+        let replicas = first
+            .filter(|_| placement == Placement::RoundRobin)
+            .map(|it| round_robin(existing..total, it.replica_nodes.len(), &broker_ids(nodes)));
+        let topics = vec![requests::new_partitions(topic, total, replicas.as_deref())];
         let request = requests::create_partitions(topics, TIMEOUT_MS);
         let response = send(node, versions::CREATE_PARTITIONS, &request, ATTEMPT_TIMEOUT).await?;
         Ok(response.results.iter().map(|result| result.error_code).collect())

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::deadline::Deadline;
-use cluster::probe::cluster_view;
+use cluster::probe::{Placement, cluster_view};
 use cluster::{Cluster, add_partitions};
 use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
@@ -51,25 +51,32 @@ fn read(args: &Arguments) -> Result<Constructor, String> {
     if topic.is_empty() || topic.contains(' ') {
         return Err("expected one topic".into());
     }
-    constructor(move |_| AddPartitions { topic, count, timeout: TIMEOUT })
+    constructor(move |_| AddPartitions::new(topic, count))
 }
 
 fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     let partitions = sampler.situation.keys.keys().filter_map(Key::split);
     let (topic, _) = partitions.choose(sampler.rng).ok_or(TargetError::NoKeys)?;
-    Ok(Box::new(AddPartitions { topic: topic.to_owned(), count: 1, timeout: TIMEOUT }))
+    Ok(Box::new(AddPartitions::new(topic.to_owned(), 1)))
 }
 
 struct AddPartitions {
     topic: String,
     count: u16,
+    placement: Placement,
     timeout: Duration,
 }
 
 impl AddPartitions {
+    const fn new(topic: String, count: u16) -> Self {
+        Self { topic, count, placement: Placement::Automatic, timeout: TIMEOUT }
+    }
+
     /// Adds the partitions, and returns their leaders.
     async fn add(&self, cluster: &Cluster) -> Result<Value, String> {
-        let added = add_partitions(cluster.nodes(), &self.topic, self.count, self.timeout).await;
+        let added =
+            add_partitions(cluster.nodes(), &self.topic, self.count, self.placement, self.timeout)
+                .await;
         let added = added.map_err(|error| error.to_string())?;
         let keys: Vec<Key> = added.map(|index| Key::new(&self.topic, index)).collect();
         let deadline = Deadline::for_attempt(self.timeout);
@@ -93,6 +100,7 @@ impl Fault for AddPartitions {
 
     fn configure(&mut self, context: &Context) {
         self.timeout = context.step_timeout.unwrap_or(TIMEOUT);
+        self.placement = context.placement;
     }
 
     /// On failure the outcome is indeterminate, because the request may still take effect.

@@ -45,6 +45,7 @@ pub use ready::{await_brokers, await_full_isr, await_leaders, await_open_replica
 pub use recovery::{RecoveryReport, RecoveryWait, StuckHw, await_recovery, watch_recovery};
 pub use replicas::{EpochStart, Replica, replicas};
 pub use topics::{Placement, TopicSpec, create_topics, create_topics_with, delete_topic};
+pub(crate) use topics::{broker_ids, round_robin};
 pub use transactions::{stable_offsets, transactional_batches};
 pub(crate) use view::all_partitions;
 pub use view::{

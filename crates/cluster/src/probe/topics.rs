@@ -1,6 +1,7 @@
 //! Creates and deletes topics.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use kafka_protocol::ResponseError;
@@ -59,9 +60,7 @@ pub async fn create_topics_with(
     placement: Placement,
     timeout: Duration,
 ) -> Result<(), NotDone> {
-    let brokers = nodes.iter().filter(|node| node.role.is_broker());
-    let brokers: Vec<i32> = brokers.filter_map(|node| node.name.id().try_into().ok()).collect();
-    let request = request(topics, placement, &brokers);
+    let request = request(topics, placement, &broker_ids(nodes));
     let mut retries = Retries::new(nodes, timeout);
     while let Some(node) = retries.next_controller().await {
         match send(node, versions::CREATE_TOPICS, &request, ATTEMPT_TIMEOUT).await {
@@ -97,10 +96,15 @@ pub async fn create_topics_with(
     Err(retries.timed_out("topic creation"))
 }
 
-fn round_robin(topic: &TopicSpec, brokers: &[i32]) -> Vec<Vec<i32>> {
-    let count = usize::try_from(topic.replication_factor).unwrap_or(0);
+pub(crate) fn broker_ids(nodes: &[NodeSpec]) -> Vec<i32> {
+    let brokers = nodes.iter().filter(|node| node.role.is_broker());
+    brokers.filter_map(|node| node.name.id().try_into().ok()).collect()
+}
+
+/// Returns `count` replicas for each of `partitions`, as [`Placement::RoundRobin`] assigns them.
+pub(crate) fn round_robin(partitions: Range<i32>, count: usize, brokers: &[i32]) -> Vec<Vec<i32>> {
     let replicas = |first| brokers.iter().copied().cycle().skip(first).take(count).collect();
-    (0..usize::try_from(topic.partitions).unwrap_or(0)).map(replicas).collect()
+    partitions.filter_map(|index| usize::try_from(index).ok()).map(replicas).collect()
 }
 
 fn request(topics: &[TopicSpec], placement: Placement, brokers: &[i32]) -> CreateTopicsRequest {
@@ -111,7 +115,9 @@ fn request(topics: &[TopicSpec], placement: Placement, brokers: &[i32]) -> Creat
                 requests::new_topic(&topic.name, topic.partitions, topic.replication_factor)
             }
             Placement::RoundRobin => {
-                requests::new_assigned_topic(&topic.name, &round_robin(topic, brokers))
+                let count = usize::try_from(topic.replication_factor).unwrap_or(0);
+                let replicas = round_robin(0..topic.partitions, count, brokers);
+                requests::new_assigned_topic(&topic.name, &replicas)
             }
         };
         new.with_configs(requests::topic_configs(&configs))
@@ -172,6 +178,12 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+
+    #[test]
+    fn added_partitions_continue_the_round_robin() {
+        assert_eq!(round_robin(0..2, 3, &[1, 2, 3, 4]), [[1, 2, 3], [2, 3, 4]]);
+        assert_eq!(round_robin(3..5, 3, &[1, 2, 3, 4]), [[4, 1, 2], [1, 2, 3]]);
+    }
 
     #[test]
     fn topic_is_deleted_by_id_if_known() {

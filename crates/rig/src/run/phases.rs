@@ -289,6 +289,7 @@ impl Run<'_> {
             runner.set_hooks(hooks.begin(self.stored)?);
         }
         runner.set_zones(plan.cluster.zones());
+        runner.set_placement(plan.cluster.placement());
         runner.set_recovery_timeout(Duration::from_millis(plan.recovery_limit_ms));
         runner.set_coordinated_ids(CoordinatorKind::Group, plan.groups());
         runner.set_coordinated_ids(CoordinatorKind::Transaction, plan.transactional_ids());
