@@ -62,12 +62,12 @@ def scenario_claims() -> list[Claim]:
         for name, variant in variants.items():
             expect = file.get("expect", {}) | variant.get("expect", {})
             kafka, highwater = (expect.get(it, "valid") for it in ("kafka", "highwater"))
-            compare = f"compare --scenarios {name} --seed 1"
+            needs_java = any(it.get("needs-java-client") for it in (file, variant))
+            flags = " --seed 1" + (" --client java" if needs_java else "")
+            compare = f"compare --scenarios {name}{flags}"
             claims.append(Claim("comparison", name, compare, results.comparison))
             if "unsupported" in kafka:
                 continue
-            needs_java = any(it.get("needs-java-client") for it in (file, variant))
-            flags = " --seed 1" + (" --client java" if needs_java else "")
             if "finalize-upgrade" in file["steps"]:
                 flags += " --system kafka:4.0.0 --upgrade-to kafka"
             else:

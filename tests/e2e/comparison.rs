@@ -23,6 +23,7 @@ pub(crate) fn scenarios_are_compared_and_reused() {
     assert!(played["steps"].to_string().contains("F,G,L"), "{played}");
     assert!(test_dir.path().join("behavior/latest/scenarios.html").exists());
     assert_eq!(compare(&["--resume"], 0), played);
-    let changed = compare(&["--stored", "--system-config", "min.insync.replicas=1"], 2);
-    assert_eq!(changed["outcome"], "incomplete");
+    for (flag, value) in [("--system-config", "min.insync.replicas=1"), ("--client", "java")] {
+        assert_eq!(compare(&["--stored", flag, value], 2)["outcome"], "incomplete", "{flag}");
+    }
 }

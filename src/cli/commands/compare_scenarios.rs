@@ -11,15 +11,15 @@ use rig::internal::plan::{ClusterPlan, Plan, fresh_seed};
 use rig::internal::process::console::Console;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::prepare;
 use rig::internal::run::store::{RunDir, can_store_in, near, write_json};
+use rig::internal::run::{client_driver, prepare};
 use rig::internal::scenario::{Scenario, find};
 use tracing::{info, warn};
 
 use crate::cli::{CompareArgs, Format, given_flags};
 
 /// The flags that apply. A scenario defines its own cluster, workload and faults.
-const FLAGS: &str = "scenarios experiments systems resume stored jobs markdown backend \
+const FLAGS: &str = "scenarios experiments systems resume stored jobs markdown backend client \
     system-config kafka-home probe-interval probe-jitter recovery-limit keep-data seed name results \
     format quiet verbose";
 
@@ -102,7 +102,7 @@ fn validate(args: &CompareArgs) -> Result<(), Failure> {
     can_store_in(&args.test.results)
 }
 
-/// Builds one plan per scenario, and installs the system if it will run.
+/// Builds one plan per scenario, and installs the system and the client if they will run.
 fn plans(
     args: &CompareArgs,
     system: &str,
@@ -116,6 +116,7 @@ fn plans(
     flags.cluster.apply(&mut cluster)?;
     if !args.stored {
         prepare(&cluster)?;
+        flags.workload.client.as_ref().map(client_driver::prepare).transpose()?;
     }
     let plan = |scenario: &Scenario| {
         let invalid = |error| Failure::bad_data(format!("scenario {}: {error}", scenario.name));

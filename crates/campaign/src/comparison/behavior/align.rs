@@ -4,7 +4,7 @@
 //!
 //! - Topics get the same assignment on every system, and nodes are named by their first `let` name.
 //!   If the systems elect different replicas that were both in the ISR, or both outside it, those
-//!   roles become interchangeable.
+//!   roles become interchangeable. The old leader can be one of them, as after a restart.
 //! - Only the highest leader epoch counts, as reported by the leader or by all brokers in that
 //!   epoch.
 //! - The high watermark is not compared during `load on`. Afterwards, or once sends have timed out
@@ -138,8 +138,8 @@ struct Aligner<'a> {
     steps: &'a [Step],
     runs: [&'a Timeline; 2],
     roles: [Roles; 2],
-    /// By partition, the last leader that both runs had at the same step.
-    common_leaders: BTreeMap<&'a str, String>,
+    /// By partition, the last leader that both runs had at the same step, and that step.
+    common_leaders: BTreeMap<&'a str, (String, usize)>,
 }
 
 impl<'a> Aligner<'a> {
@@ -177,32 +177,42 @@ impl<'a> Aligner<'a> {
         let Cell { values, status, .. } = self.cell(partition, Field::Leader, index, false);
         let [Some(one), Some(other)] = values else { return };
         if status == Status::Same {
-            self.common_leaders.insert(partition, one);
+            self.common_leaders.insert(partition, (one, index));
             return;
         }
         let leaders = [one, other];
-        let is_new =
-            |role: &String| role != "none" && self.common_leaders.get(partition) != Some(role);
-        let were_in_sync =
-            [0, 1].map(|side| self.was_in_sync(side, partition, &leaders[side], index));
-        if status == Status::Different
-            && leaders.iter().all(is_new)
-            && were_in_sync[0] == were_in_sync[1]
-        {
+        let elections = [0, 1].map(|side| self.election(side, partition, &leaders[side], index));
+        if status == Status::Different && elections[0].is_some() && elections[0] == elections[1] {
             for roles in &mut self.roles {
                 roles.merge(&leaders);
             }
         }
     }
 
-    /// Returns true if `role` was in the ISR of the leader before it.
-    fn was_in_sync(&self, side: usize, partition: &str, role: &str, index: usize) -> bool {
+    /// Returns how `role` became the leader, unless it has led since the runs last agreed.
+    fn election(&self, side: usize, partition: &str, role: &str, index: usize) -> Option<Election> {
+        /// Losing and regaining leadership each start a leader epoch.
+        const REELECTION_EPOCHS: i32 = 2;
         let (run, roles) = (self.runs[side], &self.roles[side]);
-        let previous = run.partitions[partition].iter().rfind(|it| {
-            it.received_ns <= run.steps[index].end_ns
-                && it.state.leader.is_some_and(|leader| roles.of(leader) != role)
-        });
-        previous.is_some_and(|it| it.state.isr.iter().any(|node| roles.of(*node) == role))
+        let states_before_end = |step: usize| {
+            let end_ns = run.steps[step].end_ns;
+            let observations = run.partitions[partition].iter().rev();
+            observations.filter(move |it| it.received_ns <= end_ns).map(|it| &it.state)
+        };
+        match self.common_leaders.get(partition) {
+            _ if role == "none" => None,
+            Some((leader, since)) if leader == role => {
+                let epoch = |step| Some(states_before_end(step).next()?.leader_epoch);
+                (epoch(index)? - epoch(*since)? >= REELECTION_EPOCHS).then_some(Election::Clean)
+            }
+            _ => {
+                let previous = states_before_end(index)
+                    .find(|it| it.leader.is_some_and(|leader| roles.of(leader) != role));
+                let was_in_sync =
+                    previous.is_some_and(|it| it.isr.iter().any(|node| roles.of(*node) == role));
+                Some(if was_in_sync { Election::Clean } else { Election::Unclean })
+            }
+        }
     }
 
     fn cell(&self, partition: &str, field: Field, index: usize, is_changing: bool) -> Cell {
@@ -249,6 +259,13 @@ impl<'a> Aligner<'a> {
         });
         points.collect()
     }
+}
+
+/// Whether a new leader was in the ISR of the leader before it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Election {
+    Clean,
+    Unclean,
 }
 
 /// The extent to which the offsets of two runs can be compared.

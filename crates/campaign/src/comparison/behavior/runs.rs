@@ -31,12 +31,13 @@ pub struct Side {
 }
 
 impl Side {
-    /// Returns the stored run of `plan`, unless its scenario, version or configs have changed.
+    /// Returns the stored run of `plan`, unless its scenario, version, client or configs have changed.
     fn stored(&self, plan: &Plan) -> Option<RunDir> {
         let run = store::newest(&self.dir.join(&plan.name))?;
         let stored = run.read_test().ok()?.plan;
         let is_same = stored.steps() == plan.steps()
             && stored.cluster == plan.cluster
+            && stored.client == plan.client
             && stored.topic_config == plan.topic_config
             && stored.queue == plan.queue;
         is_same.then_some(run)

@@ -22,17 +22,20 @@ const FAILOVER: [&str; 6] = ["1 123 5", "1 123 5", "1 123 5", "2 23 5", "2 23 6"
 
 fn timeline(states: [&str; 6]) -> Timeline {
     let nodes = |ids: &str| ids.chars().map(|id| format!("n{id}")).collect::<Vec<_>>();
-    let mut lines = Vec::new();
+    let (mut lines, mut leaders) = (Vec::new(), Vec::new());
     for ((number, state), seconds) in (1..).zip(states).zip([1_u64, 2, 3, 6, 7, 27]) {
         let words: Vec<&str> = state.split(' ').collect();
         let leader = &nodes(words[0])[0];
+        leaders.push(words[0]);
+        leaders.dedup();
+        let epoch = leaders.len();
         let found = match number {
             1 => json!([leader]),
             2 => json!(nodes(&words[1].replace(words[0], ""))),
             _ => json!({ "refused": &words[3..] }),
         };
         let time = seconds * 1_000_000_000;
-        let sample = |time: u64, node: &str, epoch: i32| {
+        let sample = |time: u64, node: &str, epoch: usize| {
             let state = json!({
                 "leader": node, "leader_epoch": epoch, "isr": nodes(words[1]),
                 "high_watermark": words[2].parse::<i64>().unwrap(),
@@ -45,7 +48,7 @@ fn timeline(states: [&str; 6]) -> Timeline {
         // n9 is a deposed leader that never learns of a newer epoch.
         let stale = sample(time + 1, "n9", 0);
         for (time, f, value) in
-            [sample(time - 2, leader, number), step, stale, sample(time + 2, leader, number)]
+            [sample(time - 2, leader, epoch), step, stale, sample(time + 2, leader, epoch)]
         {
             let event = json!({
                 "index": lines.len(), "time": time, "process": "observer", "type": "info", "f": f,
@@ -81,6 +84,19 @@ fn another_leader_differs_only_if_it_was_not_an_equal_choice() {
     assert_eq!(differences(&["3 23 5", "3 23 6", "3 23 6"]), []);
     assert_eq!(differences(&["1 12 5", "3 3 5", "3 3 6", "3 3 6"])[0].0, Field::Leader);
     assert_eq!(differences(&["1 123 5", "1 123 6", "1 123 6"])[0].0, Field::Leader);
+}
+
+#[test]
+fn old_leader_is_an_equal_choice_only_if_it_was_elected_again() {
+    let is_different = |epoch| {
+        let mut old = timeline(["1 123 5"; 6]);
+        for it in &mut old.partitions.get_mut("t-0").unwrap()[6..] {
+            it.state.leader_epoch = epoch;
+        }
+        let new = timeline(["1 123 5", "1 123 5", "1 123 5", "2 123 5", "2 123 5", "2 123 5"]);
+        !Difference::find_all(&align(&parse_steps(STEPS).unwrap(), [&old, &new])).is_empty()
+    };
+    assert_eq!([1, 2, 3].map(is_different), [true, true, false]);
 }
 
 #[test]
