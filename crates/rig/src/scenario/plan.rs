@@ -140,7 +140,7 @@ impl Scenario {
             let (name, steps) = (self.name.clone(), self.steps.clone());
             plan = plan.with_scenario(ScenarioPlan { name, steps, expected })?;
         }
-        if let Some(unused) = given.unused_by(&plan).find(|it| it.is_conflict) {
+        if let Some(unused) = given.conflict_with(&plan) {
             let (name, reason) = (unused.name, unused.reason);
             return Err(if self.options.entries().contains_key(&name) {
                 Failure::bad_data(format!("`options.{name}` has no effect {reason}"))

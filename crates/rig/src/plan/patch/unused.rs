@@ -42,25 +42,33 @@ pub(crate) struct Unused {
     pub(crate) name: String,
     /// The words that follow "has no effect".
     pub(crate) reason: String,
-    pub(crate) is_conflict: bool,
 }
 
 impl PlanPatch {
     /// Prints a notice for each flag that has no effect on `plan`.
     pub fn warn_of_unused(&self, plan: &Plan) {
-        for Unused { name, reason, .. } in self.unused_by(plan) {
+        for Unused { name, reason } in self.unused_by(plan) {
             print_notice(&format!("--{name} has no effect {reason}"));
         }
     }
 
     pub(crate) fn unused_by(&self, plan: &Plan) -> impl Iterator<Item = Unused> {
-        let set = self.entries().into_iter().filter(|(_, value)| *value != Value::Boolean(false));
-        set.filter_map(|(name, _)| {
-            let conflict = conflict(&name, plan).map(str::to_owned);
-            let is_conflict = conflict.is_some();
-            let reason = conflict.or_else(|| self.missing_use(&name, plan))?;
-            Some(Unused { name, reason, is_conflict })
+        self.enabled().filter_map(|name| {
+            conflict(&name, plan)
+                .or_else(|| Some(Unused { reason: self.missing_use(&name, plan)?, name }))
         })
+    }
+
+    /// Returns the first option that conflicts with the source of the faults of `plan`. Unlike
+    /// [`Self::unused_by`], it generates no program.
+    pub(crate) fn conflict_with(&self, plan: &Plan) -> Option<Unused> {
+        self.enabled().find_map(|name| conflict(&name, plan))
+    }
+
+    /// Returns the names of the options that are set, except those that are `false`.
+    fn enabled(&self) -> impl Iterator<Item = String> {
+        let entries = self.entries().into_iter();
+        entries.filter(|(_, value)| *value != Value::Boolean(false)).map(|(name, _)| name)
     }
 
     /// Returns why the program of `plan` has no use for the option `name`.
@@ -113,13 +121,14 @@ fn shapes_ignore_targets(program: &Program) -> bool {
         })
 }
 
-fn conflict(name: &str, plan: &Plan) -> Option<&'static str> {
-    match name {
-        _ if plan.scenario.is_some() && is_replaced_by_steps(name) => Some("with steps"),
-        "rollback" if plan.cluster.upgrade.is_none() => Some("without --upgrade-to"),
+fn conflict(name: &str, plan: &Plan) -> Option<Unused> {
+    let reason = match name {
+        _ if plan.scenario.is_some() && is_replaced_by_steps(name) => "with steps",
+        "rollback" if plan.cluster.upgrade.is_none() => "without --upgrade-to",
         _ if ROTATION_OPTIONS.contains(&name) && !plan.nemesis.script.is_empty() => {
-            Some("with --nemesis-script")
+            "with --nemesis-script"
         }
-        _ => None,
-    }
+        _ => return None,
+    };
+    Some(Unused { name: name.to_owned(), reason: reason.to_owned() })
 }
