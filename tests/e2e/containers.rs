@@ -36,7 +36,8 @@ const SCENARIO: &str = r#"
 
 pub(crate) fn trials() -> Vec<Trial> {
     let name = "containers::faults_work_and_leave_no_mount_on_the_host";
-    vec![trial(name, &[Need::Docker, Need::Disks], faults_work_and_leave_no_mount_on_the_host)]
+    let needs = [Need::Docker, Need::Disks, Need::Alone];
+    vec![trial(name, &needs, faults_work_and_leave_no_mount_on_the_host)]
 }
 
 fn faults_work_and_leave_no_mount_on_the_host() {

@@ -110,7 +110,7 @@ fn whole_runs() -> Vec<Trial> {
         let (host, image) = if system == "kafka" {
             ([Namespaces, Kafka].as_slice(), [Docker, KafkaImage].as_slice())
         } else {
-            ([Namespaces].as_slice(), [Docker].as_slice())
+            ([Namespaces].as_slice(), [Docker, Alone].as_slice())
         };
         on("in_namespaces_is_valid_and_recheck_agrees", host, |system| {
             runs::valid_and_recheck_agrees(system, "namespaces");
@@ -193,11 +193,11 @@ fn whole_runs() -> Vec<Trial> {
 
 fn interruptions() -> Vec<Trial> {
     let mut trials = Vec::new();
-    for (backend, need) in [("namespaces", Namespaces), ("docker", Docker)] {
+    for (backend, needs) in [("namespaces", &[Namespaces][..]), ("docker", &[Docker, Alone])] {
         for phase in interrupted::PHASES {
             for signal in phase.signals {
                 let name = format!("interrupted::{signal}_while_{}_on_{backend}", phase.name);
-                trials.push(trial(&name, &[need], move || {
+                trials.push(trial(&name, needs, move || {
                     interrupted::case("highwater", backend, phase, *signal);
                 }));
             }
@@ -225,7 +225,7 @@ fn others() -> Vec<Trial> {
         trial("manual_cluster::on_namespaces", &here, || {
             manual_cluster::up_status_exec_down("highwater", "namespaces");
         }),
-        trial("manual_cluster::on_docker", &[Docker], || {
+        trial("manual_cluster::on_docker", &[Docker, Alone], || {
             manual_cluster::up_status_exec_down("highwater", "docker");
         }),
         trial("manual_cluster::kafka", &[Namespaces, Kafka], || {

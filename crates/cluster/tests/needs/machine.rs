@@ -44,7 +44,8 @@ pub(crate) enum Need {
     Python,
     /// The programs `initdb`, `postgres` and `psql`.
     Postgres,
-    /// Exclusive use of the host, for a test that runs several clusters and is sensitive to load.
+    /// Exclusive use of the host, for a test that runs several clusters and is sensitive to load,
+    /// or whose containers would appear in another test's check for leaks.
     Alone,
 }
 
@@ -85,6 +86,11 @@ impl Need {
     /// Returns true for Kafka and Docker, whose tests take minutes and do not run by default.
     pub(super) const fn takes_long(self) -> bool {
         matches!(self, Self::Docker | Self::KafkaImage | Self::Kafka | Self::Maven)
+    }
+
+    /// Returns true if a test with this prerequisite must not run beside another.
+    pub(super) const fn is_exclusive(self) -> bool {
+        matches!(self, Self::KafkaImage | Self::Kafka | Self::Maven | Self::Alone)
     }
 
     /// Returns the reason and remedy if the prerequisite is missing. The result is cached.

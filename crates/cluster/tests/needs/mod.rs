@@ -44,8 +44,8 @@ impl From<Result<(), Failed>> for Ran {
 static NOT_RUN: Mutex<NotRun> = Mutex::new(NotRun::new());
 /// The duration of each completed test.
 static DURATIONS: Mutex<Vec<(Duration, String)>> = Mutex::new(Vec::new());
-/// Tests with JVMs or containers saturate a small host, so they take this lock exclusively. Other
-/// tests share it.
+/// Tests with JVMs saturate a small host, so they take this lock exclusively, as do those that need
+/// [`Need::Alone`]. Other tests share it.
 static MACHINE: RwLock<()> = RwLock::new(());
 /// Test kind for the cases that `HIGHWATER_EXCEPT` omits.
 const RUN_BEFORE: &str = "run before";
@@ -78,7 +78,7 @@ pub(crate) fn trial<R: Into<Ran>>(
 ) -> Trial {
     let (own_name, needs) = (name.to_owned(), needs.to_vec());
     let takes_long = needs.iter().any(|need| need.takes_long());
-    let is_alone = takes_long || needs.contains(&Need::Alone);
+    let is_alone = needs.iter().any(|need| need.is_exclusive());
     let was_run = Need::all_excepted(&needs);
     let trial = Trial::ignorable_test(name, move || {
         let (_alone, _shared) = if is_alone {
@@ -139,6 +139,8 @@ pub(crate) fn run_in_sandbox(arguments: &Arguments, trials: Vec<Trial>, needs: &
 /// Runs `trials`, prints the skipped tests and how to enable them, and exits.
 pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
     trials.retain(|trial| trial.kind() != RUN_BEFORE);
+    // Most long tests are exclusive. Between the others, they would keep those from overlapping.
+    trials.sort_by_key(Trial::has_ignored_flag);
     if !arguments.list {
         let is_left =
             |trial: &&Trial| !arguments.is_filtered_out(trial) && arguments.is_ignored(trial);
