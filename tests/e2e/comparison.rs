@@ -26,4 +26,7 @@ pub(crate) fn scenarios_are_compared_and_reused() {
     for (flag, value) in [("--system-config", "min.insync.replicas=1"), ("--client", "java")] {
         assert_eq!(compare(&["--stored", flag, value], 2)["outcome"], "incomplete", "{flag}");
     }
+    let other = compare(&["--resume", "--system-config", "min.insync.replicas=1"], 0);
+    assert_ne!(other["runs"], played["runs"]);
+    assert_eq!(compare(&["--stored"], 0), played, "the runs with the first configs are kept");
 }

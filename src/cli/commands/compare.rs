@@ -47,7 +47,9 @@ pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
         print_notice(&format!("--{name} has no effect on stored runs"));
     }
     if args.runs.len() < 2 {
-        return Err(Failure::usage("a comparison needs at least two runs"));
+        return Err(Failure::usage(
+            "a comparison needs at least two runs; to play a scenario, add --scenarios",
+        ));
     }
     let results = &args.test.results;
     let nights: Vec<_> =

@@ -137,6 +137,11 @@ fn directory(args: &CompareArgs) -> Result<PathBuf, Failure> {
         Err(error) if args.stored => {
             Err(Failure::usage(format!("--stored: no comparison in {}: {error}", latest.display())))
         }
-        _ => Ok(RunDir::create_beside(&args.test.results, name)?.path().to_owned()),
+        _ => {
+            if args.resume {
+                warn!("--resume: no comparison in {}; starting a new one", latest.display());
+            }
+            Ok(RunDir::create_beside(&args.test.results, name)?.path().to_owned())
+        }
     }
 }

@@ -31,22 +31,37 @@ pub struct Side {
 }
 
 impl Side {
-    /// Returns the stored run of `plan`, unless its scenario, version, client or configs have changed.
+    /// Returns the directory for `plan`, and its stored run. A run of another scenario, version,
+    /// client or config keeps its directory, so that a mistaken `--resume` destroys no result.
+    fn locate(&self, plan: &Plan) -> (PathBuf, Option<RunDir>) {
+        let (mut dir, mut number) = (self.dir.join(&plan.name), 1);
+        loop {
+            let run = store::newest(&dir).and_then(|run| Some((run.read_test().ok()?.plan, run)));
+            match run {
+                None => return (dir, None),
+                Some((stored, run)) if is_same_test(&stored, plan) => return (dir, Some(run)),
+                Some(_) => number += 1,
+            }
+            dir = self.dir.join(format!("{}~{number}", plan.name));
+        }
+    }
+
     fn stored(&self, plan: &Plan) -> Option<RunDir> {
-        let run = store::newest(&self.dir.join(&plan.name))?;
-        let stored = run.read_test().ok()?.plan;
-        let is_same = stored.steps() == plan.steps()
-            && stored.cluster == plan.cluster
-            && stored.client == plan.client
-            && stored.topic_config == plan.topic_config
-            && stored.queue == plan.queue;
-        is_same.then_some(run)
+        self.locate(plan).1
     }
 
     fn needs_run(&self, plan: &Plan) -> bool {
         let verdict = self.stored(plan).and_then(|run| run.read_verdict().ok().flatten());
         verdict.is_none_or(|verdict| verdict.valid == Validity::Unknown)
     }
+}
+
+fn is_same_test(stored: &Plan, plan: &Plan) -> bool {
+    stored.steps() == plan.steps()
+        && stored.cluster == plan.cluster
+        && stored.client == plan.client
+        && stored.topic_config == plan.topic_config
+        && stored.queue == plan.queue
 }
 
 fn unsupported(plan: &Plan) -> Option<&str> {
@@ -59,20 +74,26 @@ fn unsupported(plan: &Plan) -> Option<&str> {
 /// Plays each scenario that has no conclusive stored run. Returns the error of the first run whose
 /// cluster could not be started.
 pub async fn play_missing(sides: &[Side], jobs: usize) -> Result<Option<Failure>, Failure> {
-    let mut missing = Vec::new();
+    let mut wanted = Vec::new();
     for (index, baseline) in sides[0].plans.iter().enumerate() {
         let mut plans: Vec<_> = sides.iter().map(|side| (side, &side.plans[index])).collect();
         plans.retain(|(_, plan)| unsupported(plan).is_none());
         if unsupported(baseline).is_none() && plans.len() > 1 {
-            missing.extend(plans.into_iter().filter(|(side, plan)| side.needs_run(plan)));
+            wanted.extend(plans);
         }
+    }
+    let (missing, reused): (Vec<_>, Vec<_>) =
+        wanted.into_iter().partition(|(side, plan)| side.needs_run(plan));
+    if !reused.is_empty() {
+        let (reused, missing) = (reused.len(), missing.len());
+        info!("stored runs that are reused, with their own seeds: {reused}; to play: {missing}");
     }
     let (mut finished, mut unavailable) = (0, None);
     // Create jobs lazily, because each one deletes the run that it replaces.
     let pending = missing
         .iter()
         .enumerate()
-        .map(|(index, (side, plan))| Ok((index, plan_job(plan, side.dir.join(&plan.name))?)));
+        .map(|(index, (side, plan))| Ok((index, plan_job(plan, side.locate(plan).0)?)));
     repeat(pending, jobs, &Interrupts::watch()?, |index, record| {
         let (side, plan) = missing[index];
         finished += 1;
