@@ -40,8 +40,8 @@ pub struct Log {
     pub(super) start: Offset,
     pub(super) end: Offset,
     pub(super) synced_end: Offset,
-    /// Bytes appended since the last fsync began.
-    pub(super) dirty_bytes: usize,
+    /// Bytes appended that no fsync or writeback has covered. A truncation does not lower it.
+    pub(super) dirty_bytes: u64,
     /// First dirty offset for compaction.
     pub(super) cleaned_to: Offset,
     /// Number of truncations.
@@ -98,10 +98,6 @@ impl Log {
     /// Returns the offset below which all records are durable.
     pub const fn synced_end(&self) -> Offset {
         self.synced_end
-    }
-
-    pub(crate) const fn dirty_bytes(&self) -> usize {
-        self.dirty_bytes
     }
 
     /// The leader epoch cache (R21).
@@ -214,7 +210,7 @@ impl Log {
             segment.note(batch, position, interval);
             self.epochs_unwritten |= self.epochs.assign(batch.leader_epoch, batch.base_offset);
             self.end = batch.next_offset();
-            self.dirty_bytes += batch.bytes;
+            self.dirty_bytes += batch.bytes as u64;
         }
         Ok(found.into_iter().map(|(_, batch)| batch).collect())
     }

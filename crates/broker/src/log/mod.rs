@@ -9,6 +9,7 @@
 //! | one segment: records, offset index, time index | [`segment`] |
 //! | all segments: append, roll, truncate, retention | [`log`] |
 //! | changing files outside the owner's lock | `fork` |
+//! | writing a busy log to disk ahead of the kernel | `writeback` |
 //! | reading | `read` |
 //! | file ranges for sendfile | `slice` |
 //! | scanning a segment, rebuilding its indexes | `scan` |
@@ -44,6 +45,7 @@ mod slice;
 mod swap;
 mod transaction_filter;
 pub mod validate;
+mod writeback;
 
 use std::io;
 use std::path::PathBuf;
@@ -62,6 +64,7 @@ pub use recover::RecoveryReport;
 pub use slice::LogSlice;
 pub use transaction_filter::AbortedTransaction;
 pub use validate::{RejectedRecord, ValidationError, validate_from_producer};
+pub(crate) use writeback::Writeback;
 
 /// The configuration of a log.
 #[derive(Clone, Debug, PartialEq)]

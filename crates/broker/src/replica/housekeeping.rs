@@ -46,8 +46,9 @@ pub(super) fn start(replicas: &Arc<Replicas>) {
         }
     });
     every(WRITEBACK_CHECK, replicas, |replicas| {
-        let synced = replicas.all().iter().try_for_each(|partition| partition.write_back());
-        log_failure("cannot flush a busy log", synced.map_err(StoreError::broken));
+        for partition in replicas.all() {
+            log_failure("cannot write back a busy log", partition.write_back());
+        }
     });
     every(times.compaction_check, replicas, compact);
     every(times.retention_check, replicas, |replicas| {

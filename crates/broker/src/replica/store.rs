@@ -14,7 +14,8 @@ use crate::log::batch::{place, stamp};
 use crate::log::compaction::{Compacted, Compaction};
 use crate::log::{
     AbortedTransaction, Batch, Log, LogDirectory, LogError, LogSettings, LogSlice, Marker,
-    OffsetCheckpoint, ProducerEpoch, SyncTicket, ValidationError, validate_from_producer,
+    OffsetCheckpoint, ProducerEpoch, SyncTicket, ValidationError, Writeback,
+    validate_from_producer,
 };
 use crate::producers::{
     BatchFacts, Guard, PartitionTransactions, ProducerDescription, ProducerStates, SequenceError,
@@ -266,11 +267,8 @@ impl Store {
             && now.since(self.flushed_at) >= self.log.settings().flush_ms
     }
 
-    /// Returns true if so much is unsynced that the log should be flushed early. The kernel would
-    /// otherwise write back gigabytes at once, and appends would wait for that.
-    pub(super) const fn needs_writeback(&self) -> bool {
-        const MAX_DIRTY_BYTES: usize = 4 << 20;
-        self.log.dirty_bytes() >= MAX_DIRTY_BYTES
+    pub(super) fn begin_writeback(&mut self) -> Option<Writeback> {
+        self.log.begin_writeback()
     }
 
     /// Appends a batch as leader. For a duplicate, returns the original offsets, or an empty range

@@ -10,7 +10,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::admin::metrics::Summary;
 use crate::clock;
-use crate::log::{SyncTicket, checkpoint};
+use crate::log::{SyncTicket, Writeback, checkpoint};
 use crate::producers::{ProducerDescription, ProducerSummary};
 use crate::replica::partition::{Partition, Role};
 use crate::replica::store::{Store, StoreError};
@@ -60,10 +60,10 @@ impl Partition {
         if self.recovery_point() < self.progress().log_end { self.sync() } else { Ok(()) }
     }
 
-    /// Calls [`Self::sync`] if [`Store::needs_writeback`].
-    pub(super) fn write_back(&self) -> Result<(), String> {
-        let is_needed = self.lock().store.needs_writeback();
-        if is_needed { self.sync() } else { Ok(()) }
+    /// Writes the log's tail to disk if the log is busy. Blocks on disk I/O.
+    pub(super) fn write_back(&self) -> Result<(), StoreError> {
+        let writeback = self.lock().store.begin_writeback();
+        Ok(writeback.map_or(Ok(()), Writeback::run)?)
     }
 
     /// Queues an fsync if `flush.ms` has elapsed.

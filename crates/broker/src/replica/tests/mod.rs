@@ -516,22 +516,3 @@ fn log_is_flushed_according_to_flush_messages_and_flush_ms() {
     assert!(!store.is_flush_due(now));
     assert!(store.is_flush_due(now + 1_000));
 }
-
-#[test]
-fn busy_log_is_flushed_without_delaying_its_writes() {
-    let disk = tempfile::tempdir().unwrap();
-    let directory = LogDirectory::open(disk.path(), NodeId(1), "c").unwrap();
-    let id = PartitionId { topic: TopicId(Uuid::from_u128(1)), index: 0 };
-    let mut store = Store::open(&directory, "t", id, &LogSettings::default()).unwrap();
-    let mut bytes = 0;
-    while bytes < 4 << 20 {
-        assert!(!store.needs_writeback(), "{bytes}");
-        let next = batch(store.log_end().0, 1, 50);
-        store.append_fetched(&next).unwrap();
-        bytes += next.len();
-    }
-    assert!(store.needs_writeback() && !store.awaits_flush(store.log_end()));
-    store.sync_now().unwrap();
-    store.append_fetched(&batch(store.log_end().0, 1, 1)).unwrap();
-    assert!(!store.needs_writeback());
-}
