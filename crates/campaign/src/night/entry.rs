@@ -79,6 +79,18 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// Adds the results of a series, which is inconclusive if it judged no experiment. Its traces
+    /// and unreached experiments are valid runs, but test no fault.
+    pub(super) fn with_experiments(mut self, experiments: Option<Coverage>) -> Self {
+        let is_untested = experiments.as_ref().is_some_and(|it| !it.has_verdicts());
+        if is_untested && self.outcome == Outcome::Passed {
+            self.outcome = Outcome::Unknown;
+            "no experiment was judged".clone_into(&mut self.detail);
+            self.assessment.classes.clear();
+        }
+        Self { experiments, ..self }
+    }
+
     /// Returns true if the run is unknown because none of its findings was confirmed.
     pub(crate) fn is_unconfirmed(&self) -> bool {
         self.outcome == Outcome::Unknown && !self.assessment.unconfirmed.is_empty()

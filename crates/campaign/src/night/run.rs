@@ -138,13 +138,13 @@ pub async fn run(
         }
         let (cell, dir) = (&night.cells[planned.cell], record.dir.clone());
         let figures = if cell.kind == Kind::Test { figures(dir.clone()).await } else { None };
-        let entry =
-            Entry { ended_ms: spent_ms(), figures, experiments, ..entry(cell, planned, record) };
+        let entry = Entry { ended_ms: spent_ms(), figures, ..entry(cell, planned, record) };
         if entry.outcome == Outcome::Passed {
             strip(&dir);
         } else {
             archive.keep(&dir, entry.priority()).await;
         }
+        let entry = entry.with_experiments(experiments);
         entry.write(&dir)?;
         agenda.record(planned.cell, entry.outcome);
         done.push(entry);

@@ -197,6 +197,28 @@ fn cell_without_a_verdict_makes_the_night_unknown_unless_it_is_optional() {
 }
 
 #[test]
+fn experiments_cell_passes_only_if_an_experiment_was_judged() {
+    let cells = cells("systems = [\"highwater\"]\nexperiments = true");
+    let series = |tally: &str, findings: &[&str]| {
+        let coverage = serde_json::from_str(tally).unwrap();
+        entry_of("highwater experiments", record(findings)).with_experiments(Some(coverage))
+    };
+    for (last, expected) in [
+        (series("{}", &[]), Outcome::Unknown),
+        (series(r#"{"unreached": 3}"#, &[]), Outcome::Unknown),
+        (series(r#"{"unreached": 2, "judged": 1}"#, &[]), Outcome::Passed),
+        (series("{}", &["lost-write"]), Outcome::Failed),
+    ] {
+        let tonight = [entry_of("highwater", record(&[])), series("{}", &[]), last];
+        let summary = summary(&cells, &tonight, &[], frame());
+        assert_eq!(summary.outcome, expected);
+        let is_explained = text(&summary).contains("no experiment was judged");
+        assert_eq!(is_explained, expected == Outcome::Unknown);
+        assert_eq!(summary.cells[1].classes.is_empty(), expected == Outcome::Unknown);
+    }
+}
+
+#[test]
 fn night_of_optional_cells_needs_one_verdict_and_fails_on_a_finding() {
     let cells = cells("systems=['kafka']\n[[optional]]");
     let empty = summary(&cells, &[], &[], frame());
