@@ -1,71 +1,40 @@
 //! Checks a history for anomalies and produces a verdict.
 #![forbid(unsafe_code)]
 
-mod anomaly;
-mod application;
-mod check_report;
+mod algorithms;
 mod checks;
-mod citations;
-mod class;
-mod compaction;
 mod compat;
-mod cursor;
-mod custom;
-mod delivery;
 mod diagnosis;
-mod epoch_bumps;
-mod event_times;
-mod exhaustive;
-mod expected_loss;
-mod findings;
-mod graph;
-mod headline;
-mod horizon;
-mod ledger;
-mod log_ends;
-mod logged_reads;
-mod losses;
-mod lost_records;
-mod min_isr;
-mod order;
-mod parallel;
-mod passes;
+mod model;
 mod permissions;
-mod producers;
-mod ranks;
-mod removal;
-mod search;
-mod starvation;
 mod stats;
-mod survival;
-mod topic_ids;
 mod verdict;
 mod windows;
 
-pub use application::ledger::{ApplicationLedger, FailoverLedger};
-pub use check_report::{CheckReport, CheckStatus};
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use checks::asked_in;
+pub use checks::custom::{CustomChecker, CustomFindings};
 pub use checks::{ANOMALIES, Violation, is_gray_box, violations};
-pub use class::Class;
-pub use custom::{CustomChecker, CustomFindings};
-pub use event_times::times_of;
-pub use exhaustive::{MAX_OCCURRENCES, judge_exhaustively};
-pub use ledger::{Ledger, TransactionLedger};
-pub use lost_records::{LostRecord, lost_records};
+pub use model::application::ledger::{ApplicationLedger, FailoverLedger};
 pub use permissions::UsedPermission;
 pub use stats::{
     Availability, FaultWindow, FunctionStats, GapTracker, KeyStats, Latency, Outcomes, RealtimeLag,
     Stats, cluster_gaps, partition_gaps,
 };
+pub use verdict::check_report::{CheckReport, CheckStatus};
+pub use verdict::class::Class;
+pub use verdict::event_times::times_of;
+pub use verdict::exhaustive::{MAX_OCCURRENCES, judge_exhaustively};
+pub use verdict::ledger::{Ledger, TransactionLedger};
+pub use verdict::lost_records::{LostRecord, lost_records};
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity, Verdict};
 pub use windows::{CheckedWindow, Windowing, check_in_windows};
 
 /// Items that only Highwater's own crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::anomaly::definition_of;
     pub use crate::checks::reader_of;
+    pub use crate::verdict::anomaly::definition_of;
 
     pub mod diagnosis {
         pub use crate::diagnosis::*;
@@ -78,10 +47,12 @@ use std::thread;
 
 use history::{History, ReadError};
 
+use algorithms::parallel;
 use checks::built_in;
-use findings::Findings;
-use order::Orders;
+use model::order::Orders;
 use stats::{PartitionStats, Readers};
+use verdict::findings::Findings;
+use verdict::{citations, event_times};
 
 /// Reads a plain or compressed history and checks it. The verdict depends only on the history, and
 /// is unknown for an empty one.

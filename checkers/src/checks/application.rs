@@ -12,19 +12,19 @@ use history::internal::application::{Guarantee, Mode, Settled};
 use history::source::printable;
 
 use super::checker::{Checker, overall};
-use crate::anomaly::AnomalyKind;
-use crate::application::failover::{self, Resumption};
-use crate::application::fate::{
+use crate::model::application::failover::{self, Resumption};
+use crate::model::application::fate::{
     Fate, Fates, Gap, Loss, Range, stalled_source, unconfirmed_idleness,
 };
-use crate::application::ledger::ApplicationLedger;
-use crate::application::observations::{Observations, Record, Sighting};
-use crate::application::order::{self, Inversion};
-use crate::class::Class;
-use crate::findings::Findings;
-use crate::ledger::counted;
-use crate::order::Orders;
+use crate::model::application::ledger::ApplicationLedger;
+use crate::model::application::observations::{Observations, Record, Sighting};
+use crate::model::application::order::{self, Inversion};
+use crate::model::order::Orders;
 use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+use crate::verdict::ledger::counted;
 
 /// The checker's name, with which the ids of its checks start.
 pub(crate) const NAME: &str = "application";

@@ -2,13 +2,13 @@
 
 use history::{Capability, History};
 
-use crate::anomaly::AnomalyKind;
-use crate::findings::Findings;
-use crate::ledger::Ledger;
-use crate::order::{Orders, PartitionOrder};
+use crate::model::order::{Orders, PartitionOrder};
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::findings::Findings;
+use crate::verdict::ledger::Ledger;
 
 /// A checker's entry point. The variant determines which input the checker receives.
-pub(super) enum Scope {
+pub(crate) enum Scope {
     /// One partition. Partitions are checked in parallel.
     Partition(fn(&PartitionOrder<'_>, &mut Findings)),
     /// All partitions.
@@ -18,26 +18,26 @@ pub(super) enum Scope {
 }
 
 /// A checker's entry point and metadata.
-pub(super) struct Checker {
+pub(crate) struct Checker {
     /// The name used in verdicts.
-    pub(super) name: &'static str,
+    pub(crate) name: &'static str,
     /// The anomalies that the checker can report.
-    pub(super) anomalies: &'static [AnomalyKind],
-    pub(super) scope: Scope,
+    pub(crate) anomalies: &'static [AnomalyKind],
+    pub(crate) scope: Scope,
     /// True if the checker uses observer events rather than client operations.
-    pub(super) is_gray_box: bool,
+    pub(crate) is_gray_box: bool,
     /// A capability without which the checker is skipped.
-    pub(super) requires: Option<Capability>,
+    pub(crate) requires: Option<Capability>,
 }
 
 impl Checker {
     /// Restricts the checker to systems that have `capability`.
-    pub(super) const fn requiring(self, capability: Capability) -> Self {
+    pub(crate) const fn requiring(self, capability: Capability) -> Self {
         Self { requires: Some(capability), ..self }
     }
 
     /// Returns the reason why the checker does not apply to the history's system, if any.
-    pub(super) fn skip_reason(&self, history: &History) -> Option<String> {
+    pub(crate) fn skip_reason(&self, history: &History) -> Option<String> {
         let (system, required) = history.system.as_ref().zip(self.requires)?;
         (!system.capabilities.contains(&required))
             .then(|| format!("{} does not have the capability {required}", system.name))
@@ -45,7 +45,7 @@ impl Checker {
 }
 
 /// Defines a checker that runs on each partition independently.
-pub(super) const fn per_partition(
+pub(crate) const fn per_partition(
     name: &'static str,
     anomalies: &'static [AnomalyKind],
     check: fn(&PartitionOrder<'_>, &mut Findings),
@@ -54,7 +54,7 @@ pub(super) const fn per_partition(
 }
 
 /// Defines a checker that runs once on the whole history.
-pub(super) const fn overall(
+pub(crate) const fn overall(
     name: &'static str,
     anomalies: &'static [AnomalyKind],
     check: fn(&Orders<'_>, &History, &mut Findings),
@@ -63,7 +63,7 @@ pub(super) const fn overall(
 }
 
 /// Defines a checker that relies on observer or nemesis events.
-pub(super) const fn gray_box(
+pub(crate) const fn gray_box(
     name: &'static str,
     anomalies: &'static [AnomalyKind],
     check: fn(&Orders<'_>, &History, &mut Findings),
@@ -72,6 +72,6 @@ pub(super) const fn gray_box(
 }
 
 /// Returns true if the history names a system, and that system does not have `capability`.
-pub(super) fn lacks(history: &History, capability: Capability) -> bool {
+pub(crate) fn lacks(history: &History, capability: Capability) -> bool {
     history.system.as_ref().is_some_and(|system| !system.capabilities.contains(&capability))
 }

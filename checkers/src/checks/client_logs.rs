@@ -9,12 +9,12 @@ use history::source::Origin;
 use history::{History, Outcome};
 
 use super::checker::{Checker, Scope, per_partition};
-use crate::anomaly::AnomalyKind;
-use crate::class::Class;
-use crate::findings::Findings;
-use crate::ledger::{Ledger, RecordState, counted};
-use crate::logged_reads::{Acknowledged, Fate, fates, is_timed};
-use crate::order::PartitionOrder;
+use crate::model::logged_reads::{Acknowledged, Fate, fates, is_timed};
+use crate::model::order::PartitionOrder;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+use crate::verdict::ledger::{Ledger, RecordState, counted};
 use crate::verdict::{Example, Validity};
 
 const SURVIVAL: Checker =

@@ -3,72 +3,19 @@
 //! Each `CHECKER` lists the anomalies that it can report, and `anomaly.rs` defines them. A
 //! checker that panics has an unknown result, and the others still run.
 
-mod aborted_read;
-mod admin;
-mod after_recovery;
 pub(crate) mod application;
 mod checker;
-mod client_driver;
-mod client_errors;
 mod client_logs;
-mod committed_prefix;
-mod conformance;
 mod coverage;
-mod cycles;
-mod deposed_leader;
-mod disks;
-mod duplicate;
-mod early_high_watermark;
-mod events;
-mod expectation;
-mod exposure;
-mod extra_ledger;
-mod extra_topics;
-mod extra_unacknowledged;
-mod fenced_commit;
-mod fetch_sessions;
-mod final_ends;
-mod final_offsets;
-mod inconsistent_offsets;
-mod isr_changes;
-mod isr_thrash;
-mod leader_epoch_caches;
-mod lost_write;
-mod node_exits;
-mod node_logs;
-mod observations;
-mod offset_commit;
-mod poll_order;
-mod precommitted_read;
-mod producer_order;
-mod raw_fetch;
-mod read_origin;
-mod read_replicas;
-mod readable_offsets;
-mod realtime_order;
-mod reassignments;
-mod record_integrity;
-mod recovery;
-mod replica_state;
-mod send_order;
-mod sequence_refused;
-mod served_batches;
-mod settled_lookups;
-mod shortage;
-mod sluggish;
-mod start_position;
-mod stuck_group;
-mod stuck_shutdown;
-mod tiered_storage;
-mod timeouts;
-mod torn_txn;
+pub(crate) mod custom;
+mod durability;
+mod groups;
+mod liveness;
+mod protocol;
+mod records;
+mod replication;
 mod transactions;
-mod unconfirmed_hooks;
-mod under_replicated;
-mod vanished;
-mod waits;
-mod writable;
-mod wrong_assignment;
+mod visibility;
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -76,51 +23,51 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
 use checker::{Checker, Scope};
-pub(crate) use client_driver::NAME as CLIENT_DRIVER;
-#[allow(deprecated, reason = "kept for compatibility")]
-pub use conformance::asked_in;
-pub use events::reader_of;
-pub use expectation::{Violation, violations};
-pub(crate) use exposure::{NAME as EXPOSURE, NO_FAULT};
+pub(crate) use coverage::client_driver::NAME as CLIENT_DRIVER;
+pub use coverage::events::reader_of;
+pub(crate) use coverage::exposure::{NAME as EXPOSURE, NO_FAULT};
 use history::History;
+pub use liveness::expectation::{Violation, violations};
+#[allow(deprecated, reason = "kept for compatibility")]
+pub use protocol::conformance::asked_in;
 pub(crate) use transactions::outcomes::NAME as TXN_OUTCOMES;
 
-use crate::class::Class;
-use crate::custom::{self, CustomChecker};
-use crate::findings::Findings;
-use crate::order::{Orders, PartitionOrder};
-use crate::parallel::map_parallel;
+use crate::algorithms::parallel::map_parallel;
+use crate::model::order::{Orders, PartitionOrder};
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
 use crate::verdict::{CheckerReport, Validity, Verdict};
+use custom::CustomChecker;
 
 /// All checkers, in execution order.
 const CHECKERS: &[&Checker] = &[
-    &inconsistent_offsets::CHECKER,
-    &duplicate::CHECKER,
-    &lost_write::CHECKER,
-    &aborted_read::CHECKER,
-    &read_origin::CHECKER,
-    &precommitted_read::CHECKER,
-    &client_errors::CHECKER,
-    &record_integrity::CHECKER,
-    &poll_order::CHECKER,
-    &start_position::CHECKER,
-    &send_order::CHECKER,
-    &producer_order::CHECKER,
-    &realtime_order::CHECKER,
-    &sequence_refused::CHECKER,
-    &extra_topics::CHECKER,
-    &settled_lookups::CHECKER,
-    &after_recovery::CHECKER,
-    &conformance::CHECKER,
-    &fenced_commit::CHECKER,
-    &stuck_group::CHECKER,
-    &wrong_assignment::CHECKER,
-    &admin::CHECKER,
-    &observations::CHECKER,
-    &sluggish::CHECKER,
-    &vanished::CHECKER,
-    &torn_txn::CHECKER,
-    &cycles::CHECKER,
+    &records::inconsistent_offsets::CHECKER,
+    &records::duplicate::CHECKER,
+    &durability::lost_write::CHECKER,
+    &records::aborted_read::CHECKER,
+    &records::read_origin::CHECKER,
+    &transactions::precommitted_read::CHECKER,
+    &records::client_errors::CHECKER,
+    &records::record_integrity::CHECKER,
+    &records::poll_order::CHECKER,
+    &records::start_position::CHECKER,
+    &records::send_order::CHECKER,
+    &records::producer_order::CHECKER,
+    &records::realtime_order::CHECKER,
+    &protocol::sequence_refused::CHECKER,
+    &durability::extra_topics::CHECKER,
+    &protocol::settled_lookups::CHECKER,
+    &protocol::after_recovery::CHECKER,
+    &protocol::conformance::CHECKER,
+    &groups::fenced_commit::CHECKER,
+    &groups::stuck_group::CHECKER,
+    &groups::wrong_assignment::CHECKER,
+    &protocol::admin::CHECKER,
+    &protocol::observations::CHECKER,
+    &liveness::sluggish::CHECKER,
+    &visibility::vanished::CHECKER,
+    &transactions::torn_txn::CHECKER,
+    &transactions::cycles::CHECKER,
     &transactions::outcomes::CHECKER,
     &transactions::zombie::CHECKER,
     &transactions::atomic_offsets::CHECKER,
@@ -130,37 +77,37 @@ const CHECKERS: &[&Checker] = &[
     &transactions::hanging::CHECKER,
     &transactions::closing::CHECKER,
     &application::CHECKER,
-    &recovery::CHECKER,
-    &replica_state::CHECKER,
-    &committed_prefix::CHECKER,
-    &final_ends::HIGH_WATERMARK,
-    &final_ends::LOG_START,
-    &final_ends::LOG_END,
-    &leader_epoch_caches::CHECKER,
-    &raw_fetch::CHECKER,
-    &served_batches::CHECKER,
-    &fetch_sessions::CHECKER,
-    &read_replicas::CHECKER,
-    &deposed_leader::CHECKER,
-    &reassignments::CHECKER,
-    &node_logs::CHECKER,
-    &node_exits::CHECKER,
-    &tiered_storage::CHECKER,
-    &isr_changes::CHECKER,
-    &early_high_watermark::CHECKER,
-    &stuck_shutdown::CHECKER,
-    &isr_thrash::CHECKER,
-    &offset_commit::CHECKER,
-    &under_replicated::CHECKER,
-    &disks::CHECKER,
-    &writable::CHECKER,
-    &readable_offsets::CHECKER,
-    &final_offsets::CHECKER,
-    &coverage::CHECKER,
-    &events::CHECKER,
-    &exposure::CHECKER,
-    &client_driver::CHECKER,
-    &shortage::CHECKER,
+    &liveness::recovery::CHECKER,
+    &replication::replica_state::CHECKER,
+    &visibility::committed_prefix::CHECKER,
+    &durability::final_ends::HIGH_WATERMARK,
+    &durability::final_ends::LOG_START,
+    &durability::final_ends::LOG_END,
+    &replication::leader_epoch_caches::CHECKER,
+    &visibility::raw_fetch::CHECKER,
+    &visibility::served_batches::CHECKER,
+    &protocol::fetch_sessions::CHECKER,
+    &protocol::read_replicas::CHECKER,
+    &replication::deposed_leader::CHECKER,
+    &replication::reassignments::CHECKER,
+    &replication::node_logs::CHECKER,
+    &liveness::node_exits::CHECKER,
+    &coverage::tiered_storage::CHECKER,
+    &replication::isr_changes::CHECKER,
+    &visibility::early_high_watermark::CHECKER,
+    &liveness::stuck_shutdown::CHECKER,
+    &replication::isr_thrash::CHECKER,
+    &groups::offset_commit::CHECKER,
+    &visibility::under_replicated::CHECKER,
+    &replication::disks::CHECKER,
+    &liveness::writable::CHECKER,
+    &liveness::readable_offsets::CHECKER,
+    &coverage::final_offsets::CHECKER,
+    &coverage::evidence::CHECKER,
+    &coverage::events::CHECKER,
+    &coverage::exposure::CHECKER,
+    &coverage::client_driver::CHECKER,
+    &coverage::shortage::CHECKER,
 ];
 
 /// The sorted names of all anomalies. `docs/reference/anomalies.md` defines them.
@@ -227,12 +174,12 @@ impl Suite<'_> {
         let recorded = history.run_config.iter().flat_map(|config| &config.allow);
         let mut verdict =
             Verdict { allowed: recorded.chain(allow).cloned().collect(), ..Verdict::default() };
-        verdict.client = client_driver::client_name(history);
-        let exhausted = shortage::host_was_exhausted(history);
+        verdict.client = coverage::client_driver::client_name(history);
+        let exhausted = coverage::shortage::host_was_exhausted(history);
         let mut report = |name: &str, mut findings: Findings| {
             if exhausted {
                 findings.excuse("the host ran out of resources");
-            } else if client_driver::has_failed(history) {
+            } else if coverage::client_driver::has_failed(history) {
                 findings.excuse("the client driver failed");
             }
             findings.allow(&verdict.allowed);
@@ -377,7 +324,7 @@ mod tests {
         let history = History::read(lines.as_bytes()).unwrap();
         let orders = Orders::new(&history);
         let crashing = per_partition("crashing", &[], crashes);
-        let checkers = [&crashing, &aborted_read::CHECKER];
+        let checkers = [&crashing, &records::aborted_read::CHECKER];
         let alone = run_all(&checkers[..1], &orders, &history);
         assert_eq!(alone.valid, Validity::Unknown);
         assert_eq!(

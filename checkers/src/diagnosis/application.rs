@@ -13,13 +13,13 @@ use history::{Effect, History};
 
 use super::faults::Fault;
 use super::finding::{Basis, Conclusion, Diagnosis};
-use crate::anomaly::AnomalyKind;
-use crate::application::fate::{Fate, Fates, Loss, Range};
-use crate::application::observations::{Record, Sample, Sighting};
-use crate::application::order::Inversion;
-use crate::application::{failover, order};
 use crate::checks::application::{NAME, anomaly_of, example, idle_time, instance_state};
 use crate::checks::application::{inverted, silent_source, skipped};
+use crate::model::application::fate::{Fate, Fates, Loss, Range};
+use crate::model::application::observations::{Record, Sample, Sighting};
+use crate::model::application::order::Inversion;
+use crate::model::application::{failover, order};
+use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Verdict};
 
 /// How long a record or an offset may stay in a client's buffer: Kafka's default

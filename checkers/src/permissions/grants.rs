@@ -327,10 +327,13 @@ fn retention(history: &History, permissions: &mut Vec<Permission>) {
     }
     let topics: BTreeSet<&str> = history.names.iter().map(super::topic_of).collect();
     for topic in topics {
-        permissions.extend(crate::compaction::tombstone_retention_ms(history, topic).map(|ms| {
-            let (scope, size) = (Scope::Topic(topic.into()), Size::Superseded { tombstone_ms: ms });
-            Permission::new(Act::Compact, "cleanup.policy=compact", scope, size)
-        }));
+        permissions.extend(crate::model::compaction::tombstone_retention_ms(history, topic).map(
+            |ms| {
+                let (scope, size) =
+                    (Scope::Topic(topic.into()), Size::Superseded { tombstone_ms: ms });
+                Permission::new(Act::Compact, "cleanup.policy=compact", scope, size)
+            },
+        ));
     }
     permissions.extend(config.offsets_retention_ms.map(|ms| {
         let cause = "offsets.retention.minutes";

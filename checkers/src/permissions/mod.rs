@@ -4,7 +4,7 @@
 //! fault that took effect or may have. It is limited to a [`Scope`], a time interval and a [`Size`].
 //! `grants.rs` derives all permissions from the history, and no checker reads faults or configs to
 //! excuse such an anomaly itself. A checker that relies on a permission calls
-//! [`Findings::waive`](crate::findings::Findings::waive), so that the verdict lists it.
+//! [`Findings::waive`](crate::verdict::findings::Findings::waive), so that the verdict lists it.
 //!
 //! Invariants:
 //!

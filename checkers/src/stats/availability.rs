@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use history::{History, KeyLog, Operation, Outcome};
 
 use super::Availability;
-use crate::order::recorded_txn;
+use crate::model::order::recorded_txn;
 
 /// The number of event indices that are sorted at a time.
 const SORT_WINDOW: u32 = 1 << 15;

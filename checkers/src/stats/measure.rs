@@ -10,8 +10,8 @@ use super::availability::{longest_cluster_gap, longest_partition_gap};
 use super::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats, lag,
 };
-use crate::order::PartitionOrder;
-use crate::parallel::{join, map_parallel};
+use crate::algorithms::parallel::{join, map_parallel};
+use crate::model::order::PartitionOrder;
 use history::internal::fault::{Fault, FaultOutcome, Moment};
 
 /// Significant digits of the latency histograms, which support at most five.

@@ -2,13 +2,13 @@
 
 use history::{At, History, Outcome, TxnClosingValue};
 
-use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
-use crate::checks::timeouts::{CLIENT_STOPPED, unconfirmed_timeout};
-use crate::class::Class;
-use crate::findings::Findings;
-use crate::order::{Orders, recorded_txn};
+use crate::checks::liveness::timeouts::{CLIENT_STOPPED, unconfirmed_timeout};
+use crate::model::order::{Orders, recorded_txn};
 use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
 
 const CHECK: &str = "recovery.commits-transactions";
 

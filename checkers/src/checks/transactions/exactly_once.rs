@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{At, CommittedValue, History, OpId, Operation, Outcome, Sent};
 
 use super::final_read::FinalRead;
-use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
-use crate::class::Class;
-use crate::delivery::{Delivery, Visibility, delivery};
-use crate::findings::Findings;
-use crate::order::{Orders, PartitionOrder};
+use crate::model::delivery::{Delivery, Visibility, delivery};
+use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
 
 const CHECK: &str = "transactions.exactly-once";
 

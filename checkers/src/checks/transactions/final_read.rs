@@ -2,8 +2,8 @@
 
 use history::{Operation, Sent};
 
-use crate::order::PartitionOrder;
-use crate::passes::Start;
+use crate::model::order::PartitionOrder;
+use crate::model::passes::Start;
 
 /// The furthest point that a read from the log start reached after the horizon.
 pub(super) struct FinalRead {

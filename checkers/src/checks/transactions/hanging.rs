@@ -3,14 +3,14 @@
 
 use history::{At, History, LsoWaitValue};
 
-use crate::anomaly::AnomalyKind;
 use crate::checks::checker::{Checker, overall};
-use crate::checks::timeouts::unconfirmed_timeout;
-use crate::class::Class;
-use crate::findings::Findings;
-use crate::order::Orders;
+use crate::checks::liveness::timeouts::unconfirmed_timeout;
+use crate::model::order::Orders;
 use crate::permissions::{Skew, Subject};
 use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
 
 const CHECK: &str = "recovery.transactions-end";
 

@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use history::{At, LsoValue, NEVER, Sent, TxnEnd};
 
-use crate::anomaly::AnomalyKind;
+use crate::algorithms::search::partition_point_near;
 use crate::checks::checker::{Checker, per_partition};
-use crate::findings::Findings;
-use crate::order::PartitionOrder;
+use crate::model::order::PartitionOrder;
 use crate::permissions::{Act, Permission, Subject};
-use crate::search::partition_point_near;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(in crate::checks) const CHECKER: Checker = per_partition(

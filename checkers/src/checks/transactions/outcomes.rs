@@ -5,10 +5,10 @@ use history::{History, OpId, Outcome, TxnWorkloadValue};
 
 use super::final_read::FinalRead;
 use crate::checks::checker::{Checker, overall};
-use crate::class::Class;
-use crate::findings::Findings;
-use crate::ledger::{TransactionLedger, counted};
-use crate::order::{Orders, PartitionOrder, recorded_txn};
+use crate::model::order::{Orders, PartitionOrder, recorded_txn};
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+use crate::verdict::ledger::{TransactionLedger, counted};
 
 pub(crate) const NAME: &str = "txn-outcomes";
 

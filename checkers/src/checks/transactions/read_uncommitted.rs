@@ -3,14 +3,16 @@
 
 use history::{KeyLog, Outcome};
 
-use crate::anomaly::AnomalyKind;
-use crate::checks::aborted_read::{self};
 use crate::checks::checker::{Checker, per_partition};
-use crate::checks::{duplicate, inconsistent_offsets, poll_order, read_origin, start_position};
-use crate::compaction::may_rewrite;
-use crate::findings::Findings;
-use crate::order::{PartitionOrder, ValueId};
+use crate::checks::records::aborted_read::{self};
+use crate::checks::records::{
+    duplicate, inconsistent_offsets, poll_order, read_origin, start_position,
+};
+use crate::model::compaction::may_rewrite;
+use crate::model::order::{PartitionOrder, ValueId};
 use crate::verdict::Validity;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::findings::Findings;
 
 pub(in crate::checks) const CHECKER: Checker = per_partition(
     "read-uncommitted",

@@ -1,0 +1,6 @@
+//! Algorithms and data structures that know nothing about Kafka.
+
+pub(crate) mod graph;
+pub(crate) mod parallel;
+pub(crate) mod ranks;
+pub(crate) mod search;

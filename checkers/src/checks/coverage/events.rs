@@ -1,0 +1,141 @@
+//! Makes sure that no event of a run goes unread.
+//!
+//! Every kind of observer event is either read by a checker or declared harmless, in one exhaustive
+//! match. In a run of our own, an event of an unknown kind makes the verdict unknown. An imported
+//! history may contain other tools' events, which the verdict lists as not checked.
+
+use history::History;
+use history::internal::ObserverKind as Kind;
+use history::source::printable;
+
+use crate::checks::checker::{Checker, overall};
+use crate::model::order::Orders;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+
+const CHECK: &str = "events.classified";
+
+/// The maximum number of event names in one message.
+const MAX_NAMES: usize = 8;
+
+pub(crate) const CHECKER: Checker = overall("events", &[], check);
+
+/// What becomes of the events of one kind.
+enum Use {
+    /// This checker reads them. Others may, too.
+    Checked(&'static Checker),
+    /// They cannot show a violation, for this reason.
+    Harmless(&'static str),
+}
+
+const fn use_of(kind: Kind) -> Use {
+    match kind {
+        Kind::Recovery | Kind::Wait => Use::Checked(&crate::checks::liveness::recovery::CHECKER),
+        Kind::Probe => Use::Checked(&crate::checks::replication::replica_state::CHECKER),
+        Kind::Fetch => Use::Checked(&crate::checks::visibility::raw_fetch::CHECKER),
+        Kind::FollowerFetch => Use::Checked(&crate::checks::visibility::served_batches::CHECKER),
+        Kind::SessionFetch => Use::Checked(&crate::checks::protocol::fetch_sessions::CHECKER),
+        Kind::ReadReplica => Use::Checked(&crate::checks::protocol::read_replicas::CHECKER),
+        Kind::Assignment => Use::Checked(&crate::checks::replication::reassignments::CHECKER),
+        Kind::DeposedLeader => Use::Checked(&crate::checks::replication::deposed_leader::CHECKER),
+        Kind::NodeLog => Use::Checked(&crate::checks::replication::node_logs::CHECKER),
+        Kind::Disk | Kind::Log => Use::Checked(&crate::checks::replication::disks::CHECKER),
+        Kind::DiskUnread => Use::Checked(&super::evidence::CHECKER),
+        Kind::Commit | Kind::Committed | Kind::TxnOffsets => {
+            Use::Checked(&crate::checks::groups::offset_commit::CHECKER)
+        }
+        Kind::CommittedUnread => Use::Checked(&crate::checks::liveness::readable_offsets::CHECKER),
+        Kind::Promise | Kind::Exempt => {
+            Use::Checked(&crate::checks::visibility::under_replicated::CHECKER)
+        }
+        Kind::RunConfig
+        | Kind::KeyedRecords
+        | Kind::Retention
+        | Kind::LogBounds
+        | Kind::Deleted => Use::Checked(&crate::checks::durability::lost_write::CHECKER),
+        Kind::Closing => Use::Checked(&crate::checks::liveness::writable::CHECKER),
+        Kind::Shortage => Use::Checked(&super::shortage::CHECKER),
+        Kind::Client => Use::Checked(&super::client_driver::CHECKER),
+        Kind::Busy | Kind::Starved | Kind::Slo => {
+            Use::Checked(&crate::checks::liveness::sluggish::CHECKER)
+        }
+        Kind::SequenceRefused => Use::Checked(&crate::checks::protocol::sequence_refused::CHECKER),
+        Kind::Extra => Use::Checked(&crate::checks::durability::extra_topics::CHECKER),
+        Kind::Member => Use::Checked(&crate::checks::groups::fenced_commit::CHECKER),
+        Kind::Observation => Use::Checked(&crate::checks::protocol::observations::CHECKER),
+        Kind::ProducerId | Kind::Topic | Kind::Reassignment | Kind::User | Kind::Answer => {
+            Use::Checked(&crate::checks::protocol::admin::CHECKER)
+        }
+        Kind::Conformance => Use::Checked(&crate::checks::protocol::conformance::CHECKER),
+        Kind::IsrChange => Use::Checked(&crate::checks::replication::isr_changes::CHECKER),
+        Kind::TxnWorkload | Kind::TxnEnd => {
+            Use::Checked(&crate::checks::transactions::outcomes::CHECKER)
+        }
+        Kind::TxnInit => Use::Checked(&crate::checks::transactions::zombie::CHECKER),
+        Kind::Isolation => Use::Checked(&crate::checks::transactions::read_uncommitted::CHECKER),
+        Kind::Lso => Use::Checked(&crate::checks::transactions::last_stable::CHECKER),
+        Kind::LsoWait => Use::Checked(&crate::checks::transactions::hanging::CHECKER),
+        Kind::TxnClosing => Use::Checked(&crate::checks::transactions::closing::CHECKER),
+        Kind::Producer => Use::Checked(&crate::checks::records::producer_order::CHECKER),
+        Kind::RecordCheck => Use::Checked(&crate::checks::records::record_integrity::CHECKER),
+        Kind::ConsumerGroup => Use::Checked(&crate::checks::records::start_position::CHECKER),
+        Kind::Application => Use::Checked(&crate::checks::application::CHECKER),
+        Kind::System => Use::Harmless("it selects the checkers that apply"),
+        Kind::Plan => Use::Harmless("it repeats the options of the run, for `replay`"),
+        Kind::Interrupted => Use::Harmless("it is a warning; the ledger shows what is unverified"),
+        Kind::Source | Kind::SourceInfo | Kind::SourceIds | Kind::SourceLines => {
+            Use::Harmless("it describes imported files")
+        }
+        Kind::Broker => Use::Harmless("imported log lines explain a finding, but prove none"),
+        Kind::TxnLog => Use::Harmless("markers explain a finding; the reads show their effect"),
+        Kind::WorkloadStopped => Use::Harmless("it marks where the final reads of a watch start"),
+        Kind::BrokerState => Use::Harmless("`compare` compares it between systems"),
+        Kind::MetadataChange => Use::Harmless("leaders and ISRs may change at any time"),
+        Kind::UncheckedCommit | Kind::UncheckedCommitted => {
+            Use::Harmless("a watch checks one window at a time, and skips `offset-commit`")
+        }
+    }
+}
+
+/// Returns the name of the checker that reads events of `kind`, or else why none needs to.
+pub fn reader_of(kind: Kind) -> Result<&'static str, &'static str> {
+    match use_of(kind) {
+        Use::Checked(checker) => Ok(checker.name),
+        Use::Harmless(reason) => Err(reason),
+    }
+}
+
+fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let observer = history.unknown_events.iter().map(|(name, events)| (name, events.first_index));
+    let nemesis = history.faults().unknown.iter().map(|(name, index)| (name, *index));
+    let mut unknown: Vec<(&String, u64)> = observer.chain(nemesis).collect();
+    unknown.sort_unstable();
+    unknown.dedup_by_key(|(name, _)| *name);
+    if unknown.is_empty() {
+        return;
+    }
+    let names = unknown.iter().take(MAX_NAMES);
+    let mut names: Vec<String> =
+        names.map(|(name, index)| format!("`{}` (index {index})", printable(name))).collect();
+    names
+        .extend((unknown.len() > MAX_NAMES).then(|| format!("{} more", unknown.len() - MAX_NAMES)));
+    let reason = format!("no checker reads the events {}", names.join(", "));
+    if history.run_config.is_some() && !history.source.is_imported() {
+        let remedy = "check the history with the release that recorded it";
+        findings.inconclusive(CHECK, Class::Safety, format!("{reason}; {remedy}"));
+    } else {
+        findings.skipped(CHECK, Class::Safety, reason);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_checked_event_has_a_checker_that_runs() {
+        for name in Kind::ALL.iter().filter_map(|kind| reader_of(*kind).ok()) {
+            assert!(crate::checks::CHECKERS.iter().any(|checker| checker.name == name), "{name}");
+        }
+    }
+}

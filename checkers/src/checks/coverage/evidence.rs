@@ -1,0 +1,139 @@
+//! Makes the verdict unknown if the history has too little evidence to check.
+
+use history::internal::fault::{FaultOutcome, StepValue};
+use history::{At, History, Outcome};
+
+use super::unconfirmed_hooks::unconfirmed_hooks;
+use crate::checks::checker::{Checker, overall};
+use crate::model::order::{Orders, Partition, polling_txn};
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+
+/// The maximum number of partitions named in one message.
+const MAX_PARTITIONS_SHOWN: usize = 8;
+
+pub(crate) const CHECKER: Checker = overall("coverage", &[], check);
+
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    for reason in missing_evidence(orders, history) {
+        findings.unknown(Class::Safety, reason);
+    }
+}
+
+fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
+    if history.events == 0 {
+        return vec!["the history is empty".to_owned()];
+    }
+    let mut reasons = Vec::new();
+    if !orders.partitions.iter().any(is_acknowledged) {
+        reasons.push("no send was acknowledged".to_owned());
+    }
+    // A failed heal is only a warning in the statistics. It affects the verdict if it prevents
+    // reads.
+    // Require healed faults only in Highwater runs, where an unhealed fault means that the run
+    // stopped early. Jepsen tests need not heal theirs.
+    let faults = &history.all_faults().attempts;
+    let must_heal = faults.iter().all(|fault| !fault.targets.details.contains_key("jepsen"));
+    let installed = faults.iter().filter(|fault| fault.outcome() == Some(FaultOutcome::Installed));
+    for fault in installed.filter(|fault| must_heal && fault.heals.is_empty()) {
+        let (name, index) = (&fault.name, fault.injected().index);
+        reasons.push(format!("the {name} fault injected at index {index} was never healed"));
+    }
+    reasons.extend(unmet_steps(history));
+    reasons.extend(unconfirmed_hooks(history));
+    // Reads must continue after the last nemesis event, even one in another tool's format.
+    let last_fault = history.faults().last_event;
+    reasons.extend(no_poll(history, last_fault));
+    reasons.extend(
+        orders.partitions.iter().filter_map(|partition| not_read_since(partition, last_fault)),
+    );
+    reasons.extend(unread_disks(history));
+    let resent: Vec<&str> = orders
+        .partitions
+        .iter()
+        .filter(|partition| partition.has_resent_values())
+        .map(Partition::name)
+        .take(MAX_PARTITIONS_SHOWN)
+        .collect();
+    if !resent.is_empty() {
+        reasons.push(format!(
+            "values must be unique, but some were sent more than once to {}",
+            resent.join(", ")
+        ));
+    }
+    reasons
+}
+
+/// Reports scenario steps whose condition was never met, which leaves the scenario untested.
+fn unmet_steps(history: &History) -> impl Iterator<Item = String> + '_ {
+    history.faults().steps.iter().filter_map(|At { index, value, .. }| {
+        let StepValue { step, unmet, .. } = value;
+        let reason = unmet.as_ref()?;
+        Some(format!("the condition of step `{step}` was never met (index {index}): {reason}"))
+    })
+}
+
+/// Reports replicas that could not be read from disk, and so were not compared with the others.
+fn unread_disks(history: &History) -> Option<String> {
+    let first = history.unread.first()?;
+    let value = &first.value;
+    let disk =
+        value.node.as_ref().map_or("any disk".to_owned(), |node| format!("the disk of {node}"));
+    let more = history.unread.len() - 1;
+    let more =
+        if more > 0 { format!("; {more} more replicas were unreadable") } else { String::new() };
+    Some(format!(
+        "{} could not be read from {disk} (index {}): {}{more}",
+        value.key, first.index, value.reason
+    ))
+}
+
+fn no_poll(history: &History, last_fault: Option<u64>) -> Option<String> {
+    let polls = [history.functions.find("poll"), polling_txn(history)];
+    let after = last_fault.unwrap_or(0);
+    let polled = history.operations.iter().rev().any(|op| {
+        op.outcome == Outcome::Ok
+            && polls.contains(&Some(op.function))
+            && u64::from(op.invoked) >= after
+    });
+    match last_fault {
+        _ if polled => None,
+        Some(index) => Some(format!("no poll succeeded after the last fault (index {index})")),
+        None => Some("no poll succeeded".to_owned()),
+    }
+}
+
+fn is_acknowledged(partition: &Partition<'_>) -> bool {
+    let mut sends = partition.log.sends.iter();
+    sends.any(|sent| partition.history.op(sent.op).outcome == Outcome::Ok)
+}
+
+/// Returns true if there is nothing to read back, because every send definitely failed or the topic
+/// was deleted intentionally.
+fn has_no_records(partition: &Partition<'_>) -> bool {
+    let mut sends = partition.log.sends.iter();
+    partition.history.deleted.contains(partition.name())
+        || sends.all(|sent| partition.history.op(sent.op).outcome == Outcome::Fail)
+}
+
+/// Reports a partition that has only indeterminate sends and was not read after the last fault.
+/// The ledger covers partitions with acknowledged sends.
+fn not_read_since(partition: &Partition<'_>, last_fault: Option<u64>) -> Option<String> {
+    let after = last_fault.unwrap_or(0);
+    let read = partition.log.batches.iter().rev().any(|batch| {
+        let op = partition.history.op(batch.op);
+        op.outcome == Outcome::Ok && u64::from(op.invoked) >= after
+    });
+    if read || is_acknowledged(partition) || has_no_records(partition) {
+        return None;
+    }
+    Some(match last_fault {
+        Some(index) => {
+            format!(
+                "no record of {} was read after the last fault (index {index})",
+                partition.name()
+            )
+        }
+        None => format!("no record of {} was read", partition.name()),
+    })
+}

@@ -1,0 +1,116 @@
+//! User-defined checkers, which [`crate::check_with`] runs after the built-in ones.
+
+use history::History;
+
+use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+
+/// A user-defined checker. If it panics or reports no result, the verdict is unknown at best.
+///
+/// Events that a custom workload records for it are in [`History::custom`].
+pub trait CustomChecker {
+    /// Returns the checker's name. The verdict lists its result as `custom.NAME`.
+    fn name(&self) -> &str;
+
+    /// Checks `history` and reports at least one result.
+    fn check(&self, history: &History, findings: &mut CustomFindings<'_>);
+}
+
+/// Collects the results of a [`CustomChecker`]. The worst result counts.
+#[derive(Debug)]
+pub struct CustomFindings<'a> {
+    id: &'a str,
+    findings: &'a mut Findings,
+}
+
+impl CustomFindings<'_> {
+    /// Reports evidence that the property holds.
+    pub fn passed(&mut self, class: Class) {
+        self.findings.passed(self.id, class);
+    }
+
+    /// Reports one occurrence of `anomaly`, which makes the verdict invalid unless it is allowed.
+    pub fn failed(&mut self, class: Class, anomaly: &'static str, example: Example) {
+        self.findings.failed(self.id, class, AnomalyKind::Custom(anomaly), || example);
+    }
+
+    /// Reports missing evidence, which makes the verdict unknown at best.
+    pub fn inconclusive(&mut self, class: Class, reason: impl Into<String>) {
+        self.findings.inconclusive(self.id, class, reason.into());
+    }
+
+    /// Reports that the checker does not apply to this history.
+    pub fn skipped(&mut self, class: Class, reason: impl Into<String>) {
+        self.findings.skipped(self.id, class, reason.into());
+    }
+}
+
+/// Runs `checker` and records its results under the check id `id`.
+pub(crate) fn run(
+    checker: &dyn CustomChecker,
+    id: &str,
+    history: &History,
+    findings: &mut Findings,
+) {
+    checker.check(history, &mut CustomFindings { id, findings });
+    if findings.checks.is_empty() {
+        findings.inconclusive(id, Class::Safety, "the checker reported no result".to_owned());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdict::Validity::{False, True, Unknown};
+    use crate::{check_with, check_with_allowing};
+
+    const HISTORY: &str = r#"
+{"index":0,"time":0,"process":0,"type":"invoke","f":"send","value":[["send","t-0",1]]}
+{"index":1,"time":1,"process":0,"type":"ok","f":"send","value":[["send","t-0",[0,1]]]}
+{"index":2,"time":2,"process":1,"type":"invoke","f":"poll","value":[["poll"]]}
+{"index":3,"time":3,"process":1,"type":"ok","f":"poll","value":[["poll",{"t-0":[[0,1]]}]]}
+{"index":4,"time":9,"process":"observer","type":"info","f":"custom.balance","value":-1}
+"#;
+
+    struct Balance(fn(&History, &mut CustomFindings<'_>));
+
+    impl CustomChecker for Balance {
+        fn name(&self) -> &'static str {
+            "balance"
+        }
+
+        fn check(&self, history: &History, findings: &mut CustomFindings<'_>) {
+            self.0(history, findings);
+        }
+    }
+
+    #[test]
+    fn custom_checker_must_pass_or_skip_for_valid_verdict() {
+        let history = History::read(HISTORY.as_bytes()).unwrap();
+        for (checker, expected) in [
+            (Balance(|_, findings| findings.passed(Class::Safety)), True),
+            (Balance(|_, findings| findings.skipped(Class::Safety, "no account")), True),
+            (Balance(|_, findings| findings.inconclusive(Class::Safety, "timeout")), Unknown),
+            (Balance(|_, _| {}), Unknown),
+            (Balance(|_, _| panic!("on purpose")), Unknown),
+        ] {
+            assert_eq!(check_with(&history, &[&checker]).valid, expected);
+        }
+    }
+
+    #[test]
+    fn custom_anomaly_is_invalid_unless_allowed() {
+        let history = History::read(HISTORY.as_bytes()).unwrap();
+        let failing = Balance(|history, findings| {
+            let ops = history.custom.iter().map(|event| event.index).collect();
+            findings.failed(Class::Safety, "overdrawn", Example { ops, ..Example::default() });
+        });
+        let passing = Balance(|_, findings| findings.passed(Class::Safety));
+        let verdict = check_with(&history, &[&failing, &passing]);
+        assert_eq!((verdict.valid, verdict.checkers["custom.balance"].valid), (False, False));
+        assert_eq!(verdict.anomalies["overdrawn"].examples[0].time_ns, Some(9));
+        assert_eq!(check_with_allowing(&history, &[&failing], &["overdrawn".into()]).valid, True);
+    }
+}

@@ -1,0 +1,6 @@
+//! Consumer groups keep their committed offsets and fence replaced members.
+
+pub(super) mod fenced_commit;
+pub(super) mod offset_commit;
+pub(super) mod stuck_group;
+pub(super) mod wrong_assignment;

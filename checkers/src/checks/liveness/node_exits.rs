@@ -1,0 +1,109 @@
+//! `node-crash`: a node exited by itself while faults were being injected.
+//!
+//! The nemesis notices such an exit when it next acts on the node: at the final heal (`crashed`),
+//! when it repairs the node's disk, or when a fault that should kill the node finds another exit
+//! code. The exit happened between the node's last response to a probe and that event. It is allowed
+//! if a permission to exit overlaps that interval.
+
+use history::internal::fault::{Fault, Moment};
+use history::{At, Effect, History};
+
+use crate::checks::checker::{Checker, gray_box};
+use crate::model::order::Orders;
+use crate::model::starvation;
+use crate::permissions::{Act, Subject};
+use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+
+const CHECK: &str = "nodes.keep-running";
+
+/// The exit code of a process that received SIGKILL.
+const KILLED: i32 = 137;
+/// The exit codes of a process that shut down on SIGTERM.
+const TERMINATED: [i32; 2] = [0, 143];
+
+const STOPPING: &[Effect] = &[Effect::Crash, Effect::Shutdown, Effect::RollingRestart];
+
+pub(crate) const CHECKER: Checker = gray_box("node-exits", &[AnomalyKind::NodeCrash], check);
+
+struct Exit<'a> {
+    node: &'a str,
+    noticed: Moment,
+    code: Option<i32>,
+}
+
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let faults = history.faults();
+    for At { index, time_ns, value } in &faults.crashes {
+        let (node, noticed) = (&value.node, Moment { index: *index, time_ns: *time_ns });
+        if let Some(code) = value.exit_code() {
+            check_exit(orders, history, &Exit { node, noticed, code: Some(code) }, findings);
+        } else if !is_unhealed(history, node, noticed, &[Effect::Pause]) {
+            let reason = format!("{node} was not running (index {index}): {}", value.found);
+            findings.inconclusive(CHECK, Class::Liveness, reason);
+        }
+    }
+    for exit in faults.possible().flat_map(|fault| exits(history, fault)) {
+        check_exit(orders, history, &exit, findings);
+    }
+}
+
+/// Returns the exits that the events of `fault` reveal.
+fn exits<'a>(history: &'a History, fault: &'a Fault) -> impl Iterator<Item = Exit<'a>> {
+    let kill = fault.injection.iter().filter(|_| fault.has_any(&[Effect::Crash]));
+    let found_dead =
+        kill.flat_map(move |report| {
+            report.evidence.iter().filter_map(move |(node, evidence)| {
+                let code = i32::try_from(evidence["code"].as_i64()?).ok()?;
+                // A shutdown that is interrupted, or that starts during startup, has any exit code.
+                let shutdowns = &[Effect::Shutdown, Effect::RollingRestart];
+                (code != KILLED && !is_unhealed(history, node, report.at, shutdowns))
+                    .then_some(Exit { node, noticed: report.at, code: Some(code) })
+            })
+        });
+    let repaired = fault.heals.iter().flat_map(move |heal| {
+        let ended =
+            heal.evidence.iter().filter(|(_, evidence)| evidence["ended_by_itself"] == true);
+        let ended = ended.filter(|(node, _)| !is_unhealed(history, node, heal.at, STOPPING));
+        ended.map(|(node, _)| Exit { node, noticed: heal.at, code: None })
+    });
+    found_dead.chain(repaired)
+}
+
+/// Returns true if a fault with one of `effects` may have been active on `node` at `moment`.
+fn is_unhealed(history: &History, node: &str, moment: Moment, effects: &[Effect]) -> bool {
+    history
+        .faults()
+        .with_effects(effects)
+        .any(|fault| fault.affects(Some(node)) && fault.requested < moment && moment < fault.end())
+}
+
+fn check_exit(orders: &Orders<'_>, history: &History, exit: &Exit<'_>, findings: &mut Findings) {
+    let Exit { node, noticed: Moment { index, time_ns }, code } = *exit;
+    let is_signaled = code.is_some_and(|code| code == KILLED || TERMINATED.contains(&code));
+    // The node is still down because a heal failed to start it, which the report warns about.
+    if is_signaled && is_unhealed(history, node, exit.noticed, STOPPING) {
+        return;
+    }
+    let id = history.probed.find(node);
+    let probes = &history.probes[..history.probes.partition_point(|probe| probe.index < index)];
+    let alive_ns = probes.iter().rfind(|it| Some(it.node) == id).map_or(0, |probe| probe.asked_ns);
+    let how = code.map(|code| format!(" with code {code}")).unwrap_or_default();
+    let text = format!("{node} had exited{how} although no fault had stopped it (index {index})");
+    if let Some(fault) = orders.permissions.find(Act::Exit, Subject::Node(node), alive_ns..=time_ns)
+    {
+        findings.waive(fault, AnomalyKind::NodeCrash);
+    } else if code == Some(KILLED) {
+        findings.inconclusive(CHECK, Class::Liveness, format!("{text}; something sent SIGKILL"));
+    } else if code == Some(1) && starvation::stalled(history, &(alive_ns..time_ns)) {
+        // Kafka exits with this code when it cannot register in time.
+        findings.inconclusive(CHECK, Class::Liveness, format!("{text}; the host had stalled"));
+    } else {
+        findings.failed(CHECK, Class::Liveness, AnomalyKind::NodeCrash, || Example {
+            ops: vec![index],
+            ..Example::new(node, format!("{text}; see its stdout.log."))
+        });
+    }
+}

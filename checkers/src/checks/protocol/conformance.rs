@@ -1,0 +1,237 @@
+//! Decides the conformance checks from the attempts that clients recorded.
+//!
+//! `wrong-answer` requires a definite response that differs from the expected one. Timeouts and
+//! retriable errors are inconclusive, or `unavailable` if they persist on a stable cluster that
+//! has enough CPU.
+//!
+//! - A check passes if the last attempt got the expected response. A mismatch in an earlier attempt
+//!   is reported as intermittent.
+//! - It fails as `wrong-answer` if three undisturbed attempts got a different value, a different
+//!   non-retriable error code or a malformed response.
+//! - It fails as `unavailable` if the retry time ran out, and the last three attempts were
+//!   undisturbed and stopped at this check with a timeout, a connection failure or a retriable
+//!   error.
+//! - Any other unexpected outcome of the last attempt is inconclusive.
+//! - `interrupted-session`, `restart` and `failover` cannot be repeated, so one undisturbed attempt
+//!   decides them. They may change the offsets of a group that has an `apply-commit` permission.
+//!
+//! An attempt is disturbed, and no evidence against the cluster, if a leader epoch of the canary
+//! topic changed (`broker-fenced`) or that topic was unavailable (`unverified`); if a response took
+//! 1 s or more, a member's session may have expired, or an ISR changed between two compared
+//! requests (`stall`); or if a step of a session may or may not have been applied
+//! (`indeterminate-request`).
+
+use std::collections::BTreeMap;
+
+use history::conformance::{AttemptValue, CONFIRMING_ATTEMPTS, Observation, Outcome};
+use history::{AnswerValue, At, Expiry, History};
+
+use crate::checks::checker::{Checker, overall};
+use crate::checks::liveness::recovery::{fail_if_recovered, unhealthy_reason};
+use crate::model::order::Orders;
+use crate::permissions::{Act, Permissions, Subject};
+use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::check_report::CheckStatus;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+
+pub(crate) const CHECKER: Checker =
+    overall("conformance", &[AnomalyKind::WrongAnswer, AnomalyKind::Unavailable], check);
+
+/// The check that compares a group's offsets before and after a restart or a failover.
+const GROUP_OFFSETS: &str = "group-offsets";
+
+type Attempt = At<AttemptValue>;
+
+/// A confirmed failure of one check.
+struct Failure {
+    anomaly: AnomalyKind,
+    /// Event indices of the attempts that show it.
+    evidence: Vec<u64>,
+}
+
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let mut suites: BTreeMap<_, Vec<&Attempt>> = BTreeMap::new();
+    for attempt in &history.conformance {
+        suites.entry((&attempt.value.suite, attempt.value.session)).or_default().push(attempt);
+    }
+    for attempts in suites.values() {
+        check_suite(history, &orders.permissions, attempts, findings);
+    }
+    note_intermittent_mismatches(history, findings);
+    // Older histories hold only the mismatches that the client had confirmed.
+    for At { index, value: AnswerValue { asked, wanted: expected, told: actual, by }, .. } in
+        &history.answers
+    {
+        let what = format!("asked to {asked}: expected {expected}, got {actual}");
+        fail_if_recovered(history, *index, (AnomalyKind::WrongAnswer, by, &what), findings);
+    }
+}
+
+/// Reports the result of each check in the suite's last attempt. Earlier attempts are used only to
+/// confirm a failure.
+fn check_suite(
+    history: &History,
+    permissions: &Permissions<'_>,
+    attempts: &[&Attempt],
+    findings: &mut Findings,
+) {
+    let Some(last) = attempts.last() else { return };
+    let excuse = unhealthy_reason(history, last.index);
+    for observation in &last.value.observations {
+        let id = check_id(last, observation);
+        if let Outcome::Skipped(reason) = &observation.actual {
+            findings.skipped(&id, Class::Conformance, reason.clone());
+        } else if observation.actual == observation.expected {
+            findings.passed(&id, Class::Conformance);
+        } else if observation.check == GROUP_OFFSETS
+            && let Some(permission) =
+                permissions.at(Act::ApplyCommit, Subject::Group(&observation.subject), last.time_ns)
+        {
+            findings.waive(permission, AnomalyKind::WrongAnswer);
+        } else if let (None, Some(failure)) = (&excuse, confirm(attempts, observation)) {
+            findings.failed(&id, failure.anomaly.class(), failure.anomaly, || {
+                let broker = &observation.broker;
+                let text = format!("{broker}: {id}: {}.", describe(last, observation));
+                Example { ops: failure.evidence, ..Example::new(broker, text) }
+            });
+        } else {
+            let cause = excuse.as_ref().map(|excuse| format!("; {excuse}")).unwrap_or_default();
+            findings.inconclusive(&id, Class::Conformance, describe(last, observation) + &cause);
+        }
+    }
+}
+
+/// Returns a failure if enough undisturbed attempts confirm `observation`, an unexpected outcome of
+/// the last attempt.
+fn confirm(attempts: &[&Attempt], observation: &Observation) -> Option<Failure> {
+    let last = &attempts.last()?.value;
+    let shows = |attempt: &Attempt, is_evidence: fn(&Outcome) -> bool| {
+        let mut unexpected = attempt.value.unexpected();
+        attempt.value.disturbance.is_none()
+            && unexpected.any(|seen| seen.is_same_check(observation) && is_evidence(&seen.actual))
+    };
+    let latest_first = attempts.iter().rev();
+    let (anomaly, evidence): (_, Vec<_>) = if observation.actual.is_definite() {
+        (
+            AnomalyKind::WrongAnswer,
+            latest_first.filter(|one| shows(one, Outcome::is_definite)).collect(),
+        )
+    } else if last.expiry == Some(Expiry::Elapsed) {
+        (AnomalyKind::Unavailable, latest_first.take_while(|one| shows(one, is_stuck)).collect())
+    } else {
+        return None;
+    };
+    let required = if last.one_shot { 1 } else { CONFIRMING_ATTEMPTS };
+    let evidence: Vec<u64> = evidence.iter().rev().map(|attempt| attempt.index).collect();
+    (evidence.len() >= required).then_some(Failure { anomaly, evidence })
+}
+
+/// Returns true for a lack of progress that CPU starvation does not explain.
+const fn is_stuck(outcome: &Outcome) -> bool {
+    matches!(
+        outcome,
+        Outcome::Retriable(_)
+            | Outcome::Transport(_)
+            | Outcome::Timeout(Expiry::Elapsed)
+            | Outcome::Pending { expiry: Expiry::Elapsed, .. }
+    )
+}
+
+/// Attaches the first mismatch to the report of each check that passed on a retry.
+fn note_intermittent_mismatches(history: &History, findings: &mut Findings) {
+    for attempt in &history.conformance {
+        for mismatch in attempt.value.unexpected().filter(|seen| seen.actual.is_definite()) {
+            let id = check_id(attempt, mismatch);
+            if let Some(report) = findings.checks.get_mut(&id)
+                && report.status == CheckStatus::Passed
+                && report.reason.is_none()
+            {
+                report.reason = Some(format!("intermittent: {}", describe(attempt, mismatch)));
+            }
+        }
+    }
+}
+
+fn check_id(attempt: &Attempt, observation: &Observation) -> String {
+    format!("conformance.{}.{}", attempt.value.suite, observation.check)
+}
+
+fn describe(At { index, value, .. }: &Attempt, observation: &Observation) -> String {
+    let Observation { subject, expected, actual, .. } = observation;
+    let separator = if subject.is_empty() { "" } else { ": " };
+    let disturbance = value.disturbance.map(|cause| format!("; {cause}")).unwrap_or_default();
+    let context = format!("attempt {}, index {index}{disturbance}", value.attempt);
+    format!("{subject}{separator}expected {expected}, got {actual} ({context})")
+}
+
+/// Returns the check behind a `wrong-answer` example. For older histories, which have no check
+/// ids, returns the description of the request with each number replaced by `*`.
+#[deprecated(note = "use `Example::check`")]
+pub fn asked_in(example: &Example) -> Option<String> {
+    if let Some(id) = example.check.as_ref().filter(|id| id.starts_with("conformance.")) {
+        return Some(id.clone());
+    }
+    let request = example.text.split_once("asked to ")?.1.split(':').next()?;
+    let mut kind = String::with_capacity(request.len());
+    for letter in request.chars().filter(|letter| !['{', '"'].contains(letter)) {
+        if !letter.is_ascii_digit() {
+            kind.push(letter);
+        } else if !kind.ends_with('*') {
+            kind.push('*');
+        }
+    }
+    Some(kind)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    /// Returns the report of a check that expects success and sees one outcome per attempt.
+    fn report(outcomes: &[Value]) -> (CheckStatus, Option<String>) {
+        let attempts = (1..).zip(outcomes).map(|(index, actual)| {
+            let seen = json!({"check": "c", "expected": "success", "actual": actual});
+            let value = json!({"suite": "s", "attempt": index, "observations": [seen]});
+            At { index, time_ns: 0, value: serde_json::from_value(value).unwrap() }
+        });
+        let mut history = History::default();
+        history.conformance.extend(attempts);
+        let mut findings = Findings::default();
+        check(&Orders::new(&history), &history, &mut findings);
+        let report = findings.checks.remove("conformance.s.c").unwrap();
+        (report.status, report.reason)
+    }
+
+    #[test]
+    fn skipped_check_keeps_its_reason() {
+        let skipped = report(&[json!({"skipped": "no such API"})]);
+        assert_eq!(skipped, (CheckStatus::Skipped, Some("no such API".to_owned())));
+    }
+
+    #[test]
+    fn check_that_passes_on_retry_reports_mismatches_but_not_timeouts() {
+        let reason = "intermittent: expected success, got InvalidRecord (attempt 1, index 1)";
+        let after = |first| report(&[first, json!("success")]);
+        let passed = CheckStatus::Passed;
+        assert_eq!(after(json!({"error": "InvalidRecord"})), (passed, Some(reason.to_owned())));
+        assert_eq!(after(json!({"timeout": "elapsed"})), (passed, None));
+    }
+
+    #[test]
+    #[allow(deprecated, reason = "kept for compatibility")]
+    fn examples_without_check_id_are_grouped_by_request() {
+        let asked = |text: &str| asked_in(&Example::new("n1", text.to_owned()));
+        let one = "n1: asked to list group g-12 with its offsets: expected 1, got 2 (index 9).";
+        assert_eq!(asked(one).as_deref(), Some("list group g-* with its offsets"));
+        let session = "n1: asked to answer question 6 of recorded session 120, {\"move\":1}: the right answer is 1, and it was 2 (index 9).";
+        assert_eq!(
+            asked(session).as_deref(),
+            Some("answer question * of recorded session *, move")
+        );
+        assert_eq!(asked("orders-0: value 1 was lost (index 9)."), None);
+    }
+}

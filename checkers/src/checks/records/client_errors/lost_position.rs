@@ -1,0 +1,141 @@
+//! Reports `false-out-of-range` for a consumer that lost a position inside the log.
+//!
+//! Every position comes from a record that was read, a committed offset or a broker's lookup, so it
+//! was inside the log once. It can leave the log only if the log start offset passes it, the topic
+//! is deleted, or committed records are lost. Each of those needs a permission. So does a deposed
+//! leader, which only a client that has not yet read from its successor can mistake for the leader.
+//!
+//! The exception is offset 0, where a group without a committed offset starts. It is out of range in
+//! an existing topic whose log started later before the run wrote to it.
+//!
+//! Without a permission, the error is a violation if the leader later reported offsets around every
+//! position, and no fault was recent. Otherwise the verdict is unknown.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use history::internal::client_error::ErrorCode;
+use history::{At, History, LogBoundsValue, NameId, Sent};
+
+use super::is_unmanaged;
+use super::positions::FailedPoll;
+use crate::model::order::Orders;
+use crate::model::removal::Removal;
+use crate::permissions::{Act, Permission};
+use crate::verdict::Validity;
+use crate::verdict::anomaly::AnomalyKind::FalseOutOfRange;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+
+/// The time after a fault in which a client may still be served from outdated metadata.
+const RECENT_NS: u64 = 30_000_000_000;
+
+pub(super) fn check(
+    orders: &Orders<'_>,
+    history: &History,
+    polls: &[FailedPoll<'_>],
+    findings: &mut Findings,
+) {
+    if polls.is_empty() {
+        return;
+    }
+    let mut removals: BTreeMap<NameId, Removal> = BTreeMap::new();
+    let last_bounds: BTreeMap<&str, _> =
+        history.log_bounds.iter().map(|event| (event.value.partition.as_str(), event)).collect();
+    let started_later: BTreeSet<&str> = (last_bounds.iter())
+        .filter(|(name, bounds)| predates_run(history, name, bounds.value.log_start))
+        .map(|(name, _)| *name)
+        .collect();
+    for poll in polls {
+        if poll.positions.iter().any(|(partition, position)| {
+            position.unwrap_or(0) == 0 && started_later.contains(history.key(*partition))
+        }) {
+            continue;
+        }
+        for partition in poll.positions.keys() {
+            if let Some(log) = history.logs.get(*partition as usize) {
+                let name = history.key(*partition);
+                removals.entry(*partition).or_insert_with(|| orders.removal(name, log));
+            }
+        }
+        if let Some(permission) = permission(orders, history, &removals, poll) {
+            findings.waive(permission, FalseOutOfRange);
+            continue;
+        }
+        let now_ns = poll.op.completed_ns;
+        let mut faults = history.faults().possible();
+        let recent = faults.find(|fault| fault.overlaps(now_ns.saturating_sub(RECENT_NS), now_ns));
+        // Earlier releases did not record whether the consumer had failed to find its start.
+        let may_lack_start =
+            poll.code == Some(ErrorCode::PositionLost) && poll.has_unknown_position();
+        if may_lack_start && recent.is_some() && poll.positions.values().all(Option::is_none) {
+            continue;
+        }
+        let doubt = match (recent, bounds_around(history, &last_bounds, poll)) {
+            _ if may_lack_start => "it may have failed to look up its first offset".to_owned(),
+            _ if is_unmanaged(history) => "the history does not show all faults".to_owned(),
+            (Some(fault), _) => {
+                format!("it follows the {} fault at index {}", fault.name, fault.requested.index)
+            }
+            (None, None) => "no later log offsets are known to surround it".to_owned(),
+            (None, Some(bounds)) => {
+                findings.add(FalseOutOfRange, Validity::False, || {
+                    let offsets = poll.positions.values().flatten().copied();
+                    poll.example("lost a position inside the log").offsets(offsets).lines(bounds)
+                });
+                continue;
+            }
+        };
+        let reason = poll.describe("lost its position, although no record may have been removed");
+        findings.inconclusive(
+            "consumers.keep-position",
+            Class::Safety,
+            format!("{reason}; {doubt}"),
+        );
+    }
+}
+
+/// Returns true if `log_start` is above 0, although every record that the run wrote is still there.
+fn predates_run(history: &History, partition: &str, log_start: i64) -> bool {
+    let log = history.names.find(partition).and_then(|id| history.logs.get(id as usize));
+    let offsets = log.into_iter().flat_map(|log| &log.sends).filter_map(Sent::offset);
+    log_start > 0 && offsets.min().is_some_and(|first| first >= log_start)
+}
+
+/// Returns the permission under which one of the poll's positions may have been out of range.
+fn permission<'a>(
+    orders: &'a Orders<'_>,
+    history: &History,
+    removals: &'a BTreeMap<NameId, Removal>,
+    poll: &FailedPoll<'_>,
+) -> Option<&'a Arc<Permission>> {
+    let now_ns = poll.op.completed_ns;
+    let removed = poll.positions.iter().find_map(|(partition, position)| {
+        let removal = removals.get(partition)?;
+        let prefix = || removal.permission(position.unwrap_or(0), None, now_ns);
+        removal.topic_deletion.as_ref().or_else(prefix)
+    });
+    // A config that allows unclean elections causes none by itself.
+    let follows_fault = history.faults().possible().any(|fault| fault.overlaps(0, now_ns));
+    let truncated = || poll.permission(orders, Act::LoseCommitted).filter(|_| follows_fault);
+    let deposed =
+        || poll.permission(orders, Act::LeadWhileDeposed).filter(|_| poll.has_unknown_position());
+    removed.or_else(truncated).or_else(deposed)
+}
+
+/// Returns the indices of later `log-bounds` events whose offsets surround all of the poll's
+/// positions. An unknown position may be as low as 0.
+fn bounds_around(
+    history: &History,
+    last_bounds: &BTreeMap<&str, &At<LogBoundsValue>>,
+    poll: &FailedPoll<'_>,
+) -> Option<Vec<u32>> {
+    let surrounding = poll.positions.iter().map(|(partition, position)| {
+        let At { index, value: bounds, .. } = last_bounds.get(history.key(*partition))?;
+        let is_inside = (bounds.log_start..=bounds.high_watermark).contains(&position.unwrap_or(0));
+        u32::try_from(*index)
+            .ok()
+            .filter(|_| is_inside && bounds.requested_ns > poll.op.completed_ns)
+    });
+    surrounding.collect::<Option<Vec<_>>>().filter(|indices| !indices.is_empty())
+}

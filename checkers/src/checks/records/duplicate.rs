@@ -1,0 +1,101 @@
+//! `duplicate`: one value at two or more offsets of a partition.
+//!
+//! Two copies are allowed only if the producer bumped its epoch between them while the send was
+//! pending (`epoch_bumps.rs`). A send is never appended again after its acknowledgement, and a
+//! bump aborts a transaction.
+
+use std::sync::Arc;
+
+use history::{Capability, Outcome};
+
+use crate::checks::checker::{Checker, lacks, per_partition};
+use crate::model::epoch_bumps::EpochBumps;
+use crate::model::order::{PartitionOrder, ValueId};
+use crate::permissions::{Act, Permission};
+use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+
+pub(crate) const CHECKER: Checker = per_partition("duplicate", &[AnomalyKind::Duplicate], check);
+
+fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
+    check_values(order, order.value_ids(), findings);
+}
+
+pub(crate) fn check_values(
+    order: &PartitionOrder<'_>,
+    values: impl Iterator<Item = ValueId>,
+    findings: &mut Findings,
+) {
+    let mut bumps = None;
+    for value in values.filter(|value| order.span(*value).is_some_and(|(low, high)| low < high)) {
+        let offsets: Vec<i64> = ranks(order, value).map(|rank| order.offset(rank)).collect();
+        let mut permission = None;
+        if may_be_resent(order, value) {
+            if lacks(order.history, Capability::KafkaDiskFormat)
+                && order.bounds.iter().all(|bounds| bounds.value.epoch_bumps.is_none())
+            {
+                let text = example(order, value).text;
+                let reason =
+                    format!("{text} The producer epochs that may allow this were not read.");
+                findings.unknown(Class::Safety, reason);
+                continue;
+            }
+            let bumps = bumps.get_or_insert_with(|| EpochBumps::new(order));
+            permission = separating_bump(order, bumps, value, &offsets);
+        }
+        findings.add_unless(permission.as_ref(), AnomalyKind::Duplicate, || example(order, value));
+    }
+}
+
+/// Returns true if the send may have been pending when its last copy was appended. It was not if a
+/// record before that copy was sent after the acknowledgement.
+fn may_be_resent(order: &PartitionOrder<'_>, value: ValueId) -> bool {
+    let Some((send, (first, last))) = order.writer_op(value).zip(order.span(value)) else {
+        return false;
+    };
+    let between = (first..last).filter(|rank| !order.conflicts.contains_key(rank));
+    let mut between = between.filter_map(|rank| order.writer_summary(order.at(rank)));
+    !order.is_transactional(value)
+        && (send.outcome != Outcome::Ok || between.all(|other| other.invoked < send.completed))
+}
+
+/// Returns the last bump, if one separates every two consecutive copies of `value`.
+fn separating_bump(
+    order: &PartitionOrder<'_>,
+    bumps: &EpochBumps<'_>,
+    value: ValueId,
+    offsets: &[i64],
+) -> Option<Arc<Permission>> {
+    let send = order.writer_op(value)?;
+    let each = offsets.windows(2).map(|it| bumps.between((it[0], it[1]), send, Act::RepeatRecords));
+    each.collect::<Option<Vec<_>>>()?.pop()
+}
+
+/// Returns the ranks at which `value` occurs.
+fn ranks(order: &PartitionOrder<'_>, value: ValueId) -> impl Iterator<Item = u32> {
+    let (first, last) = order.span(value).unwrap_or_default();
+    (first..=last).filter(move |rank| {
+        let others = order.conflicts.get(rank);
+        order.at(*rank) == value || others.is_some_and(|all| all.contains(&value))
+    })
+}
+
+fn example(order: &PartitionOrder<'_>, value: ValueId) -> Example {
+    let copies: Vec<(i64, u32)> = ranks(order, value)
+        .filter_map(|rank| Some((order.offset(rank), order.first_observation(rank, value)?)))
+        .collect();
+    let listed: Vec<String> =
+        copies.iter().map(|(offset, line)| format!("{offset} (index {line})")).collect();
+    let number = order.value(value);
+    let text = format!(
+        "{}: value {number} was sent once but appears at offsets {}.",
+        order.name(),
+        listed.join(", ")
+    );
+    Example::new(order.name(), text)
+        .offsets(copies.iter().map(|(offset, _)| *offset))
+        .values([number])
+        .lines(copies.iter().map(|(_, line)| *line))
+}

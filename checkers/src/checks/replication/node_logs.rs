@@ -1,0 +1,83 @@
+//! Reports the broken invariants that nodes log themselves: `truncation-below-hw`, `dead-thread`
+//! and `fatal-fault`. Messages that an injected fault explains are allowed.
+//!
+//! A decrease of the high watermark counts only if the replica truncated to that offset in the same
+//! leader epoch, because a follower also adopts the lower high watermark of a new leader.
+
+use std::collections::BTreeMap;
+
+use history::{At, History, LogMeaning, NodeEvent, NodeLogValue};
+
+use crate::checks::checker::{Checker, gray_box};
+use crate::model::order::Orders;
+use crate::permissions::{Act, Subject};
+use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+
+const CHECK: &str = "logs.scanned";
+/// The time by which the rig has read a message, even on a busy host.
+const MAX_READ_DELAY_NS: u64 = 10_000_000_000;
+
+pub(crate) const CHECKER: Checker = gray_box(
+    "node-logs",
+    &[AnomalyKind::TruncationBelowHw, AnomalyKind::DeadThread, AnomalyKind::FatalFault],
+    check,
+);
+
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let mut patterns = history.system.iter().flat_map(|system| &system.log_patterns);
+    if !history.node_logs.is_empty() {
+        findings.passed(CHECK, Class::Safety);
+    } else if patterns.any(|pattern| matches!(pattern.meaning, LogMeaning::Event { .. })) {
+        findings.skipped(CHECK, Class::Safety, "the nodes logged no known message".to_owned());
+    }
+    // The offset of each replica's last truncation in its current leader epoch.
+    let mut truncated = BTreeMap::new();
+    for logged in &history.node_logs {
+        let NodeLogValue { node, event, partition, offset, .. } = &logged.value;
+        let permitted = |act, subject| orders.permissions.at(act, subject, logged.time_ns);
+        let (anomaly, permission) = match event {
+            NodeEvent::Truncation => {
+                truncated.insert((node, partition), *offset);
+                continue;
+            }
+            NodeEvent::Following | NodeEvent::Election => {
+                truncated.remove(&(node, partition));
+                continue;
+            }
+            // A follower also lowers its high watermark to that of a new leader, which is correct.
+            NodeEvent::HighWatermarkDecrease
+                if truncated.remove(&(node, partition)) != Some(*offset) =>
+            {
+                continue;
+            }
+            NodeEvent::HighWatermarkDecrease | NodeEvent::TruncationBelowHighWatermark => {
+                let subject = partition.as_deref().map_or(Subject::Cluster, Subject::Partition);
+                let written = logged.time_ns.saturating_sub(MAX_READ_DELAY_NS)..=logged.time_ns;
+                let permission = orders.permissions.find(Act::LoseCommitted, subject, written);
+                (AnomalyKind::TruncationBelowHw, permission)
+            }
+            NodeEvent::ThreadDeath => {
+                (AnomalyKind::DeadThread, permitted(Act::Exit, Subject::Node(node)))
+            }
+            NodeEvent::FatalFault => {
+                (AnomalyKind::FatalFault, permitted(Act::Exit, Subject::Node(node)))
+            }
+            NodeEvent::Panic => (AnomalyKind::FatalFault, None),
+            _ => continue,
+        };
+        findings.add_unless(permission, anomaly, || example(logged));
+    }
+}
+
+fn example(logged: &At<NodeLogValue>) -> Example {
+    let NodeLogValue { node, line, partition, offset, message, .. } = &logged.value;
+    let text = format!(
+        "{node} logged (line {line} of its stdout.log): {}.",
+        message.as_deref().unwrap_or_default().trim_end_matches('.')
+    );
+    let example = Example::new(partition.as_ref().unwrap_or(node), text).offsets(*offset);
+    Example { ops: vec![logged.index], ..example }
+}

@@ -1,0 +1,239 @@
+//! Decides from the reads in client logs whether an acknowledged record survived.
+//!
+//! Logs do not show where a consumer started or when its group rebalanced. Taken together, they are
+//! assumed to contain every read between the lowest and highest offset that was read, and they prove
+//! nothing outside that range. Reads without a timestamp, such as a topic dump, count as the latest,
+//! so an earlier read does not prove that a record survived if a dump lacks it.
+
+use std::collections::BinaryHeap;
+
+use history::source::{ClientLogs, Origin};
+use history::{Outcome, Sent};
+
+use crate::model::order::{PartitionOrder, ValueId};
+
+/// One record returned to one consumer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Read {
+    pub(crate) offset: i64,
+    /// `u64::MAX` if unknown.
+    time_ns: u64,
+    /// Event index of the poll's completion.
+    pub(crate) index: u32,
+    process: u32,
+    pub(crate) value: ValueId,
+}
+
+/// The final state of an acknowledged record, with the read that proves it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Fate {
+    ReadBack,
+    Compacted,
+    Lost(Read),
+    /// The record was read, but a later consumer went past it without logging it.
+    Missed(Read),
+    /// The record was read, but a dump of its partition lacks it.
+    NotInDump,
+    Unread,
+}
+
+pub(crate) struct Acknowledged<'a> {
+    pub(crate) sent: &'a Sent,
+    pub(crate) value: ValueId,
+    pub(crate) offset: Option<i64>,
+    pub(crate) fate: Fate,
+}
+
+/// Returns the acknowledged records of a partition in offset order.
+pub(crate) fn fates<'a>(order: &PartitionOrder<'a>, logs: &ClientLogs) -> Vec<Acknowledged<'a>> {
+    let acknowledged = |value| {
+        let sent =
+            order.writer(value).filter(|sent| order.history.op(sent.op).outcome == Outcome::Ok)?;
+        let offset = sent.offset().or_else(|| Some(order.offset(order.span(value)?.0)));
+        Some(Acknowledged { sent, value, offset, fate: Fate::Unread })
+    };
+    let mut records: Vec<_> = order.value_ids().filter_map(acknowledged).collect();
+    records.sort_by_key(|record| record.offset);
+    let mut evidence = Evidence::new(order, logs);
+    for record in &mut records {
+        record.fate = evidence.fate(record);
+    }
+    records
+}
+
+/// Returns true if the source has the time of the event at `index`.
+pub(crate) fn is_timed(order: &PartitionOrder<'_>, index: u32) -> bool {
+    let origin = order.history.source.origin(index);
+    origin.line > 0 && !origin.has(Origin::UNTIMED)
+}
+
+/// The reads of a partition, queried in ascending offset order.
+struct Evidence<'a> {
+    order: &'a PartitionOrder<'a>,
+    logs: &'a ClientLogs,
+    is_compacted: bool,
+    /// Sorted by offset, then time.
+    reads: Vec<Read>,
+    /// Pairs of reads between which a consumer skipped offsets, in descending offset order.
+    gaps: Vec<[Read; 2]>,
+    /// For each gap that starts below the current offset, its time and the read that ends it.
+    open_gaps: BinaryHeap<(u64, Read)>,
+    /// The send time and read of the most recently sent record that was read at a reused offset.
+    last_reuse: Option<(u64, Read)>,
+    /// The send time and read of the most recently sent record that was read, among those with a
+    /// logged send time.
+    last_send: Option<(u64, Read)>,
+}
+
+impl<'a> Evidence<'a> {
+    fn new(order: &'a PartitionOrder<'a>, logs: &'a ClientLogs) -> Self {
+        let (mut reads, mut last_reuse, mut last_send) = (Vec::new(), None, None);
+        for batch in &order.log.batches {
+            let poll = order.batch_op(batch);
+            for record in order.log.ids(batch).map(|id| order.record(id)) {
+                let read = Read {
+                    offset: order.offset(record.rank),
+                    time_ns: if is_timed(order, poll.completed) {
+                        poll.completed_ns
+                    } else {
+                        u64::MAX
+                    },
+                    index: poll.completed,
+                    process: poll.process,
+                    value: record.value,
+                };
+                reads.push(read);
+                let Some(send) = order.writer_op(record.value) else { continue };
+                if is_timed(order, send.invoked) {
+                    last_send = last_send.max(Some((send.invoked_ns, read)));
+                }
+                if is_timed(order, send.completed) && order.conflicts.contains_key(&record.rank) {
+                    last_reuse = last_reuse.max(Some((send.invoked_ns, read)));
+                }
+            }
+        }
+        reads.sort_unstable_by_key(|read| (read.process, *read));
+        let pairs = reads.windows(2).map(|pair| [pair[0], pair[1]]);
+        let mut gaps: Vec<_> = pairs
+            .filter(|[from, to]| from.process == to.process && to.offset - from.offset > 1)
+            .collect();
+        gaps.sort_unstable_by(|a, b| b.cmp(a));
+        reads.sort_unstable();
+        // Keep a gap only if the offset at one of its ends was read more than once. Otherwise
+        // another member of the same group may have consumed the offsets in between.
+        gaps.retain(|gap| gap.iter().any(|end| at(&reads, end.offset).len() > 1));
+        let topic = order.name().rsplit_once('-').map_or("", |(topic, _)| topic);
+        let policy = order.history.source.topic_config(topic, "cleanup.policy");
+        let is_compacted = policy.is_some_and(|policy| policy.contains("compact"));
+        Self {
+            order,
+            logs,
+            is_compacted,
+            reads,
+            gaps,
+            open_gaps: BinaryHeap::new(),
+            last_reuse,
+            last_send,
+        }
+    }
+
+    fn fate(&mut self, record: &Acknowledged<'_>) -> Fate {
+        let send = self.order.history.op(record.sent.op);
+        let origin = self.order.history.source.origin(send.completed);
+        if origin.has(Origin::READ_WITHOUT_OFFSET) {
+            return Fate::ReadBack;
+        }
+        let acknowledged_ns = is_timed(self.order, send.completed).then_some(send.completed_ns);
+        let fate = match record.offset {
+            Some(offset) => self.fate_at(offset, record.value, acknowledged_ns),
+            None => self.skipped_by_time(record, acknowledged_ns).map_or(Fate::Unread, Fate::Lost),
+        };
+        let fate = match fate {
+            Fate::ReadBack if origin.has(Origin::NOT_IN_DUMP) => Fate::NotInDump,
+            _ => fate,
+        };
+        let may_be_superseded = !origin.has(Origin::KEYED) || record.offset.is_none();
+        match fate {
+            // Compaction cannot explain a loss that a reused offset proves.
+            Fate::Lost(by) if Some(by.offset) <= record.offset => fate,
+            Fate::ReadBack => fate,
+            _ if !self.is_compacted => fate,
+            _ if origin.has(Origin::COMPACTABLE) => Fate::Compacted,
+            Fate::Lost(_) if may_be_superseded => Fate::Unread,
+            _ => fate,
+        }
+    }
+
+    fn fate_at(&mut self, offset: i64, value: ValueId, acknowledged_ns: Option<u64>) -> Fate {
+        let gap = self.latest_gap_over(offset);
+        let here = at(&self.reads, offset);
+        let own = here.iter().rfind(|read| read.value == value);
+        let other = here.iter().rfind(|read| read.value != value);
+        let follows =
+            |later: u64, earlier: u64| later > earlier.saturating_add(self.logs.max_skew_ns);
+        let seen_ns = own.map(|read| read.time_ns).or(acknowledged_ns);
+        // Infer a truncation if a later record reused a lower offset and no consumer has reached
+        // `offset` since.
+        let truncation = self.last_reuse.filter(|(sent_ns, by)| {
+            by.offset < offset
+                && seen_ns.is_some_and(|seen_ns| follows(*sent_ns, seen_ns))
+                && self
+                    .reads
+                    .last()
+                    .is_some_and(|top| top.offset < offset || top.time_ns < *sent_ns)
+        });
+        match (own, other, truncation) {
+            (Some(own), Some(other), _) if other > own => Fate::Lost(*other),
+            (None, ..) if self.order.is_read(value) => Fate::ReadBack,
+            // The other value was read before this record was acknowledged, so it proves no loss: a
+            // running consumer does not reread offsets that are reused after a truncation.
+            (None, Some(other), _) if seen_ns.is_some_and(|ns| follows(ns, other.time_ns)) => {
+                Fate::Unread
+            }
+            (None, Some(other), _) => Fate::Lost(*other),
+            (_, _, Some((_, by))) => Fate::Lost(by),
+            (Some(own), ..) => match gap {
+                Some((ns, to)) if ns == u64::MAX || follows(ns, own.time_ns) => Fate::Missed(to),
+                _ => Fate::ReadBack,
+            },
+            (None, None, None) => {
+                let next = self.reads.partition_point(|read| read.offset < offset);
+                self.reads.get(next).filter(|_| next > 0).map_or(Fate::Unread, |by| Fate::Lost(*by))
+            }
+        }
+    }
+
+    fn latest_gap_over(&mut self, offset: i64) -> Option<(u64, Read)> {
+        while let Some([from, to]) = self.gaps.pop_if(|[from, _]| from.offset < offset) {
+            self.open_gaps.push((from.time_ns.min(to.time_ns), to));
+        }
+        while self.open_gaps.peek().is_some_and(|(_, to)| to.offset <= offset) {
+            self.open_gaps.pop();
+        }
+        self.open_gaps.peek().copied()
+    }
+
+    /// For a record with an unknown offset, returns a read of a later record if send times prove
+    /// that the record lies within the range that consumers read.
+    fn skipped_by_time(
+        &self,
+        record: &Acknowledged<'_>,
+        acknowledged_ns: Option<u64>,
+    ) -> Option<Read> {
+        let (order, skew_ns) = (self.order, self.logs.max_skew_ns);
+        let (first, send) = (self.reads.first()?, order.history.op(record.sent.op));
+        let follows_first = order.writer_op(first.value).is_some_and(|first| {
+            first.outcome == Outcome::Ok
+                && is_timed(order, send.invoked)
+                && first.completed_ns.saturating_add(skew_ns) < send.invoked_ns
+        });
+        let (sent_ns, last) = self.last_send.filter(|_| !self.logs.skew_is_assumed)?;
+        let precedes_last = acknowledged_ns?.saturating_add(skew_ns) < sent_ns;
+        ((first.offset == 0 || follows_first) && precedes_last).then_some(last)
+    }
+}
+
+fn at(reads: &[Read], offset: i64) -> &[Read] {
+    let rest = &reads[reads.partition_point(|read| read.offset < offset)..];
+    &rest[..rest.partition_point(|read| read.offset == offset)]
+}

@@ -1,0 +1,195 @@
+//! Applies the permissions to remove records to one partition.
+//!
+//! `DeleteRecords` and retention advance the log start offset, so they remove only a prefix. A
+//! permission covers a record if its size does (age, offset, or distance from the log end), and if
+//! the log start offset may have passed the record.
+//!
+//! A replica's log start offset only increases. If the leader reports its offsets after the time in
+//! question, and no replica was ever seen with a log start offset above the record, it had not
+//! passed the record. That reasoning needs the other replicas to have been observed: a former leader
+//! may have deleted more than its successor, and may then have lost its data.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use history::{History, KeyLog, Operation, Sent};
+
+use crate::model::compaction::compactable;
+use crate::permissions::{Act, Permission, Permissions, Size, Skew, Subject, due_ns};
+
+/// The time within which probes show a replica's new log start offset.
+const PROBE_DELAY_NS: u64 = 5_000_000_000;
+
+/// The highest log start offset of any replica until `until_ns`.
+#[derive(Clone, Debug, Default)]
+struct PrefixBound {
+    offset: i64,
+    until_ns: u64,
+    /// The intervals in which a replica's log start offset may have advanced unobserved.
+    blind: Vec<(u64, u64)>,
+}
+
+impl PrefixBound {
+    fn excludes(&self, offset: i64, time_ns: u64) -> bool {
+        offset >= self.offset
+            && time_ns <= self.until_ns
+            && !self.blind.iter().any(|(from_ns, to_ns)| (*from_ns..=*to_ns).contains(&time_ns))
+    }
+}
+
+/// The removals permitted on one partition.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Removal {
+    prefixes: Vec<Arc<Permission>>,
+    bound: Option<PrefixBound>,
+    skew: Skew,
+    /// An upper bound on the log end offset.
+    max_log_end: i64,
+    compaction: Option<Arc<Permission>>,
+    /// See [`compactable`].
+    compactable: BTreeMap<u32, u64>,
+    pub(crate) topic_deletion: Option<Arc<Permission>>,
+}
+
+impl Removal {
+    /// Returns the `DeleteRecords` request that covers `offset`.
+    pub(crate) fn request(&self, offset: i64) -> Option<&Arc<Permission>> {
+        self.prefixes.iter().find(|it| matches!(it.size, Size::Below(end) if offset < end))
+    }
+
+    /// Returns true if the record that `send` wrote at `offset` may be gone by `time_ns`.
+    pub(crate) fn permits(&self, offset: i64, send: Option<&Operation>, time_ns: u64) -> bool {
+        self.permission(offset, send, time_ns).is_some()
+    }
+
+    /// Returns the permission under which that record may be gone.
+    pub(crate) fn permission(
+        &self,
+        offset: i64,
+        send: Option<&Operation>,
+        time_ns: u64,
+    ) -> Option<&Arc<Permission>> {
+        let started = self.prefixes.iter().take_while(|it| it.from_ns <= time_ns);
+        let mut covering = started.filter_map(|permission| match permission.size {
+            Size::Below(end) => (offset < end).then_some(permission),
+            Size::AllButLast(count) => {
+                (offset < self.max_log_end.saturating_sub_unsigned(count)).then_some(permission)
+            }
+            _ => self.skew.expiry(permission, send.map_or(0, |send| send.invoked_ns), time_ns),
+        });
+        let is_retained = || self.bound.as_ref().is_some_and(|it| it.excludes(offset, time_ns));
+        covering.next().filter(|_| !is_retained()).or_else(|| self.compaction(send?, time_ns))
+    }
+
+    /// Permits compaction to remove the records of `send` at any time.
+    pub(crate) fn permit_compaction(&mut self, send: &Operation) {
+        self.compactable.insert(send.invoked, 0);
+    }
+
+    /// Returns the permission under which compaction may have removed the record of `send`.
+    pub(crate) fn compaction(&self, send: &Operation, time_ns: u64) -> Option<&Arc<Permission>> {
+        let is_due = |_: &_| self.compactable.get(&send.invoked).is_some_and(|ns| *ns <= time_ns);
+        self.compaction.as_ref().filter(is_due)
+    }
+}
+
+/// The evidence about log start offsets that all partitions share.
+pub(crate) struct Removals<'a> {
+    history: &'a History,
+    /// The highest log start offset that a replica of each probed partition reported.
+    probed_starts: BTreeMap<&'a str, i64>,
+}
+
+impl<'a> Removals<'a> {
+    pub(crate) fn new(history: &'a History) -> Self {
+        let probes = history.probes.iter().map(|probe| (probe.key, probe.state.log_start));
+        let fetches = history.fetches.iter().chain(&history.follower_fetches);
+        let fetches = fetches.map(|fetched| (fetched.key, fetched.value.log_start));
+        let disks = history.disks.iter().map(|disk| (disk.key, disk.value.log_start));
+        let mut starts = vec![None; history.probed.len()];
+        for (key, start) in probes.chain(fetches).chain(disks) {
+            starts[key as usize] = starts[key as usize].max(Some(start));
+        }
+        let named = history.probed.iter().zip(starts);
+        let probed_starts = named.filter_map(|(name, start)| Some((name, start?))).collect();
+        Self { history, probed_starts }
+    }
+
+    pub(crate) fn of(
+        &self,
+        partition: &str,
+        log: &KeyLog,
+        permissions: &Permissions<'_>,
+    ) -> Removal {
+        let subject = Subject::Partition(partition);
+        let skew = permissions.skew(subject);
+        let prefixes: Vec<_> = permissions.all(Act::RemovePrefix, subject).cloned().collect();
+        let compaction = permissions.all(Act::Compact, subject).next().cloned();
+        let compactable = match compaction.as_ref().map(|permission| permission.size) {
+            Some(Size::Superseded { tombstone_ms }) => {
+                let expires_ns = |sent_ns| skew.earliest(due_ns(sent_ns, tombstone_ms));
+                compactable(self.history, partition, log, expires_ns)
+            }
+            _ => BTreeMap::new(),
+        };
+        let is_by_size = prefixes.iter().any(|it| matches!(it.size, Size::AllButLast(_)));
+        Removal {
+            max_log_end: if is_by_size { max_log_end(log) } else { 0 },
+            bound: self.prefix_bound(partition, permissions),
+            topic_deletion: permissions.all(Act::DeleteTopic, subject).next().cloned(),
+            prefixes,
+            skew,
+            compaction,
+            compactable,
+        }
+    }
+
+    fn prefix_bound(&self, partition: &str, permissions: &Permissions<'_>) -> Option<PrefixBound> {
+        let bounds = self.history.log_bounds.iter().map(|event| &event.value);
+        let bounds = bounds.filter(|bounds| bounds.partition == partition);
+        let current = bounds.clone().filter(|bounds| bounds.unreachable.is_empty());
+        let until_ns = current.map(|bounds| bounds.requested_ns).max()?;
+        let probed = self.probed_starts.get(partition).copied();
+        let offset = bounds.map(|bounds| bounds.log_start).chain(probed).max()?;
+        // A consumer's poll may complete long after the fetch, if a fault delays it.
+        let around = |from_ns: u64, to_ns: u64| {
+            (from_ns.saturating_sub(PROBE_DELAY_NS), to_ns.saturating_add(PROBE_DELAY_NS))
+        };
+        let blind = if probed.is_some() {
+            let losses = permissions.all(Act::ShortenReplica, Subject::Partition(partition));
+            losses.map(|loss| around(loss.from_ns, loss.from_ns)).collect()
+        } else {
+            let faults = self.history.faults().possible();
+            faults.map(|fault| around(fault.requested.time_ns, fault.end().time_ns)).collect()
+        };
+        Some(PrefixBound { offset, until_ns, blind })
+    }
+}
+
+/// The permission to delete committed offsets. The history does not show when a group became empty,
+/// so the age counts from the commit.
+pub(crate) struct OffsetRetention<'a> {
+    retention: Option<&'a Arc<Permission>>,
+    skew: Skew,
+}
+
+impl<'a> OffsetRetention<'a> {
+    pub(crate) fn new(permissions: &'a Permissions<'_>) -> Self {
+        let retention = permissions.all(Act::ExpireOffsets, Subject::Cluster).next();
+        Self { retention, skew: permissions.skew(Subject::Cluster) }
+    }
+
+    /// Returns the permission under which a commit may have expired before it was fetched.
+    pub(crate) fn expiry(&self, commit_sent_ns: u64, fetched_ns: u64) -> Option<&Arc<Permission>> {
+        self.skew.expiry(self.retention?, commit_sent_ns, fetched_ns)
+    }
+}
+
+/// Returns an upper bound on the log end offset, by assuming that every send without a known offset
+/// was appended after the highest known one.
+fn max_log_end(log: &KeyLog) -> i64 {
+    let polled = log.records.iter().map(|(offset, _)| *offset);
+    let highest = log.sends.iter().filter_map(Sent::offset).chain(polled).max().unwrap_or(-1);
+    let unplaced = log.sends.iter().filter(|sent| sent.offset().is_none()).count() as u64;
+    highest.saturating_add_unsigned(unplaced + 1)
+}

@@ -1,0 +1,112 @@
+//! The ledger: the final state of every acknowledged record.
+//!
+//! After the cluster has recovered, the driver sends one closing write to each partition, requests
+//! each leader's offsets, and reads from the log start offset to the high watermark. The reads do
+//! not depend on the closing write.
+//!
+//! - A record is read back only by a read that started after the last fault. A consumer that was
+//!   already running does not count, because it may have prefetched the record.
+//! - The leader's offsets prove a loss only if every broker responded to the leader lookup, because
+//!   a deposed leader reports an outdated log end.
+//! - A later write, commit or restart could hide a loss. After each recovery the driver therefore
+//!   records the leaders' offsets, the replicas' states, the groups' offsets and the LSOs, and
+//!   reads every partition before it disturbs the cluster again. That evidence can prove a loss,
+//!   but only the final reads count as a read back.
+//! - A transaction counts as aborted only if the final reads skipped all of its records. If one
+//!   record of an indeterminate transaction was read, all must be present.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::model::application::ledger::ApplicationLedger;
+
+/// The final state of an acknowledged record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RecordState {
+    ReadBack,
+    Removed,
+    Lost,
+    Unverified,
+}
+
+/// Counts of acknowledged records by final state. The four states add up to `acknowledged`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Ledger {
+    /// Records whose write was acknowledged.
+    pub acknowledged: u64,
+    /// Records that were read after the last fault.
+    pub read_back: u64,
+    /// Records removed by retention, compaction, `DeleteRecords` or topic deletion.
+    pub removed: u64,
+    /// Records that the history proves to be missing.
+    pub lost: u64,
+    /// Records without evidence for any other state.
+    pub unverified: u64,
+    /// Acknowledged writes that started before the last verified fault ended.
+    pub exposed_to_faults: u64,
+    /// Unacknowledged writes that were read before the last fault ended, as with `acks=0`. They
+    /// are not part of the ledger, but they must not vanish either.
+    pub exposed_unacknowledged: u64,
+    /// Counts of lost records, keyed by the config that permits their loss, such as `acks=1`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub expected_losses: BTreeMap<String, u64>,
+    /// Absent unless Highwater's own clients ran transactions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<TransactionLedger>,
+    /// The records of the application under test, which the other counts do not include.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub application: Option<ApplicationLedger>,
+}
+
+/// Counts of transactions by outcome, without those that sent no record.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TransactionLedger {
+    /// The commit succeeded, so the transaction's records count as acknowledged.
+    pub committed: u64,
+    /// No commit was requested, and the final reads skipped every record.
+    pub aborted: u64,
+    /// No commit was requested, but a `read_committed` consumer received a record.
+    pub aborted_but_read: u64,
+    /// The commit returned an error, and a `read_committed` consumer received a record.
+    pub indeterminate_committed: u64,
+    /// The commit returned an error, and the final reads skipped every record.
+    pub indeterminate_aborted: u64,
+    /// No commit succeeded, and the final reads did not reach every record.
+    pub unverified: u64,
+}
+
+impl Ledger {
+    pub(crate) const fn count(&mut self, state: RecordState) {
+        self.acknowledged += 1;
+        match state {
+            RecordState::ReadBack => self.read_back += 1,
+            RecordState::Removed => self.removed += 1,
+            RecordState::Lost => self.lost += 1,
+            RecordState::Unverified => self.unverified += 1,
+        }
+    }
+
+    pub(crate) fn append(&mut self, other: Self) {
+        self.acknowledged += other.acknowledged;
+        self.read_back += other.read_back;
+        self.removed += other.removed;
+        self.lost += other.lost;
+        self.unverified += other.unverified;
+        self.exposed_to_faults += other.exposed_to_faults;
+        self.exposed_unacknowledged += other.exposed_unacknowledged;
+        // Only one checker fills in each of these.
+        self.transactions = self.transactions.or(other.transactions);
+        self.application = self.application.take().or(other.application);
+        for (config, count) in other.expected_losses {
+            *self.expected_losses.entry(config).or_default() += count;
+        }
+    }
+}
+
+/// Formats `count` with `noun` in the singular or the plural.
+pub(crate) fn counted(count: u64, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
