@@ -1,12 +1,6 @@
-//! Derives the permissions that faults, requests and configs grant.
+//! Derives the permissions that faults, requests and configs grant. Those that remove data
+//! on purpose are in `removals.rs`.
 //!
-//! - `remove-prefix`: `retention.ms`, `retention.bytes` and `DeleteRecords` cover the records of
-//!   that age, distance from the log end or offset, and only below the highest log start offset
-//!   that a replica reported. For `retention.bytes`, the largest possible record size is assumed.
-//! - `compact`: `cleanup.policy=compact` covers superseded records, and tombstones after
-//!   `delete.retention.ms`.
-//! - `delete-topic` covers that incarnation of the topic, and `expire-offsets` the commits older
-//!   than `offsets.retention.minutes`.
 //! - `skew-timers`: a `clock` fault makes data appear older (`skew.rs`).
 //! - `shorten-replica`: after `power-off`, `replace-disk` unless the disk was kept, `corrupt`,
 //!   `reassign` or an unclean election, probes no longer prove what a replica once had.
@@ -38,11 +32,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::{Fault, FaultOutcome, Faults, Moment};
-use history::{At, Effect, ExtraValue, History, Retention};
+use history::internal::fault::{Fault, FaultOutcome, Faults};
+use history::{At, Effect, History};
 
-use super::open_commits;
 use super::permission::{Act, Permission, Scope, Size};
+use super::{open_commits, removals};
 
 /// How long after its heal a failing disk can still make a node stop. Kafka handles a failed log
 /// directory asynchronously, and then shuts down gracefully.
@@ -67,8 +61,7 @@ pub(super) fn all(history: &History) -> Vec<Permission> {
     permissions.sort();
     permissions.dedup();
     unclean_elections(history, &mut permissions);
-    retention(history, &mut permissions);
-    deletions(history, &mut permissions);
+    permissions.extend(removals::permissions(history));
     permissions.extend(open_commits::permissions(history));
     permissions
 }
@@ -298,60 +291,4 @@ fn unclean_elections(history: &History, permissions: &mut Vec<Permission>) {
         permissions.push(permit(Act::ShortenReplica, cause, topic));
         permissions.extend(is_enabled_anywhere.then(|| permit(Act::LoseCommitted, CAUSE, topic)));
     }
-}
-
-/// Permits what the requested retention and compaction configs remove. Brokers apply a change at
-/// different times, so an earlier, shorter retention keeps applying.
-fn retention(history: &History, permissions: &mut Vec<Permission>) {
-    let Some(config) = &history.run_config else { return };
-    let limits = |Retention { ms, bytes }: Retention, scope: Scope| {
-        let records = |bytes: u64| Size::AllButLast(bytes / config.max_record_bytes.max(1));
-        let by_age = ms.map(|ms| (format!("retention.ms={ms}"), Size::OlderThan { ms }));
-        let by_size = bytes.map(|bytes| (format!("retention.bytes={bytes}"), records(bytes)));
-        let limits = by_age.into_iter().chain(by_size);
-        limits.map(move |(cause, size)| {
-            Permission::new(Act::RemovePrefix, cause, scope.clone(), size)
-        })
-    };
-    permissions.extend(limits(config.retention, Scope::All));
-    for (position, change) in history.retention.iter().enumerate() {
-        // After its closing writes, a watch records the shortest retention that it ever saw.
-        let is_request =
-            |at: &&Moment| history.closing.first().is_none_or(|it| at.index < it.index);
-        let requested = history.retention_requests.get(position).filter(is_request);
-        let changed = limits(change.retention, Scope::Topic(change.topic.clone()));
-        permissions.extend(changed.map(|permission| match requested {
-            Some(at) => permission.since(at.index, at.time_ns),
-            None => permission,
-        }));
-    }
-    let topics: BTreeSet<&str> = history.names.iter().map(super::topic_of).collect();
-    for topic in topics {
-        permissions.extend(crate::model::compaction::tombstone_retention_ms(history, topic).map(
-            |ms| {
-                let (scope, size) =
-                    (Scope::Topic(topic.into()), Size::Superseded { tombstone_ms: ms });
-                Permission::new(Act::Compact, "cleanup.policy=compact", scope, size)
-            },
-        ));
-    }
-    permissions.extend(config.offsets_retention_ms.map(|ms| {
-        let cause = "offsets.retention.minutes";
-        Permission::new(Act::ExpireOffsets, cause, Scope::All, Size::OlderThan { ms })
-    }));
-}
-
-/// Permits what `DeleteRecords` and `DeleteTopics` requests remove.
-fn deletions(history: &History, permissions: &mut Vec<Permission>) {
-    for At { index, value, .. } in &history.extra {
-        if let ExtraValue::Deleted { partition, asked_ns, before } = value {
-            let (scope, size) = (Scope::Partition(partition.clone()), Size::Below(*before));
-            let permission = Permission::new(Act::RemovePrefix, "DeleteRecords", scope, size);
-            permissions.push(permission.since(*index, *asked_ns));
-        }
-    }
-    permissions.extend(history.deleted.iter().map(|partition| {
-        let scope = Scope::Partition(partition.clone());
-        Permission::new(Act::DeleteTopic, "DeleteTopics", scope, Size::Unbounded)
-    }));
 }

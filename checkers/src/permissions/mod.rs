@@ -17,6 +17,7 @@ mod convergence;
 mod grants;
 mod open_commits;
 mod permission;
+mod removals;
 mod report;
 mod skew;
 
