@@ -16,6 +16,7 @@ pub use checks::asked_in;
 pub use checks::custom::{CustomChecker, CustomFindings};
 pub use checks::{ANOMALIES, Violation, is_gray_box, violations};
 pub use model::application::ledger::{ApplicationLedger, FailoverLedger};
+pub use model::survival::lost_records::{LostRecord, lost_records};
 pub use permissions::UsedPermission;
 pub use stats::{
     Availability, FaultWindow, FunctionStats, GapTracker, KeyStats, Latency, Outcomes, RealtimeLag,
@@ -26,7 +27,6 @@ pub use verdict::class::Class;
 pub use verdict::event_times::times_of;
 pub use verdict::exhaustive::{MAX_OCCURRENCES, judge_exhaustively};
 pub use verdict::ledger::{Ledger, TransactionLedger};
-pub use verdict::lost_records::{LostRecord, lost_records};
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity, Verdict};
 pub use windows::{CheckedWindow, Windowing, check_in_windows};
 

@@ -73,8 +73,8 @@ impl Script {
         self.observe("log-bounds", bounds)
     }
 
-    /// Records a write or a full read of an extra topic that ends at offset 2.
-    fn extra(self, did: &str, offsets: &[i64], key: Option<i64>) -> Self {
+    /// Records a write or a full read of the log workload that ends at offset 2.
+    fn log_event(self, did: &str, offsets: &[i64], key: Option<i64>) -> Self {
         let record = |offset| json!({"offset": offset, "key": key, "value": offset, "time_ms": 1});
         let value = json!({
             "did": did, "partition": "x-0", "asked_ns": self.now_ns(), "from": "beginning",
@@ -164,20 +164,20 @@ fn verdict_is_unknown_if_all_writes_follow_last_fault() {
 }
 
 #[test]
-fn records_of_extra_topics_are_in_the_ledger() {
-    let written = |key| imported().extra("wrote", &[0, 1], key).fault().read(&[0, 1, 2]);
+fn records_of_the_log_workload_are_in_the_ledger() {
+    let written = |key| imported().log_event("wrote", &[0, 1], key).fault().read(&[0, 1, 2]);
     assert_eq!(written(None).states(), (Unknown, [3, 0, 0, 2]));
-    assert_eq!(written(None).extra("read", &[0, 1], None).states(), (True, [5, 0, 0, 0]));
-    assert_eq!(written(Some(7)).extra("read", &[1], Some(7)).states(), (True, [4, 1, 0, 0]));
-    assert_eq!(written(Some(7)).extra("read", &[0], Some(7)).states(), (False, [4, 0, 1, 0]));
+    assert_eq!(written(None).log_event("read", &[0, 1], None).states(), (True, [5, 0, 0, 0]));
+    assert_eq!(written(Some(7)).log_event("read", &[1], Some(7)).states(), (True, [4, 1, 0, 0]));
+    assert_eq!(written(Some(7)).log_event("read", &[0], Some(7)).states(), (False, [4, 0, 1, 0]));
     let deleted = written(None).observe("deleted", json!({"keys": ["x-0"]}));
     assert_eq!(deleted.states(), (True, [3, 2, 0, 0]));
 }
 
 #[test]
 fn losses_from_two_checkers_add_up_and_each_counts_once() {
-    let script = imported().read(&[0, 2]).extra("wrote", &[0, 1], None);
-    let verdict = script.extra("read", &[1], None).extra("read", &[1], None).verdict();
+    let script = imported().read(&[0, 2]).log_event("wrote", &[0, 1], None);
+    let verdict = script.log_event("read", &[1], None).log_event("read", &[1], None).verdict();
     assert_eq!(verdict.anomalies["lost-write"].count, 2);
     assert_eq!(verdict.headline(), "2 acknowledged writes lost");
 }

@@ -9,8 +9,8 @@ use history::source::Origin;
 use history::{History, Outcome};
 
 use super::checker::{Checker, Scope, per_partition};
-use crate::model::logged_reads::{Acknowledged, Fate, fates, is_timed};
 use crate::model::order::PartitionOrder;
+use crate::model::survival::client_logs::{Acknowledged, Fate, fates, is_timed};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;

@@ -55,7 +55,7 @@ const CHECKERS: &[&Checker] = &[
     &records::producer_order::CHECKER,
     &records::realtime_order::CHECKER,
     &protocol::sequence_refused::CHECKER,
-    &durability::extra_topics::CHECKER,
+    &durability::log_workload::CHECKER,
     &protocol::settled_lookups::CHECKER,
     &protocol::after_recovery::CHECKER,
     &protocol::conformance::CHECKER,

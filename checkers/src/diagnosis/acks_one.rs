@@ -1,6 +1,6 @@
 //! Recognizes the loss of records that were acknowledged before they were replicated.
 
-use crate::model::expected_loss::ACKS_ONE;
+use crate::model::survival::expected_loss::ACKS_ONE;
 use history::Effect;
 use history::broker::Election;
 

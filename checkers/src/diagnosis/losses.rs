@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use crate::model::expected_loss::ExpectedLosses;
+use crate::model::survival::expected_loss::ExpectedLosses;
 use crate::{LostRecord, Verdict};
 use history::{History, NEVER, NameId, Operation, Outcome};
 

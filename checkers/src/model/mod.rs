@@ -1,20 +1,15 @@
 //! What the checks share: facts derived from a history. Nothing here reports an anomaly.
 
 pub(crate) mod application;
-pub(crate) mod compaction;
 pub(crate) mod cursor;
 pub(crate) mod delivery;
 pub(crate) mod epoch_bumps;
-pub(crate) mod expected_loss;
-pub(crate) mod horizon;
 pub(crate) mod log_ends;
-pub(crate) mod logged_reads;
 pub(crate) mod losses;
 pub(crate) mod min_isr;
 pub(crate) mod order;
 pub(crate) mod passes;
 pub(crate) mod producers;
-pub(crate) mod removal;
 pub(crate) mod starvation;
 pub(crate) mod survival;
 pub(crate) mod topic_ids;

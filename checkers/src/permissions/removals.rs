@@ -19,6 +19,7 @@ pub(super) fn permissions(history: &History) -> Vec<Permission> {
     let mut permissions = Vec::new();
     retention(history, &mut permissions);
     deletions(history, &mut permissions);
+    permissions.extend(log_workload(history));
     permissions
 }
 
@@ -49,13 +50,13 @@ fn retention(history: &History, permissions: &mut Vec<Permission>) {
     }
     let topics: BTreeSet<&str> = history.names.iter().map(super::topic_of).collect();
     for topic in topics {
-        permissions.extend(crate::model::compaction::tombstone_retention_ms(history, topic).map(
-            |ms| {
+        permissions.extend(
+            crate::model::survival::compaction::tombstone_retention_ms(history, topic).map(|ms| {
                 let (scope, size) =
                     (Scope::Topic(topic.into()), Size::Superseded { tombstone_ms: ms });
                 Permission::new(Act::Compact, "cleanup.policy=compact", scope, size)
-            },
-        ));
+            }),
+        );
     }
     permissions.extend(config.offsets_retention_ms.map(|ms| {
         let cause = "offsets.retention.minutes";
@@ -76,4 +77,24 @@ fn deletions(history: &History, permissions: &mut Vec<Permission>) {
         let scope = Scope::Partition(partition.clone());
         Permission::new(Act::DeleteTopic, "DeleteTopics", scope, Size::Unbounded)
     }));
+}
+
+/// Permits retention and compaction on the topics of the log workload, which states the expiry time
+/// and the key of each record. These have no end, because it never alters those topics.
+fn log_workload(history: &History) -> impl Iterator<Item = Permission> {
+    let mut grants = BTreeSet::new();
+    for event in &history.extra {
+        let ExtraValue::Wrote { partition, records, expires_ns, .. } = &event.value else {
+            continue;
+        };
+        if expires_ns.is_some() {
+            grants.insert((partition, Act::RemovePrefix, "retention.ms", Size::Expired));
+        }
+        if records.iter().any(|record| record.key.is_some()) {
+            grants.insert((partition, Act::Compact, "cleanup.policy=compact", Size::Keyed));
+        }
+    }
+    grants.into_iter().map(|(partition, act, cause, size)| {
+        Permission::new(act, cause, Scope::Partition(partition.clone()), size)
+    })
 }

@@ -1,19 +1,8 @@
-//! The ledger: the final state of every acknowledged record.
+//! The ledger: the number of acknowledged records in each final state, which `model/survival/`
+//! defines.
 //!
-//! After the cluster has recovered, the driver sends one closing write to each partition, requests
-//! each leader's offsets, and reads from the log start offset to the high watermark. The reads do
-//! not depend on the closing write.
-//!
-//! - A record is read back only by a read that started after the last fault. A consumer that was
-//!   already running does not count, because it may have prefetched the record.
-//! - The leader's offsets prove a loss only if every broker responded to the leader lookup, because
-//!   a deposed leader reports an outdated log end.
-//! - A later write, commit or restart could hide a loss. After each recovery the driver therefore
-//!   records the leaders' offsets, the replicas' states, the groups' offsets and the LSOs, and
-//!   reads every partition before it disturbs the cluster again. That evidence can prove a loss,
-//!   but only the final reads count as a read back.
-//! - A transaction counts as aborted only if the final reads skipped all of its records. If one
-//!   record of an indeterminate transaction was read, all must be present.
+//! A transaction counts as aborted only if the final reads skipped all of its records. If one record
+//! of an indeterminate transaction was read, all must be present.
 
 use std::collections::BTreeMap;
 

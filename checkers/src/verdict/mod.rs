@@ -9,7 +9,6 @@ pub(crate) mod exhaustive;
 pub(crate) mod findings;
 pub(crate) mod headline;
 pub(crate) mod ledger;
-pub(crate) mod lost_records;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

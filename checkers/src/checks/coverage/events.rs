@@ -60,7 +60,7 @@ const fn use_of(kind: Kind) -> Use {
             Use::Checked(&crate::checks::liveness::sluggish::CHECKER)
         }
         Kind::SequenceRefused => Use::Checked(&crate::checks::protocol::sequence_refused::CHECKER),
-        Kind::Extra => Use::Checked(&crate::checks::durability::extra_topics::CHECKER),
+        Kind::Extra => Use::Checked(&crate::checks::durability::log_workload::CHECKER),
         Kind::Member => Use::Checked(&crate::checks::groups::fenced_commit::CHECKER),
         Kind::Observation => Use::Checked(&crate::checks::protocol::observations::CHECKER),
         Kind::ProducerId | Kind::Topic | Kind::Reassignment | Kind::User | Kind::Answer => {

@@ -13,8 +13,8 @@ use history::wait::Expectation;
 use history::{Capability, History, NameId, OnDisk, Probe};
 
 use crate::checks::checker::{Checker, gray_box, per_partition};
-use crate::model::compaction::may_rewrite;
 use crate::model::order::{Orders, PartitionOrder, Record};
+use crate::model::survival::compaction::may_rewrite;
 use crate::model::topic_ids::TopicIds;
 use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::anomaly::AnomalyKind;

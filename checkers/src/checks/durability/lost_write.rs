@@ -3,24 +3,24 @@
 
 use history::{At, LogBoundsValue, Operation, Outcome};
 
+use super::tally::Tally;
 use crate::checks::checker::{Checker, per_partition};
-use crate::model::expected_loss::ExpectedLosses;
 use crate::model::order::{PartitionOrder, ValueId};
-use crate::model::survival::{Fate, Proof, Skipped, Survival};
+use crate::model::survival::expected_loss::ExpectedLosses;
+use crate::model::survival::lost_records::lost_record;
+use crate::model::survival::queue::{Committed, Proof, QueueEvidence, Skipped};
+use crate::model::survival::{Fate, fate};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
-use crate::verdict::ledger::{RecordState, counted};
-use crate::verdict::lost_records::lost_record;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker =
     per_partition("lost-write", &[AnomalyKind::LostWrite, AnomalyKind::Unseen], check);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
-    let survival = Survival::new(order);
+    let evidence = QueueEvidence::new(order);
     let before_fault = |invoked: u32| Some(u64::from(invoked)) < order.horizon.last_fault;
-    let (mut unverified, mut expected) = (Vec::new(), None);
+    let (mut tally, mut expected) = (Tally::new(), None);
     for value in order.value_ids().filter(|value| order.is_committed(*value)) {
         let Some((written, summary)) = order.writer(value).zip(order.writer_summary(value)) else {
             continue;
@@ -33,32 +33,25 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
                 u64::from(before_fault(order.batch_op(read).invoked));
             continue;
         }
-        let state = match survival.fate(value, send) {
-            Fate::ReadBack => RecordState::ReadBack,
-            Fate::Removed(permission) => {
-                findings.waive(permission, AnomalyKind::LostWrite);
-                RecordState::Removed
-            }
-            Fate::Unverified => RecordState::Unverified,
-            Fate::Lost(proof) => {
-                findings.add(AnomalyKind::LostWrite, Validity::False, || match &proof {
-                    Proof::Skipped(by) => skipped(order, value, survival.last_read(value), by),
-                    Proof::OutOfBounds(bounds) => out_of_bounds(order, value, send, bounds),
-                });
-                RecordState::Lost
-            }
-        };
+        let fate = fate(&evidence, (value, send));
+        if let Fate::Lost(proof) = &fate {
+            findings.add(AnomalyKind::LostWrite, Validity::False, || match proof {
+                Proof::Skipped(by) => skipped(order, value, evidence.last_read(value), by),
+                Proof::OutOfBounds(bounds) => out_of_bounds(order, value, send, bounds),
+            });
+        }
         if !is_acknowledged {
+            // Its transaction was partly consumed. It must survive, but is not in the ledger.
+            if let Fate::Removed(permission) = fate {
+                findings.waive(permission, AnomalyKind::LostWrite);
+            }
             continue;
         }
-        findings.ledger.count(state);
+        tally.add((value, send), &fate, findings);
         findings.ledger.exposed_to_faults += u64::from(before_fault(summary.invoked));
-        if state == RecordState::Unverified {
-            unverified.push((value, send.completed));
-            if !order.is_read(value) {
-                findings.add(AnomalyKind::Unseen, Validity::Unknown, || unseen(order, value));
-            }
-        } else if state == RecordState::Lost
+        if matches!(fate, Fate::Unverified) && !order.is_read(value) {
+            findings.add(AnomalyKind::Unseen, Validity::Unknown, || unseen(order, value));
+        } else if matches!(fate, Fate::Lost(_))
             && let Some(config) = expected
                 .get_or_insert_with(|| ExpectedLosses::new(order.history, order.id()))
                 .config_for(&lost_record(order, value, written))
@@ -66,17 +59,10 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             *findings.ledger.expected_losses.entry(config.to_owned()).or_default() += 1;
         }
     }
-    if let Some((first, index)) = unverified.first() {
-        findings.unknown(
-            Class::Safety,
-            format!(
-                "{}: no final read returned {}, starting with {} (index {index})",
-                order.name(),
-                counted(unverified.len() as u64, "acknowledged record"),
-                describe(order, *first),
-            ),
-        );
-    }
+    let locate = |(value, send): Committed<'_>| {
+        format!("with {} (index {})", describe(order, value), send.completed)
+    };
+    tally.finish(order.name(), locate, findings);
 }
 
 fn out_of_bounds(

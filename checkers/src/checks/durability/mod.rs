@@ -1,7 +1,10 @@
 //! Durability: an acknowledged record survives, unless its removal was requested.
+//!
+//! `model/survival/` decides the fate of each record. `lost_write.rs` reports it for sends and
+//! polls, and `log_workload/` for the `log` workload. Both fill in the ledger through `tally.rs`.
+//! The other checks find records that one replica lacked, although consumers could read them back.
 
-pub(super) mod extra_ledger;
-pub(super) mod extra_topics;
-pub(super) mod extra_unacknowledged;
 pub(super) mod final_ends;
+pub(super) mod log_workload;
 pub(super) mod lost_write;
+mod tally;

@@ -11,7 +11,7 @@ use history::{At, History, MemberValue};
 
 use crate::checks::checker::{Checker, overall};
 use crate::model::order::Orders;
-use crate::model::removal::OffsetRetention;
+use crate::model::survival::removal::OffsetRetention;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;

@@ -16,7 +16,7 @@ use history::{At, CommitPhase, CommitValue, CommittedValue, History};
 
 use crate::checks::checker::{Checker, overall};
 use crate::model::order::Orders;
-use crate::model::removal::OffsetRetention;
+use crate::model::survival::removal::OffsetRetention;
 use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::findings::Findings;

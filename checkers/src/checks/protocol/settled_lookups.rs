@@ -9,7 +9,7 @@ use history::observation::Check;
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use crate::checks::checker::{Checker, overall};
-use crate::checks::durability::extra_ledger::describe;
+use crate::checks::durability::log_workload::describe;
 use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;

@@ -14,8 +14,8 @@ use std::collections::BTreeMap;
 use history::{Capability, History, NameId, Probe};
 
 use crate::checks::checker::{Checker, gray_box};
-use crate::model::compaction::may_rewrite;
 use crate::model::order::Orders;
+use crate::model::survival::compaction::may_rewrite;
 use crate::model::topic_ids::attributable_probes;
 use crate::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind;

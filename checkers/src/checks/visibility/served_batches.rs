@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use history::{BatchMark, Capability, Fetched, History, NameId};
 
 use crate::checks::checker::{Checker, gray_box};
-use crate::model::compaction::may_rewrite;
 use crate::model::order::Orders;
+use crate::model::survival::compaction::may_rewrite;
 use crate::model::topic_ids::TopicIds;
 use crate::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind;

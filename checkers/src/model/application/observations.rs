@@ -10,7 +10,7 @@ use history::source::printable;
 use history::{At, History};
 use rustc_hash::FxHashMap;
 
-use crate::model::compaction::tombstone_retention_ms;
+use crate::model::survival::compaction::tombstone_retention_ms;
 use crate::permissions::topic_of;
 
 /// One output, as one read returned it.

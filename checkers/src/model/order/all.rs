@@ -11,9 +11,9 @@ use history::{At, Change, History, KeyLog, LogBoundsValue, NameId, OpId, Outcome
 use super::PartitionOrder;
 use super::values::PartitionValues;
 use crate::algorithms::parallel::{into_map_parallel, join, map_parallel};
-use crate::model::horizon::Horizon;
 use crate::model::losses::Losses;
-use crate::model::removal::{Removal, Removals};
+use crate::model::survival::horizon::Horizon;
+use crate::model::survival::removal::{Removal, Removals};
 use crate::permissions::Permissions;
 
 /// The sends and polls of a partition, without its version order.

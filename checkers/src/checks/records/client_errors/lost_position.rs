@@ -20,7 +20,7 @@ use history::{At, History, LogBoundsValue, NameId, Sent};
 use super::is_unmanaged;
 use super::positions::FailedPoll;
 use crate::model::order::Orders;
-use crate::model::removal::Removal;
+use crate::model::survival::removal::Removal;
 use crate::permissions::{Act, Permission};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::FalseOutOfRange;

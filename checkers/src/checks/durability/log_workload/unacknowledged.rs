@@ -1,5 +1,5 @@
 //! Checks the records that the log workload read at offsets that no write was acknowledged for:
-//! `duplicate` and `no-writer`.
+//! `misplaced-record`, `duplicate` and `no-writer`.
 //!
 //! A partition's writer is idempotent, sends increasing values, and retries each batch before it
 //! sends the next. The history has only acknowledged batches, so an unknown value may belong to a
@@ -17,7 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
-use super::extra_ledger::describe;
+use super::{describe, example};
+use crate::model::survival::log_workload::{LogPartition, LogPartitions, Written};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
@@ -56,6 +57,18 @@ struct Partition {
 }
 
 impl Partition {
+    fn new(log: &LogPartition<'_>) -> Self {
+        let mut known = Self::default();
+        for &Written { ref record, index, time_ns, resent, .. } in &log.written {
+            let offset = record.offset;
+            known.offsets.insert(offset);
+            known.values.extend(record.value.map(|value| (offset, value)));
+            let original = Original { offset, index, time_ns, may_be_resent: resent };
+            known.originals.insert(record.into(), original);
+        }
+        known
+    }
+
     /// Returns true if the writer may have sent `value` between its acknowledged records.
     fn may_have_sent(&self, value: i64, offset: i64) -> bool {
         self.values.range(..offset).next_back().is_none_or(|(_, before)| *before < value)
@@ -63,22 +76,44 @@ impl Partition {
     }
 }
 
-/// `is_misplaced` selects the values that were sent once, to another partition. `may_be_removed`
-/// returns true if a partition may lack an offset at a time.
-pub(crate) fn check(
-    history: &History,
-    is_misplaced: impl Fn(&str, i64) -> bool,
-    may_be_removed: impl Fn(&str, i64, u64) -> bool,
-    findings: &mut Findings,
-) {
-    let mut partitions = acknowledged(history);
+/// The partition and the acknowledgement of each value.
+struct Origins<'a>(BTreeMap<i64, (&'a str, &'a Written)>);
+
+impl<'a> Origins<'a> {
+    fn new(logs: &'a LogPartitions<'_>) -> Self {
+        let values = logs.iter().flat_map(|(name, log)| {
+            log.written.iter().filter_map(|it| Some((it.record.value?, (*name, it))))
+        });
+        Self(values.collect())
+    }
+
+    /// Returns the origin of `value` if it was sent only once, and not to `partition`. A copy of a
+    /// retried batch may reach a recreated topic with the same name.
+    fn misplaced(&self, partition: &str, value: i64) -> Option<(&'a str, &'a Written)> {
+        self.0.get(&value).copied().filter(|(name, written)| *name != partition && !written.resent)
+    }
+}
+
+pub(super) fn check(history: &History, logs: &LogPartitions<'_>, findings: &mut Findings) {
+    let (origins, mut partitions) = (Origins::new(logs), BTreeMap::new());
     for At { index, time_ns, value } in &history.extra {
         let ExtraValue::Read { partition, from, records, .. } = value else { continue };
-        let known = partitions.entry(partition).or_default();
+        let log = &logs[partition.as_str()];
+        let known = partitions.entry(partition).or_insert_with(|| Partition::new(log));
+        let misplaced = |record: &ExtraRecord| origins.misplaced(partition, record.value?);
+        if let Some((record, (origin, written))) =
+            records.iter().find_map(|record| Some((record, misplaced(record)?)))
+        {
+            findings.add(AnomalyKind::MisplacedRecord, Validity::False, || {
+                let record = describe(record);
+                let what = format!("Fetch returned {record}, which was produced to {origin}");
+                example(partition, &what, *index, Some(written.index))
+            });
+        }
         for record in records {
             let first_value = known.values.values().next();
             let is_exempt = |value| {
-                is_misplaced(partition, value)
+                origins.misplaced(partition, value).is_some()
                     || (is_recreated(partition) && first_value.is_none_or(|first| value < *first))
             };
             if known.offsets.contains(&record.offset) || record.value.is_some_and(is_exempt) {
@@ -103,8 +138,7 @@ pub(crate) fn check(
             if original.offset != record.offset {
                 let lower = original.offset.min(record.offset);
                 let has_both = records.iter().any(|other| other.offset == original.offset);
-                let is_removed =
-                    !has_both && may_be_removed(partition, lower, original.time_ns.max(*time_ns));
+                let is_removed = !has_both && log.may_lack(lower, original.time_ns.max(*time_ns));
                 if original.may_be_resent && is_removed {
                     continue;
                 }
@@ -129,26 +163,6 @@ pub(crate) fn check(
             known.offsets.insert(record.offset);
         }
     }
-}
-
-fn acknowledged(history: &History) -> BTreeMap<&str, Partition> {
-    let mut partitions: BTreeMap<&str, Partition> = BTreeMap::new();
-    for At { index, time_ns, value } in &history.extra {
-        let ExtraValue::Wrote { partition, records, resent, .. } = value else { continue };
-        let known = partitions.entry(partition).or_default();
-        for record in records {
-            known.offsets.insert(record.offset);
-            known.values.extend(record.value.map(|value| (record.offset, value)));
-            let original = Original {
-                offset: record.offset,
-                index: *index,
-                time_ns: *time_ns,
-                may_be_resent: *resent,
-            };
-            known.originals.insert(record.into(), original);
-        }
-    }
-    partitions
 }
 
 /// Returns true if the partition's topic has an incarnation number.

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use history::{History, KeyLog, Operation, Sent};
 
-use crate::model::compaction::compactable;
+use crate::model::survival::compaction::compactable;
 use crate::permissions::{Act, Permission, Permissions, Size, Skew, Subject, due_ns};
 
 /// The time within which probes show a replica's new log start offset.
@@ -37,24 +37,76 @@ impl PrefixBound {
     }
 }
 
+/// The properties of a record that decide whether it may be removed.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Write<'a> {
+    pub(super) offset: Option<i64>,
+    /// A lower bound for its timestamp.
+    pub(super) sent_ns: u64,
+    /// The expiry time, if the history states it for each record.
+    pub(super) expires_ns: Option<u64>,
+    /// The time from which compaction may remove it, and the permission for that.
+    pub(super) compaction: Option<(u64, &'a Arc<Permission>)>,
+}
+
+impl<'a> Write<'a> {
+    pub(super) fn compacted_by(self, time_ns: u64) -> Option<&'a Arc<Permission>> {
+        self.compaction.filter(|(from_ns, _)| *from_ns <= time_ns).map(|(_, permission)| permission)
+    }
+}
+
 /// The removals permitted on one partition.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Removal {
-    prefixes: Vec<Arc<Permission>>,
+    /// The `DeleteRecords` requests with a higher offset than all earlier ones, in order.
+    requests: Vec<(i64, Arc<Permission>)>,
+    retention: Vec<Arc<Permission>>,
     bound: Option<PrefixBound>,
-    skew: Skew,
+    pub(super) skew: Skew,
     /// An upper bound on the log end offset.
     max_log_end: i64,
-    compaction: Option<Arc<Permission>>,
+    pub(super) compaction: Option<Arc<Permission>>,
     /// See [`compactable`].
     compactable: BTreeMap<u32, u64>,
     pub(crate) topic_deletion: Option<Arc<Permission>>,
 }
 
 impl Removal {
-    /// Returns the `DeleteRecords` request that covers `offset`.
+    fn new(partition: &str, permissions: &Permissions<'_>) -> Self {
+        let subject = Subject::Partition(partition);
+        let mut removal = Self {
+            skew: permissions.skew(subject),
+            compaction: permissions.all(Act::Compact, subject).next().cloned(),
+            topic_deletion: permissions.all(Act::DeleteTopic, subject).next().cloned(),
+            ..Self::default()
+        };
+        for permission in permissions.all(Act::RemovePrefix, subject).cloned() {
+            match permission.size {
+                Size::Below(end) if end <= removal.deleted_below(u64::MAX) => {}
+                Size::Below(end) => removal.requests.push((end, permission)),
+                _ => removal.retention.push(permission),
+            }
+        }
+        removal
+    }
+
+    /// The log workload configures its own topics, so the run's retention does not apply.
+    pub(super) fn of_log_workload(partition: &str, permissions: &Permissions<'_>) -> Self {
+        let mut removal = Self::new(partition, permissions);
+        removal.retention.retain(|permission| permission.size == Size::Expired);
+        removal
+    }
+
+    /// Returns the first `DeleteRecords` request that covers `offset`.
     pub(crate) fn request(&self, offset: i64) -> Option<&Arc<Permission>> {
-        self.prefixes.iter().find(|it| matches!(it.size, Size::Below(end) if offset < end))
+        let first = self.requests.partition_point(|(end, _)| *end <= offset);
+        self.requests.get(first).map(|(_, permission)| permission)
+    }
+
+    /// Returns the offset below which `DeleteRecords` may have removed records by `time_ns`.
+    pub(crate) fn deleted_below(&self, time_ns: u64) -> i64 {
+        let sent = self.requests.partition_point(|(_, request)| request.from_ns <= time_ns);
+        self.requests[..sent].last().map_or(0, |(end, _)| *end)
     }
 
     /// Returns true if the record that `send` wrote at `offset` may be gone by `time_ns`.
@@ -69,27 +121,44 @@ impl Removal {
         send: Option<&Operation>,
         time_ns: u64,
     ) -> Option<&Arc<Permission>> {
-        let started = self.prefixes.iter().take_while(|it| it.from_ns <= time_ns);
-        let mut covering = started.filter_map(|permission| match permission.size {
-            Size::Below(end) => (offset < end).then_some(permission),
+        self.covering(self.write(Some(offset), send), time_ns)
+    }
+
+    pub(super) fn write(&self, offset: Option<i64>, send: Option<&Operation>) -> Write<'_> {
+        let compactable_ns = send.and_then(|send| self.compactable.get(&send.invoked));
+        Write {
+            offset,
+            sent_ns: send.map_or(0, |send| send.invoked_ns),
+            expires_ns: None,
+            compaction: compactable_ns.copied().zip(self.compaction.as_ref()),
+        }
+    }
+
+    /// Returns the permission under which `write` may be gone by `time_ns`.
+    pub(super) fn covering<'a>(
+        &'a self,
+        write: Write<'a>,
+        time_ns: u64,
+    ) -> Option<&'a Arc<Permission>> {
+        // A record with an unknown offset may be the first in the log.
+        let offset = write.offset.unwrap_or(0);
+        let mut started = self.retention.iter().take_while(|it| it.from_ns <= time_ns);
+        let retention = started.find_map(|permission| match permission.size {
             Size::AllButLast(count) => {
                 (offset < self.max_log_end.saturating_sub_unsigned(count)).then_some(permission)
             }
-            _ => self.skew.expiry(permission, send.map_or(0, |send| send.invoked_ns), time_ns),
+            Size::Expired => (write.expires_ns? <= time_ns).then_some(permission),
+            _ => self.skew.expiry(permission, write.sent_ns, time_ns),
         });
+        let request = || self.request(offset).filter(|it| it.from_ns <= time_ns);
         let is_retained = || self.bound.as_ref().is_some_and(|it| it.excludes(offset, time_ns));
-        covering.next().filter(|_| !is_retained()).or_else(|| self.compaction(send?, time_ns))
+        let prefix = retention.or_else(request).filter(|_| !is_retained());
+        prefix.or_else(|| write.compacted_by(time_ns))
     }
 
     /// Permits compaction to remove the records of `send` at any time.
     pub(crate) fn permit_compaction(&mut self, send: &Operation) {
         self.compactable.insert(send.invoked, 0);
-    }
-
-    /// Returns the permission under which compaction may have removed the record of `send`.
-    pub(crate) fn compaction(&self, send: &Operation, time_ns: u64) -> Option<&Arc<Permission>> {
-        let is_due = |_: &_| self.compactable.get(&send.invoked).is_some_and(|ns| *ns <= time_ns);
-        self.compaction.as_ref().filter(is_due)
     }
 }
 
@@ -121,27 +190,18 @@ impl<'a> Removals<'a> {
         log: &KeyLog,
         permissions: &Permissions<'_>,
     ) -> Removal {
-        let subject = Subject::Partition(partition);
-        let skew = permissions.skew(subject);
-        let prefixes: Vec<_> = permissions.all(Act::RemovePrefix, subject).cloned().collect();
-        let compaction = permissions.all(Act::Compact, subject).next().cloned();
-        let compactable = match compaction.as_ref().map(|permission| permission.size) {
-            Some(Size::Superseded { tombstone_ms }) => {
-                let expires_ns = |sent_ns| skew.earliest(due_ns(sent_ns, tombstone_ms));
-                compactable(self.history, partition, log, expires_ns)
-            }
-            _ => BTreeMap::new(),
-        };
-        let is_by_size = prefixes.iter().any(|it| matches!(it.size, Size::AllButLast(_)));
-        Removal {
-            max_log_end: if is_by_size { max_log_end(log) } else { 0 },
-            bound: self.prefix_bound(partition, permissions),
-            topic_deletion: permissions.all(Act::DeleteTopic, subject).next().cloned(),
-            prefixes,
-            skew,
-            compaction,
-            compactable,
+        let mut removal = Removal::new(partition, permissions);
+        removal.bound = self.prefix_bound(partition, permissions);
+        if let Some(Size::Superseded { tombstone_ms }) =
+            removal.compaction.as_ref().map(|it| it.size)
+        {
+            let expires_ns = |sent_ns| removal.skew.earliest(due_ns(sent_ns, tombstone_ms));
+            removal.compactable = compactable(self.history, partition, log, expires_ns);
         }
+        if removal.retention.iter().any(|it| matches!(it.size, Size::AllButLast(_))) {
+            removal.max_log_end = max_log_end(log);
+        }
+        removal
     }
 
     fn prefix_bound(&self, partition: &str, permissions: &Permissions<'_>) -> Option<PrefixBound> {

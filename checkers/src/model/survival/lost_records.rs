@@ -2,9 +2,9 @@
 
 use history::{History, NameId, OpId, Sent};
 
-use crate::model::logged_reads;
 use crate::model::order::{Orders, PartitionOrder, ValueId};
-use crate::model::survival::{Fate, Survival};
+use crate::model::survival::queue::QueueEvidence;
+use crate::model::survival::{Fate, client_logs, fate};
 
 /// An acknowledged record that the history proves to be missing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,8 +24,8 @@ pub fn lost_records(history: &History) -> Vec<LostRecord> {
     let lost = Orders::new(history).map(|order| {
         let mut lost = Vec::new();
         if let Some(logs) = &history.source.info.client_logs {
-            let mut records = logged_reads::fates(order, logs);
-            records.retain(|record| matches!(record.fate, logged_reads::Fate::Lost(_)));
+            let mut records = client_logs::fates(order, logs);
+            records.retain(|record| matches!(record.fate, client_logs::Fate::Lost(_)));
             lost.extend(records.iter().map(|record| LostRecord {
                 partition: order.id(),
                 offset: record.offset,
@@ -35,12 +35,12 @@ pub fn lost_records(history: &History) -> Vec<LostRecord> {
             }));
             return lost;
         }
-        let survival = Survival::new(order);
+        let evidence = QueueEvidence::new(order);
         for value in order.value_ids().filter(|value| order.is_committed(*value)) {
             let Some(sent) = order.writer(value) else { continue };
             let (op, was_read) = (history.op(sent.op), order.is_read(value));
             if (op.outcome == history::Outcome::Ok || !was_read)
-                && matches!(survival.fate(value, op), Fate::Lost(_))
+                && matches!(fate(&evidence, (value, op)), Fate::Lost(_))
             {
                 lost.push(lost_record(order, value, sent));
             }

@@ -1,29 +1,37 @@
-//! Decides from the reads and log bounds of a partition whether a committed record survived.
+//! The polls and log bounds of a partition, as evidence of survival.
 //!
-//! A record is lost if, after the last poll that returned it:
+//! A record is absent if, after the last poll that returned it:
 //!
 //! - a pass that started at or before it went past it. A pass went past it if it returned a value
 //!   at the same or a later offset, or a value sent after the record was acknowledged; or
 //! - the current leader reported log bounds that exclude its offset.
 //!
-//! Neither counts where `DeleteRecords`, retention or compaction may have removed the record.
+//! After the cluster has recovered, the driver sends one closing write to each partition, requests
+//! each leader's offsets, and reads from the log start offset to the high watermark. The reads do
+//! not depend on the closing write.
+//!
+//! - A record is read back only by a read that started after the last fault. A consumer that was
+//!   already running does not count, because it may have prefetched the record.
+//! - The leader's offsets prove a loss only if every broker responded to the leader lookup, because
+//!   a deposed leader reports an outdated log end.
+//! - A later write, commit or restart could hide a loss. After each recovery the driver therefore
+//!   records the leaders' offsets, the replicas' states, the groups' offsets and the LSOs, and
+//!   reads every partition before it disturbs the cluster again. That evidence can prove a loss,
+//!   but only the final reads count as a read back.
 
 use std::cell::OnceCell;
 use std::sync::Arc;
 
 use history::{At, LogBoundsValue, NEVER, Operation, Outcome};
 
+use super::removal::{Removal, Write};
+use super::{Absence, Evidence};
 use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::passes::{Pass, Start};
 use crate::permissions::Permission;
 
-/// The final state of a committed record.
-pub(crate) enum Fate<'a> {
-    ReadBack,
-    Removed(&'a Arc<Permission>),
-    Lost(Proof<'a>),
-    Unverified,
-}
+/// A committed value and the operation that sent it.
+pub(crate) type Committed<'a> = (ValueId, &'a Operation);
 
 /// The evidence that a record is lost.
 pub(crate) enum Proof<'a> {
@@ -98,7 +106,7 @@ struct Reads {
 }
 
 /// The evidence about the records of one partition.
-pub(crate) struct Survival<'a> {
+pub(crate) struct QueueEvidence<'a> {
     order: &'a PartitionOrder<'a>,
     passes: Passes<'a>,
     /// Passes from the log start with the index at which their seek was invoked, ascending.
@@ -109,7 +117,7 @@ pub(crate) struct Survival<'a> {
     first_used: OnceCell<Vec<u32>>,
 }
 
-impl<'a> Survival<'a> {
+impl<'a> QueueEvidence<'a> {
     pub(crate) fn new(order: &'a PartitionOrder<'a>) -> Self {
         let horizon = &order.horizon;
         let mut reads = vec![Reads::default(); order.value_ids().len()];
@@ -137,20 +145,6 @@ impl<'a> Survival<'a> {
         Self { order, passes: Passes::new(order), rereads, reads, first_used: OnceCell::new() }
     }
 
-    /// Returns the fate of `value`, which `send` committed.
-    pub(crate) fn fate(&self, value: ValueId, send: &Operation) -> Fate<'a> {
-        let skipped = self.skipped(value, send).map(Proof::Skipped);
-        if let Some(proof) = skipped.or_else(|| self.out_of_bounds(value, send)) {
-            Fate::Lost(proof)
-        } else if self.reads[value as usize].is_final {
-            Fate::ReadBack
-        } else if let Some(permission) = self.removal(value, send) {
-            Fate::Removed(permission)
-        } else {
-            Fate::Unverified
-        }
-    }
-
     /// Returns the last successful poll that returned `value`.
     pub(crate) fn last_read(&self, value: ValueId) -> Option<&'a Operation> {
         self.last_batch(value).map(|index| self.order.batch_op(&self.order.log.batches[index]))
@@ -160,36 +154,30 @@ impl<'a> Survival<'a> {
         self.order.is_read(value).then(|| self.reads[value as usize].last as usize)
     }
 
-    fn skipped(&self, value: ValueId, send: &Operation) -> Option<Skipped<'a>> {
+    /// Iterates over the passes that had to return `value` if they reached it.
+    fn passes_over(&self, (value, send): Committed<'a>) -> impl Iterator<Item = &'a Pass> {
         let order = self.order;
         let first = order.span(value).map(|(first, _)| first);
-        let proof = |pass| self.skipped_by(pass, value, send);
-        let Some(read) = self.last_batch(value) else {
-            let furthest = self.passes.from(first)?;
-            // Ignore passes that may have gone past this offset before a truncation caused it to be
-            // reused. They would not have seen the new record.
-            let may_be_ahead = |pass: &Pass| {
-                pass.start != Start::Unspecified
-                    && first.is_some_and(|rank| self.is_reused(rank, send))
-            };
-            let passes =
-                [furthest.rank, furthest.time].into_iter().filter(|pass| !may_be_ahead(pass));
-            return passes.chain(self.rereads_after(send.completed)).find_map(proof);
+        let read = self.last_batch(value).map(|batch| order.batch_ops[batch].completed);
+        let furthest = if read.is_none() { self.passes.from(first) } else { None };
+        // Ignore passes that may have gone past this offset before a truncation caused it to be
+        // reused. They would not have seen the new record.
+        let is_behind = move |pass: &&Pass| {
+            pass.start == Start::Unspecified || !first.is_some_and(|it| self.is_reused(it, send))
         };
-        let first = first?;
-        // A pass that starts after the record proves a loss only if retention can be ruled out,
-        // using the run's config or else the on-disk logs.
-        let covers = |pass: &&Pass| {
-            pass.first <= first
-                || order.history.run_config.is_some()
-                || order.kept_from.is_some_and(|from| order.offset(first) >= from)
+        // If the record was read, a pass that starts after it proves a loss only if retention can
+        // be ruled out, using the run's config or else the on-disk logs.
+        let covers = move |pass: &&Pass| {
+            read.and(first).is_none_or(|first| {
+                pass.first <= first
+                    || order.history.run_config.is_some()
+                    || order.kept_from.is_some_and(|from| order.offset(first) >= from)
+            })
         };
-        self.rereads_after(order.batch_ops[read].completed).filter(covers).find_map(proof)
-    }
-
-    fn rereads_after(&self, index: u32) -> impl Iterator<Item = &'a Pass> {
-        let later = self.rereads.iter().rev().take_while(move |(seek, _)| *seek > index);
-        later.map(|(_, pass)| *pass)
+        let seen = read.unwrap_or(send.completed);
+        let rereads = self.rereads.iter().rev().take_while(move |(seek, _)| *seek > seen);
+        let furthest = furthest.into_iter().flat_map(|it| [it.rank, it.time]).filter(is_behind);
+        furthest.chain(rereads.map(|(_, pass)| *pass).filter(covers))
     }
 
     /// Returns true if the log may have extended to `rank` before `send` was invoked.
@@ -210,9 +198,12 @@ impl<'a> Survival<'a> {
         first_used[rank as usize] < send.invoked
     }
 
-    fn skipped_by(&self, pass: &'a Pass, value: ValueId, send: &Operation) -> Option<Skipped<'a>> {
-        let order = self.order;
-        let last = order.span(value).map(|(_, last)| last);
+    fn skipped_by(
+        &self,
+        pass: &'a Pass,
+        (value, send): Committed<'a>,
+    ) -> Option<Absence<Proof<'a>>> {
+        let last = self.order.span(value).map(|(_, last)| last);
         let skipped = if last.is_some_and(|last| last <= pass.bound) {
             Skipped { pass, value: pass.bound_value, by_offset: true }
         } else if send.outcome == Outcome::Ok && send.completed < pass.newest {
@@ -220,43 +211,59 @@ impl<'a> Survival<'a> {
         } else {
             return None;
         };
-        // A record with an unknown offset may be the first in the log.
-        let offset = last.map_or(0, |last| order.offset(last));
-        (!order.removal.permits(offset, Some(send), pass.completed_ns)).then_some(skipped)
+        Some(Absence::Missing { proof: Proof::Skipped(skipped), time_ns: pass.completed_ns })
     }
 
-    fn out_of_bounds(&self, value: ValueId, send: &Operation) -> Option<Proof<'a>> {
+    /// Iterates over the log bounds that exclude `value`.
+    fn exclusions(&self, (value, send): Committed<'a>) -> impl Iterator<Item = Absence<Proof<'a>>> {
         let order = self.order;
-        let (first, last) = order.span(value)?;
-        let seen_ns =
-            || self.last_read(value).map_or(0, |read| read.completed_ns).max(send.completed_ns);
-        let excludes = |bounds: &&At<LogBoundsValue>| {
+        order.bounds.iter().filter_map(move |bounds| {
             let LogBoundsValue { requested_ns, unreachable, log_start, log_end, .. } =
                 &bounds.value;
-            let is_before_start = || {
-                let offset = order.offset(last);
-                offset < *log_start && !order.removal.permits(offset, Some(send), bounds.time_ns)
-            };
+            let ((first, last), proof) = (order.span(value)?, Proof::OutOfBounds(bounds));
             // Compare with the log end offset, because the high watermark may lag behind an acks=1
             // write.
-            (log_end.is_some_and(|end| order.offset(first) >= end) || is_before_start())
-                && unreachable.is_empty()
-                && send.outcome == Outcome::Ok
-                && *requested_ns > seen_ns()
-        };
-        order.bounds.iter().copied().find(excludes).map(Proof::OutOfBounds)
+            let absence = if log_end.is_some_and(|end| order.offset(first) >= end) {
+                Absence::Truncated(proof)
+            } else if order.offset(last) < *log_start {
+                Absence::Missing { proof, time_ns: bounds.time_ns }
+            } else {
+                return None;
+            };
+            let read_ns = self.last_read(value).map_or(0, |read| read.completed_ns);
+            let is_later = *requested_ns > read_ns.max(send.completed_ns);
+            (is_later && unreachable.is_empty() && send.outcome == Outcome::Ok).then_some(absence)
+        })
+    }
+}
+
+impl<'a> Evidence for QueueEvidence<'a> {
+    type Record = Committed<'a>;
+    type Proof = Proof<'a>;
+
+    fn removal(&self) -> &Removal {
+        &self.order.removal
     }
 
-    fn removal(&self, value: ValueId, send: &Operation) -> Option<&'a Arc<Permission>> {
+    fn write(&self, (value, send): Committed<'a>) -> Write<'_> {
+        let offset = self.order.span(value).map(|(_, last)| self.order.offset(last));
+        self.removal().write(offset, Some(send))
+    }
+
+    fn absences(&self, record: Committed<'a>) -> impl Iterator<Item = Absence<Proof<'a>>> {
+        let skips = self.passes_over(record).filter_map(move |it| self.skipped_by(it, record));
+        skips.chain(self.exclusions(record))
+    }
+
+    fn is_read_back(&self, (value, _): Committed<'a>) -> bool {
+        self.reads[value as usize].is_final
+    }
+
+    fn observed_removal<'b>(&'b self, write: Write<'b>) -> Option<&'b Arc<Permission>> {
         let PartitionOrder { removal, bounds, .. } = self.order;
-        let trimmed = |(_, last): (u32, u32)| {
-            let offset = self.order.offset(last);
-            let mut above = bounds.iter().filter(|bounds| offset < bounds.value.log_start);
-            let retention = above.find_map(|it| removal.permission(offset, Some(send), it.time_ns));
-            removal.request(offset).or(retention)
-        };
-        (removal.topic_deletion.as_ref())
-            .or_else(|| self.order.span(value).and_then(trimmed))
-            .or_else(|| bounds.iter().find_map(|bounds| removal.compaction(send, bounds.time_ns)))
+        let mut above =
+            bounds.iter().filter(|it| write.offset.is_some_and(|at| at < it.value.log_start));
+        let retention = above.find_map(|bounds| removal.covering(write, bounds.time_ns));
+        retention.or_else(|| write.compacted_by(bounds.last()?.time_ns))
     }
 }

@@ -12,7 +12,7 @@ use std::ops::Range;
 use history::{History, NameId, Probe};
 
 use crate::model::order::recorded_txn;
-use crate::verdict::lost_records::LostRecord;
+use crate::model::survival::lost_records::LostRecord;
 
 pub(crate) const ACKS_ONE: &str = "acks=1";
 const UNCLEAN_ELECTION: &str = "unclean leader election";

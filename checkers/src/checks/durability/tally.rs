@@ -1,0 +1,49 @@
+//! Enters the fates of one partition's acknowledged records in the ledger.
+
+use crate::model::survival::Fate;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+use crate::verdict::ledger::{RecordState, counted};
+
+pub(super) struct Tally<R> {
+    unverified: u64,
+    first_unverified: Option<R>,
+}
+
+impl<R> Tally<R> {
+    pub(super) const fn new() -> Self {
+        Self { unverified: 0, first_unverified: None }
+    }
+
+    pub(super) fn add<P>(&mut self, record: R, fate: &Fate<'_, P>, findings: &mut Findings) {
+        let state = match fate {
+            Fate::Lost(_) => RecordState::Lost,
+            Fate::ReadBack => RecordState::ReadBack,
+            Fate::Removed(permission) => {
+                findings.waive(permission, AnomalyKind::LostWrite);
+                RecordState::Removed
+            }
+            Fate::Unverified => {
+                self.unverified += 1;
+                self.first_unverified.get_or_insert(record);
+                RecordState::Unverified
+            }
+        };
+        findings.ledger.count(state);
+    }
+
+    /// Makes the verdict unknown if a record is unverified. `locate` continues "starting".
+    pub(super) fn finish(
+        self,
+        partition: &str,
+        locate: impl FnOnce(R) -> String,
+        findings: &mut Findings,
+    ) {
+        if let Some(first) = self.first_unverified.map(locate) {
+            let records = counted(self.unverified, "acknowledged record");
+            let reason = format!("{partition}: no final read returned {records}, starting {first}");
+            findings.unknown(Class::Safety, reason);
+        }
+    }
+}
