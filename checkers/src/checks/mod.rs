@@ -10,6 +10,7 @@ mod coverage;
 pub(crate) mod custom;
 mod durability;
 mod groups;
+mod legacy;
 mod liveness;
 mod protocol;
 mod records;
@@ -54,15 +55,11 @@ const CHECKERS: &[&Checker] = &[
     &records::send_order::CHECKER,
     &records::producer_order::CHECKER,
     &records::realtime_order::CHECKER,
-    &protocol::sequence_refused::CHECKER,
     &durability::log_workload::CHECKER,
     &protocol::settled_lookups::CHECKER,
-    &protocol::after_recovery::CHECKER,
     &protocol::conformance::CHECKER,
     &groups::fenced_commit::CHECKER,
-    &groups::stuck_group::CHECKER,
-    &groups::wrong_assignment::CHECKER,
-    &protocol::admin::CHECKER,
+    &protocol::producer_ids::CHECKER,
     &protocol::observations::CHECKER,
     &liveness::sluggish::CHECKER,
     &visibility::vanished::CHECKER,
@@ -102,6 +99,12 @@ const CHECKERS: &[&Checker] = &[
     &replication::disks::CHECKER,
     &liveness::writable::CHECKER,
     &liveness::readable_offsets::CHECKER,
+    &legacy::SEQUENCES,
+    &legacy::LOG_WORKLOAD,
+    &legacy::RESPONSES,
+    &legacy::JOINS,
+    &legacy::ASSIGNMENTS,
+    &legacy::ADMIN,
     &coverage::final_offsets::CHECKER,
     &coverage::evidence::CHECKER,
     &coverage::events::CHECKER,

@@ -59,13 +59,15 @@ const fn use_of(kind: Kind) -> Use {
         Kind::Busy | Kind::Starved | Kind::Slo => {
             Use::Checked(&crate::checks::liveness::sluggish::CHECKER)
         }
-        Kind::SequenceRefused => Use::Checked(&crate::checks::protocol::sequence_refused::CHECKER),
+        Kind::SequenceRefused => Use::Checked(&crate::checks::legacy::SEQUENCES),
         Kind::Extra => Use::Checked(&crate::checks::durability::log_workload::CHECKER),
         Kind::Member => Use::Checked(&crate::checks::groups::fenced_commit::CHECKER),
         Kind::Observation => Use::Checked(&crate::checks::protocol::observations::CHECKER),
-        Kind::ProducerId | Kind::Topic | Kind::Reassignment | Kind::User | Kind::Answer => {
-            Use::Checked(&crate::checks::protocol::admin::CHECKER)
+        Kind::ProducerId => Use::Checked(&crate::checks::protocol::producer_ids::CHECKER),
+        Kind::Topic | Kind::Reassignment | Kind::User => {
+            Use::Checked(&crate::checks::legacy::ADMIN)
         }
+        Kind::Answer => Use::Checked(&crate::checks::legacy::RESPONSES),
         Kind::Conformance => Use::Checked(&crate::checks::protocol::conformance::CHECKER),
         Kind::IsrChange => Use::Checked(&crate::checks::replication::isr_changes::CHECKER),
         Kind::TxnWorkload | Kind::TxnEnd => {

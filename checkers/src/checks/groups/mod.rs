@@ -2,5 +2,3 @@
 
 pub(super) mod fenced_commit;
 pub(super) mod offset_commit;
-pub(super) mod stuck_group;
-pub(super) mod wrong_assignment;

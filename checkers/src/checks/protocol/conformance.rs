@@ -24,10 +24,10 @@
 use std::collections::BTreeMap;
 
 use history::conformance::{AttemptValue, CONFIRMING_ATTEMPTS, Observation, Outcome};
-use history::{AnswerValue, At, Expiry, History};
+use history::{At, Expiry, History};
 
 use crate::checks::checker::{Checker, overall};
-use crate::checks::liveness::recovery::{fail_if_recovered, unhealthy_reason};
+use crate::checks::liveness::recovery::unhealthy_reason;
 use crate::model::order::Orders;
 use crate::permissions::{Act, Permissions, Subject};
 use crate::verdict::Example;
@@ -60,13 +60,6 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         check_suite(history, &orders.permissions, attempts, findings);
     }
     note_intermittent_mismatches(history, findings);
-    // Older histories hold only the mismatches that the client had confirmed.
-    for At { index, value: AnswerValue { asked, wanted: expected, told: actual, by }, .. } in
-        &history.answers
-    {
-        let what = format!("asked to {asked}: expected {expected}, got {actual}");
-        fail_if_recovered(history, *index, (AnomalyKind::WrongAnswer, by, &what), findings);
-    }
 }
 
 /// Reports the result of each check in the suite's last attempt. Earlier attempts are used only to

@@ -28,6 +28,7 @@ mod waits;
 
 use history::History;
 use history::observation::Check;
+pub(crate) use waits::{MIN_REJECTIONS, reassignment_anomaly};
 
 use crate::checks::checker::{Checker, overall};
 use crate::model::order::Orders;

@@ -6,8 +6,6 @@ use history::observation::{Check, ErrorKind, Observed, Pending, Unmet};
 use history::{Expiry, History};
 
 use super::series::{Series, Violation};
-use crate::checks::protocol::admin::reassignment_anomaly;
-use crate::checks::protocol::sequence_refused::MIN_REJECTIONS;
 use crate::permissions::{Act, Permissions, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::findings::Findings;
@@ -15,6 +13,10 @@ use crate::verdict::findings::Findings;
 /// The time that retention may need in addition to the delay from a clock fault. That delay is at
 /// most twice the skew: once for a timestamp, and once for a timer on the same clock.
 const RETENTION_MARGIN_MS: u64 = 20_000;
+
+/// The number of consecutive rejections required for a finding. A single rejection may come from a
+/// former leader with stale metadata.
+pub(crate) const MIN_REJECTIONS: u32 = 3;
 
 pub(super) fn check(
     series: &Series<'_>,
@@ -74,5 +76,15 @@ fn anomaly(check: Check, pending: &Pending) -> Option<AnomalyKind> {
             Some(AnomalyKind::Unavailable)
         }
         _ => None,
+    }
+}
+
+/// Returns the anomaly for a reassignment that does not complete.
+pub(crate) fn reassignment_anomaly(adding: &[i32], removing: &[i32]) -> AnomalyKind {
+    let contradictory = adding.iter().any(|broker| removing.contains(broker));
+    if contradictory {
+        AnomalyKind::ContradictoryReassignment
+    } else {
+        AnomalyKind::StuckReassignment
     }
 }
