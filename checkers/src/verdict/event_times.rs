@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::{At, History, NEVER};
+use history::{History, NEVER};
 
 use crate::verdict::Verdict;
 
@@ -32,49 +32,8 @@ pub fn times_of(history: &History, indices: impl IntoIterator<Item = u64>) -> BT
             visit(op.completed.into(), op.completed_ns);
         }
     }
-    history.probes.iter().for_each(|probe| visit(probe.index, probe.answered_ns));
-    history
-        .fetches
-        .iter()
-        .chain(&history.follower_fetches)
-        .for_each(|fetched| visit(fetched.index, fetched.answered_ns));
+    history.observed_at.iter().for_each(|event| visit(event.index, event.time_ns));
     history.nemesis.iter().chain(&history.custom).for_each(|note| visit(note.index, note.time_ns));
-    let transactions = &history.transactions;
-    transactions.ends.iter().for_each(|end| visit(end.index.into(), end.time_ns));
-    transactions.offsets.iter().for_each(|(_, event)| visit(event.index, event.time_ns));
-    let others = at(&history.recovery)
-        .chain(at(&history.waits))
-        .chain(at(&history.broker_events))
-        .chain(at(&history.node_logs))
-        .chain(at(&history.session_fetches))
-        .chain(at(&history.read_replicas))
-        .chain(at(&history.assignments))
-        .chain(at(&history.deposed_leaders))
-        .chain(at(&history.closing))
-        .chain(at(&history.log_bounds))
-        .chain(at(&history.commits))
-        .chain(at(&history.committed))
-        .chain(at(&history.committed_unread))
-        .chain(at(&history.isr_changes))
-        .chain(at(&history.conformance))
-        .chain(at(&history.extra))
-        .chain(at(&history.members))
-        .chain(at(&history.observations))
-        .chain(at(&history.refused_sequences))
-        .chain(at(&history.producer_ids))
-        .chain(at(&history.topics))
-        .chain(at(&history.reassignments))
-        .chain(at(&history.users))
-        .chain(at(&transactions.inits))
-        .chain(at(&transactions.lso_samples))
-        .chain(at(&transactions.lso_waits))
-        .chain(at(&transactions.closing))
-        .chain(at(&history.application))
-        .chain(at(&history.answers));
-    others.for_each(|(index, time_ns)| visit(index, time_ns));
+    history.transactions.ends.iter().for_each(|end| visit(end.index.into(), end.time_ns));
     times
-}
-
-fn at<T>(events: &[At<T>]) -> impl Iterator<Item = (u64, u64)> + '_ {
-    events.iter().map(|event| (event.index, event.time_ns))
 }

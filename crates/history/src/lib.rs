@@ -17,13 +17,13 @@ mod effect;
 mod error;
 mod event;
 mod expiry;
-mod extra_topics;
 mod fault;
 mod fetched;
 mod group_member;
 mod isr_change;
 mod keyed_records;
 mod leadership;
+mod log_workload;
 mod names;
 mod node_log;
 mod note;
@@ -62,11 +62,11 @@ pub use event::{
     Draft, Event, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, RebalanceKind, Value,
 };
 pub use expiry::Expiry;
-pub use extra_topics::{EXTRA, ExtraRecord, ExtraValue, ReadFrom};
 pub use fetched::{BatchMark, Edges, FETCH, FOLLOWER_FETCH, FetchValue, Fetched, SERVED};
 pub use group_member::{MEMBER, MemberValue};
 pub use isr_change::{ISR_CHANGE, IsrChangeValue};
 pub use keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
+pub use log_workload::{EXTRA, ExtraRecord, ExtraValue, ReadFrom};
 pub use names::{NameId, Names};
 pub use node_log::{NODE_LOG, NodeEvent, NodeLogValue};
 pub use note::Note;

@@ -17,12 +17,12 @@ use crate::commits::{
 use crate::conformance::{AttemptValue, CONFORMANCE};
 use crate::consumer_fetch::{READ_REPLICA, ReadReplicaValue, SESSION_FETCH, SessionFetchValue};
 use crate::event::{Draft, Process};
-use crate::extra_topics::{EXTRA, ExtraValue};
 use crate::fetched::{FETCH, FOLLOWER_FETCH, FetchValue};
 use crate::group_member::{MEMBER, MemberValue};
 use crate::isr_change::{ISR_CHANGE, IsrChangeValue};
 use crate::keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
 use crate::leadership::{ASSIGNMENT, AssignmentValue, DEPOSED_LEADER, DeposedLeaderValue};
+use crate::log_workload::{EXTRA, ExtraValue};
 use crate::node_log::{NODE_LOG, NodeLogValue};
 use crate::observation::{OBSERVATION, Observation};
 use crate::on_disk::{DISK, DiskValue, LOG, LogValue, UNREAD, UnreadValue};

@@ -16,13 +16,13 @@ use crate::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
 use crate::conformance::AttemptValue;
 use crate::consumer_fetch::{ReadReplicaValue, SessionFetchValue};
 use crate::event::Pair;
-use crate::extra_topics::ExtraValue;
 use crate::fault::{FaultCache, Faults, Moment};
 use crate::fetched::Fetched;
 use crate::group_member::MemberValue;
 use crate::isr_change::IsrChangeValue;
 use crate::keyed_records::KeyedRecordsValue;
 use crate::leadership::{AssignmentValue, DeposedLeaderValue};
+use crate::log_workload::ExtraValue;
 use crate::names::{NameId, Names};
 use crate::node_log::NodeLogValue;
 use crate::note::Note;
@@ -395,6 +395,10 @@ pub struct History {
     /// `application` events.
     #[doc(hidden)]
     pub application: Vec<At<ApplicationValue>>,
+    /// The position of every known observer event, except `txn-end` and those that describe the
+    /// disks of stopped nodes, whose time says nothing about when a state arose.
+    #[doc(hidden)]
+    pub observed_at: Vec<Moment>,
     /// Observer events that this release does not know, by name.
     #[doc(hidden)]
     pub unknown_events: BTreeMap<String, UnknownEvents>,

@@ -10,6 +10,7 @@ use crate::client_error::ClientError;
 use crate::commits::At;
 use crate::error::ReadError;
 use crate::event::{Kind, Pair, Process};
+use crate::fault::Moment;
 use crate::names::NameId;
 use crate::note::Note;
 use crate::observer::ObserverEvent;
@@ -179,6 +180,18 @@ impl Assembly {
 
     /// Adds an observer event to the history, or to the operation or process that it describes.
     fn observe(&mut self, event: ObserverEvent, index: u32, time_ns: u64) -> Checked {
+        // `end_txn` keeps the time of a `txn-end` event, which usually does not pass through here.
+        let is_untimed = matches!(
+            event,
+            ObserverEvent::Disk(_)
+                | ObserverEvent::Log(_)
+                | ObserverEvent::DiskUnread(_)
+                | ObserverEvent::TxnEnd(_)
+                | ObserverEvent::RecordCheck(_)
+        );
+        if !is_untimed {
+            self.history.observed_at.push(Moment { index: index.into(), time_ns });
+        }
         match observed::store(&mut self.history, (index.into(), time_ns), event)? {
             None => {}
             Some(OfProcess::TxnEnd(value)) => self.end_txn(value, index, time_ns)?,
