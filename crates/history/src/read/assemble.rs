@@ -187,7 +187,6 @@ impl Assembly {
                 | ObserverEvent::Log(_)
                 | ObserverEvent::DiskUnread(_)
                 | ObserverEvent::TxnEnd(_)
-                | ObserverEvent::RecordCheck(_)
         );
         if !is_untimed {
             self.history.observed_at.push(Moment { index: index.into(), time_ns });
