@@ -49,7 +49,7 @@ impl Coordinator {
         let requested = self.validate_commit(&request);
         let changes: Vec<Change> = requested.iter().filter_map(|(_, it)| it.clone().ok()).collect();
         let started = self.with_shard(&request.group_id, |partition, shard| {
-            may_commit(shard, &request, caller.api_version)?;
+            may_commit(shard, &request, &changes, caller.api_version)?;
             self.write_all(partition, shard, &changes)
         });
         let outcome = match started {
@@ -378,16 +378,23 @@ fn of_group((name, partitions): FetchResult) -> OffsetFetchResponseTopics {
         .with_partitions(partitions.collect())
 }
 
-/// Accepts commits from members of the current generation or member epoch (G7), or from any client
-/// if the group is empty.
+/// Accepts commits from members of the current generation or with a valid member epoch (G7), or
+/// from any client if the group is empty.
 fn may_commit(
     shard: &mut Shard,
     request: &OffsetCommitRequest,
+    changes: &[Change],
     api_version: i16,
 ) -> Result<(), ResponseError> {
     let generation = request.generation_id_or_member_epoch;
     if let Some(group) = shard.consumer_groups.get(request.group_id.as_str()) {
-        group.check_commit(&request.member_id, generation)?;
+        let partitions = changes.iter().filter_map(|change| match change {
+            Change::Offset { topic_partition: (_, index), committed: Some(committed), .. } => {
+                Some((committed.topic?, *index))
+            }
+            _ => None,
+        });
+        group.check_commit(&request.member_id, generation, &partitions.collect::<Vec<_>>())?;
         let is_supported = generation < 0 || api_version >= FIRST_WITH_MEMBER_EPOCH;
         return if is_supported { Ok(()) } else { Err(ResponseError::UnsupportedVersion) };
     }

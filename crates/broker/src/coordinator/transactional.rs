@@ -67,7 +67,7 @@ impl Coordinator {
         let producer = ProducerEpoch { id: request.producer_id.0, epoch: request.producer_epoch };
         let guard = verified?;
         let written = self.with_shard(&request.group_id, |partition, shard| {
-            check_member(shard, request)?;
+            check_member(shard, request, offsets)?;
             let (epoch, mut written) = (shard.epoch, None);
             for batch in offsets.chunks(MAX_BATCH_RECORDS) {
                 let records = batch.iter().map(|PendingOffset { group, partition, committed }| {
@@ -109,12 +109,15 @@ impl Coordinator {
 pub(super) fn check_member(
     shard: &mut Shard,
     request: &TxnOffsetCommitRequest,
+    offsets: &[PendingOffset],
 ) -> Result<(), ResponseError> {
     let (generation, instance) = (request.generation_id, request.group_instance_id.as_deref());
     let state = shard.groups.get(request.group_id.as_str()).map(|group| group.state);
     let is_anonymous = request.member_id.is_empty() && instance.is_none();
     if let Some(group) = shard.consumer_groups.get(request.group_id.as_str()) {
-        return match group.check_commit(&request.member_id, generation) {
+        let partitions: Vec<_> =
+            offsets.iter().filter_map(|it| Some((it.committed.topic?, it.partition.1))).collect();
+        return match group.check_commit(&request.member_id, generation, &partitions) {
             _ if generation < 0 && is_anonymous => Ok(()),
             // G7: producers know only the classic protocol's error.
             Err(ResponseError::StaleMemberEpoch) => Err(ResponseError::IllegalGeneration),

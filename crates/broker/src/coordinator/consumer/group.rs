@@ -167,7 +167,9 @@ impl ConsumerGroup {
         let member = self.sender_of(heartbeat)?;
         if heartbeat.epoch == STATIC_LEAVE_EPOCH {
             member.current.epoch = STATIC_LEAVE_EPOCH;
-            member.current.revoking.clear();
+            for partition in std::mem::take(&mut member.current.revoking) {
+                member.current.held_since.remove(&partition);
+            }
         } else {
             self.members.remove(&heartbeat.member_id);
             self.epoch += 1;
@@ -267,13 +269,22 @@ impl ConsumerGroup {
         if is_current { Ok(()) } else { Err(ResponseError::StaleMemberEpoch) }
     }
 
-    /// G7: like [`check_member`](Self::check_member), but any client may commit without an epoch
-    /// while the group is empty.
-    pub(crate) fn check_commit(&self, member_id: &str, epoch: i32) -> Result<(), ResponseError> {
+    /// G7: accepts a member's current epoch, or an earlier one since which it has held all of
+    /// `partitions` (KIP-1251). Any client may commit without an epoch while the group is empty.
+    pub(crate) fn check_commit(
+        &self,
+        member_id: &str,
+        epoch: i32,
+        partitions: &[(TopicId, i32)],
+    ) -> Result<(), ResponseError> {
         if epoch < 0 && self.members.is_empty() {
             return Ok(());
         }
-        self.check_member(member_id, epoch)
+        let has_held_all = self.members.get(member_id).is_some_and(|Member { current, .. }| {
+            let has_held = |it| current.held_since.get(it).is_some_and(|since| *since <= epoch);
+            epoch > JOIN_EPOCH && epoch < current.epoch && partitions.iter().all(has_held)
+        });
+        if has_held_all { Ok(()) } else { self.check_member(member_id, epoch) }
     }
 
     pub(crate) fn subscribes_to(&self, topic: &str) -> bool {

@@ -7,6 +7,8 @@ use regex_lite::{Regex, RegexBuilder};
 use replication::types::TopicId;
 use tokio::time::Instant;
 
+use super::re2;
+
 /// The member epoch of a heartbeat that joins the group.
 pub(crate) const JOIN_EPOCH: i32 = 0;
 /// The member epoch of a static member that has left and intends to return.
@@ -16,6 +18,9 @@ const MAX_REGEX_BYTES: usize = 256 * 1024;
 
 /// Topic IDs with partition indexes.
 pub(crate) type Partitions = BTreeSet<(TopicId, i32)>;
+
+/// The member epoch in which each partition was assigned to a member (KIP-1251).
+pub(crate) type AssignmentEpochs = BTreeMap<(TopicId, i32), i32>;
 
 /// Groups partitions by topic, as requests and records list them.
 pub(crate) fn by_topic(partitions: &Partitions) -> BTreeMap<TopicId, Vec<i32>> {
@@ -37,9 +42,10 @@ impl Pattern {
     /// Returns `None` if `source` is invalid or too large.
     pub(crate) fn new(source: &str) -> Option<Self> {
         let compile = |text: &str| RegexBuilder::new(text).size_limit(MAX_REGEX_BYTES).build().ok();
+        let translated = re2::translate(source);
         // The enclosing group would balance an invalid expression such as `a)(b`.
-        compile(source)?;
-        Some(Self { source: source.to_owned(), regex: compile(&format!("^(?:{source})$"))? })
+        compile(&translated)?;
+        Some(Self { source: source.to_owned(), regex: compile(&format!("^(?:{translated})$"))? })
     }
 
     pub(crate) fn matches(&self, topic: &str) -> bool {
@@ -137,6 +143,8 @@ pub(crate) struct CurrentAssignment {
     pub(crate) assigned: Partitions,
     /// Partitions that the member must release before its epoch advances.
     pub(crate) revoking: Partitions,
+    /// Has an entry for each partition in `assigned` and `revoking`, and no other.
+    pub(crate) held_since: AssignmentEpochs,
     /// True while other members hold partitions of this member's target.
     pub(crate) awaits_release: bool,
 }
@@ -213,7 +221,7 @@ impl Member {
             previous_epoch: heartbeat.epoch,
             assigned: &current.assigned & &self.target,
             revoking: &current.assigned - &self.target,
-            awaits_release: false,
+            ..CurrentAssignment::default()
         };
         if heartbeat.may_own_any(&next.revoking) {
             self.revoking_since = now;
@@ -226,6 +234,9 @@ impl Member {
             next.revoking.clear();
             next.epoch = assignment_epoch;
         }
+        let since =
+            |partition: &_| current.held_since.get(partition).copied().unwrap_or(next.epoch);
+        next.held_since = next.held().map(|partition| (*partition, since(partition))).collect();
         self.is_acknowledged &= next.assigned == current.assigned;
         self.current = next;
     }

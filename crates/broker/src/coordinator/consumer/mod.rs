@@ -19,6 +19,7 @@
 pub(super) mod assignors;
 pub(super) mod group;
 pub(super) mod member;
+mod re2;
 pub(super) mod records;
 
 #[cfg(test)]

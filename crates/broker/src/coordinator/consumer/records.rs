@@ -15,7 +15,9 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::group::ConsumerGroup;
-use super::member::{CurrentAssignment, Member, MemberMetadata, Partitions, Pattern, by_topic};
+use super::member::{
+    AssignmentEpochs, CurrentAssignment, Member, MemberMetadata, Partitions, Pattern, by_topic,
+};
 use crate::coordinator::records::{put_text, taken, text};
 use crate::wire::varint;
 
@@ -33,6 +35,7 @@ const CURRENT: i16 = 8;
 const VALUE_VERSION: i16 = 0;
 const NO_TAGS: u8 = 0;
 const METADATA_HASH_TAG: u8 = 0;
+const ASSIGNMENT_EPOCHS_TAG: u8 = 0;
 
 /// Kafka's member states.
 const STABLE: i8 = 0;
@@ -79,7 +82,7 @@ pub(crate) fn changes(
         push(GROUP, None, Some(group_value(new)));
     }
     for (id, member) in changed(|old, new| old.target == new.target) {
-        push(TARGET, Some(id), Some(value(|out| put_partitions(out, &member.target))));
+        push(TARGET, Some(id), Some(value(|out| put_partitions(out, &member.target, None))));
     }
     if old.is_none_or(|old| old.assignment_epoch != new.assignment_epoch) {
         push(TARGET_EPOCH, None, Some(value(|out| out.put_i32(new.assignment_epoch))));
@@ -128,16 +131,30 @@ fn put_metadata(out: &mut BytesMut, metadata: &MemberMetadata) {
     put_string(out, metadata.assignor.as_deref());
 }
 
-fn put_partitions(out: &mut BytesMut, partitions: &Partitions) {
+fn put_partitions(out: &mut BytesMut, partitions: &Partitions, epochs: Option<&AssignmentEpochs>) {
     let topics = by_topic(partitions);
     varint::put(out, topics.len() + 1);
     for (topic, indexes) in topics {
         out.put_slice(topic.0.as_bytes());
-        varint::put(out, indexes.len() + 1);
-        for index in indexes {
-            out.put_i32(index);
+        put_int32s(out, &indexes);
+        let epochs: Option<Vec<i32>> =
+            indexes.iter().map(|index| epochs?.get(&(topic, *index)).copied()).collect();
+        if let Some(epochs) = epochs {
+            let mut field = BytesMut::new();
+            put_int32s(&mut field, &epochs);
+            out.put_slice(&[1, ASSIGNMENT_EPOCHS_TAG]);
+            varint::put(out, field.len());
+            out.put_slice(&field);
+        } else {
+            out.put_u8(NO_TAGS);
         }
-        out.put_u8(NO_TAGS);
+    }
+}
+
+fn put_int32s(out: &mut BytesMut, numbers: &[i32]) {
+    varint::put(out, numbers.len() + 1);
+    for number in numbers {
+        out.put_i32(*number);
     }
 }
 
@@ -149,8 +166,8 @@ fn put_current(out: &mut BytesMut, current: &CurrentAssignment) {
         (true, true) => UNRELEASED_PARTITIONS,
         (true, false) => STABLE,
     });
-    put_partitions(out, &current.assigned);
-    put_partitions(out, &current.revoking);
+    put_partitions(out, &current.assigned, Some(&current.held_since));
+    put_partitions(out, &current.revoking, Some(&current.held_since));
 }
 
 /// The last value of each of a group's keys.
@@ -187,7 +204,7 @@ impl Replay {
                 group.assignment_epoch = Some(value.try_get_i32().ok()?);
             }
             (MEMBER, value) => set(&mut group.metadata, key, value, read_metadata)?,
-            (TARGET, value) => set(&mut group.targets, key, value, read_partitions)?,
+            (TARGET, value) => set(&mut group.targets, key, value, read_target)?,
             (_, value) => set(&mut group.assignments, key, value, read_current)?,
         }
         Some(())
@@ -276,24 +293,41 @@ fn read_metadata(value: &mut Bytes) -> Option<MemberMetadata> {
     })
 }
 
-fn read_partitions(value: &mut Bytes) -> Option<Partitions> {
-    let mut partitions = Partitions::new();
+fn read_int32s(value: &mut Bytes) -> Option<Vec<i32>> {
+    (0..read_length(value)?).map(|_| value.try_get_i32().ok()).collect()
+}
+
+/// Reads partitions and their assignment epochs, which are optional.
+fn read_partitions(value: &mut Bytes, default_epoch: i32) -> Option<AssignmentEpochs> {
+    let mut partitions = AssignmentEpochs::new();
     for _ in 0..read_length(value)? {
         let topic = TopicId(Uuid::from_u128(value.try_get_u128().ok()?));
-        for _ in 0..read_length(value)? {
-            partitions.insert((topic, value.try_get_i32().ok()?));
-        }
-        read_tags(value)?;
+        let indexes = read_int32s(value)?;
+        let epochs = match read_tags(value)?.remove(&u64::from(ASSIGNMENT_EPOCHS_TAG)) {
+            Some(mut field) => read_int32s(&mut field)?,
+            None => Vec::new(),
+        };
+        let epochs = epochs.into_iter().chain(std::iter::repeat(default_epoch));
+        partitions.extend(indexes.into_iter().map(|index| (topic, index)).zip(epochs));
     }
     Some(partitions)
 }
 
+fn read_target(value: &mut Bytes) -> Option<Partitions> {
+    Some(read_partitions(value, 0)?.into_keys().collect())
+}
+
 fn read_current(value: &mut Bytes) -> Option<CurrentAssignment> {
+    let (epoch, previous_epoch) = (value.try_get_i32().ok()?, value.try_get_i32().ok()?);
+    let awaits_release = value.try_get_i8().ok()? == UNRELEASED_PARTITIONS;
+    let assigned = read_partitions(value, epoch.max(0))?;
+    let revoking = read_partitions(value, epoch.max(0))?;
     Some(CurrentAssignment {
-        epoch: value.try_get_i32().ok()?,
-        previous_epoch: value.try_get_i32().ok()?,
-        awaits_release: value.try_get_i8().ok()? == UNRELEASED_PARTITIONS,
-        assigned: read_partitions(value)?,
-        revoking: read_partitions(value)?,
+        epoch,
+        previous_epoch,
+        awaits_release,
+        assigned: assigned.keys().copied().collect(),
+        revoking: revoking.keys().copied().collect(),
+        held_since: assigned.into_iter().chain(revoking).collect(),
     })
 }

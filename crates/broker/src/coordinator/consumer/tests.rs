@@ -214,6 +214,24 @@ fn g6_static_member_is_replaced_only_after_it_has_left() {
 }
 
 #[test]
+fn g7_earlier_epoch_commits_only_partitions_that_were_held_since() {
+    let commits = |world: &World, epoch, indexes: &[i32]| {
+        let partitions: Vec<_> = partitions(indexes).into_iter().collect();
+        world.group.check_commit("x", epoch, &partitions).is_ok()
+    };
+    let mut world = revoking();
+    assert_eq!(world.send(&beat("x", 1, Some(&[0]))).unwrap().epoch, 2);
+    assert!(commits(&world, 1, &[0]));
+    assert!(!commits(&world, 1, &[0, 1]), "partition 1 was released");
+    world.send(&beat("y", -1, None)).unwrap();
+    assert_eq!(world.send(&beat("x", 2, None)), Ok(assigned(3, &[0, 1])));
+    world.fail_over();
+    assert!(commits(&world, 1, &[0]) && commits(&world, 3, &[0, 1]));
+    assert!(!commits(&world, 1, &[1]) && !commits(&world, 2, &[1]), "it had another owner");
+    assert!(!commits(&world, 0, &[0]) && !commits(&world, 4, &[0]));
+}
+
+#[test]
 fn g8_records_have_the_layout_of_kafkas_schemas() {
     let mut world = World::new();
     world.send(&join("x")).unwrap();
@@ -224,7 +242,13 @@ fn g8_records_have_the_layout_of_kafkas_schemas() {
     assert_eq!(of_member(5), [0, 0, 0, 0, 1, 1, 2, 2, b'a', 1, 0, 0, 0x3a, 0x98, 0, 0]);
     assert_eq!(value(&[0, 6, 0, 1, b'g']), [0, 0, 0, 0, 0, 1, 0]);
     assert_eq!(of_member(7), [&[0, 0][..], &both, &[0]].concat());
-    assert_eq!(of_member(8), [&[0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0][..], &both, &[1, 0]].concat());
+    let current = |tags: &[u8]| {
+        [&[0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0][..], &both[..both.len() - 1], tags, &[1, 0]].concat()
+    };
+    assert_eq!(of_member(8), current(&[1, 0, 9, 3, 0, 0, 0, 1, 0, 0, 0, 1]));
+    // Earlier releases stored no assignment epochs. They default to the member epoch.
+    world.log.insert(vec![0, 8, 0, 1, b'g', 0, 1, b'x'].into(), Some(current(&[0]).into()));
+    world.fail_over();
     for (key, value) in &world.log {
         let truncated = value.as_ref().map(|value| value.slice(..3));
         assert_eq!(Replay::default().apply(key.clone(), truncated), None);

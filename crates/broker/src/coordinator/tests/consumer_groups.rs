@@ -78,12 +78,28 @@ async fn g7_offset_requests_require_the_current_member_epoch() {
             .with_group_id(group_id())
             .with_member_id(text(member))
             .with_generation_id(epoch);
-        let checked = coordinator.with_shard("g", |_, shard| check_member(shard, &request));
+        let checked = coordinator.with_shard("g", |_, shard| check_member(shard, &request, &[]));
         assert_eq!(checked.err(), of_transaction);
     }
     assert_eq!(commit_as(&coordinator, "m", 1, 8).await, ResponseError::UnsupportedVersion.code());
     send(&coordinator, -1).await;
     assert_eq!(commit_as(&coordinator, "", -1, 8).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn g7_commit_with_an_earlier_epoch_is_accepted_until_the_partition_is_released() {
+    let coordinator = coordinator(&Arc::default()).await;
+    send(&coordinator, 0).await;
+    let stale = ResponseError::StaleMemberEpoch.code();
+    for (epoch, topics, code) in [(1, &["t", "unknown"][..], 0), (2, &[], stale)] {
+        let topics = topics.iter().map(|name| TopicName(text(*name))).collect();
+        let request = heartbeat(epoch)
+            .with_subscribed_topic_names(Some(topics))
+            .with_topic_partitions(Some(Vec::new()));
+        let response = coordinator.consumer_group_heartbeat(request, &version(1)).await;
+        assert_eq!(response.member_epoch, epoch + 1);
+        assert_eq!(commit_as(&coordinator, "m", 1, 9).await, code);
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -14,7 +14,7 @@ async fn t16_only_current_members_and_anonymous_producers_commit_offsets() {
             .with_group_id(GroupId(text("g")))
             .with_member_id(text(member))
             .with_generation_id(generation);
-        coordinator.with_shard("g", |_, shard| check_member(shard, &request))
+        coordinator.with_shard("g", |_, shard| check_member(shard, &request, &[]))
     };
     let (member, generation) = (joined.member_id.as_str(), joined.generation_id);
     assert_eq!(check(member, generation), Ok(()));
