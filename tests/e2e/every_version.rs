@@ -229,7 +229,12 @@ impl Requester {
         match key {
             ApiKey::Produce => {
                 for (name, records) in [(TOPIC, batch()), (TOPIC, Bytes::new()), (NONE, batch())] {
-                    self.call(version, &produce(name, records));
+                    let mut request = produce(name, records);
+                    if version >= 13 {
+                        request.topic_data[0].topic_id =
+                            if name == TOPIC { self.topic_id } else { Uuid::max() };
+                    }
+                    self.call(version, &request);
                 }
             }
             ApiKey::Fetch => {

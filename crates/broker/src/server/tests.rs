@@ -15,8 +15,8 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
-    CreateTopicsRequest, DeleteRecordsRequest, FetchRequest, FindCoordinatorRequest,
-    MetadataRequest, ProduceRequest, TopicName,
+    CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, FetchRequest,
+    FindCoordinatorRequest, MetadataRequest, ProduceRequest, TopicName,
 };
 use kafka_protocol::records::Compression;
 use tempfile::TempDir;
@@ -200,4 +200,32 @@ async fn metadata_does_not_create_topic_unless_client_allows_it() {
         .with_allow_auto_topic_creation(false);
     let response = node.client.call(9, &request, TIMEOUT).await.unwrap();
     assert_eq!(response.topics[0].error_code, ResponseError::UnknownTopicOrPartition.code());
+}
+
+#[tokio::test]
+async fn produce_by_topic_id_does_not_reach_a_recreated_topic() {
+    let mut node = TestNode::start().await;
+    let produce = async |client: &mut Connection, id| {
+        let batch = encoded(0, &[(None, Some(vec![7]))], Compression::None);
+        let data = PartitionProduceData::default().with_records(Some(batch));
+        let topic = TopicProduceData::default().with_topic_id(id).with_partition_data(vec![data]);
+        let request = ProduceRequest::default().with_acks(1).with_topic_data(vec![topic]);
+        let response = client.call(13, &request, TIMEOUT).await.unwrap().responses.remove(0);
+        assert_eq!(response.topic_id, id);
+        response.partition_responses[0].error_code
+    };
+    let delete = DeleteTopicsRequest::default().with_topic_names(vec![topic()]);
+    let created = CreatableTopic::default()
+        .with_name(topic())
+        .with_num_partitions(1)
+        .with_replication_factor(1);
+    let create = CreateTopicsRequest::default().with_topics(vec![created]);
+    let mut ids = Vec::new();
+    for _ in 0..2 {
+        node.client.call(5, &delete, TIMEOUT).await.unwrap();
+        let id = node.client.call(7, &create, TIMEOUT).await.unwrap().topics[0].topic_id;
+        retry("produce", async || (produce(&mut node.client, id).await == 0).then_some(())).await;
+        ids.push(id);
+    }
+    assert_eq!(produce(&mut node.client, ids[0]).await, ResponseError::UnknownTopicId.code());
 }

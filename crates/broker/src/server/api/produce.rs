@@ -51,7 +51,7 @@ struct InFlightTopic {
 }
 
 pub(in crate::server) static PRODUCE: ServedApi = ServedApi::by_brokers(
-    (3, 12),
+    (3, 13),
     Request::of::<ProduceRequest>(&[
         string("transactional_id").nullable(),
         int16("acks"),
@@ -196,7 +196,10 @@ fn append(
 ) -> Result<(Arc<Partition>, Appended), Refused> {
     let partition = services.replica(topic, data.index);
     // As in Kafka, the unknown partition error takes precedence.
-    let is_unknown = partition.as_ref().err() == Some(&ResponseError::UnknownTopicOrPartition);
+    let is_unknown = matches!(
+        partition,
+        Err(ResponseError::UnknownTopicOrPartition | ResponseError::UnknownTopicId)
+    );
     if !is_unknown && !(-1..=1).contains(&acks) {
         return Err(Refused::new(
             ResponseError::InvalidRequiredAcks,
@@ -204,10 +207,8 @@ fn append(
         ));
     }
     let partition = partition.map_err(|error| {
-        Refused::new(
-            error,
-            format!("this broker does not host {}-{}", topic.name.as_str(), data.index),
-        )
+        let name = if topic.id.is_nil() { topic.name.to_string() } else { topic.id.to_string() };
+        Refused::new(error, format!("this broker does not host {name}-{}", data.index))
     })?;
     if topics::is_internal(&partition.topic) {
         return Err(Refused::new(
