@@ -6,6 +6,7 @@
 //!
 //! Writeback makes nothing durable, and never advances the synced offset. It opens each file again,
 //! because Linux reports a write error once per open file, and the next fsync must still fail.
+//! After a restart, no fsync would report that error, so the owner must treat it like a failed one.
 
 use std::fs::File;
 use std::io;
@@ -64,6 +65,16 @@ impl Writeback {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             result => result.map_err(LogError::disk(path)),
         })
+    }
+
+    /// Returns false if `error` shows that the write could not start, which leaves the pages dirty.
+    pub(crate) fn may_have_lost_data(error: &LogError) -> bool {
+        let LogError::Disk { reason, .. } = error else { return false };
+        let exhausted = [libc::EMFILE, libc::ENFILE];
+        let unsupported = [libc::ENOSYS, libc::EOPNOTSUPP, libc::EPERM, libc::EINVAL];
+        reason
+            .raw_os_error()
+            .is_some_and(|it| !exhausted.contains(&it) && !unsupported.contains(&it))
     }
 }
 
@@ -161,6 +172,16 @@ mod tests {
         grow_to(&mut log, 7 * MIB);
         log.truncate_to(end).unwrap();
         assert_eq!(ranges(&log.begin_writeback().unwrap()), [(0, 2 * MIB)]);
+    }
+
+    #[test]
+    fn only_a_write_that_has_started_can_lose_data() {
+        for (code, loses) in
+            [(libc::EIO, true), (libc::ENOSPC, true), (libc::EMFILE, false), (libc::ENOSYS, false)]
+        {
+            let error = LogError::disk("0.log")(io::Error::from_raw_os_error(code));
+            assert_eq!(Writeback::may_have_lost_data(&error), loses, "{error}");
+        }
     }
 
     #[test]

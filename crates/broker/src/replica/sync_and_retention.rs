@@ -60,10 +60,17 @@ impl Partition {
         if self.recovery_point() < self.progress().log_end { self.sync() } else { Ok(()) }
     }
 
-    /// Writes the log's tail to disk if the log is busy. Blocks on disk I/O.
+    /// Writes the log's tail to disk if the log is busy. Blocks on disk I/O. A failed write stops
+    /// the node.
     pub(super) fn write_back(&self) -> Result<(), StoreError> {
         let writeback = self.lock().store.begin_writeback();
-        Ok(writeback.map_or(Ok(()), Writeback::run)?)
+        let written = writeback.map_or(Ok(()), Writeback::run);
+        if let Err(error) = &written
+            && Writeback::may_have_lost_data(error)
+        {
+            self.fail_fatally(&format!("{}: writeback: {error}", self.key()));
+        }
+        Ok(written?)
     }
 
     /// Queues an fsync if `flush.ms` has elapsed.

@@ -1,6 +1,9 @@
 //! With `log.durability=fsync`, only synced records can be committed.
 
+use kafka_protocol::records::Compression;
+
 use super::*;
+use crate::log::records::tests::encoded;
 
 #[test]
 fn high_watermark_waits_for_fsync() {
@@ -73,4 +76,25 @@ fn r21_epoch_survives_a_crash_before_and_after_its_checkpoint() {
         }
         assert_eq!(edits::crash(leader).partition.describe().epochs, epochs);
     }
+}
+
+/// Writeback opens the segment by name, and fails on a device.
+#[test]
+fn failed_writeback_stops_the_node() {
+    let leader = new(1);
+    leader.partition.lead(assignment(1, &[1]));
+    let records = encoded(0, &[(None, Some(vec![0; 1_000_000]))], Compression::None);
+    let write_back = || {
+        for _ in 0..5 {
+            leader.partition.append(&records, true, None).unwrap();
+        }
+        leader.partition.write_back()
+    };
+    write_back().unwrap();
+    assert_eq!(leader.fatal.current(), None);
+    let segment = leader.disk.path().join("t-0/00000000000000000000.log");
+    fs::remove_file(&segment).unwrap();
+    std::os::unix::fs::symlink("/dev/null", &segment).unwrap();
+    write_back().unwrap_err();
+    assert!(leader.fatal.current().unwrap().starts_with("t-0: writeback: "));
 }
