@@ -22,13 +22,18 @@ pub type Offsets = BTreeMap<(String, i32), Offset>;
 
 /// Replaces the contents of `path` atomically and durably.
 pub fn write_atomically(path: &Path, text: &str) -> Result<(), LogError> {
+    replace(path, text.as_bytes())
+}
+
+/// Like [`write_atomically`], for binary contents.
+pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<(), LogError> {
     let mut name = path.file_name().unwrap_or_default().to_os_string();
     name.push(".tmp");
     let other = path.with_file_name(name);
     let written = || -> io::Result<()> {
         let mut file = File::create(&other)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_data()?;
+        file.write_all(bytes)?;
+        durable_dir::sync_file(&file)?;
         fs::rename(&other, path)?;
         durable_dir::sync_parent(path)
     };

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use replication::types::Offset;
 
 use crate::blocking;
-use crate::log::LogError;
+use crate::log::{LogError, durable_dir};
 
 /// Extension of a compacted segment that is being written.
 pub(super) const CLEANED: &str = "cleaned";
@@ -44,8 +44,7 @@ impl Cleaned {
 
     /// Fsyncs the file and returns its size.
     pub(super) fn finish(self) -> Result<u64, LogError> {
-        blocking::assert_allowed();
-        self.file.sync_all().map_err(LogError::disk(&self.path))?;
+        durable_dir::sync_file(&self.file).map_err(LogError::disk(&self.path))?;
         Ok(self.size)
     }
 

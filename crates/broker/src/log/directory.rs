@@ -116,6 +116,9 @@ impl LogDirectory {
         let clean = self.0.clean.is_some();
         let (mut log, report) = Log::open(&dir, settings, clean, recovery_point, start)?;
         log.set_cleaned_to(cleaned_to);
+        if recovery_point.max(cleaned_to) > log.end() {
+            self.cut(topic, id, log.end())?;
+        }
         Ok((log, report))
     }
 

@@ -14,10 +14,23 @@ use crate::blocking;
 /// Suffix of a directory whose removal is in progress. Startup finishes removing these.
 pub(super) const DELETED_SUFFIX: &str = "-delete";
 
+/// Makes the contents of `file` durable, but not its name.
+pub(super) fn sync_file(file: &File) -> io::Result<()> {
+    sync_with(file, File::sync_data)
+}
+
+fn sync_with(file: &File, fsync: fn(&File) -> io::Result<()>) -> io::Result<()> {
+    blocking::assert_allowed();
+    #[cfg(test)]
+    if super::crash_states::intercept_sync(file) {
+        return Ok(());
+    }
+    fsync(file)
+}
+
 /// Makes the entries of `dir` durable.
 pub(crate) fn sync(dir: &Path) -> io::Result<()> {
-    blocking::assert_allowed();
-    File::open(dir)?.sync_all()?;
+    sync_with(&File::open(dir)?, File::sync_all)?;
     #[cfg(test)]
     journal::record(dir);
     Ok(())

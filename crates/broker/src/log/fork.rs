@@ -40,6 +40,7 @@ impl Log {
             self.start = fork.start;
             self.epochs.truncate_from_start(fork.start);
         }
+        self.gap_limit = fork.gap_limit;
         self.cleaned_to = fork.cleaned_to;
         self.synced_dir_version = self.synced_dir_version.max(fork.synced_dir_version);
     }

@@ -40,6 +40,8 @@ pub struct Log {
     pub(super) start: Offset,
     pub(super) end: Offset,
     pub(super) synced_end: Offset,
+    /// Segments that start above this offset have no gap before them.
+    pub(super) gap_limit: Offset,
     /// Bytes appended that no fsync or writeback has covered. A truncation does not lower it.
     pub(super) dirty_bytes: u64,
     /// First dirty offset for compaction.
@@ -71,7 +73,7 @@ impl SyncTicket {
     /// unknown.
     pub fn run(&self) -> io::Result<()> {
         blocking::assert_allowed();
-        self.files.iter().try_for_each(|file| file.sync_data())?;
+        self.files.iter().try_for_each(|file| durable_dir::sync_file(file))?;
         match self.dir.as_deref().map_or(Ok(()), durable_dir::sync) {
             // Ignore a missing directory: the log has been deleted.
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
@@ -229,7 +231,8 @@ impl Log {
         let far = next.last_offset() - segment.base > i64::from(i32::MAX);
         let is_index_full = segment.index_bytes() + MAX_INDEX_ENTRY > max_index;
         if segment.size > 0 && (full || old || far || is_index_full) {
-            self.roll(next.base_offset)?;
+            // A follower's batch can start later. Recovery would take that gap for lost records.
+            self.roll(self.end)?;
         }
         Ok(())
     }
@@ -241,7 +244,6 @@ impl Log {
         if reserves {
             segment.release()?;
         }
-        // Write the indexes first: recovery assumes they are complete once the next segment exists.
         let indexes = segment.write_indexes()?;
         let file = Arc::clone(&segment.file);
         self.unsynced.push(file);
@@ -328,38 +330,40 @@ impl Log {
         let interval = self.settings.index_interval_bytes;
         let segment = self.last()?;
         segment.truncate(position)?;
+        // Otherwise a power loss could restore the records, before newer segments and epochs.
+        segment.sync()?;
         reindex(segment, interval)?;
+        let batches_end = segment.end()?;
         self.end = end;
         self.start = self.start.min(end);
         self.synced_end = self.synced_end.min(end);
         self.cleaned_to = self.cleaned_to.min(end);
         self.epochs.truncate_from_end(end);
-        self.write_epochs()
+        self.write_epochs()?;
+        self.clamp_gap_limit()?;
+        // After a truncation into a gap, the next segment may start at `end`.
+        if batches_end < end { self.raise_gap_limit(end) } else { Ok(()) }
     }
 
     /// Removes the segments that start at or after `offset` and returns their total size.
     pub(super) fn remove_from(&mut self, offset: Offset) -> Result<u64, LogError> {
         let beyond: Vec<Offset> = self.segments.range(offset..).map(|(base, _)| *base).collect();
-        let mut bytes = 0;
-        for base in &beyond {
-            if let Some(segment) = self.segments.remove(base) {
-                bytes += segment.size;
-                segment.remove()?;
-            }
-        }
-        if !beyond.is_empty() {
-            // Make the removal durable: a segment that reappeared after a power loss would overlap
-            // later appends.
-            self.sync_dir()?;
-        }
+        beyond.into_iter().rev().map(|base| self.remove_segment(base)).sum()
+    }
+
+    /// Removes the first or last segment durably and returns its size. If several removals shared an
+    /// fsync, a power loss could undo only some of them and leave a hole.
+    fn remove_segment(&mut self, base: Offset) -> Result<u64, LogError> {
+        let Some(segment) = self.segments.remove(&base) else { return Ok(0) };
+        let bytes = segment.size;
+        segment.remove()?;
+        self.sync_dir()?;
         Ok(bytes)
     }
 
     /// Removes all records and restarts the log at `offset`.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset) -> Result<(), LogError> {
-        for (_, segment) in std::mem::take(&mut self.segments) {
-            segment.remove()?;
-        }
+        self.remove_from(Offset::ZERO)?;
         self.unsynced.clear();
         self.cuts += 1;
         self.start = offset;
@@ -367,8 +371,10 @@ impl Log {
         self.synced_end = offset;
         self.cleaned_to = Offset::ZERO;
         self.epochs.clear();
+        self.write_epochs()?;
+        self.clamp_gap_limit()?;
         self.last()?;
-        self.write_epochs()
+        self.sync_dir()
     }
 
     /// Advances the log start offset and deletes the segments entirely below it, except the active
@@ -388,15 +394,12 @@ impl Log {
             self.sync_dir()?;
         }
         for pair in bases.windows(2) {
-            if pair[1] <= offset
-                && let Some(segment) = self.segments.remove(&pair[0])
-            {
-                segment.remove()?;
+            if pair[1] <= offset {
+                self.remove_segment(pair[0])?;
             }
         }
         if !moves {
-            // The start offset is unchanged, but a formerly active segment may have been deleted.
-            return if removes_segments { self.sync_dir() } else { Ok(()) };
+            return Ok(());
         }
         self.epochs.truncate_from_start(offset);
         self.write_epochs()

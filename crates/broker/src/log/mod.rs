@@ -1,5 +1,27 @@
 //! A partition's log on disk, in Kafka's layout.
 //!
+//! # Invariants
+//!
+//! After a crash, recovery yields a prefix of the log that includes every synced record. A power
+//! loss may keep any subset of the unsynced changes, so this relies on the following:
+//!
+//! 1. Offsets increase across batches and segments, and a log has at least one durable segment.
+//! 2. Everything below the recovery point or the gap limit is durable. A truncation lowers both
+//!    before the next append.
+//! 3. Above both, a segment starts where the batches of its predecessor end. Recovery truncates at
+//!    the first segment that does not, or at the first invalid batch.
+//! 4. Compaction removes a record only once the record that supersedes it is durable.
+//! 5. Segments are deleted from either end of the log, each durably before the next. A truncation
+//!    is durable before the next append.
+//! 6. The leader epoch checkpoint has the epochs of all synced records. An epoch that a truncation
+//!    or a crash has removed leaves it before the next append.
+//! 7. The time index of a segment that ends below the recovery point is complete or missing. No
+//!    index is applied to a later segment of the same name.
+//!
+//! `replica/tests/crashes.rs` enumerates the crash states of each operation and checks the result.
+//!
+//! # Modules
+//!
 //! | subject | module |
 //! |---|---|
 //! | v2 batches as bytes | [`batch`] |
@@ -14,6 +36,7 @@
 //! | file ranges for sendfile | `slice` |
 //! | scanning a segment, rebuilding its indexes | `scan` |
 //! | log recovery | `recover` |
+//! | which offset gaps recovery accepts | `gaps` |
 //! | compaction: which records are retained | [`compaction`] |
 //! | compaction of aborted records and markers | `transaction_filter` |
 //! | writing compacted segments | `cleaned` |
@@ -22,16 +45,19 @@
 //! | checkpoint files, written atomically | [`checkpoint`] |
 //! | the offset checkpoints | [`offset_checkpoints`] |
 //! | the log directory | [`directory`] |
-//! | directory fsyncs | `durable_dir` |
+//! | fsyncs | `durable_dir` |
 
 pub mod batch;
 pub mod checkpoint;
 mod cleaned;
 pub mod compaction;
 mod compression;
+#[cfg(test)]
+pub(crate) mod crash_states;
 pub mod directory;
 pub(crate) mod durable_dir;
 mod fork;
+mod gaps;
 #[expect(clippy::module_inception, reason = "the module defines the `Log` type")]
 pub mod log;
 mod marker;

@@ -1,7 +1,6 @@
 //! Log recovery: opening a log, also after an unclean shutdown.
 
 use std::collections::BTreeMap;
-use std::fs::File;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -13,8 +12,8 @@ use crate::log::checkpoint;
 use crate::log::durable_dir;
 use crate::log::log::Log;
 use crate::log::scan::{bases, find_epochs, resume, scan};
-use crate::log::segment::Segment;
-use crate::log::{LogError, LogSettings, swap};
+use crate::log::segment::{Segment, remove_orphaned_indexes};
+use crate::log::{LogError, LogSettings, gaps, swap};
 
 /// The repairs made while opening a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -35,7 +34,8 @@ pub struct Cut {
 
 impl Log {
     /// Opens the log in `dir`. After an unclean shutdown, validates it from `recovery_point` and
-    /// truncates at the first torn or corrupt batch. `start` is the checkpointed log start offset.
+    /// truncates at the first torn, corrupt or missing batch. `start` is the checkpointed log start
+    /// offset.
     pub fn open(
         dir: &Path,
         settings: LogSettings,
@@ -44,6 +44,12 @@ impl Log {
         start: Offset,
     ) -> Result<(Self, RecoveryReport), LogError> {
         durable_dir::create_all(dir).map_err(LogError::disk(dir))?;
+        let stored_gap_limit = gaps::read_limit(dir)?;
+        if !clean && stored_gap_limit.is_some() {
+            // A killed process may have left a removal or a rename unsynced.
+            durable_dir::sync(dir).map_err(LogError::disk(dir))?;
+        }
+        remove_orphaned_indexes(dir)?;
         swap::recover(dir)?;
         let mut segments = BTreeMap::new();
         for base in bases(dir)? {
@@ -58,6 +64,7 @@ impl Log {
             start,
             end: start,
             synced_end: start,
+            gap_limit: stored_gap_limit.unwrap_or_default(),
             dirty_bytes: 0,
             cleaned_to: Offset::ZERO,
             cuts: 0,
@@ -68,40 +75,58 @@ impl Log {
             synced_dir_version: 0,
         };
         let checkpointed = checkpoint::read_epochs(dir)?;
-        let report = log.recover(clean, recovery_point, &checkpointed)?;
+        let gap_limit = stored_gap_limit.unwrap_or_else(|| log.assumed_gap_limit());
+        let report = log.recover(clean, recovery_point, gap_limit, &checkpointed)?;
+        let is_new = log.segments.is_empty();
         log.last()?;
         // After a crash, records past the recovery point may be only in the page cache.
         log.synced_end = if clean { log.end } else { log.start.max(recovery_point.min(log.end)) };
+        if checkpointed.last().is_some_and(|last| last.start > log.end) {
+            // After another crash, the lost epoch would apply to the records appended next.
+            log.write_epochs()?;
+        }
+        log.clamp_gap_limit()?;
+        if stored_gap_limit.is_none() {
+            log.initialize_gap_limit()?;
+        } else if is_new {
+            // Without its first segment, the log would appear to start at the second.
+            log.sync_dir()?;
+        }
         Ok((log, report))
+    }
+
+    /// Returns the gap limit of a log that has not stored one. If it is compacted, any gap between
+    /// its records may be intended.
+    fn assumed_gap_limit(&self) -> Offset {
+        let last = self.segments.values().rfind(|segment| segment.size > 0);
+        last.filter(|_| self.settings.compacts).map_or(Offset::ZERO, |segment| segment.base)
     }
 
     fn recover(
         &mut self,
         clean: bool,
         recovery_point: Offset,
+        gap_limit: Offset,
         checkpointed: &[EpochStart],
     ) -> Result<RecoveryReport, LogError> {
         let mut report = RecoveryReport::default();
         let bases: Vec<Offset> = self.segments.keys().copied().collect();
-        let last = bases.last().copied();
         let mut found: Vec<EpochStart> = Vec::new();
         let mut end = bases.first().copied().unwrap_or(self.start).max(self.start);
-        let compacts = self.settings.compacts;
-        // End offset of the records actually present.
-        let mut written = end;
         for (number, base) in bases.iter().enumerate() {
-            if !clean && !compacts && *base > written.max(recovery_point) {
+            if !clean && *base > end.max(recovery_point).max(gap_limit) {
+                report.cut = Some(self.forget_beyond(end)?);
                 break;
             }
             let next = bases.get(number + 1);
-            let settled = next.is_some_and(|next| clean || *next <= recovery_point);
+            // A segment that ends at the recovery point may have rolled after the fsync.
+            let settled = next.is_some_and(|next| clean || *next < recovery_point);
             let Some(segment) = self.segments.get_mut(base) else { continue };
             if settled && segment.indexes_fit() {
                 if checkpointed.is_empty() {
                     find_epochs(segment, &mut found)?;
                 }
                 end = next.copied().unwrap_or(end);
-                written = end;
                 continue;
             }
             let interval = self.settings.index_interval_bytes;
@@ -114,23 +139,20 @@ impl Log {
                 continue;
             }
             let scanned = scan(segment, !clean, interval, &mut found)?;
-            if Some(*base) != last {
+            if next.is_some() {
                 report.indexes_rebuilt += 1;
-                let in_cache = !clean && next.is_some_and(|next| *next > recovery_point);
-                write_indexes(segment, in_cache.then_some(&mut self.unsynced))?;
+                if !clean && next.is_some_and(|next| *next > recovery_point) {
+                    self.unsynced.push(Arc::clone(&segment.file));
+                    self.unsynced.extend(segment.write_indexes()?);
+                } else {
+                    segment.replace_indexes()?;
+                }
             }
             end = scanned.end.unwrap_or(*base).max(end);
-            written = scanned.end.unwrap_or(written).max(written);
             if let Some((position, reason)) = scanned.bad {
                 report.cut = Some(self.cut(*base, position, end, reason)?);
                 break;
             }
-        }
-        let synced = written.max(recovery_point);
-        if !clean && report.cut.is_none() && last.is_some_and(|last| last > synced) {
-            // Compaction may have removed synced records, but their offsets must not be reused.
-            end = if compacts { synced } else { written };
-            report.cut = Some(self.forget_beyond(end)?);
         }
         self.end = end.max(self.start);
         if self.segments.keys().next().is_some_and(|first| self.start < *first) {
@@ -153,13 +175,13 @@ impl Log {
         end: Offset,
         reason: String,
     ) -> Result<Cut, LogError> {
-        let mut bytes = 0;
+        // Truncate last, so that an interrupted recovery finds the invalid batch again.
+        let mut bytes = self.remove_from(base + 1)?;
         if let Some(segment) = self.segments.get_mut(&base) {
             bytes += segment.size - position;
             segment.truncate(position)?;
             segment.sync()?;
         }
-        bytes += self.remove_from(base + 1)?;
         Ok(self.log_truncation(Cut { bytes, at: end, reason }))
     }
 
@@ -178,22 +200,4 @@ impl Log {
         warn!(%log, bytes, to_offset = %at, reason, "truncating log in recovery");
         cut
     }
-}
-
-/// Writes and fsyncs a segment's indexes. If its records may not be durable, queues all its files
-/// in `unsynced` instead, to be synced before the recovery point passes them.
-fn write_indexes(
-    segment: &mut Segment,
-    unsynced: Option<&mut Vec<Arc<File>>>,
-) -> Result<(), LogError> {
-    let indexes = segment.write_indexes()?;
-    if let Some(unsynced) = unsynced {
-        unsynced.push(Arc::clone(&segment.file));
-        unsynced.extend(indexes);
-        return Ok(());
-    }
-    indexes
-        .iter()
-        .try_for_each(|index| index.sync_data())
-        .map_err(LogError::disk(segment.log_path()))
 }

@@ -16,8 +16,8 @@ use replication::types::Offset;
 use tracing::debug;
 
 use crate::blocking;
-use crate::log::LogError;
 use crate::log::batch::{Batch, HEADER_BYTES};
+use crate::log::{LogError, checkpoint, durable_dir};
 
 /// Size of an offset index entry: relative offset and file position.
 const INDEX_ENTRY: usize = 8;
@@ -168,8 +168,8 @@ impl Segment {
         INDEXES.iter().try_for_each(|extension| remove(&path(&self.dir, self.base, extension)))
     }
 
-    /// Writes the index files and returns them for the caller to fsync.
-    pub(super) fn write_indexes(&mut self) -> Result<[Arc<File>; 2], LogError> {
+    /// Returns the contents of the offset index and the time index.
+    fn encode_indexes(&mut self) -> [Vec<u8>; 2] {
         self.note_time();
         let index: Vec<u8> = self
             .index
@@ -182,6 +182,20 @@ impl Segment {
             times.extend(timestamp.to_be_bytes());
             times.extend(offset.to_be_bytes());
         }
+        [index, times]
+    }
+
+    /// Writes the index files atomically and durably. Below the recovery point, a partial time index
+    /// would be trusted, and hide the segment's largest timestamp.
+    pub(super) fn replace_indexes(&mut self) -> Result<(), LogError> {
+        INDEXES.into_iter().zip(self.encode_indexes()).try_for_each(|(extension, bytes)| {
+            checkpoint::replace(&path(&self.dir, self.base, extension), &bytes)
+        })
+    }
+
+    /// Writes the index files and returns them for the caller to fsync.
+    pub(super) fn write_indexes(&mut self) -> Result<[Arc<File>; 2], LogError> {
+        let [index, times] = self.encode_indexes();
         let write = |extension: &str, bytes: &[u8]| -> Result<_, LogError> {
             let path = path(&self.dir, self.base, extension);
             let mut file = File::create(&path).map_err(LogError::disk(&path))?;
@@ -290,13 +304,23 @@ impl Segment {
 
     /// Fsyncs the `.log` file.
     pub(super) fn sync(&self) -> Result<(), LogError> {
-        blocking::assert_allowed();
-        self.file.sync_data().map_err(LogError::disk(self.log_path()))
+        durable_dir::sync_file(&self.file).map_err(LogError::disk(self.log_path()))
     }
 
     /// Deletes the segment's log and index files.
     pub(super) fn remove(self) -> Result<(), LogError> {
         remove_files(&self.dir, self.base)
+    }
+
+    /// Returns the offset after the last batch, or the base offset if there is none.
+    pub(super) fn end(&self) -> Result<Offset, LogError> {
+        let mut position = self.last_entry().map_or(0, |(_, position)| position);
+        let mut end = self.base;
+        while let Some(batch) = self.header_at(position)? {
+            position += batch.bytes as u64;
+            end = batch.next_offset();
+        }
+        Ok(end)
     }
 
     /// Reads the batch header at `position`. Returns `None` at the end of the segment.
@@ -317,6 +341,18 @@ impl Segment {
 pub(super) fn remove_files(dir: &Path, base: Offset) -> Result<(), LogError> {
     let extensions = ["log", "index", "timeindex", "snapshot"];
     extensions.iter().try_for_each(|extension| remove(&path(dir, base, extension)))
+}
+
+/// Removes the index files that have no segment. A new segment of the same name would load them.
+pub(super) fn remove_orphaned_indexes(dir: &Path) -> Result<(), LogError> {
+    for entry in fs::read_dir(dir).map_err(LogError::disk(dir))? {
+        let path = entry.map_err(LogError::disk(dir))?.path();
+        let is_index = path.extension().is_some_and(|it| INDEXES.iter().any(|index| it == *index));
+        if is_index && !path.with_extension("log").exists() {
+            remove(&path)?;
+        }
+    }
+    Ok(())
 }
 
 fn number(bytes: &[u8]) -> u32 {

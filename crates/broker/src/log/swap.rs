@@ -31,6 +31,8 @@ impl Log {
         let mut freed = 0;
         for group in &done.groups {
             let Some(bytes) = group.bytes else { continue };
+            // This also makes the records durable that supersede the removed ones.
+            self.raise_gap_limit(done.cleaned_to.min(self.end))?;
             self.exchange(group)?;
             freed += group.old.iter().map(|old| old.size).sum::<u64>().saturating_sub(bytes);
         }
@@ -58,11 +60,9 @@ impl Log {
         swap_in(&self.dir, &swap, base, end)?;
         let mut segment = Segment::open(&self.dir, base)?;
         reindex(&mut segment, self.settings.index_interval_bytes)?;
-        for index in segment.write_indexes()? {
-            index.sync_data().map_err(LogError::disk(&self.dir))?;
-        }
+        segment.replace_indexes()?;
         self.segments.insert(base, segment);
-        self.sync_dir()
+        Ok(())
     }
 }
 

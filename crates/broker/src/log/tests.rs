@@ -408,3 +408,27 @@ proptest! {
         }
     }
 }
+
+/// Earlier releases left gaps between the segments of a compacted log, and stored no gap limit.
+#[test]
+fn log_without_a_gap_limit_opens_whole_and_then_detects_holes() {
+    for clean in [false, true] {
+        let dir = tempfile::tempdir().unwrap();
+        let segment = |base| super::segment::path(dir.path(), Offset(base), "log");
+        let open = |clean| {
+            let settings = LogSettings { compacts: true, ..settings() };
+            Log::open(dir.path(), settings, clean, Offset(0), Offset(0)).unwrap().0
+        };
+        for (base, bytes) in [(0, batch(1, 1, 1)), (4, Vec::new()), (8, batch(8, 1, 1))] {
+            fs::write(segment(base), bytes).unwrap();
+        }
+        let mut log = open(clean);
+        for offset in [9, 10] {
+            log.roll(Offset(offset)).unwrap();
+            log.append(&batch(offset, 1, 1)).unwrap();
+        }
+        assert_eq!(contents(&open(false), Offset(0)), [(1, 1), (8, 1), (9, 1), (10, 1)]);
+        fs::write(segment(9), []).unwrap();
+        assert_eq!(contents(&open(false), Offset(0)), [(1, 1), (8, 1)]);
+    }
+}

@@ -48,6 +48,7 @@ const AUXILIARY_NAMES: &[&str] = &[
     ".lock",
     "bootstrap.checkpoint",
     "cleaner-offset-checkpoint",
+    "gap-limit",
     "kafka-authorizer.log",
     "kafka-request.log",
     "leader-epoch-checkpoint",

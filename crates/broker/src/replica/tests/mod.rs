@@ -2,6 +2,7 @@
 
 mod by_time;
 mod compaction;
+mod crashes;
 mod durability;
 pub(crate) mod edge_cases;
 mod edits;
