@@ -17,12 +17,23 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use checkers::internal::diagnosis::diagnose;
 use checkers::{ANOMALIES, Example, Validity, Verdict};
 use libtest_mimic::{Arguments, Failed, Trial};
 use serde::Deserialize;
+use serde_json::{Value, json};
 
 /// The environment variable that regenerates `verdicts.txt`.
 const WRITE: &str = "HIGHWATER_WRITE_VERDICTS";
+
+/// A field of events, and a prefix and a suffix that do not change what it means to a checker.
+const REWORDINGS: [[&str; 3]; 5] = [
+    ["step", "try ", ""],
+    ["step", "then ", ""],
+    ["step", "then try ", ""],
+    ["step", "", " # boot n1, retention.ms"],
+    ["messages", "", " after 1"],
+];
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -41,6 +52,10 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     trials.push(Trial::test("messages_match_snapshot", {
         let root = root.clone();
         move || compare_snapshot(&root).map_err(Failed::from)
+    }));
+    trials.push(Trial::test("wording_changes_no_verdict_or_diagnosis", {
+        let paths = histories(&root)?;
+        move || REWORDINGS.iter().try_for_each(|rewording| check_rewording(&paths, *rewording))
     }));
     for path in histories(&root)? {
         let name = path.strip_prefix(&root)?.with_extension("").display().to_string();
@@ -104,6 +119,30 @@ fn compare_snapshot(root: &Path) -> Result<(), String> {
         None if known.len() != all.len() => Err("verdicts.txt has a different length".to_owned()),
         None => Ok(()),
     }
+}
+
+/// Checks that a rewording changes nothing but the quotations of the reworded text.
+fn check_rewording(paths: &[PathBuf], [field, prefix, suffix]: [&str; 3]) -> Result<(), Failed> {
+    let results = |text: &str| -> Result<String, Failed> {
+        let verdict = checkers::check(text.as_bytes())?;
+        let diagnoses = diagnose(&history::History::read(text.as_bytes())?, &verdict);
+        Ok(json!([verdict, diagnoses]).to_string())
+    };
+    let mut is_used = false;
+    for path in paths {
+        let original = fs::read_to_string(path)?;
+        let events = original.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let texts = events.filter_map(|event| Some(event["value"][field].as_str()?.to_owned()));
+        for text in texts.collect::<BTreeSet<_>>() {
+            let other = format!("{prefix}{text}{suffix}");
+            let reworded = original.replace(&json!(text).to_string(), &json!(other).to_string());
+            if results(&reworded)?.replace(&other, &text) != results(&original)? {
+                return Err(format!("`{other}` changes the result of {}", path.display()).into());
+            }
+            is_used = true;
+        }
+    }
+    if is_used { Ok(()) } else { Err(format!("no case has the field `{field}`").into()) }
 }
 
 fn sentences(verdict: &Verdict) -> Vec<String> {

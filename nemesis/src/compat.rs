@@ -19,7 +19,7 @@ use tokio::sync::broadcast::{self, Receiver};
 use tokio::sync::watch;
 
 use crate::generators::timed::timed_track;
-use crate::program::interpreter::{Interpreter, Mode, Workload};
+use crate::program::interpreter::{Interpreter, Mode, StepOutput, Workload};
 use crate::program::scope::Scope;
 use crate::program::step::{self, Action, Injection, Program, Trigger};
 use crate::program::step_error::StepError;
@@ -298,11 +298,7 @@ struct NoWorkload;
 
 #[async_trait(?Send)]
 impl Workload for NoWorkload {
-    async fn execute(
-        &self,
-        step: &step::Step,
-        _: &Scope<'_>,
-    ) -> Result<serde_json::Value, StepError> {
+    async fn execute(&self, step: &step::Step, _: &Scope<'_>) -> Result<StepOutput, StepError> {
         Err(StepError(format!("`{step}` needs a workload")))
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use history::Key;
+use history::{Effect, Key};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::FaultKind;
@@ -193,6 +193,12 @@ impl FaultStep {
     /// Returns the partition that the step names, if any.
     pub const fn key(&self) -> Option<&Key> {
         self.args.key.as_ref()
+    }
+
+    /// Returns the name of the broker config that the step sets, if any.
+    pub(crate) fn config_name(&self) -> Option<&str> {
+        let sets_config = self.fault.spec().effects.contains(&Effect::BrokerConfigChange);
+        self.args.named("NAME").filter(|_| sets_config)
     }
 
     /// Builds the fault, resolving its selectors against the current cluster state.

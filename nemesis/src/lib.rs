@@ -71,7 +71,7 @@ pub mod internal {
     pub use crate::generators::upgrade::upgrade_track;
     pub use crate::hooks::limits::Limits;
     pub use crate::program::condition::{Condition, OffsetKind};
-    pub use crate::program::interpreter::{Interpreter, Logged, Mode, Workload};
+    pub use crate::program::interpreter::{Interpreter, Logged, Mode, StepOutput, Workload};
     pub use crate::program::parse::{
         configured_values, numbered_steps, offset_groups, parse_steps, transactional_ids,
     };

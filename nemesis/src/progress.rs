@@ -46,9 +46,8 @@ fn shorten(of: &str) -> String {
 
 /// Formats a fault's targets, abbreviated to fit on one line.
 fn format_targets(value: &FaultValue) -> String {
-    let FaultTargets { nodes, links, messages, by, .. } = &value.targets;
-    let targets = [nodes, links].into_iter().flatten().find(|names| !names.is_empty());
-    let mut targets = targets.cloned().unwrap_or_default();
+    let FaultTargets { messages, by, .. } = &value.targets;
+    let mut targets = value.targets.listed().unwrap_or_default();
     let more = targets.len().saturating_sub(MAX_NAMES);
     targets.truncate(MAX_NAMES);
     let mut text = targets.join(", ");

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cluster::probe::{CoordinatorKind, Placement, coordinator};
 use cluster::{Cluster, NodeName};
-use history::internal::fault::{CrashedValue, FaultEvent, FaultPhase, FaultTargets, FaultValue};
+use history::internal::fault::{FaultEvent, FaultPhase, FaultTargets, FaultValue};
 use history::{NodeEvent, Record};
 use rand::SeedableRng;
 use rand::seq::IndexedRandom as _;
@@ -234,12 +234,10 @@ impl NemesisRunner {
     /// Starts `node` unless it runs. Records and returns the state in which it was found, from which
     /// the checkers decide whether a fault had stopped it.
     pub(crate) async fn start_if_down(&self, node: NodeName) -> Result<Option<String>, String> {
-        let state = self.cluster.ensure_running(node).await.map_err(|error| error.to_string())?;
-        if let Some(found) = state.clone() {
-            let (node, done) = (node.to_string(), "started again".to_owned());
-            self.record(FaultEvent::Crashed(CrashedValue { node, found, done }));
-        }
-        Ok(state)
+        let crash = self.cluster.start_or_resume(node).await.map_err(|error| error.to_string())?;
+        let Some(crash) = crash else { return Ok(None) };
+        self.record(FaultEvent::Crashed(crash.clone()));
+        Ok(Some(crash.found))
     }
 
     /// Heals all active faults, newest first, then restores every link and starts any node that is

@@ -11,11 +11,7 @@ use tracing::warn;
 pub async fn supervise(cluster: Arc<Cluster>, recorder: Arc<dyn Record>) {
     let on_exit = |node: NodeName, code: i32| {
         warn!(target: "nemesis", "{node} exited with code {code}; restarting it");
-        let crash = CrashedValue {
-            node: node.to_string(),
-            found: format!("its process had exited with code {code}"),
-            done: "started again".to_owned(),
-        };
+        let crash = CrashedValue::exited(node.to_string(), code);
         recorder.record(FaultEvent::Crashed(crash).into());
     };
     cluster.supervise(&on_exit).await;

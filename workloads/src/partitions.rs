@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 
 use history::Key;
+use history::internal::PartitionName;
 
 use crate::records::codec::Origin;
 
@@ -62,7 +63,7 @@ impl PartitionTable {
         let targets = table.targets.iter_mut().enumerate();
         for (index, target) in targets.filter(|(_, target)| target.topic == topic) {
             table.by_key.remove(&target.key);
-            target.key = Key::new(&format!("{topic}.{number}"), target.partition);
+            target.key = PartitionName { topic, index: target.partition }.in_incarnation(number);
             target.incarnation = number;
             table.by_key.insert(target.key.clone(), index);
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::broker::{BrokerChange as Change, BrokerEvent};
+use history::internal::topic_of;
 use history::source::Provenance;
 use history::{At, History};
 
@@ -15,10 +16,6 @@ pub fn events_of<'a>(history: &'a History, partition: &str) -> Vec<&'a Event> {
         _ => event.value.partition.as_ref().is_none_or(|name| name == partition),
     };
     history.broker_events.iter().filter(is_relevant).collect()
-}
-
-pub(super) fn topic_of(partition: &str) -> &str {
-    partition.rsplit_once('-').map_or(partition, |(topic, _)| topic)
 }
 
 /// Returns the last of `events` that precedes the index `before`.

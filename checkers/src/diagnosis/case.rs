@@ -1,8 +1,9 @@
 //! The evidence about one loss, gathered for the rules that determine its cause.
 
+use history::internal::topic_of;
 use history::{Effect, History, Probe};
 
-use super::broker_logs::{BrokerLogs, topic_of};
+use super::broker_logs::BrokerLogs;
 use super::epochs;
 use super::failover::{Failover, Replication};
 use super::faults::Fault;

@@ -1,7 +1,6 @@
 //! Queries over the faults and steps of a history.
 
 pub use history::internal::fault::Fault;
-use history::internal::fault::FaultPhase;
 use history::internal::fault::StepValue;
 use history::{At, Effect, History};
 
@@ -18,14 +17,9 @@ pub fn faults(history: &History) -> Vec<&Fault> {
     history.faults().possible().filter(|fault| fault.injection.is_some()).collect()
 }
 
-/// Returns the ends of the scenario steps that start with `prefix`.
-pub(super) fn steps<'a>(
-    history: &'a History,
-    prefix: &'a str,
-) -> impl Iterator<Item = &'a At<StepValue>> {
-    history.faults().steps.iter().filter(move |event| {
-        event.value.phase == Some(FaultPhase::Done) && event.value.step.starts_with(prefix)
-    })
+/// Returns the ends of the scenario steps that succeeded.
+pub(super) fn steps(history: &History) -> impl Iterator<Item = &At<StepValue>> {
+    history.faults().steps.iter().filter(|event| event.value.is_satisfied())
 }
 
 /// Returns the requests to reassign `partition`, each with its new replicas.

@@ -3,6 +3,7 @@
 //! Each rule requires the message and, on the same node and before it, the defect's trigger.
 
 use history::conformance::Outcome;
+use history::internal::PartitionName;
 use history::wait::Response;
 use history::{At, Effect, ExtraValue, History, NodeEvent, NodeLogValue, ReadFrom};
 
@@ -22,9 +23,7 @@ const MAX_LOG_DELAY_NS: u64 = 2_000_000_000;
 /// Returns the name by which the nodes know a partition of a recreated topic. A history's operations
 /// call that topic `NAME.INCARNATION`.
 fn plain_name(partition: &str) -> Option<String> {
-    let (topic, index) = partition.rsplit_once('-')?;
-    let (name, incarnation) = topic.rsplit_once('.')?;
-    incarnation.parse::<u32>().is_ok().then(|| format!("{name}-{index}"))
+    Some(PartitionName::parse(partition)?.original()?.to_string())
 }
 
 /// Returns the messages about `partition`.

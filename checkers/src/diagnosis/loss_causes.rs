@@ -2,6 +2,7 @@
 
 use history::Effect;
 use history::broker::{BrokerChange, Election};
+use history::internal::fault::StepKind;
 
 use super::acks_one::unreplicated;
 use super::case::{Acks, Case};
@@ -68,8 +69,10 @@ fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
     }
     let text = format!("The log start offset advanced to {start}, past {}.", loss_case.records());
     let had_retention = recreated_name(history, loss.partition).is_some()
-        && steps(history, "configure ").any(|step| {
-            step.time_ns < loss.first_sent_ns && step.value.step.contains("retention.")
+        && steps(history).any(|step| {
+            let StepKind::Configure { name, .. } = &step.value.kind else { return false };
+            step.time_ns < loss.first_sent_ns
+                && matches!(&**name, "retention.ms" | "retention.bytes")
         });
     let restart =
         loss_case.faults.iter().rfind(|it| it.has_any(STOPPING) && it.injected().index < index);

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::Example;
 use history::conformance::{Observation, Outcome};
+use history::internal::fault::StepKind;
 use history::observation::{Check, Metadata, Observed, WriteOutcome};
 use history::wait::{PartitionState, Response, WaitValue};
 use history::{At, Effect, ExtraValue, History, ReadFrom};
@@ -133,8 +134,11 @@ impl Symptom<'_> {
     }
 
     fn lookup_after_deletion(&self) -> Option<Conclusion> {
-        let prefix = format!("delete-records {} ", self.example.key.as_ref()?);
-        let deletion = steps(self.history, &prefix).find(|step| self.follows(step.index))?;
+        let key = self.example.key.as_ref()?;
+        let deletion = steps(self.history).find(|step| {
+            let StepKind::DeleteRecords { partition, .. } = &step.value.kind else { return false };
+            partition == key && self.follows(step.index)
+        })?;
         matches!(self.wait()?.observed.response, Some(Response::Offset(..0)))
             .then(|| empty_lookup().citing([deletion.index]))
     }

@@ -1,5 +1,6 @@
 //! Reconstructs a leader change from samples of replica state.
 
+use history::internal::PartitionName;
 use history::{History, Probe};
 
 use super::failover::{Failover, Replication};
@@ -8,8 +9,7 @@ use super::losses::Loss;
 /// Maps the name that clients record for a partition of a recreated topic, such as `t.2-0`, to the
 /// name that brokers use, such as `t-0`.
 pub(super) fn recreated_name(history: &History, partition: &str) -> Option<String> {
-    let (topic, index) = partition.rsplit_once('-')?;
-    let name = format!("{}-{index}", topic.rsplit_once('.')?.0);
+    let name = PartitionName::parse(partition)?.original()?.to_string();
     history.deleted.contains(&name).then_some(name)
 }
 

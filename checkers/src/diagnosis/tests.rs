@@ -271,6 +271,24 @@ fn known_defects_are_diagnosed_only_with_matching_fault_and_response() {
 }
 
 #[test]
+fn deletion_explains_an_empty_lookup_only_if_it_succeeded_on_that_partition() {
+    for (step, result, cause) in [
+        (
+            "then try delete-records t-0 before 9",
+            "satisfied",
+            "list-offsets.empty-after-delete-records",
+        ),
+        ("try delete-records t-0 before 9", "unsatisfied", "wrong-lookup.unexplained"),
+        ("delete-records t-1 before 9", "satisfied", "wrong-lookup.unexplained"),
+    ] {
+        let mut fixture = Fixture::default();
+        fixture.nemesis("step", json!({ "phase": "done", "step": step, "result": result }));
+        fixture.wait(&json!({ "response": { "offset": -1 } }));
+        assert_eq!(fixture.cause_of("wrong-lookup"), cause, "{step}");
+    }
+}
+
+#[test]
 fn lost_time_index_needs_a_power_loss_and_a_late_but_intact_record() {
     let record = |value| json!([{ "offset": 8, "value": value, "time_ms": 70 }]);
     for (fault, from, value, cause) in [

@@ -32,7 +32,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::{Fault, FaultOutcome, Faults};
+use history::internal::fault::{Fault, FaultOutcome, Faults, Link};
 use history::{At, Effect, History};
 
 use super::permission::{Act, Permission, Scope, Size};
@@ -70,7 +70,7 @@ pub(super) fn all(history: &History) -> Vec<Permission> {
 /// wrote to a connection, even after the client has closed it and retried on another.
 fn may_delay_client_requests(fault: &Fault) -> bool {
     let links = fault.targets.links.as_ref();
-    let affects_clients = links.is_none_or(|links| links.iter().any(|it| it.contains("clients")));
+    let affects_clients = links.is_none_or(|links| links.iter().any(Link::involves_clients));
     fault.targets.reorders_requests == Some(true)
         || (affects_clients && fault.has_any(&[Effect::NetworkPartition, Effect::DegradedNetwork]))
 }
@@ -148,8 +148,7 @@ impl Grant<'_> {
                 // A fault on the controller or on links can isolate the leader of any partition.
                 let permit = |act| self.permit(act, Scope::All).until(self.after_end(SETTLE_NS));
                 permissions.push(permit(Act::LeadWhileDeposed));
-                let damages_packets =
-                    fault.targets.by.as_ref().is_some_and(|it| it.contains("corrupt="));
+                let damages_packets = fault.targets.corrupts_packets == Some(true);
                 permissions.extend(damages_packets.then(|| permit(Act::DamageResponse)));
             }
             // Other faults only delay a correct cluster. An effect that is not listed grants nothing.
@@ -195,20 +194,20 @@ impl Grant<'_> {
     }
 
     fn kept_disk(&self, node: &str) -> bool {
-        let problem = self.fault.injection.as_ref().and_then(|report| report.problems.get(node));
-        problem.is_some_and(|problem| problem.starts_with(history::internal::fault::DISK_KEPT))
+        let evidence = self.fault.injection.as_ref().and_then(|report| report.evidence.get(node));
+        evidence.is_some_and(|evidence| evidence.disk_kept)
     }
 
     /// Returns true if the fault chose to delay a file system call of `node` instead of failing it.
     fn was_only_delayed(&self, node: &str) -> bool {
         let evidence = self.fault.injection.as_ref().and_then(|report| report.evidence.get(node));
-        evidence.is_some_and(|evidence| evidence.get("late_ms").is_some())
+        evidence.is_some_and(|evidence| evidence.late_ms.is_some())
     }
 
     /// Returns true if a heal found that no thread of `node` had reached the fault's failpoint.
     fn was_never_reached(&self, node: &str) -> bool {
         let mut evidence = self.fault.heals.iter().filter_map(|heal| heal.evidence.get(node));
-        evidence.any(|evidence| evidence["reached"] == 0)
+        evidence.any(|evidence| evidence.reached == Some(0))
     }
 
     /// Postpones `permission` to the earliest time at which the fault's nodes may run again. Until
@@ -231,7 +230,7 @@ impl Grant<'_> {
         let heals = faults.possible().flat_map(|it| [it.heal_requested, Some(it.last())]).flatten();
         let actions = others.map(|other| other.requested).chain(heals);
         let actions = actions.map(|moment| (moment.index, moment.time_ns));
-        let boots = faults.steps.iter().filter(|step| step.value.step.starts_with("boot"));
+        let boots = faults.boots();
         let next = actions
             .chain(boots.map(|step| (step.index, step.time_ns)))
             .filter(|(index, _)| *index > crash.at.index)

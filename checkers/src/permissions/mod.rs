@@ -25,6 +25,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use history::internal::PartitionName;
+pub(crate) use history::internal::topic_of;
 use history::{Effect, History};
 
 pub(crate) use permission::{Act, Permission, Scope, Size};
@@ -139,18 +141,11 @@ impl<'a> Permissions<'a> {
     }
 }
 
-pub(crate) fn topic_of(partition: &str) -> &str {
-    partition.rsplit_once('-').map_or(partition, |(topic, _)| topic)
-}
-
 /// Returns true if clients call `original` by `name`, such as `t.2-0` for `t-0`, because its topic
 /// was recreated.
 fn is_recreated(name: &str, original: &str) -> bool {
-    let parts = name.rsplit_once('-').zip(original.rsplit_once('-'));
-    parts.is_some_and(|((topic, index), (base, other))| {
-        let suffix = topic.strip_prefix(base).and_then(|rest| rest.strip_prefix('.'));
-        index == other && suffix.is_some_and(|number| number.parse::<u32>().is_ok())
-    })
+    let name = PartitionName::parse(name).and_then(PartitionName::original);
+    name.is_some() && name == PartitionName::parse(original)
 }
 
 /// Returns the nodes of each partition that was not reassigned, and for which the number of probed

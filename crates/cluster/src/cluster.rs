@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::{join_all, try_join_all};
+use history::internal::fault::{CrashedValue, Evidence};
 use history::{IsrChangeValue, Key};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::UnboundedReceiver;
@@ -349,12 +350,11 @@ impl Cluster {
                 disks.unmount(node)?;
             }
         }
+        let evidence = Evidence { ended_by_itself: Some(ended.is_some()), ..Evidence::default() };
         if ended.is_none() && fault != DiskFault::Failing {
-            return Ok(json!({ "ended_by_itself": false }));
+            return Ok(json!(evidence));
         }
-        let mut evidence = self.start(node).await?;
-        evidence["ended_by_itself"] = json!(ended.is_some());
-        Ok(evidence)
+        Ok(evidence.with_details(self.start(node).await?))
     }
 
     /// Corrupts a stopped node's replica of partition `key`. Returns a description of the previous
@@ -506,19 +506,29 @@ impl Cluster {
     /// Starts or resumes a node that is not running, and returns a description of its previous
     /// state. Returns `None` if it was already running.
     pub async fn ensure_running(&self, node: NodeName) -> Result<Option<String>, BackendError> {
+        Ok(self.start_or_resume(node).await?.map(|crash| crash.found))
+    }
+
+    /// Like [`Self::ensure_running`], but returns the previous state as a history event.
+    #[doc(hidden)]
+    pub async fn start_or_resume(
+        &self,
+        node: NodeName,
+    ) -> Result<Option<CrashedValue>, BackendError> {
+        let name = node.to_string();
         match self.backend.status(node).await? {
             Status::Running { .. } => Ok(None),
             Status::Paused { .. } => {
                 self.backend.resume(node).await?;
-                Ok(Some("it was paused".into()))
+                Ok(Some(CrashedValue::not_running(name, "it was paused".into())))
             }
             Status::NotStarted => {
                 self.start(node).await?;
-                Ok(Some("it had never been started".into()))
+                Ok(Some(CrashedValue::not_running(name, "it had never been started".into())))
             }
             Status::Exited { code } => {
                 self.start(node).await?;
-                Ok(Some(format!("its process had exited with code {code}")))
+                Ok(Some(CrashedValue::exited(name, code)))
             }
         }
     }

@@ -7,13 +7,15 @@ use std::sync::Arc;
 use serde::ser::{SerializeMap, SerializeSeq, SerializeTuple};
 use serde::{Serialize, Serializer};
 
+use crate::partition_name::PartitionName;
+
 /// A topic-partition, named like its log directory: `orders-0`. Jepsen calls this a key.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 pub struct Key(Arc<str>);
 
 impl Key {
     pub fn new(topic: &str, partition: i32) -> Self {
-        Self(format!("{topic}-{partition}").into())
+        Self(PartitionName { topic, index: partition }.to_string().into())
     }
 
     pub fn as_str(&self) -> &str {
@@ -22,8 +24,7 @@ impl Key {
 
     /// Returns the topic and partition index, if the name has the form `topic-partition`.
     pub fn split(&self) -> Option<(&str, i32)> {
-        let (topic, partition) = self.0.rsplit_once('-')?;
-        Some((topic, partition.parse().ok().filter(|p| *p >= 0)?))
+        PartitionName::parse(&self.0).map(|name| (name.topic, name.index))
     }
 }
 

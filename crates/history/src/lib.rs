@@ -31,6 +31,7 @@ pub mod observation;
 mod observer;
 mod on_disk;
 mod operations;
+mod partition_name;
 mod probe;
 mod producer;
 mod promise;
@@ -102,6 +103,7 @@ pub mod internal {
     };
     pub use crate::leadership::{AssignmentValue, DeposedLeaderValue};
     pub use crate::observer::{ObserverEvent, ObserverKind, UnknownEvents};
+    pub use crate::partition_name::{PartitionName, original_topic, topic_of};
     pub use crate::producer::ProducerValue;
 
     pub mod application {

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::partition_name::PartitionName;
+
 /// Event name (`f`) for the durability configs, recorded at the start of a run and on every change.
 pub const PROMISE: &str = "promise";
 /// Event name (`f`) of an [`ExemptValue`].
@@ -29,7 +31,7 @@ pub struct PromiseValue {
 impl PromiseValue {
     /// Returns the durability configs for a partition name such as `orders-0`.
     pub fn of(&self, key: &str) -> Option<TopicPromise> {
-        self.topics.get(key.rsplit_once('-')?.0).copied()
+        self.topics.get(PartitionName::parse(key)?.topic).copied()
     }
 }
 

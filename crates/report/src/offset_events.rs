@@ -7,6 +7,7 @@ use std::str::FromStr;
 use checkers::internal::diagnosis::history_lines::source_of;
 use checkers::internal::diagnosis::transaction_log::is_transaction;
 use checkers::internal::diagnosis::{node_list, probes_of};
+use history::internal::PartitionName;
 use history::internal::fault::{FaultEvent, FaultPhase, FaultValue};
 use history::source::Origin;
 use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
@@ -36,10 +37,9 @@ impl FromStr for PartitionOffset {
     fn from_str(text: &str) -> Result<Self, String> {
         let invalid = || format!("expected PARTITION@OFFSET, such as orders-0@123, got `{text}`");
         let (partition, offset) = text.trim().rsplit_once('@').ok_or_else(invalid)?;
-        let (topic, partition) = partition.rsplit_once('-').ok_or_else(invalid)?;
-        let partition = partition.parse().map_err(|_| invalid())?;
+        let name = PartitionName::parse(partition).ok_or_else(invalid)?;
         let offset = offset.parse().ok().filter(|offset| *offset >= 0).ok_or_else(invalid)?;
-        Ok(Self { partition: Key::new(topic, partition), offset })
+        Ok(Self { partition: Key::new(name.topic, name.index), offset })
     }
 }
 
@@ -131,8 +131,8 @@ fn describe_fault(name: &str, value: FaultValue) -> Option<String> {
     if phase == Some(FaultPhase::Requested) {
         return None;
     }
+    let list = targets.listed().map(|names| names.join(", "));
     let moved = targets.key.zip(targets.to).map(|(key, to)| format!("{key} to {}", to.join(", ")));
-    let list = targets.nodes.or(targets.links).map(|names| names.join(", "));
     let target = list.or(targets.messages).or(moved).unwrap_or_default();
     let outcome = outcome.map(|outcome| format!(": {outcome}")).unwrap_or_default();
     Some(of.unwrap_or_else(|| format!("{name} {target}")) + &outcome)

@@ -11,7 +11,7 @@ use cluster::{
     FileError, NodeName, Side, Status,
 };
 use futures_util::future::join_all;
-use history::internal::fault::FaultTargets;
+use history::internal::fault::{Evidence, FaultTargets};
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -236,20 +236,23 @@ async fn inject_and_verify(
     Ok(match action {
         CallAction::Kill(side) | CallAction::PowerOff(side) => {
             let code = backend.wait_exit(node, hard_limit(cluster::KILL_TIMEOUT)).await?;
-            let mut evidence = json!({ "gone": true, "code": code, "at": crashed(*side, met) });
+            let at = Some(json!(crashed(*side, met)));
+            let mut evidence = Evidence { at, ..Evidence::exited(code) };
             if let Some(calls) = second
                 && let Some(again) = kill_while_starting(cluster, node, *side, calls).await?
             {
-                evidence["and_at"] = json!(again);
+                evidence.and_at = Some(json!(again));
             }
-            evidence
+            evidence.with_details(json!({ "gone": true }))
         }
         CallAction::Fail(error) => {
             let code = backend.wait_exit(node, EXIT_TIMEOUT).await.ok();
-            json!({ "at": met, "error": error, "ended_with_code": code })
+            Evidence { at: Some(json!(met)), ..Evidence::default() }
+                .with_details(json!({ "error": error, "ended_with_code": code }))
         }
         CallAction::Delay(delay) | CallAction::BeginDelay(delay) => {
-            json!({ "at": met, "late_ms": millis(*delay) })
+            let (at, late_ms) = (Some(json!(met)), Some(millis(*delay)));
+            json!(Evidence { at, late_ms, ..Evidence::default() })
         }
     })
 }

@@ -14,7 +14,7 @@ use cluster::deadline::hard_limit;
 use cluster::kafka::internal::{Failpoint, FailpointAction};
 use cluster::{BackendError, Cluster, KILL_TIMEOUT, NodeName, Signal};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::internal::fault::{Evidence, FaultTargets};
 use serde_json::{Value, json};
 
 use super::restart_nodes::start_if_down;
@@ -132,7 +132,8 @@ struct AtMethod {
 impl AtMethod {
     async fn heal_node(&self, cluster: &Cluster, node: NodeName) -> Result<Value, BackendError> {
         let journal = cluster.release_failpoint(node, self.id).await?;
-        let mut evidence = json!(journal);
+        let reached = Evidence { reached: Some(journal.reached), ..Evidence::default() };
+        let mut evidence = reached.with_details(json!(journal));
         if journal.is_reached_since_start && ends_process(self.failpoint.action) {
             // After an exception, a broker may be shutting down or have an offline log directory.
             // The signal fails harmlessly if the process has exited.

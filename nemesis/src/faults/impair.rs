@@ -94,6 +94,7 @@ impl Fault for Impair {
     fn targets(&self) -> FaultTargets {
         FaultTargets {
             by: Some(self.impairment.to_string()),
+            corrupts_packets: Some(self.impairment.corrupt > 0.0),
             ..FaultTargets::of_links(&self.links)
         }
         .with_detail("seed", self.seed)

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::relay::{ClientAction, ErrorCode, Message, ProxyRule, Side};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::internal::fault::{Evidence, FaultTargets};
 use rand::RngExt as _;
 use serde_json::json;
 
@@ -157,7 +157,11 @@ pub(crate) struct Intercept {
 #[async_trait]
 impl Fault for Intercept {
     fn targets(&self) -> FaultTargets {
-        FaultTargets { messages: Some(self.rule.recorded_text()), ..FaultTargets::default() }
+        FaultTargets {
+            rule: Some((&self.rule).into()),
+            messages: Some(self.rule.recorded_text()),
+            ..FaultTargets::default()
+        }
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
@@ -171,7 +175,11 @@ impl Fault for Intercept {
     /// Removes the rule and records what it intercepted. A rule that matched nothing had no effect.
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
-        results.add(&"relays", cluster.let_through(self.id).map(|stopped| json!(stopped)));
+        let evidence = cluster.let_through(self.id).map(|counts| {
+            Evidence { repeated: Some(counts.repeated), ..Evidence::default() }
+                .with_details(json!({ "stopped": counts.stopped }))
+        });
+        results.add(&"relays", evidence);
         Outcome::of_heal(results)
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::Cluster;
-use cluster::relay::{ClientAction, ClientApi, ClientRule, ErrorCode, Side};
+use cluster::relay::{ClientAction, ClientApi, ClientRule, ErrorCode, ProxyRule, Side};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::internal::fault::{Evidence, FaultTargets};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
@@ -239,6 +239,7 @@ struct InterceptClients {
 impl Fault for InterceptClients {
     fn targets(&self) -> FaultTargets {
         FaultTargets {
+            rule: Some((&ProxyRule::from(self.rule.clone())).into()),
             messages: Some(self.rule.to_string()),
             reorders_requests: Some(self.rule.reorders_commits()),
             ..FaultTargets::default()
@@ -257,7 +258,12 @@ impl Fault for InterceptClients {
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let released = async { Ok(json!(cluster.client_rules()?.release(self.id).await)) };
+        let released = async {
+            let counts = cluster.client_rules()?.release(self.id).await;
+            let evidence =
+                Evidence { intercepted: Some(counts.intercepted), ..Evidence::default() };
+            Ok(evidence.with_details(json!({ "pending": counts.pending })))
+        };
         let released: Result<Value, cluster::BackendError> = released.await;
         let mut results = TargetResults::default();
         results.add(&"clients", released);

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::deadline::hard_limit;
 use cluster::{Cluster, NodeName, Signal};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::internal::fault::{Evidence, FaultTargets};
 use serde_json::json;
 
 use super::restart_nodes::restart_nodes;
@@ -60,7 +60,8 @@ impl Fault for Kill {
         }
         for node in &self.injected {
             let gone = cluster.backend().wait_exit(*node, hard_limit(cluster::KILL_TIMEOUT)).await;
-            results.add(node, gone.map(|code| json!({ "gone": true, "code": code })));
+            let evidence = |code| Evidence::exited(code).with_details(json!({ "gone": true }));
+            results.add(node, gone.map(evidence));
         }
         Outcome::of_injection(results, !self.injected.is_empty())
     }

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use cluster::{AwaitedCalls, CallMet, CallPattern, Cluster, FileCall, NodeName, Side};
 use futures_util::future::join_all;
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::internal::fault::{Evidence, FaultTargets};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
@@ -123,7 +123,11 @@ impl PowerOff {
 }
 
 fn lost_at(side: Side, met: CallMet) -> Value {
-    json!({ "gone": true, "unsynced": "dropped", "at": crashed(side, met) })
+    without_power(&Evidence { at: Some(json!(crashed(side, met))), ..Evidence::default() })
+}
+
+fn without_power(evidence: &Evidence) -> Value {
+    evidence.with_details(json!({ "gone": true, "unsynced": "dropped" }))
 }
 
 #[async_trait]
@@ -147,8 +151,7 @@ impl Fault for PowerOff {
             if lost.is_ok() {
                 self.injected.insert(node);
             }
-            let evidence =
-                lost.map(|code| json!({ "gone": true, "code": code, "unsynced": "dropped" }));
+            let evidence = lost.map(|code| without_power(&Evidence::exited(code)));
             results.add(&node, evidence);
         }
         Outcome::of_injection(results, !self.injected.is_empty())

@@ -88,7 +88,8 @@ impl Reassign {
 impl Fault for Reassign {
     fn targets(&self) -> FaultTargets {
         let (key, to) = (Some(self.key.to_string()), Some(FaultTargets::names(&self.to)));
-        FaultTargets { key, to, ..FaultTargets::default() }.with_detail("back", &self.back)
+        let back = Some(FaultTargets::names(&self.back));
+        FaultTargets { key, to, back, ..FaultTargets::default() }
     }
 
     /// Requests the reassignment and waits for it. After any error the outcome is indeterminate,

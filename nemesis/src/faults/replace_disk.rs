@@ -7,7 +7,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName, Role};
 use history::Effect;
-use history::internal::fault::{DISK_KEPT, FaultTargets};
+use history::internal::fault::{Evidence, FaultTargets};
+use serde_json::json;
 
 use super::restart_nodes::restart_nodes;
 use crate::fault::Fault;
@@ -72,19 +73,24 @@ impl Fault for ReplaceDisk {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        let mut results = TargetResults::default();
+        let (mut results, mut kept) = (TargetResults::default(), Vec::new());
         for node in &self.nodes {
             // Mark the node for healing, because it may be killed even if the replacement fails.
             self.injected.insert(*node);
             if self.is_safe
                 && let Err(reason) = drain(cluster, *node).await
             {
-                results.problems.insert(node.to_string(), format!("{DISK_KEPT}: {reason}"));
+                results.problems.insert(node.to_string(), format!("its disk was kept: {reason}"));
+                kept.push(node.to_string());
                 continue;
             }
             results.add(node, cluster.replace_disk(*node).await);
         }
-        Outcome::of_injection(results, !self.injected.is_empty())
+        let mut outcome = Outcome::of_injection(results, !self.injected.is_empty());
+        // Added last, because a kept disk must not make the fault count as installed.
+        let evidence = json!(Evidence { disk_kept: true, ..Evidence::default() });
+        outcome.evidence.extend(kept.into_iter().map(|node| (node, evidence.clone())));
+        outcome
     }
 
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {

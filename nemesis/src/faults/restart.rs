@@ -11,13 +11,14 @@ use cluster::deadline::Deadline;
 use cluster::probe::View;
 use cluster::{Cluster, NodeName, Release, Signal};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::internal::fault::{Evidence, FaultTargets};
 use history::wait::Expectation;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
 use super::restart_nodes::start_if_down;
+use super::stop::shut_down;
 use crate::fault::{Context, Fault};
 use crate::form::{StepForm, constructor};
 use crate::outcome::{Outcome, TargetResults, millis};
@@ -212,18 +213,15 @@ async fn bring_down(cluster: &Cluster, node: NodeName) -> Result<Value, String> 
     cluster.backend().signal(node, Signal::Term).await.map_err(words)?;
     let deadline = Deadline::after(SHUTDOWN_TIMEOUT);
     let error = match cluster.await_shutdown(node, &deadline).await {
-        Ok(code) => {
-            return Ok(
-                json!({ "gone": true, "code": code, "took_ms": millis(deadline.elapsed()) }),
-            );
-        }
+        Ok(code) => return Ok(shut_down(code, &deadline)),
         Err(error) => error,
     };
     let (expiry, hung_ms) = (deadline.expiry(), millis(deadline.elapsed()));
     cluster.kill(node).await.map_err(words)?;
     Ok(match expiry {
         Some(expiry) => {
-            json!({ "gone": true, "killed": true, "hung_ms": hung_ms, "expiry": expiry })
+            Evidence { hung_ms: Some(hung_ms), expiry: Some(expiry), ..Evidence::default() }
+                .with_details(json!({ "gone": true, "killed": true }))
         }
         // The backend failed before the deadline expired, so record its error instead of a hung
         // shutdown.

@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeName, Signal};
 use history::Effect;
-use history::internal::fault::FaultTargets;
-use serde_json::json;
+use history::internal::fault::{Evidence, FaultTargets};
+use serde_json::{Value, json};
 
 use super::restart_nodes::restart_nodes;
 use crate::fault::{Context, Fault};
@@ -103,9 +103,7 @@ impl Fault for Stop {
             .map_or_else(|| Deadline::for_attempt(DEFAULT_STOP_TIMEOUT), Deadline::after);
         for node in &self.injected {
             let exit = cluster.await_shutdown(*node, &deadline).await;
-            let ended = exit.map(
-                |code| json!({ "gone": true, "code": code, "took_ms": millis(deadline.elapsed()) }),
-            );
+            let ended = exit.map(|code| shut_down(code, &deadline));
             results.add(node, ended);
         }
         Outcome::of_injection(results, !self.injected.is_empty())
@@ -137,4 +135,10 @@ impl Fault for Stop {
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {
         Some(&mut self.injected)
     }
+}
+
+/// Returns the evidence of a shutdown that began with `deadline` and has just completed.
+pub(super) fn shut_down(code: i32, deadline: &Deadline) -> Value {
+    Evidence { took_ms: Some(millis(deadline.elapsed())), ..Evidence::exited(code) }
+        .with_details(json!({ "gone": true }))
 }

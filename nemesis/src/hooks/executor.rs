@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use cluster::deadline::Deadline;
 use cluster::{NodeName, start_ticks};
 use history::Effect;
+use history::internal::fault::Evidence;
 use serde_json::{Value, json};
 use thiserror::Error;
 use tokio::time::sleep;
@@ -142,7 +143,7 @@ impl Hooks {
         }
         let verified = poll(&invoker, &hook.verify, &self.deadline(hook), Result::is_ok).await;
         verified.map_err(failed("verify"))?;
-        Ok(json!({ "verified_by": "verify", "took_ms": millis(started_at.elapsed()) }))
+        Ok(evidence("verify", started_at))
     }
 
     /// Heals a fault, verifies that it is gone, and returns the evidence.
@@ -152,7 +153,7 @@ impl Hooks {
         let verified_by = self.run_heal(pending).await?;
         self.journal().healed(pending.number)?;
         self.failed_heals().remove(&pending.number);
-        Ok(json!({ "verified_by": verified_by, "took_ms": millis(started_at.elapsed()) }))
+        Ok(evidence(verified_by, started_at))
     }
 
     /// Returns the name of the action that confirmed the heal.
@@ -221,4 +222,9 @@ async fn poll(
         }
     }
     last
+}
+
+fn evidence(verified_by: &str, started_at: Instant) -> Value {
+    Evidence { took_ms: Some(millis(started_at.elapsed())), ..Evidence::default() }
+        .with_details(json!({ "verified_by": verified_by }))
 }

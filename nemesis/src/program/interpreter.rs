@@ -30,7 +30,7 @@ use cluster::deadline::{Deadline, hard_limit};
 use cluster::probe::await_brokers;
 use futures_util::future::join_all;
 use history::NodeEvent;
-use history::internal::fault::{FaultEvent, FaultPhase, StepValue};
+use history::internal::fault::{FaultEvent, FaultPhase, StepResult, StepValue};
 use serde_json::{Value as Json, json};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -55,12 +55,25 @@ const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
 /// An event and the node that logged it.
 pub type Logged = (NodeName, NodeEvent);
 
+/// The output of a step that ran to its end.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StepOutput {
+    /// The step succeeded, and observed this.
+    Satisfied(Json),
+    /// The step failed for this reason, so the `then` steps after it are skipped.
+    Unsatisfied(String),
+}
+
+impl StepOutput {
+    /// The output of a successful step that observes nothing.
+    pub const DONE: Self = Self::Satisfied(Json::Null);
+}
+
 /// The executor of the steps that need clients or checkers: sends, reads, the load, admin requests,
 /// waits and expectations. Tracks call it concurrently.
 #[async_trait(?Send)]
 pub trait Workload {
-    /// Executes `step`. A result with the field `not` means that the step was not satisfied.
-    async fn execute(&self, step: &Step, scope: &Scope<'_>) -> Result<Json, StepError>;
+    async fn execute(&self, step: &Step, scope: &Scope<'_>) -> Result<StepOutput, StepError>;
 
     /// Waits until every workload has made progress. Returns the origin of a clock that starts now
     /// and stands still at `due` until then.
@@ -196,14 +209,14 @@ impl<'a> Interpreter<'a> {
             };
             let Some(queued) = queue.remove(index) else { break };
             let Queued { step, .. } = queued;
-            self.note(&queued, FaultPhase::Started, Ok(Json::Null));
+            self.note(&queued, None);
             let result = match start {
                 Ok(logged) => self.execute_unless_interrupted(step, logged).await,
                 Err(error) => Some(Err(error)),
             };
-            let found = match result {
-                Some(Ok(found)) => found,
-                Some(Err(StepError(reason))) if step.may_fail => json!({ "not": reason }),
+            let output = match result {
+                Some(Ok(output)) => output,
+                Some(Err(StepError(reason))) if step.may_fail => StepOutput::Unsatisfied(reason),
                 Some(Err(StepError(reason))) => {
                     self.abort(&queued, reason);
                     break;
@@ -214,8 +227,8 @@ impl<'a> Interpreter<'a> {
                     continue;
                 }
             };
-            held = found.get("not").is_none();
-            self.note(&queued, FaultPhase::Done, Ok(found));
+            held = matches!(output, StepOutput::Satisfied(_));
+            self.note(&queued, Some(Ok(output)));
             self.workload.step_ended();
             if !held && step.is_expectation() && self.mode == Mode::Incidents {
                 self.end();
@@ -248,7 +261,7 @@ impl<'a> Interpreter<'a> {
 
     /// Ends the program because `queued` could not be completed.
     fn abort(&self, queued: &Queued<'_>, reason: String) {
-        self.note(queued, FaultPhase::Done, Err(reason));
+        self.note(queued, Some(Err(reason)));
         self.end();
     }
 
@@ -312,32 +325,36 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    fn note(&self, queued: &Queued<'_>, phase: FaultPhase, result: Result<Json, String>) {
+    /// Records the start of a step, or its `end`.
+    fn note(&self, queued: &Queued<'_>, end: Option<Result<StepOutput, String>>) {
         let Queued { number, step, .. } = *queued;
         if self.mode == Mode::Schedule {
             // Faults and heals report their own outcomes, unless a heal finds no fault.
-            if let (Action::HealStep(_), Ok(found)) = (&step.action, &result)
-                && let Some(reason) = found["not"].as_str()
+            if let (Action::HealStep(_), Some(Ok(StepOutput::Unsatisfied(reason)))) =
+                (&step.action, &end)
             {
                 warn!(target: "nemesis", "{}: {reason}", step.action);
             }
             return;
         }
-        match result.as_ref().map(|found| found["not"].as_str()) {
-            _ if phase == FaultPhase::Started => info!(target: "scenario", "step {number}: {step}"),
-            Err(why) => warn!(target: "scenario", "step {number} could not be completed: {why}"),
-            Ok(Some(found)) => {
-                info!(target: "scenario", "step {number} was not satisfied: {found}");
+        let phase = Some(if end.is_some() { FaultPhase::Done } else { FaultPhase::Started });
+        let (result, found, unmet) = match end {
+            None => {
+                info!(target: "scenario", "step {number}: {step}");
+                (None, Json::Null, None)
             }
-            Ok(None) => {}
-        }
-        let value = StepValue {
-            number: Some(number),
-            step: step.command(),
-            phase: Some(phase),
-            unmet: result.as_ref().err().cloned(),
-            found: result.unwrap_or_default(),
+            Some(Ok(StepOutput::Satisfied(found))) => (Some(StepResult::Satisfied), found, None),
+            Some(Ok(StepOutput::Unsatisfied(reason))) => {
+                info!(target: "scenario", "step {number} was not satisfied: {reason}");
+                (Some(StepResult::Unsatisfied), json!({ "not": reason }), None)
+            }
+            Some(Err(reason)) => {
+                warn!(target: "scenario", "step {number} could not be completed: {reason}");
+                (Some(StepResult::Unmet), Json::Null, Some(reason))
+            }
         };
+        let (number, kind) = (Some(number), step.action.kind());
+        let value = StepValue { number, step: step.command(), kind, phase, result, found, unmet };
         debug!(target: "scenario", "step {}", json!(value));
         self.runner.record(FaultEvent::Step(value));
     }
@@ -347,10 +364,10 @@ impl<'a> Interpreter<'a> {
         &self,
         step: &Step,
         logged: Option<Logged>,
-    ) -> Option<Result<Json, StepError>> {
+    ) -> Option<Result<StepOutput, StepError>> {
         if let Action::Ensure(upgrade) = step.action {
             let ended = self.until(|it| it.has_ended || it.is_interrupted);
-            return ensure(self.runner, upgrade, ended).await.then_some(Ok(Json::Null));
+            return ensure(self.runner, upgrade, ended).await.then_some(Ok(StepOutput::DONE));
         }
         if let Some(id) = step.id {
             self.signals.send_modify(|it| it.started.extend([id]));
@@ -365,15 +382,17 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    async fn execute(&self, step: &Step, logged: Option<Logged>) -> Result<Json, StepError> {
+    async fn execute(&self, step: &Step, logged: Option<Logged>) -> Result<StepOutput, StepError> {
         let (runner, scope) = (self.runner, &self.scope);
         match &step.action {
             Action::End => self.end(),
             Action::Wait(time) => sleep(*time).await,
             Action::AwaitProgress(due) => self.origin.set(self.workload.await_progress(*due).await),
-            Action::Let(names, who) => return scope.bind(names, scope.nodes(who).await?),
+            Action::Let(names, who) => {
+                return scope.bind(names, scope.nodes(who).await?).map(StepOutput::Satisfied);
+            }
             Action::LetCoordinator(name, kind, id) => {
-                return scope.bind_coordinator(name, *kind, id).await;
+                return scope.bind_coordinator(name, *kind, id).await.map(StepOutput::Satisfied);
             }
             Action::Sync(who) => {
                 for node in scope.nodes(who).await? {
@@ -385,7 +404,7 @@ impl<'a> Interpreter<'a> {
                 for node in scope.nodes(who).await? {
                     found.insert(node, self.boot(node).await?);
                 }
-                return Ok(json!(found));
+                return Ok(StepOutput::Satisfied(json!(found)));
             }
             Action::FaultStep(fault_step) => installed(&self.inject(step, fault_step).await?)?,
             Action::Inject(injection) => {
@@ -399,7 +418,7 @@ impl<'a> Interpreter<'a> {
             },
             _ => return self.workload.execute(step, scope).await,
         }
-        Ok(Json::Null)
+        Ok(StepOutput::DONE)
     }
 
     fn id_of(&self, step: &Step) -> u64 {

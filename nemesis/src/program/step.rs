@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cluster::NodeName;
 use cluster::probe::CoordinatorKind;
+use history::internal::fault::StepKind;
 use history::{Key, NodeEvent};
 
 use super::condition::Condition;
@@ -81,6 +82,35 @@ impl Action {
     /// Returns the step `try ACTION`.
     pub fn may_fail(self) -> Step {
         Step { may_fail: true, ..self.into() }
+    }
+
+    /// Returns the request of an `expect rejected` step, which the cluster may accept, or else this
+    /// action.
+    pub fn request(&self) -> &Self {
+        if let Self::ExpectRejected(request) = self { request } else { self }
+    }
+
+    /// Returns the name of the topic or broker config that the action may set.
+    pub fn config_name(&self) -> Option<&str> {
+        match self.request() {
+            Self::Configure(_, name, _) => Some(name),
+            Self::FaultStep(step) => step.config_name(),
+            _ => None,
+        }
+    }
+
+    /// Returns the action as the history records it.
+    pub(super) fn kind(&self) -> StepKind {
+        match self {
+            Self::Boot(_) => StepKind::Boot,
+            Self::Configure(key, name, _) => {
+                StepKind::Configure { partition: key.to_string(), name: name.clone() }
+            }
+            Self::DeleteRecords(key, before) => {
+                StepKind::DeleteRecords { partition: key.to_string(), before: *before }
+            }
+            _ => StepKind::Other,
+        }
     }
 }
 
@@ -319,4 +349,27 @@ pub enum TransactionStep {
     Commit,
     Abort,
     Abandon,
+}
+
+#[cfg(test)]
+mod tests {
+    use history::internal::fault::FaultEvent;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn recorded_kind_ignores_wording_and_matches_that_of_old_histories() {
+        for action in ["boot n1", "configure t-0 with a.b=1", "delete-records t-0 before 9"] {
+            for prefix in ["", "try ", "then ", "then try ", "at 2s: "] {
+                let program: Program =
+                    format!("sleep 1s\n{prefix}{action} # boot").parse().unwrap();
+                let step = &program.steps[1];
+                let old = FaultEvent::parse("step", &json!({ "step": step.command() }));
+                let Some(FaultEvent::Step(old)) = old else { panic!("{old:?}") };
+                assert_eq!(step.action.kind(), old.kind, "{step}");
+                assert_ne!(old.kind, StepKind::Other, "{step}");
+            }
+        }
+    }
 }

@@ -33,7 +33,7 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     // Require healed faults only in Highwater runs, where an unhealed fault means that the run
     // stopped early. Jepsen tests need not heal theirs.
     let faults = &history.all_faults().attempts;
-    let must_heal = faults.iter().all(|fault| !fault.targets.details.contains_key("jepsen"));
+    let must_heal = faults.iter().all(|fault| fault.targets.jepsen.is_none());
     let installed = faults.iter().filter(|fault| fault.outcome() == Some(FaultOutcome::Installed));
     for fault in installed.filter(|fault| must_heal && fault.heals.is_empty()) {
         let (name, index) = (&fault.name, fault.injected().index);

@@ -38,7 +38,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let faults = history.faults();
     for At { index, time_ns, value } in &faults.crashes {
         let (node, noticed) = (&value.node, Moment { index: *index, time_ns: *time_ns });
-        if let Some(code) = value.exit_code() {
+        if let Some(code) = value.exit_code {
             check_exit(orders, history, &Exit { node, noticed, code: Some(code) }, findings);
         } else if !is_unhealed(history, node, noticed, &[Effect::Pause]) {
             let reason = format!("{node} was not running (index {index}): {}", value.found);
@@ -56,7 +56,7 @@ fn exits<'a>(history: &'a History, fault: &'a Fault) -> impl Iterator<Item = Exi
     let found_dead =
         kill.flat_map(move |report| {
             report.evidence.iter().filter_map(move |(node, evidence)| {
-                let code = i32::try_from(evidence["code"].as_i64()?).ok()?;
+                let code = evidence.code?;
                 // A shutdown that is interrupted, or that starts during startup, has any exit code.
                 let shutdowns = &[Effect::Shutdown, Effect::RollingRestart];
                 (code != KILLED && !is_unhealed(history, node, report.at, shutdowns))
@@ -65,7 +65,7 @@ fn exits<'a>(history: &'a History, fault: &'a Fault) -> impl Iterator<Item = Exi
         });
     let repaired = fault.heals.iter().flat_map(move |heal| {
         let ended =
-            heal.evidence.iter().filter(|(_, evidence)| evidence["ended_by_itself"] == true);
+            heal.evidence.iter().filter(|(_, evidence)| evidence.ended_by_itself == Some(true));
         let ended = ended.filter(|(node, _)| !is_unhealed(history, node, heal.at, STOPPING));
         ended.map(|(node, _)| Exit { node, noticed: heal.at, code: None })
     });

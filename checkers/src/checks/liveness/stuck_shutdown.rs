@@ -3,7 +3,6 @@
 
 use history::internal::fault::{Fault, Report};
 use history::{Effect, Expiry, History};
-use serde_json::json;
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::model::order::Orders;
@@ -28,14 +27,14 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
 fn check_report(history: &History, restart: &Fault, report: &Report, findings: &mut Findings) {
     let (start, end) = (restart.requested.index, report.at.index);
     for (node, evidence) in &report.evidence {
-        if evidence.get("took_ms").is_some() {
+        if evidence.took_ms.is_some() {
             findings.passed(CHECK, Class::Liveness);
         }
-        let Some(hung_ms) = evidence["hung_ms"].as_u64() else { continue };
+        let Some(hung_ms) = evidence.hung_ms else { continue };
         let mut others = disruptive(history).filter(|other| other.requested != restart.requested);
         if others.any(|other| other.requested.index < end && other.end().index > start) {
             findings.skipped(CHECK, Class::Liveness, "another fault was active".to_owned());
-        } else if evidence["expiry"] == json!(Expiry::HardLimit) {
+        } else if evidence.expiry == Some(Expiry::HardLimit) {
             let reason = format!("{node} was starved of CPU during shutdown (index {end})");
             findings.inconclusive(CHECK, Class::Liveness, reason);
         } else {

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use history::internal::PartitionName;
 use history::{At, History, IsrChangeValue, SERVED};
 
 use crate::checks::checker::{Checker, gray_box};
@@ -69,7 +70,7 @@ fn example(change: &At<IsrChangeValue>, names: &BTreeMap<(&str, i32), &str>, why
 fn names_of_partitions(history: &History) -> BTreeMap<(&str, i32), &str> {
     let named = history.probes.iter().filter_map(|probe| {
         let key = history.probed.get(probe.key);
-        let partition = key.rsplit_once('-')?.1.parse().ok()?;
+        let partition = PartitionName::parse(key)?.index;
         Some(((history.probed.get(probe.topic_id), partition), key))
     });
     named.collect()

@@ -2,6 +2,7 @@
 //! error, instead of waiting for new metadata (R14). Detected only for errors that the nemesis
 //! injected.
 
+use history::internal::fault::MessageRule;
 use history::{Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};
@@ -19,12 +20,12 @@ pub(crate) const CHECKER: Checker = gray_box("isr-thrash", &[AnomalyKind::IsrThr
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for fault in history.faults().with_effects(&[Effect::InterceptedRequests]) {
         let messages = fault.targets.messages.as_deref().unwrap_or_default();
-        if !messages.rsplit_once(" with ").is_some_and(|(_, error)| NON_RETRIABLE.contains(&error))
-        {
+        let error = fault.targets.rule.as_ref().and_then(MessageRule::error);
+        if !error.is_some_and(|error| NON_RETRIABLE.contains(&error)) {
             continue;
         }
         for heal in &fault.heals {
-            let repeated = heal.evidence.get("relays").and_then(|it| it["repeated"].as_u64());
+            let repeated = heal.evidence.values().find_map(|evidence| evidence.repeated);
             let Some(repeated @ 1..) = repeated else { continue };
             findings.add(AnomalyKind::IsrThrash, Validity::False, || {
                 let text = format!(

@@ -17,7 +17,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::internal::AssignmentValue;
 use history::internal::fault::Fault;
 use history::{At, Effect, History};
-use serde::Deserialize as _;
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::model::order::Orders;
@@ -64,8 +63,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         let (index, target) = (fault.requested.index, target.iter().cloned().collect());
         requests.push(Request { index, target });
         if let Some(heal) = fault.heal_requested {
-            let back = fault.targets.details.get("back").and_then(|it| Nodes::deserialize(it).ok());
-            requests.push(Request { index: heal.index, target: back.unwrap_or_default() });
+            let target = fault.targets.back.iter().flatten().cloned().collect();
+            requests.push(Request { index: heal.index, target });
         }
     }
     partitions.retain(|key, _| !history.deleted.contains(*key));
@@ -179,9 +178,8 @@ fn stays_down(history: &History, node: &str, [before, after]: [&Sample; 2]) -> b
     let mut active = faults.possible().filter(|it| it.overlaps(before.time_ns, after.time_ns));
     let is_cause = |it: &&Fault| stops(it) && it.is_verified() && it.requested.index < before.index;
     let Some(cause) = active.clone().find(is_cause) else { return false };
-    let mut boots = faults.steps.iter().filter(|step| step.value.step.starts_with("boot"));
     active.all(|fault| is_harmless(&fault))
-        && !boots.any(|step| (cause.requested.index..after.index).contains(&step.index))
+        && !faults.boots().any(|step| (cause.requested.index..after.index).contains(&step.index))
 }
 
 fn example(request: &Request, samples: &[&Sample], problem: &str) -> Example {

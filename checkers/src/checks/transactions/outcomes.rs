@@ -1,6 +1,7 @@
 //! Adds the outcome of every transaction to the ledger, and makes the verdict unknown if one is
 //! unverified or a transactional workload committed nothing.
 
+use history::internal::topic_of;
 use history::{History, OpId, Outcome, TxnWorkloadValue};
 
 use super::final_read::FinalRead;
@@ -63,8 +64,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
 /// The records of other workloads or of closing transactions alone would satisfy the ledger.
 fn missing_evidence(orders: &Orders<'_>, workload: &TxnWorkloadValue) -> Option<&'static str> {
     let is_own = |order: &&PartitionOrder<'_>| {
-        let topic = order.name().rsplit_once('-').map(|(topic, _)| topic);
-        workload.topics.iter().any(|own| Some(own.as_str()) == topic)
+        workload.topics.iter().any(|own| own == topic_of(order.name()))
     };
     let commits = orders.transactional.iter().filter(is_own).filter_map(|order| {
         let function = recorded_txn(order.history);

@@ -4,9 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::broker::BrokerChange as Change;
+use history::internal::topic_of;
 use serde::Serialize;
 
-use super::super::broker_logs::{BrokerLogs, Event, topic_of};
+use super::super::broker_logs::{BrokerLogs, Event};
 use super::super::epochs::Epochs;
 use super::super::faults::broker_id;
 use super::super::finding::{Risk, Severity};

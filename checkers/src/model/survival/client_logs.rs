@@ -7,6 +7,7 @@
 
 use std::collections::BinaryHeap;
 
+use history::internal::topic_of;
 use history::source::{ClientLogs, Origin};
 use history::{Outcome, Sent};
 
@@ -122,7 +123,7 @@ impl<'a> Evidence<'a> {
         // Keep a gap only if the offset at one of its ends was read more than once. Otherwise
         // another member of the same group may have consumed the offsets in between.
         gaps.retain(|gap| gap.iter().any(|end| at(&reads, end.offset).len() > 1));
-        let topic = order.name().rsplit_once('-').map_or("", |(topic, _)| topic);
+        let topic = topic_of(order.name());
         let policy = order.history.source.topic_config(topic, "cleanup.policy");
         let is_compacted = policy.is_some_and(|policy| policy.contains("compact"));
         Self {

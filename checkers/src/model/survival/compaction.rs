@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use history::internal::{PartitionName, original_topic};
 use history::{History, KeyLog, KeyedRecordsValue, Outcome};
 
 /// Maps the invocation index of each send whose record may be compacted to the time from which that
@@ -64,18 +65,19 @@ pub(crate) fn tombstone_retention_ms(history: &History, topic: &str) -> Option<u
 
 /// Returns true if `name` is `topic`, which client operations call `TOPIC.N` once it is recreated.
 fn refers_to(name: &str, topic: &str) -> bool {
-    name == topic
-        || name.rsplit_once('.').is_some_and(|(base, n)| base == topic && n.parse::<u32>().is_ok())
+    name == topic || original_topic(name) == Some(topic)
 }
 
 /// Returns true if compaction may have rewritten batches of `partition`, as the brokers name it.
 /// Replicas compact independently, so their batches cannot then be compared.
 pub(crate) fn may_rewrite(history: &History, partition: &str) -> bool {
-    let Some((topic, number)) = partition.rsplit_once('-') else { return false };
+    let Some(PartitionName { topic, index }) = PartitionName::parse(partition) else {
+        return false;
+    };
     let mut keyed =
-        history.keyed_records.iter().filter_map(|group| group.partition.rsplit_once('-'));
+        history.keyed_records.iter().filter_map(|group| PartitionName::parse(&group.partition));
     // Even if every key is unique, the cleaner removes aborted records and obsolete markers.
     tombstone_retention_ms(history, topic).is_some()
         && (history.transactions.is_recorded()
-            || keyed.any(|(name, index)| index == number && refers_to(name, topic)))
+            || keyed.any(|name| name.index == index && refers_to(name.topic, topic)))
 }

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use checkers::{Class, Validity};
 use cluster::Crashed;
+use history::History;
 use report::internal::document::Document;
 use report::internal::table::Format;
 use serde::Serialize;
@@ -282,18 +283,13 @@ fn crash_text(findings: &Findings) -> String {
     text
 }
 
-/// Extracts from `nemesis.log` the file system calls at which nodes were killed.
-pub(crate) fn crashes(log: &str) -> Vec<Crashed> {
-    let values = log.lines().filter_map(|line| serde_json::from_str(&line[line.find('{')?..]).ok());
-    let mut crashes = Vec::new();
-    for value in values {
-        let value: serde_json::Value = value;
-        let nodes = value["evidence"].as_object().into_iter().flat_map(|nodes| nodes.values());
-        let calls = nodes.flat_map(|node| [node.get("at"), node.get("and_at")]);
-        let died = calls.filter_map(|call| serde_json::from_value(call?.clone()).ok());
-        crashes.extend(died);
-    }
-    crashes
+/// Returns the file system calls at which nodes were killed.
+pub(crate) fn crashes(history: &History) -> Vec<Crashed> {
+    let faults = history.faults().attempts.iter();
+    let reports = faults.flat_map(|fault| fault.injection.iter().chain(&fault.heals));
+    let evidence = reports.flat_map(|report| report.evidence.values());
+    let calls = evidence.flat_map(|evidence| evidence.at.iter().chain(&evidence.and_at));
+    calls.filter_map(|call| serde_json::from_value(call.clone()).ok()).collect()
 }
 
 #[cfg(test)]
@@ -405,15 +401,19 @@ evicted for lack of space (see --keep): seeds 3
     }
 
     #[test]
-    fn crash_points_are_extracted_from_the_nemesis_log() {
-        let log = concat!(
-            "2.0 crash-at {\"id\":1,\"phase\":\"asked\"}\n",
-            "3.1 crash-at {\"evidence\":{\"n2\":{\"at\":{\"call\":\"rename\",\"path\":\"/d/x-12\",",
-            "\"side\":\"after\"},\"and_at\":{\"call\":\"sync\",\"path\":\"/d/7.log\",\"side\":\"before\"},",
-            "\"gone\":true}}}\n",
-            "4.0 kill {\"evidence\":{\"n1\":{\"gone\":true}}}\nno value\n"
-        );
-        let found: Vec<String> = crashes(log).iter().map(ToString::to_string).collect();
+    fn crash_points_are_read_from_the_evidence_of_faults() {
+        let event = serde_json::json!({
+            "index": 0, "time": 0, "process": "nemesis", "type": "info", "f": "crash-at",
+            "value": { "id": 1, "phase": "done", "outcome": "installed", "evidence": {
+                "n1": { "at": { "call": "sync", "path": "/d/0.log" }, "late_ms": 5 },
+                "n2": {
+                    "at": { "call": "rename", "path": "/d/x-12", "side": "after" },
+                    "and_at": { "call": "sync", "path": "/d/7.log", "side": "before" },
+                },
+            } },
+        });
+        let history = History::read(format!("{event}\n").as_bytes()).unwrap();
+        let found: Vec<String> = crashes(&history).iter().map(ToString::to_string).collect();
         assert_eq!(found, ["after rename of TOPIC-*", "before sync of *.log"]);
     }
 

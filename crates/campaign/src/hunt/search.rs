@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use cluster::Crashed;
 use history::History;
 use rig::internal::plan::durations::as_millis;
 use rig::internal::plan::patch::PlanPatch;
@@ -154,7 +155,7 @@ pub async fn hunt(
             return Err(Failure::unavailable(record.last_line));
         }
         let dir = (!record.is_stopped()).then(|| record.dir.clone());
-        let reached =
+        let (reached, crashes) =
             spawn_blocking(move || reached_by(&dir?)).await.ok().flatten().unwrap_or_default();
         for transition in reached {
             *findings.transitions.entry(transition).or_default() += 1;
@@ -164,7 +165,7 @@ pub async fn hunt(
             None => command_line(&[&hunt.args[..], &[format!("--seed={seed}")]].concat()),
         };
         if coverage.is_none() && !record.is_stopped() {
-            add_crash_points(&mut findings, &record.dir);
+            add_crash_points(&mut findings, &crashes, &record.dir);
         }
         series.extend(coverage);
         findings.experiments = Coverage::combine(&series);
@@ -189,10 +190,10 @@ pub async fn hunt(
     Ok(findings)
 }
 
-/// Returns the state transitions of the run in `dir`, unless it left no readable history.
-fn reached_by(dir: &Path) -> Option<BTreeSet<String>> {
+/// Returns the state transitions and crash points of the run in `dir`, if its history is readable.
+fn reached_by(dir: &Path) -> Option<(BTreeSet<String>, Vec<Crashed>)> {
     let history = History::read(File::open(store::newest(dir)?.history()).ok()?).ok()?;
-    Some(transitions(&history))
+    Some((transitions(&history), crashes(&history)))
 }
 
 /// Counts a run, then archives or deletes its directory.
@@ -228,10 +229,9 @@ async fn store_result(
 }
 
 /// Counts the file system calls at which the `crash-at` fault killed, or could have killed, a node.
-fn add_crash_points(findings: &mut Findings, dir: &Path) {
+fn add_crash_points(findings: &mut Findings, crashes: &[Crashed], dir: &Path) {
     let Some(run) = store::newest(dir) else { return };
-    let log = fs::read_to_string(run.path().join("nemesis.log")).unwrap_or_default();
-    for crash in crashes(&log) {
+    for crash in crashes {
         *findings.crashes.entry(crash.to_string()).or_default() += 1;
     }
     let calls = run.read_file_calls().into_values().flatten();

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
-use history::internal::fault::{Fault, FaultTargets};
+use history::internal::fault::{Fault, FaultTargets, Link};
 use nemesis::internal::Action;
 use nemesis::{FaultKind, FaultStep, Selector, Step, StepAction};
 
@@ -41,8 +41,10 @@ pub(super) fn workload_start_ns(history: &History) -> u64 {
 /// Yields the numbers of the nodes that the history's faults refer to.
 pub(super) fn fault_nodes(history: &History) -> impl Iterator<Item = u32> {
     let targets = history.faults().attempts.iter().map(|fault| &fault.targets);
-    let texts = targets.flat_map(|targets| targets.nodes.iter().chain(&targets.links).flatten());
-    let names = texts.flat_map(|text| text.split(['-', '>', ':']));
+    let names = targets.flat_map(|targets| {
+        let ends = targets.links.iter().flatten().flat_map(Link::nodes);
+        targets.nodes.iter().flatten().map(String::as_str).chain(ends)
+    });
     names.filter_map(|name| name.strip_prefix('n')?.parse().ok())
 }
 
@@ -99,10 +101,8 @@ fn on_links(
     [two_way, one_way]: [&str; 2],
 ) -> Option<Vec<FaultStep>> {
     let mut by_listener: BTreeMap<Option<&str>, BTreeSet<(&str, &str)>> = BTreeMap::new();
-    for (from, to) in targets.links.iter().flatten().filter_map(|link| link.split_once("->")) {
-        // `n2:brokers` means the traffic to one listener of n2.
-        let (to, listener) = to.split_once(':').map_or((to, None), |(to, of)| (to, Some(of)));
-        by_listener.entry(listener).or_default().insert((from, to));
+    for Link { from, to, listener } in targets.links.iter().flatten() {
+        by_listener.entry(listener.as_deref()).or_default().insert((from.as_str(), to.as_str()));
     }
     let mut steps = Vec::new();
     for (listener, mut links) in by_listener {

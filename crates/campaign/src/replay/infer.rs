@@ -16,6 +16,7 @@ use std::fmt::Display;
 
 use checkers::internal::diagnosis::{BrokerLogs, Diagnosis};
 use history::broker::BrokerChange;
+use history::internal::PartitionName;
 use history::{Change, History};
 use rig::internal::plan::Plan;
 use rig::internal::plan::system::SystemKind;
@@ -179,8 +180,8 @@ impl Inference {
     fn topics(&mut self, history: &History, used: &[&str]) {
         let source = if history.operations.is_empty() { "broker logs" } else { "operations" };
         let parsed = used.iter().filter(|name| !name.starts_with("__")).filter_map(|name| {
-            let (topic, number) = name.rsplit_once('-')?;
-            Some((topic.to_owned(), u32::from(number.parse::<u16>().ok()?) + 1))
+            let PartitionName { topic, index } = PartitionName::parse(name)?;
+            Some((topic.to_owned(), u32::from(u16::try_from(index).ok()?) + 1))
         });
         let (topics, counts): (BTreeSet<String>, Vec<u32>) = parsed.unzip();
         let named = QueuePlan {
@@ -203,8 +204,8 @@ impl Inference {
 
     fn topic_configs(&mut self, history: &History, diagnosis: &Diagnosis) {
         let mut topics = self.plan.queue.topics.clone();
-        let affected = diagnosis.partition.as_ref().and_then(|name| name.rsplit_once('-'));
-        topics.extend(affected.map(|(topic, _)| topic.to_owned()));
+        let affected = diagnosis.partition.as_deref().and_then(PartitionName::parse);
+        topics.extend(affected.map(|name| name.topic.to_owned()));
         let stated = history.promises.first().and_then(|at| at.value.topics.values().next());
         let mut probes = history.probes.iter();
         let sampled = probes

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
 
+use history::internal::fault::{Link, LinkEnd};
 use serde::{Deserialize, Serialize};
 
 use crate::node::{BROKER_PORT, CLIENT_PORT, CONTROLLER_PORT, NodeName, RELAY_DISTANCE, Role};
@@ -129,8 +130,23 @@ impl Cut {
 /// Formats as `n1->n2` or `n1->n2:controllers`.
 impl fmt::Display for Cut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}->{}", self.from, self.to)?;
-        self.plane.map_or(Ok(()), |plane| write!(f, ":{plane}"))
+        Link::from(self).fmt(f)
+    }
+}
+
+impl From<&Cut> for Link {
+    fn from(cut: &Cut) -> Self {
+        let listener = cut.plane.map(|plane| plane.to_string());
+        Self { from: cut.from.into(), to: cut.to.into(), listener }
+    }
+}
+
+impl From<Endpoint> for LinkEnd {
+    fn from(endpoint: Endpoint) -> Self {
+        match endpoint {
+            Endpoint::Node(node) => Self::Node(node.to_string()),
+            Endpoint::Clients => Self::Clients,
+        }
     }
 }
 

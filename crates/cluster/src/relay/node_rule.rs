@@ -179,7 +179,7 @@ impl ProxyRule {
         Self { action, side, api: message.0, from, to, skip: 0, limit: None }
     }
 
-    /// Formats a rule between nodes in the wording that histories store and checkers read.
+    /// Formats a rule between nodes in the wording that histories store.
     pub fn recorded_text(&self) -> String {
         let (side, selection) = (self.side, self.selection());
         let text = match self.action {

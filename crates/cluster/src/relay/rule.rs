@@ -5,6 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use history::internal::fault::{MessageAction, MessageRule, MessageSide};
 use kafka_protocol::ResponseError;
 use wire::error_name;
 
@@ -128,5 +129,35 @@ impl fmt::Display for ProxyRule {
             write!(f, " after {}", self.skip)?;
         }
         self.limit.map_or(Ok(()), |limit| write!(f, " first {limit}"))
+    }
+}
+
+impl From<&ProxyRule> for MessageRule {
+    fn from(rule: &ProxyRule) -> Self {
+        let action = match rule.action {
+            ClientAction::Hold => MessageAction::Hold,
+            ClientAction::Detach => MessageAction::Detach,
+            ClientAction::Delay(time) => {
+                MessageAction::Delay { delay_ms: time.as_millis().try_into().unwrap_or(u64::MAX) }
+            }
+            ClientAction::Drop => MessageAction::Drop,
+            ClientAction::Reject(error) => MessageAction::Reject { error: error.to_string() },
+            ClientAction::Observe => MessageAction::Observe,
+        };
+        let side = match rule.side {
+            Side::Requests => MessageSide::Requests,
+            Side::Answers => MessageSide::Responses,
+        };
+        let [from, to] =
+            [&rule.from, &rule.to].map(|ends| ends.iter().map(|end| (*end).into()).collect());
+        Self {
+            action,
+            side,
+            api: rule.api.to_string(),
+            from,
+            to,
+            skip: rule.skip,
+            limit: rule.limit,
+        }
     }
 }

@@ -6,14 +6,15 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
+use super::legacy;
+use super::link::Link;
+use super::message_rule::MessageRule;
+use super::step::{StepResult, StepValue};
 use crate::effect::Effect;
 use crate::event::{Draft, Process};
 
 const STEP: &str = "step";
 const CRASHED: &str = "crashed";
-
-/// The start of the problem reported for a node whose disk a fault did not erase.
-pub const DISK_KEPT: &str = "its disk was kept";
 
 /// An event of the nemesis.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,17 +32,20 @@ impl FaultEvent {
     /// incomplete.
     pub fn unmet_step(step: String, reason: String) -> Self {
         let (phase, unmet) = (Some(FaultPhase::Done), Some(reason));
-        Self::Step(StepValue { step, phase, unmet, ..StepValue::default() })
+        let result = Some(StepResult::Unmet);
+        Self::Step(StepValue { step, phase, result, unmet, ..StepValue::default() })
     }
 
     /// Returns `None` if `value` does not match the event's schema, as in other tools' histories.
     pub fn parse(function: &str, value: &Json) -> Option<Self> {
         value.as_object()?;
-        Some(match function {
+        let mut event = match function {
             STEP => Self::Step(StepValue::deserialize(value).ok()?),
             CRASHED => Self::Crashed(CrashedValue::deserialize(value).ok()?),
             name => Self::Fault { name: name.to_owned(), value: Box::deserialize(value).ok()? },
-        })
+        };
+        legacy::complete(&mut event, value);
+        Some(event)
     }
 }
 
@@ -123,7 +127,7 @@ pub struct FaultValue {
     pub trigger: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub outcome: Option<FaultOutcome>,
-    /// Evidence of success, by node or link.
+    /// Observations by node or link, each the stored form of an [`Evidence`](super::Evidence).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub evidence: Option<BTreeMap<String, Json>>,
     /// Reasons for failure, by node or link.
@@ -139,10 +143,11 @@ pub struct FaultValue {
 pub struct FaultTargets {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub nodes: Option<Vec<String>>,
-    /// Directed links such as `n1->n2`, or `n1->n2:brokers` for one listener.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub links: Option<Vec<String>>,
-    /// An interception rule.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "if_known")]
+    pub links: Option<Vec<Link>>,
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "if_known")]
+    pub rule: Option<MessageRule>,
+    /// A description of `rule`, or of a failpoint.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub messages: Option<String>,
     /// True if the rule holds offset commits, which may then be delivered after their retries.
@@ -154,20 +159,29 @@ pub struct FaultTargets {
     /// The new replicas of `key`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub to: Option<Vec<String>>,
+    /// The replicas of `key` that the heal restores.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub back: Option<Vec<String>>,
     /// The clock skew.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub offset_ms: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub kbit_per_s: Option<u64>,
-    /// An impairment or a config change.
+    /// A description of an impairment or a config change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
+    /// True if an impairment flips bits of packets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub corrupts_packets: Option<bool>,
     /// True if a disk is erased only after its broker has left every ISR.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub drains: Option<bool>,
     /// True if a user's hook injects the fault.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub hook: bool,
+    /// The operation of a Jepsen test from which the event was imported.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub jepsen: Option<Json>,
     /// Fields that no checker depends on.
     #[serde(flatten)]
     pub details: BTreeMap<String, Json>,
@@ -178,8 +192,14 @@ impl FaultTargets {
         Self { nodes: Some(Self::names(nodes)), ..Self::default() }
     }
 
-    pub fn of_links(links: impl IntoIterator<Item: ToString>) -> Self {
-        Self { links: Some(Self::names(links)), ..Self::default() }
+    pub fn of_links(links: impl IntoIterator<Item: Into<Link>>) -> Self {
+        Self { links: Some(links.into_iter().map(Into::into).collect()), ..Self::default() }
+    }
+
+    /// Returns the names of the nodes, or else of the links, unless there are neither.
+    pub fn listed(&self) -> Option<Vec<String>> {
+        let lists = [self.nodes.clone(), self.links.as_ref().map(Self::names)];
+        lists.into_iter().flatten().find(|names| !names.is_empty())
     }
 
     pub fn names(items: impl IntoIterator<Item: ToString>) -> Vec<String> {
@@ -193,6 +213,13 @@ impl FaultTargets {
     }
 }
 
+/// Deserializes targets in another notation as unknown, so that the fault keeps its id and effects.
+fn if_known<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(
+    input: D,
+) -> Result<Option<T>, D::Error> {
+    Ok(T::deserialize(Json::deserialize(input)?).ok())
+}
+
 /// Deserializes a list of effects, without those of later releases.
 fn known_effects<'de, D: serde::Deserializer<'de>>(
     input: D,
@@ -201,29 +228,14 @@ fn known_effects<'de, D: serde::Deserializer<'de>>(
     Ok(Some(names.iter().filter_map(|name| Effect::deserialize(name).ok()).collect()))
 }
 
-/// The value of a `step` event.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct StepValue {
-    /// The 1-based position in the scenario.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub number: Option<u64>,
-    pub step: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub phase: Option<FaultPhase>,
-    /// The step's result.
-    #[serde(skip_serializing_if = "Json::is_null")]
-    pub found: Json,
-    /// Why the step could not be completed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub unmet: Option<String>,
-}
-
 /// The value of a `crashed` event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashedValue {
     pub node: String,
-    /// The node's state, such as `its process had exited with code 1`.
+    /// `None` if the node was paused or had never been started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<i32>,
+    /// A description of the node's state, such as `its process had exited with code 1`.
     pub found: String,
     /// What the nemesis did about it.
     #[serde(default)]
@@ -231,8 +243,14 @@ pub struct CrashedValue {
 }
 
 impl CrashedValue {
-    /// Returns the exit code, or `None` if the node was paused or had never been started.
-    pub fn exit_code(&self) -> Option<i32> {
-        self.found.rsplit_once("exited with code ")?.1.parse().ok()
+    /// Creates the event for a node that was restarted although its process had not exited.
+    pub fn not_running(node: String, found: String) -> Self {
+        Self { node, exit_code: None, found, done: "started again".to_owned() }
+    }
+
+    /// Creates the event for a node that was restarted after it had exited with `code`.
+    pub fn exited(node: String, code: i32) -> Self {
+        let found = format!("its process had exited with code {code}");
+        Self { exit_code: Some(code), ..Self::not_running(node, found) }
     }
 }

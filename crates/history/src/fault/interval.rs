@@ -13,11 +13,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use serde_json::Value as Json;
-
-use super::event::{
-    CrashedValue, FaultEvent, FaultOutcome, FaultPhase, FaultTargets, FaultValue, StepValue,
-};
+use super::event::{CrashedValue, FaultEvent, FaultOutcome, FaultPhase, FaultTargets, FaultValue};
+use super::evidence::Evidence;
+use super::link::Link;
+use super::message_rule::MessageRule;
+use super::step::{StepKind, StepValue};
 use crate::application::Declaration;
 use crate::commits::At;
 use crate::effect::Effect;
@@ -41,7 +41,7 @@ impl Moment {
 pub struct Report {
     pub at: Moment,
     pub outcome: FaultOutcome,
-    pub evidence: BTreeMap<String, Json>,
+    pub evidence: BTreeMap<String, Evidence>,
     pub problems: BTreeMap<String, String>,
     /// The nodes on which a heal left the fault active.
     pub later: Vec<String>,
@@ -122,9 +122,9 @@ impl Fault {
 
     /// Returns the targeted nodes, and the nodes at the ends of targeted links between nodes.
     pub fn involved_nodes(&self) -> impl Iterator<Item = &str> {
-        let links = self.targets.links.iter().flatten().chain(&self.targets.messages);
-        let links = links.filter(|link| !link.contains("clients"));
-        let ends = links.flat_map(|link| link.split(|c: char| !c.is_alphanumeric()));
+        let links = self.targets.links.iter().flatten().filter(|link| !link.involves_clients());
+        let rule = self.targets.rule.iter().filter(|rule| !rule.involves_clients());
+        let ends = links.flat_map(Link::nodes).chain(rule.flat_map(MessageRule::nodes));
         let reported = self.injection.iter().flat_map(|report| report.evidence.keys());
         let is_node =
             |name: &&str| name.strip_prefix('n').is_some_and(|n| n.parse::<u32>().is_ok());
@@ -139,10 +139,9 @@ impl Fault {
 
     /// Describes the targets: the shape of a network partition, if any, and the nodes or links.
     pub fn describe_targets(&self) -> Option<String> {
-        let FaultTargets { nodes, links, messages, .. } = &self.targets;
-        let list = [nodes, links].into_iter().flatten().find(|list| !list.is_empty());
-        let list = list.map(|names| names.join(", "));
-        match (self.shape.clone(), list.or(messages.clone()).or(self.selector.clone())) {
+        let list = self.targets.listed().map(|names| names.join(", "));
+        match (self.shape.clone(), list.or(self.targets.messages.clone()).or(self.selector.clone()))
+        {
             (Some(shape), Some(targets)) => Some(format!("{shape}: {targets}")),
             (shape, targets) => shape.or(targets),
         }
@@ -169,7 +168,8 @@ impl Fault {
         let is_heal = self.injection.is_some() || is_heal(&value);
         let FaultValue { phase, outcome, evidence, problems, later, targets, partition, .. } =
             value;
-        let evidence = evidence.unwrap_or_default();
+        let stored = evidence.into_iter().flatten();
+        let evidence = stored.map(|(target, it)| (target, Evidence::from_stored(it))).collect();
         let outcome = outcome.filter(|_| phase != Some(FaultPhase::Requested));
         let report = outcome.map(|outcome| Report { at, outcome, evidence, problems, later });
         if is_heal {
@@ -180,6 +180,7 @@ impl Fault {
             self.shape = partition.or(self.shape.take());
             self.targets.nodes = targets.nodes.or(self.targets.nodes.take());
             self.targets.links = targets.links.or(self.targets.links.take());
+            self.targets.rule = targets.rule.or(self.targets.rule.take());
             self.targets.messages = targets.messages.or(self.targets.messages.take());
         }
     }
@@ -249,8 +250,7 @@ impl Faults {
         let is_its = |node: &str| {
             application.instances.iter().chain(&application.services).any(|name| name == node)
         };
-        let has_its_end =
-            |link: &String| link.split(':').next().unwrap_or(link).split("->").any(is_its);
+        let has_its_end = |link: &Link| link.nodes().any(is_its);
         let mut faults = self.clone();
         let mut removed = BTreeSet::new();
         faults.attempts.retain(|fault| {
@@ -282,6 +282,11 @@ impl Faults {
         effects: &'a [Effect],
     ) -> impl DoubleEndedIterator<Item = &'a Fault> + Clone {
         self.possible().filter(|fault| fault.has_any(effects))
+    }
+
+    /// Iterates over the events of the steps that may have started a node without healing its fault.
+    pub fn boots(&self) -> impl Iterator<Item = &At<StepValue>> + Clone {
+        self.steps.iter().filter(|step| step.value.kind == StepKind::Boot)
     }
 
     /// Returns the index of the last event of a verified fault.
@@ -330,7 +335,7 @@ impl FaultCache {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value as Json, json};
 
     use super::*;
 
@@ -384,7 +389,7 @@ mod tests {
             faults.possible().map(|it| (it.requested.index, it.nodes())).collect();
         assert_eq!(possible, [(2, &["n2".to_owned()][..])]);
         assert_eq!(faults.last_verified(), Some(3));
-        assert_eq!(faults.crashes[0].value.exit_code(), Some(134));
+        assert_eq!(faults.crashes[0].value.exit_code, Some(134));
     }
 
     #[test]
@@ -397,6 +402,12 @@ mod tests {
         let shape = json!({ "id": 1, "outcome": "installed", "partition": "halves" });
         assert_eq!(targets(request, shape).unwrap(), "halves: n1, n2");
         assert_eq!(targets(json!({ "id": 1, "nodes": [] }), done(1, "installed")), None);
+    }
+
+    #[test]
+    fn fault_with_links_in_another_notation_has_unknown_targets() {
+        let faults = faults(&[("partition", json!({ "id": 1, "links": ["n1 | n2"] }))]);
+        assert_eq!((faults.attempts[0].id, &faults.attempts[0].targets.links), (Some(1), &None));
     }
 
     #[test]

@@ -1,10 +1,20 @@
 //! The events of the nemesis, and the faults that they describe.
+//!
+//! Writers and readers share these types. Descriptions, such as a step's text, are only displayed:
+//! every fact that a checker needs has a field of its own, which `legacy.rs` derives for the
+//! histories of earlier releases.
 
 mod event;
+mod evidence;
 mod interval;
+mod legacy;
+mod link;
+mod message_rule;
+mod step;
 
-pub use event::{
-    CrashedValue, DISK_KEPT, FaultEvent, FaultOutcome, FaultPhase, FaultTargets, FaultValue,
-    StepValue,
-};
+pub use event::{CrashedValue, FaultEvent, FaultOutcome, FaultPhase, FaultTargets, FaultValue};
+pub use evidence::Evidence;
 pub use interval::{Fault, FaultCache, Faults, Moment, Report};
+pub use link::{Link, LinkEnd};
+pub use message_rule::{MessageAction, MessageRule, MessageSide};
+pub use step::{StepKind, StepResult, StepValue};

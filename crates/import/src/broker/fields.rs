@@ -2,6 +2,8 @@
 
 use std::str::FromStr;
 
+use history::internal::PartitionName;
+
 /// Removes the color codes, non-breaking spaces and line endings that terminals and tickets add.
 pub(super) fn plain(text: &str) -> String {
     let text = text.replace("\r\n", "\n").replace('\r', "\n").replace('\u{a0}', " ");
@@ -34,7 +36,7 @@ pub(super) fn ids(text: &str, label: &str) -> Option<Vec<i32>> {
 
 /// Returns true if `name` has the form `topic-0`.
 pub(super) fn is_partition(name: &str) -> bool {
-    name.rsplit_once('-').is_some_and(|(_, index)| index.parse::<u32>().is_ok())
+    PartitionName::parse(name).is_some()
 }
 
 /// Splits a Unix or Windows path into its directory and its last component.

@@ -8,6 +8,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::internal::PartitionName;
 use history::source::SourceFile;
 use rustc_hash::FxHashSet;
 
@@ -126,7 +127,7 @@ fn scan(
     while lines.advance()? {
         if let Some(path) = dump_lines::segment_path(&lines.text) {
             let is_known = |name: &&str| {
-                name.rsplit_once('-').is_some_and(|(topic, _)| rows.topics.find(topic).is_some())
+                PartitionName::parse(name).is_some_and(|it| rows.topics.find(it.topic).is_some())
             };
             partition = partition_of(path).filter(is_known).map(str::to_owned);
         }

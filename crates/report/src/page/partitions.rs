@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::internal::diagnosis::{BrokerLogs, Fault, faults};
 use history::broker::{BrokerChange, BrokerEvent};
+use history::internal::PartitionName;
 use history::{At, Effect, History, NameId, Probe};
 use serde::Serialize;
 
@@ -122,9 +123,8 @@ pub(super) fn partitions(history: &History, first: &BTreeSet<String>) -> Vec<Par
 }
 
 /// Returns a sort key that orders `a-2` before `a-10`.
-fn natural(name: &str) -> (&str, i32) {
-    let split = name.rsplit_once('-');
-    split.and_then(|(topic, number)| Some((topic, number.parse().ok()?))).unwrap_or((name, -1))
+fn natural(name: &str) -> PartitionName<'_> {
+    PartitionName::parse(name).unwrap_or(PartitionName { topic: name, index: -1 })
 }
 
 fn seconds(ns: u64) -> f64 {

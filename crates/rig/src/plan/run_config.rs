@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use history::internal::record_check::{RecordSetup, TimestampType};
 use history::{Key, Retention, RetentionValue, RunConfigValue};
-use nemesis::internal::configured_values;
-use serde_json::json;
+use nemesis::internal::{Action, configured_values, numbered_steps};
 use workloads::internal::MAX_STAMP_BYTES;
 
 use crate::plan::Plan;
@@ -48,9 +47,12 @@ pub fn run_config(plan: &Plan) -> RunConfigValue {
 fn max_record_bytes(plan: &Plan) -> u64 {
     let value = plan.vary_records.unwrap_or(plan.queue.producer.value_bytes).max(MAX_STAMP_BYTES);
     let varied = plan.vary_records.map_or(0, |_| MAX_VARIED_PARTS_BYTES);
-    // A scripted key is a word of the steps.
-    let words = plan.scenario.iter().flat_map(|scenario| scenario.steps.split_whitespace());
-    let key = words.map(str::len).max().unwrap_or(0) as u64;
+    let steps = plan.scenario.iter().flat_map(|scenario| numbered_steps(&scenario.steps));
+    let keys = steps.filter_map(|(_, _, step)| match step.ok()?.action.request() {
+        Action::Send { record_key: Some(key), .. } => Some(key.name.len()),
+        _ => None,
+    });
+    let key = keys.max().unwrap_or(0) as u64;
     u64::from(value) + varied + key + MAX_RECORD_OVERHEAD_BYTES
 }
 
@@ -70,8 +72,11 @@ pub(crate) fn record_setup(plan: &Plan) -> RecordSetup {
 fn timestamp_type(plan: &Plan) -> Option<TimestampType> {
     const TOPIC_CONFIG: &str = "message.timestamp.type";
     const BROKER_CONFIG: &str = "log.message.timestamp.type";
-    let steps = json!([plan.scenario.as_ref().map(|it| &it.steps), plan.nemesis.script]);
-    if steps.to_string().contains(TOPIC_CONFIG) {
+    let steps = plan.program().ok()?.steps;
+    if steps
+        .iter()
+        .any(|step| matches!(step.action.config_name(), Some(TOPIC_CONFIG | BROKER_CONFIG)))
+    {
         return None;
     }
     let cluster = &plan.cluster;
@@ -156,6 +161,49 @@ mod tests {
         assert_eq!(timestamp_type(&plan), None);
         plan.topic_config.insert("message.timestamp.type".into(), "CreateTime".into());
         assert_eq!(timestamp_type(&plan), Some(TimestampType::CreateTime));
+    }
+
+    fn plan_with(steps: &str) -> Plan {
+        let scenario = crate::plan::ScenarioPlan { name: "test".into(), steps: steps.into() };
+        Plan { scenario: Some(scenario), ..Plan::default() }
+    }
+
+    #[test]
+    fn comments_and_prefixes_change_nothing_that_checkers_are_given() {
+        let given = |step: &str| {
+            let plan = plan_with(&format!("sleep 1s\n{step}"));
+            assert!(plan.program().is_ok(), "{step}");
+            (run_config(&plan), timestamp_type(&plan))
+        };
+        for (step, knows_timestamp_type) in [
+            ("kill n1", true),
+            ("send 1 to orders-0 key=message.timestamp.type", true),
+            ("configure orders-0 with cleanup.policy=compact", true),
+            ("configure orders-0 with message.timestamp.type=LogAppendTime", false),
+            ("expect rejected: configure orders-0 with message.timestamp.type=x", false),
+            ("configure-broker n1 with log.message.timestamp.type=LogAppendTime", false),
+        ] {
+            let plain = given(step);
+            assert_eq!(plain.1.is_some(), knows_timestamp_type, "{step}");
+            let comment = "# message.timestamp.type cleanup.policy=compact";
+            for reworded in [format!("then try {step}"), format!("{step} {comment}")] {
+                assert_eq!(given(&reworded), plain, "{reworded}");
+            }
+        }
+    }
+
+    #[test]
+    fn script_that_sets_the_timestamp_type_makes_it_unknown() {
+        let mut plan = Plan::default();
+        let script = "1s configure-broker n1 with log.message.timestamp.type=LogAppendTime";
+        plan.nemesis.script = nemesis::parse_script(script).unwrap();
+        assert_eq!(timestamp_type(&plan), None);
+    }
+
+    #[test]
+    fn record_size_includes_the_longest_scripted_key() {
+        let size = |steps| max_record_bytes(&plan_with(steps));
+        assert_eq!(size("send 1 to t-0 key=a\nsend 1 to t-0 key=abc"), size("send 1 to t-0") + 3);
     }
 
     #[test]

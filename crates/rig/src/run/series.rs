@@ -18,7 +18,6 @@ use std::time::Instant;
 use anyhow::Context as _;
 use checkers::{Validity, Verdict};
 use history::History;
-use history::internal::fault::FaultPhase;
 use nemesis::internal::{Action, Condition, Step};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -179,11 +178,12 @@ fn result_of(
 
 fn is_reached(steps: &[Step], history: &History) -> bool {
     let is_satisfied = |number| {
-        history.faults().steps.iter().map(|it| &it.value).any(|it| {
-            (it.number, it.phase) == (Some(number), Some(FaultPhase::Done))
-                && it.unmet.is_none()
-                && it.found.get("not").is_none()
-        })
+        history
+            .faults()
+            .steps
+            .iter()
+            .map(|it| &it.value)
+            .any(|it| it.number == Some(number) && it.is_satisfied())
     };
     (1..).zip(steps).all(|(number, step)| {
         let awaits_message = matches!(step.action, Action::Await(Condition::Intercepted(_), _));

@@ -11,9 +11,9 @@ use futures_util::future::LocalBoxFuture;
 use history::{Key, PromiseValue, Record};
 use nemesis::NemesisRunner;
 use nemesis::internal::{
-    Acks, Action, RecordKey, Scope, Step, StepError, TransactionStep, Workload,
+    Acks, Action, RecordKey, Scope, Step, StepError, StepOutput, TransactionStep, Workload,
 };
-use serde_json::{Value as Json, json};
+use serde_json::json;
 use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::Instant;
@@ -213,7 +213,7 @@ impl<'a> Player<'a> {
 
 #[async_trait(?Send)]
 impl Workload for Player<'_> {
-    async fn execute(&self, step: &Step, scope: &Scope<'_>) -> Result<Json, StepError> {
+    async fn execute(&self, step: &Step, scope: &Scope<'_>) -> Result<StepOutput, StepError> {
         match &step.action {
             Action::Send { count, key, acks, limit, must, record_key } => {
                 let sent = self.send((key, *count, *acks), *limit, *must, record_key.as_ref());
@@ -246,7 +246,7 @@ impl Workload for Player<'_> {
                 response.map_err(|reason| StepError(format!("{step}: {reason}")))?;
             }
         }
-        Ok(Json::Null)
+        Ok(StepOutput::DONE)
     }
 
     async fn await_progress(&self, due: Duration) -> Instant {
@@ -273,7 +273,7 @@ fn transaction_step(step: TransactionStep) -> workloads::TransactionStep {
 }
 
 /// Summarizes a batch of sends. Fails if fewer than `required` were acknowledged.
-fn send_result(sent: &Sent, required: Option<usize>) -> Result<Json, StepError> {
+fn send_result(sent: &Sent, required: Option<usize>) -> Result<StepOutput, StepError> {
     let mut result = json!({ "acknowledged": sent.acknowledged, "unanswered": sent.unanswered });
     if !sent.refused.is_empty() {
         result["refused"] = json!(sent.refused);
@@ -281,5 +281,5 @@ fn send_result(sent: &Sent, required: Option<usize>) -> Result<Json, StepError> 
     if required.is_some_and(|required| sent.acknowledged < required) {
         return Err(StepError::because(result));
     }
-    Ok(result)
+    Ok(StepOutput::Satisfied(result))
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::Cluster;
+use history::internal::fault::Evidence;
 use history::{Draft, Record};
 use nemesis::{ActiveFaults, FaultStep, HealStep, Names, NemesisRunner, Outcome, Status, spaced};
 use rig::internal::process::console::print;
@@ -145,7 +146,7 @@ fn summary(step: &str, outcomes: &[Outcome]) -> Result<String, String> {
     match outcomes.iter().find(|outcome| !succeeded(outcome)) {
         None => {
             let evidence = outcomes.iter().flat_map(|outcome| outcome.evidence.values());
-            let counts = evidence.filter_map(|evidence| evidence["intercepted"].as_u64());
+            let counts = evidence.filter_map(|it| Evidence::from_stored(it.clone()).intercepted);
             Ok(match counts.reduce(u64::saturating_add) {
                 Some(count) => format!("{step} (client messages intercepted: {count})"),
                 None => step.to_owned(),

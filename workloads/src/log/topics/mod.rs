@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use history::internal::ObserverEvent;
 use history::internal::record_check::RecordReader;
+use history::internal::{ObserverEvent, PartitionName};
 use history::{ExtraRecord, ExtraValue, Key, ReadFrom};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProduceRequest;
@@ -212,7 +212,7 @@ impl LogTopics {
     /// A partition's name in the history.
     fn history_name(&self, (topic, partition): &TopicPartition) -> Key {
         match self.number {
-            Some(number) => Key::new(&format!("{topic}.{number}"), *partition),
+            Some(number) => PartitionName { topic, index: *partition }.in_incarnation(number),
             None => Key::new(topic, *partition),
         }
     }

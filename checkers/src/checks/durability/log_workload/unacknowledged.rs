@@ -15,6 +15,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::internal::PartitionName;
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::{describe, example};
@@ -167,6 +168,5 @@ pub(super) fn check(history: &History, logs: &LogPartitions<'_>, findings: &mut 
 
 /// Returns true if the partition's topic has an incarnation number.
 fn is_recreated(partition: &str) -> bool {
-    let topic = partition.rsplit_once('-').map_or(partition, |(topic, _)| topic);
-    topic.rsplit_once('.').is_some_and(|(_, number)| number.parse::<u32>().is_ok())
+    PartitionName::parse(partition).and_then(PartitionName::original).is_some()
 }

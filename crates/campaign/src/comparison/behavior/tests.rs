@@ -50,8 +50,9 @@ fn timeline(states: [&str; 6]) -> Timeline {
         for (time, f, value) in
             [sample(time - 2, leader, epoch), step, stale, sample(time + 2, leader, epoch)]
         {
+            let process = if f == "step" { "nemesis" } else { "observer" };
             let event = json!({
-                "index": lines.len(), "time": time, "process": "observer", "type": "info", "f": f,
+                "index": lines.len(), "time": time, "process": process, "type": "info", "f": f,
                 "value": value,
             });
             lines.push(event.to_string());

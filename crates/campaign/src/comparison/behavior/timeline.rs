@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::NodeName;
-use history::{Event, Value};
+use history::internal::fault::{FaultEvent, StepResult, StepValue};
+use history::{Event, Process, Value};
 use nemesis::internal::{Action, Condition, Step};
 use rig::internal::scenario::states::{BROKER_STATE, BrokerState, PartitionState};
 use serde::Deserialize;
@@ -50,8 +51,10 @@ impl Timeline {
         let mut recorded = BTreeMap::new();
         for event in events {
             let Value::Json(value) = &event.body.value else { continue };
-            match event.body.function.as_str() {
-                BROKER_STATE => {
+            let function = event.body.function.as_str();
+            let is_of_nemesis = event.body.process == Process::Nemesis;
+            match is_of_nemesis.then(|| FaultEvent::parse(function, value)).flatten() {
+                None if function == BROKER_STATE => {
                     let broker = BrokerState::deserialize(value)?;
                     let (requested_ns, received_ns) = (broker.requested_ns, event.time_ns);
                     for (name, state) in caches.update(broker) {
@@ -59,8 +62,15 @@ impl Timeline {
                         timeline.partitions.entry(name).or_default().push(observation);
                     }
                 }
-                "step" if value["phase"] == "done" => {
-                    let index = usize::deserialize(&value["number"])?.saturating_sub(1);
+                Some(FaultEvent::Step(StepValue {
+                    number,
+                    result: Some(end),
+                    found,
+                    unmet,
+                    ..
+                })) => {
+                    let number = number.and_then(|number| usize::try_from(number).ok());
+                    let index = number.unwrap_or(usize::MAX).saturating_sub(1);
                     let step = steps.get(index).ok_or_else(|| {
                         <serde_json::Error as serde::de::Error>::custom("a step is not in the plan")
                     })?;
@@ -68,12 +78,17 @@ impl Timeline {
                         // A recreated topic starts again at leader epoch 0.
                         caches = MetadataCaches::default();
                     }
-                    let found = &value["found"];
-                    let nodes = Vec::deserialize(found).unwrap_or_default();
-                    let result = value["unmet"].as_str().map_or_else(|| result(found), failure);
+                    let nodes = Vec::deserialize(&found).unwrap_or_default();
+                    let result = match end {
+                        StepResult::Satisfied => result(&found),
+                        StepResult::Unsatisfied => NOT_SATISFIED.to_owned(),
+                        StepResult::Unmet => failure(&unmet.unwrap_or_default()),
+                    };
                     recorded.insert(index, Played { end_ns: event.time_ns, result, nodes });
                 }
-                "step" if value["number"] == 1 => timeline.start_ns = event.time_ns,
+                Some(FaultEvent::Step(step)) if step.number == Some(1) => {
+                    timeline.start_ns = event.time_ns
+                }
                 _ => {}
             }
         }
@@ -137,9 +152,6 @@ fn failure(reason: &str) -> String {
 
 /// Summarizes the `found` field of a step's event.
 fn result(found: &Json) -> String {
-    if !found["not"].is_null() {
-        return NOT_SATISFIED.to_owned();
-    }
     let refused = &found["refused"];
     let errors = refused.as_array().map_or(std::slice::from_ref(refused), Vec::as_slice);
     // Errors have the form `CODE: MESSAGE` for sends, and `NODE: CODE` for admin requests.

@@ -2,6 +2,7 @@
 //! are imported, since others may contain secrets.
 
 use history::broker::BrokerChange as Change;
+use history::internal::PartitionName;
 
 use super::{Meaning, Message, Rule, of, of_node, partition, routine};
 use crate::broker::fields::{after, name};
@@ -111,6 +112,6 @@ fn created_log(it: Message<'_>) -> Option<Meaning> {
     }
     let mut changes = vec![Change::LogCreated];
     let properties = after(it.rest, " with properties ").unwrap_or_default();
-    changes.extend(pairs(Some(name.rsplit_once('-')?.0), properties));
+    changes.extend(pairs(Some(PartitionName::parse(name)?.topic), properties));
     of(Some(name), changes)
 }

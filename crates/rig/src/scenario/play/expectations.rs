@@ -9,7 +9,7 @@ use cluster::deadline::Deadline;
 use history::internal::ObserverEvent;
 use history::wait::{Expectation, ObservedState, PartitionCondition, Response, Timing, WaitValue};
 use history::{Draft, Key, Process, RECOVERY};
-use nemesis::internal::{Condition, OffsetKind, Scope, Step, StepError};
+use nemesis::internal::{Condition, OffsetKind, Scope, Step, StepError, StepOutput};
 use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 
@@ -17,13 +17,17 @@ use super::super::poll::{POLL_INTERVAL, Poller, Subject, Waited};
 use super::Player;
 
 impl Player<'_> {
-    pub(super) async fn expect_recovery(&self, limit: Duration) -> Json {
+    pub(super) async fn expect_recovery(&self, limit: Duration) -> StepOutput {
         let wait = self.cluster.await_recovery(limit).await;
         self.recorder.record(wait.event("scenario.recovery", Expectation::Recovered));
         let mut summary = json!(wait.report);
         summary["expected"] = json!(true);
         self.recorder.record(Draft::note(Process::Observer, RECOVERY, summary));
-        if wait.report.is_recovered() { Json::Null } else { json!({ "not": "recovered" }) }
+        if wait.report.is_recovered() {
+            StepOutput::DONE
+        } else {
+            StepOutput::Unsatisfied("recovered".to_owned())
+        }
     }
 
     pub(super) async fn wait_for(
@@ -32,12 +36,12 @@ impl Player<'_> {
         scope: &Scope<'_>,
         condition: &Condition,
         limit: Duration,
-    ) -> Result<Json, StepError> {
+    ) -> Result<StepOutput, StepError> {
         let start = if step.may_fail { Deadline::for_attempt } else { Deadline::after };
         let Waited { mismatch, timing, .. } = self.wait(scope, condition, || start(limit)).await?;
         let Timing { waited_ms, starved_ms, .. } = timing;
         match mismatch {
-            None => Ok(json!({ "waited_ms": waited_ms })),
+            None => Ok(StepOutput::Satisfied(json!({ "waited_ms": waited_ms }))),
             Some(found) => Err(StepError(format!(
                 "condition not met within {limit:?} (waited {waited_ms} ms, starved of CPU for {starved_ms} ms): \
                  {found}"
@@ -51,7 +55,7 @@ impl Player<'_> {
         scope: &Scope<'_>,
         condition: &Condition,
         limit: Duration,
-    ) -> Result<Json, StepError> {
+    ) -> Result<StepOutput, StepError> {
         let waited = self.wait(scope, condition, || Deadline::after(limit)).await?;
         self.record_condition(step, condition, &waited)
     }
@@ -62,7 +66,7 @@ impl Player<'_> {
         scope: &Scope<'_>,
         condition: &Condition,
         length: Duration,
-    ) -> Result<Json, StepError> {
+    ) -> Result<StepOutput, StepError> {
         let period = Deadline::after(length);
         loop {
             let mut waited =
@@ -103,14 +107,14 @@ impl Player<'_> {
         step: &Step,
         condition: &Condition,
         waited: &Waited,
-    ) -> Result<Json, StepError> {
+    ) -> Result<StepOutput, StepError> {
         let (key, condition) = resolve(condition, &waited.nodes).ok_or_else(|| {
             StepError::because("`expect` does not support this condition; use `await`")
         })?;
         self.record_wait(step, key, condition, waited.seen.observed(key), waited.timing);
         Ok(match &waited.mismatch {
-            None => json!({ "waited_ms": waited.timing.waited_ms }),
-            Some(found) => json!({ "not": found }),
+            None => StepOutput::Satisfied(json!({ "waited_ms": waited.timing.waited_ms })),
+            Some(found) => StepOutput::Unsatisfied(found.clone()),
         })
     }
 

@@ -10,8 +10,8 @@ use history::internal::fault::{FaultEvent, FaultTargets, FaultValue};
 use history::wait::Response;
 use history::{Effect, ExtraValue, Key, PromiseValue};
 use nemesis::NemesisRunner;
-use nemesis::internal::{Action, Scope, Step, StepError};
-use serde_json::{Value as Json, json};
+use nemesis::internal::{Action, Scope, Step, StepError, StepOutput};
+use serde_json::json;
 use tracing::warn;
 
 use super::Player;
@@ -97,7 +97,7 @@ impl Player<'_> {
         step: &Step,
         scope: &Scope<'_>,
         request: &Action,
-    ) -> Result<Json, StepError> {
+    ) -> Result<StepOutput, StepError> {
         let (key, error) = match request {
             Action::Send { key, count, acks, limit, record_key, .. } => {
                 let sent =
@@ -123,12 +123,12 @@ impl Player<'_> {
         let response = error.clone().map_or(Response::Accepted, Response::Rejected);
         self.record_response(step, key, Some(response));
         if let Some(message) = error {
-            return Ok(json!({ "refused": message }));
+            return Ok(StepOutput::Satisfied(json!({ "refused": message })));
         }
         if let Action::Configure(key, name, value) = request {
             self.record_config_change(key, name, value);
         }
-        Ok(json!({ "not": "the request was accepted" }))
+        Ok(StepOutput::Unsatisfied("the request was accepted".to_owned()))
     }
 
     /// Deletes a topic. Fails if any send is in flight or indeterminate.

@@ -1,0 +1,69 @@
+//! The names of partitions in a history.
+//!
+//! Brokers name a partition like its log directory: `orders-0`. A recreated topic reuses offsets, so
+//! client operations add the topic's incarnation to the name: `orders.2-0`.
+
+use std::fmt;
+
+use crate::event::Key;
+
+/// A topic and a partition index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PartitionName<'a> {
+    pub topic: &'a str,
+    pub index: i32,
+}
+
+impl<'a> PartitionName<'a> {
+    /// Returns `None` unless `name` has the form `TOPIC-INDEX`. Imported keys need not.
+    pub fn parse(name: &'a str) -> Option<Self> {
+        let (topic, index) = name.rsplit_once('-')?;
+        Some(Self { topic, index: index.parse().ok()? })
+    }
+
+    /// Returns the name that client operations use in incarnation `number` of the topic.
+    pub fn in_incarnation(self, number: u32) -> Key {
+        Key::new(&format!("{}.{number}", self.topic), self.index)
+    }
+
+    /// Returns the name that brokers use, if this one has an incarnation.
+    pub fn original(self) -> Option<Self> {
+        Some(Self { topic: original_topic(self.topic)?, ..self })
+    }
+}
+
+impl fmt::Display for PartitionName<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.topic, self.index)
+    }
+}
+
+/// Returns the topic of `partition`, or the whole name if it has no index.
+pub fn topic_of(partition: &str) -> &str {
+    PartitionName::parse(partition).map_or(partition, |name| name.topic)
+}
+
+/// Returns the name that brokers use for `topic`, if it has an incarnation.
+pub fn original_topic(topic: &str) -> Option<&str> {
+    let (original, number) = topic.rsplit_once('.')?;
+    number.parse::<u32>().is_ok().then_some(original)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn topic_may_contain_both_separators() {
+        let name = PartitionName::parse("eu.orders-v1-12").unwrap();
+        assert_eq!((name.topic, name.index, name.original()), ("eu.orders-v1", 12, None));
+        let recreated = name.in_incarnation(2);
+        assert_eq!(recreated.as_str(), "eu.orders-v1.2-12");
+        assert_eq!(PartitionName::parse(recreated.as_str()).unwrap().original(), Some(name));
+    }
+
+    #[test]
+    fn key_without_an_index_is_its_own_topic() {
+        assert_eq!(["7", "a-b", "a-"].map(topic_of), ["7", "a-b", "a-"]);
+    }
+}
