@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::error::ParseResponseErrorCode;
-use kafka_protocol::messages::broker_registration_request::Listener;
+use kafka_protocol::messages::broker_registration_request::{Feature, Listener};
 use kafka_protocol::messages::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerId, BrokerRegistrationRequest,
 };
 use kafka_protocol::protocol::StrBytes;
+use replication::controller::internal::MIN_ISR;
 use replication::types::BrokerEpoch;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -108,7 +109,15 @@ impl Lifecycle {
                 .with_port(listener.address.port)
                 .with_security_protocol(0)
         });
+        // The controller needs the static minimum to maintain the ELR (R30). The config is
+        // validated, so parsing fails only if the value is too large.
+        let min_isr = self.config.topic_defaults.get(MIN_ISR);
+        let min_isr = min_isr.map_or(1, |value| value.parse().unwrap_or(i16::MAX));
+        let min_isr = Feature::default()
+            .with_name(StrBytes::from_static_str(MIN_ISR))
+            .with_max_supported_version(min_isr);
         BrokerRegistrationRequest::default()
+            .with_features(vec![min_isr])
             .with_broker_id(BrokerId(self.config.node.0))
             .with_cluster_id(StrBytes::from_string(self.config.cluster_id.clone()))
             .with_incarnation_id(incarnation)

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::types::{LeaderEpoch, Offset};
 
 /// A leader epoch and its start offset.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct EpochStart {
     pub epoch: LeaderEpoch,
     /// The offset of the epoch's first record, which may not have been appended yet.
@@ -18,7 +18,7 @@ pub struct EpochStart {
 }
 
 /// An epoch and its end offset (R22).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct EpochEnd {
     /// The largest known epoch that does not exceed the requested one.
     pub epoch: LeaderEpoch,
@@ -28,7 +28,7 @@ pub struct EpochEnd {
 
 /// Epoch start offsets, strictly increasing in both epoch and offset. Only the last epoch may be
 /// empty.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LeaderEpochCache {
     entries: Vec<EpochStart>,
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use replication::controller::internal::clear_stale_elrs;
 use replication::controller::sessions::Sessions;
 use replication::controller::{ClusterState, election, fencing};
 use replication::metadata::settings::Defaults;
@@ -135,7 +136,7 @@ impl Active {
         let mut imbalance = interval_at(Instant::now() + check, check);
         let leaderless_check = self.settings.leaderless_check;
         let mut leaderless = interval_at(Instant::now() + leaderless_check, leaderless_check);
-        if !self.bootstrap_features().await {
+        if !self.activate().await {
             return Lost::Leadership;
         }
         loop {
@@ -172,13 +173,15 @@ impl Active {
         self.settings.cluster_state(image)
     }
 
-    /// Writes a new cluster's feature records. Returns false if the write fails.
-    async fn bootstrap_features(&mut self) -> bool {
+    /// Writes a new cluster's feature records and clears stale ELRs. Returns false if the write
+    /// fails.
+    async fn activate(&mut self) -> bool {
         let image = self.image();
-        let records = replication::controller::features::first(
+        let mut records = replication::controller::features::first(
             &image.0,
             self.settings.eligible_leader_replicas,
         );
+        records.extend(clear_stale_elrs(self.cluster_state(&image.0)));
         self.write(Batch { records, complete: Vec::new() }).await
     }
 

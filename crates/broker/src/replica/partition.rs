@@ -219,6 +219,7 @@ impl Partition {
         let epoch = assignment.leader_epoch;
         let effects = match &mut state.role {
             Role::Leader(leader) if leader.leader_epoch() == epoch => {
+                leader.set_settings(state.settings.replication);
                 leader.assigned(assignment, now, &*state.brokers)
             }
             role => {
@@ -294,13 +295,13 @@ impl Partition {
         }
     }
 
+    /// Stores the topic's config. A leader adopts its replication settings in [`Self::lead`],
+    /// together with the ISR of the same image. With a lowered minimum and an outdated ISR, it could
+    /// commit records that the ELR lacks (R30).
     pub(super) fn set_settings(&self, settings: TopicSettings) {
         let mut guard = self.lock();
         let state = &mut *guard;
         state.store.set_settings(settings.log.clone());
-        if let Role::Leader(leader) = &mut state.role {
-            leader.set_settings(settings.replication);
-        }
         state.settings = settings;
     }
 

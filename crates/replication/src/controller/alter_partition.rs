@@ -53,22 +53,33 @@ pub fn alter(
     for requested in requested {
         // Each change is validated against the result of the previous ones.
         let now = ClusterState { image: &image, ..cluster };
-        let outcome =
-            validate(now, broker, requested, version).map(|state| take(now, state, requested));
-        outcomes.push((
-            requested.id,
-            outcome.map(|(state, record)| {
-                if let Some(record) = record {
-                    // This cannot fail, because the record was built from this image. Partition
-                    // changes do not use the log index, so pass 0.
-                    let _ = image.apply(0, &record);
-                    records.push(record);
-                }
-                state
-            }),
-        ));
+        let (outcome, record) = match validate(now, broker, requested, version) {
+            Ok(state) => {
+                let (state, record) = take(now, state, requested);
+                (Ok(state), record)
+            }
+            Err(error) => {
+                let record = invalidate_copies(requested.id, error.kind);
+                (Err(error), record)
+            }
+        };
+        if let Some(record) = record {
+            // This cannot fail, because the record was built from this image. Partition changes do
+            // not use the log index, so pass 0.
+            let _ = image.apply(0, &record);
+            records.push(record);
+        }
+        outcomes.push((requested.id, outcome));
     }
     Ok((records, outcomes))
+}
+
+/// R36: bumps the partition epoch after a rejection that makes the leader abandon its proposal
+/// (R15). A delayed copy of the request could otherwise succeed once the replica is eligible again,
+/// although the leader has committed records without it.
+fn invalidate_copies(id: PartitionId, rejection: ErrorKind) -> Option<Record> {
+    matches!(rejection, ErrorKind::IneligibleReplica | ErrorKind::OperationNotAttempted)
+        .then(|| Record::partition_epoch_bump(id))
 }
 
 /// Runs the R35 checks in order, then R36, and returns the first error.
@@ -363,5 +374,29 @@ mod tests {
             .map(|(_, outcome)| outcome.err().map(|error| error.kind))
             .collect();
         assert_eq!(kinds, [None, Some(ErrorKind::InvalidUpdateVersion)]);
+    }
+
+    #[test]
+    fn r36_delayed_copy_of_a_rejected_expansion_is_rejected() {
+        let mut cluster = Cluster::of(2).with_topic("t", &[&[1, 2]]);
+        cluster.fence(2);
+        let expansion = |cluster: &Cluster| IsrChangeRequest {
+            id: cluster.id("t", 0),
+            leader_epoch: cluster.partition("t", 0).leader_epoch,
+            partition_epoch: cluster.partition("t", 0).partition_epoch,
+            isr: [1, 2].map(|id| (NodeId(id), cluster.epoch(id))).into(),
+            recovery: Recovery::Recovered,
+        };
+        let send = |request, cluster: &mut Cluster| {
+            let (records, mut outcomes) =
+                alter(cluster.state(), NodeId(1), cluster.epoch(1), &[request], 3).unwrap();
+            cluster.apply(&records);
+            (records.len(), outcomes.remove(0).1.err().map(|error| error.kind))
+        };
+        let copy = expansion(&cluster);
+        assert_eq!(send(copy.clone(), &mut cluster), (1, Some(ErrorKind::IneligibleReplica)));
+        cluster.unfence(2);
+        assert_eq!(send(copy, &mut cluster), (0, Some(ErrorKind::InvalidUpdateVersion)));
+        assert_eq!(send(expansion(&cluster), &mut cluster), (1, None));
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::controller::{ClusterState, ControllerError, ErrorKind, features};
-use crate::metadata::settings::{effective_flag, effective_number};
+use crate::controller::{ClusterState, ControllerError, ErrorKind, features, min_isr};
+use crate::metadata::settings::effective_flag;
 use crate::metadata::{PartitionChange, PartitionState, Record};
 use crate::types::{NodeId, PartitionId, Recovery};
 
@@ -99,9 +99,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         });
         let mut isr = self.isr.clone().unwrap_or_else(|| state.isr.clone());
         let with_elr = features::has_elr(cluster.image);
-        let min_isr =
-            effective_number(cluster.image, cluster.defaults, None, topic, "min.insync.replicas");
-        let min_isr = usize::try_from(min_isr).unwrap_or(1).min(replicas.len());
+        let min_isr = min_isr::of_partition(cluster, topic, &replicas);
         let (mut elr, mut last_known) = self.elr(&replicas, &isr, min_isr, with_elr);
         let elected = self.elect(cluster, election, &replicas, &isr, (&elr, &last_known));
         let mut recovery = self.recovery.unwrap_or(state.recovery);
@@ -111,6 +109,10 @@ impl<'a> PartitionChangeBuilder<'a> {
                 ElectionKind::FromElr => {
                     isr = vec![id];
                     elr.retain(|member| *member != id);
+                    if isr.len() >= min_isr {
+                        // The new leader commits records that the other members will lack.
+                        elr.clear();
+                    }
                     last_known.clear();
                 }
                 ElectionKind::Uncleanly => {

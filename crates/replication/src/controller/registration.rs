@@ -40,12 +40,17 @@ pub fn register(
         }
         let unclean = previous != known.epoch;
         records.extend(fencing::leave_isrs(cluster, requested.id, Leaving { unclean }));
+    } else {
+        // Earlier releases left an unregistered broker in its ELRs.
+        records.extend(fencing::leave_isrs(cluster, requested.id, Leaving { unclean: true }));
     }
     records.push(Record::RegisterBroker(requested));
     Ok(records)
 }
 
 /// Unregisters a broker. A broker that is still running will register again.
+///
+/// R30: it leaves every ELR, because without its broker epoch a clean shutdown cannot be verified.
 ///
 /// # Errors
 /// `BROKER_ID_NOT_REGISTERED`.
@@ -54,7 +59,7 @@ pub fn unregister(cluster: ClusterState<'_>, id: NodeId) -> Result<Vec<Record>, 
         let reason = format!("broker {id} is not registered");
         ControllerError::new(ErrorKind::BrokerIdNotRegistered, reason)
     })?;
-    let mut records = fencing::fence(cluster, id);
+    let mut records = fencing::leave_isrs(cluster, id, Leaving { unclean: true });
     records.push(Record::UnregisterBroker { id, epoch: known.epoch });
     Ok(records)
 }
@@ -185,5 +190,30 @@ mod tests {
         let mut cluster = Cluster::of(2).with_topic("t", &[&[1, 2]]);
         cluster.restart_uncleanly(1);
         assert_eq!(cluster.partition("t", 0).leader, Some(NodeId(2)));
+    }
+
+    fn with_brokers_2_and_3_in_elr() -> Cluster {
+        let mut cluster = Cluster::of(3).with_elr().with_topic("t", &[&[1, 2, 3]]);
+        cluster.set("t", "min.insync.replicas", "3");
+        cluster.fence(2);
+        cluster.fence(3);
+        cluster
+    }
+
+    #[test]
+    fn r30_unregistered_broker_is_not_eligible() {
+        let mut cluster = with_brokers_2_and_3_in_elr();
+        for id in [2, 1] {
+            cluster.apply(&unregister(cluster.state(), NodeId(id)).unwrap());
+            assert_eq!(cluster.partition("t", 0).elr, [NodeId(3)]);
+        }
+    }
+
+    #[test]
+    fn unknown_broker_leaves_the_elr_when_it_registers() {
+        let mut cluster = with_brokers_2_and_3_in_elr();
+        cluster.apply(&[Record::UnregisterBroker { id: NodeId(2), epoch: cluster.epoch(2) }]);
+        cluster.restart_uncleanly(2);
+        assert_eq!(cluster.partition("t", 0).elr, [NodeId(3)]);
     }
 }

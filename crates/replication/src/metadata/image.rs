@@ -13,7 +13,7 @@ use crate::types::{
 };
 
 /// A registered broker.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Broker {
     pub id: NodeId,
     /// The broker epoch: the log index of the registration.
@@ -44,7 +44,7 @@ impl Broker {
 }
 
 /// The committed state of a partition.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct PartitionState {
     /// Assigned replicas, preferred leader first.
     pub replicas: Vec<NodeId>,
@@ -99,7 +99,7 @@ impl PartitionState {
     }
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Topic {
     pub id: TopicId,
     pub name: String,
@@ -120,7 +120,7 @@ pub enum Refused {
 }
 
 /// The state built by replaying the metadata log. Cheap to clone: topics are copy-on-write.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Image {
     brokers: BTreeMap<NodeId, Broker>,
     #[serde(with = "shared_topics")]

@@ -8,7 +8,7 @@ use crate::metadata::PartitionState;
 use crate::types::{BrokerEpoch, NodeId, PartitionId, Recovery, TopicId};
 
 /// A named address of a broker.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Listener {
     /// The listener name, such as `CLIENT` or `BROKER`.
     pub name: String,
@@ -161,6 +161,12 @@ pub enum Record {
 }
 
 impl Record {
+    /// Returns a change that only bumps the partition epoch, which invalidates every AlterPartition
+    /// request that is based on earlier metadata (R35).
+    pub(crate) fn partition_epoch_bump(id: PartitionId) -> Self {
+        Self::ChangePartition { id, change: PartitionChange::default() }
+    }
+
     /// Returns true if this record registers a broker, so that the index of its entry becomes a
     /// broker epoch.
     pub const fn is_registration(&self) -> bool {

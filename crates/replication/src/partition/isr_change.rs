@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, Recovery};
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ProposalKind {
     Expand(NodeId),
     Shrink(BTreeSet<NodeId>),
 }
 
 /// An ISR change to send to the controller.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct IsrProposal {
     pub kind: ProposalKind,
     pub leader_epoch: LeaderEpoch,
@@ -26,7 +26,7 @@ pub struct IsrProposal {
 }
 
 /// A successful `AlterPartition` response.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AlterPartitionOk {
     pub leader_epoch: LeaderEpoch,
     /// The new partition epoch.
@@ -37,7 +37,7 @@ pub struct AlterPartitionOk {
 }
 
 /// The `AlterPartition` errors that the rules distinguish.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum AlterPartitionError {
     /// `UNKNOWN_TOPIC_OR_PARTITION` (R14).
     UnknownTopicOrPartition,

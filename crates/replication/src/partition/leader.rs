@@ -38,7 +38,7 @@ impl From<&PartitionState> for Assignment {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Settings {
     /// `replica.lag.time.max.ms`.
     pub lag_max_ms: u64,
@@ -117,7 +117,7 @@ pub struct FollowerSnapshot {
 
 /// The leader of a partition.
 #[expect(clippy::struct_field_names, reason = "`leader_epoch` is Kafka's term")]
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Leader {
     me: NodeId,
     leader_epoch: LeaderEpoch,

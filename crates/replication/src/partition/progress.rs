@@ -2,7 +2,7 @@
 
 use crate::types::{BrokerEpoch, Millis, Offset};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FollowerProgress {
     /// Log end offset, or `None` before the first fetch from this leader.
     pub log_end: Option<Offset>,

@@ -50,7 +50,20 @@ fn raised_min_isr_applies_immediately() {
     let mut settings = leader.partition.lock().settings.clone();
     settings.replication.min_insync_replicas = 2;
     leader.partition.set_settings(settings);
+    leader.partition.lead(assignment(1, &[1]));
     assert_eq!(append(&leader, 1), Err(ResponseError::NotEnoughReplicas));
+}
+
+#[test]
+fn lowered_min_isr_applies_only_with_the_isr_of_the_same_image() {
+    let leader = new(1);
+    let lowered = leader.partition.lock().settings.clone();
+    leader.partition.lock().settings.replication.min_insync_replicas = 2;
+    leader.partition.lead(assignment(1, &[1]));
+    leader.partition.set_settings(lowered);
+    assert_eq!(append(&leader, 1), Err(ResponseError::NotEnoughReplicas));
+    leader.partition.lead(assignment(1, &[1]));
+    assert_eq!(append(&leader, 1), Ok(Offset(0)));
 }
 
 #[test]

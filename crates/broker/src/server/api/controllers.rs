@@ -16,6 +16,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use replication::controller::alter_partition::{self, IsrChangeRequest};
 use replication::controller::heartbeat::{self, Heartbeat};
+use replication::controller::internal::{MIN_ISR, with_static_min_isr};
 use replication::controller::{producer_ids as ids, registration};
 use replication::metadata::{BrokerRegistration, Listener};
 use replication::types::{
@@ -116,6 +117,8 @@ async fn try_register(
         rack: request.rack.as_ref().map(ToString::to_string),
     };
     let previous = BrokerEpoch(request.previous_broker_epoch);
+    let min_isr = request.features.iter().find(|feature| feature.name.as_str() == MIN_ISR);
+    let min_isr = min_isr.map(|feature| feature.max_supported_version);
     let (decided, index) = controller
         .decide(move |deciding| {
             match registration::register(
@@ -126,6 +129,7 @@ async fn try_register(
                 deciding.now,
             ) {
                 Ok(records) => {
+                    let records = with_static_min_isr(deciding.cluster, id, min_isr, records);
                     deciding.volatile.sessions.contact(id, deciding.now);
                     // This incarnation is already registered and keeps its epoch.
                     let known = records
