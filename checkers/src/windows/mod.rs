@@ -8,11 +8,13 @@
 //! |---|---|
 //! | `window.rs` | the events of one window |
 //! | `splitter.rs` | assigns events to windows, and carries state between them |
+//! | `sent_values.rs` | the values that earlier windows sent |
 //! | `tail.rs` | an index of the final reads |
 //! | `totals.rs` | statistics of the whole history |
 //! | `merge.rs` | combines the windows' verdicts |
 
 mod merge;
+mod sent_values;
 mod splitter;
 mod tail;
 #[cfg(test)]
@@ -55,7 +57,7 @@ pub struct CheckedWindow {
 }
 
 /// Checks an uncompressed history of single-record sends and polls, without faults, transactions
-/// or offset commits. Each partition's values must count from 0 to its closing write. `visit`
+/// or offset commits. Memory is bounded if each partition's values count up without gaps. `visit`
 /// receives each window.
 ///
 /// # Errors
@@ -81,15 +83,18 @@ pub fn check_in_windows(
         }
         let is_last = position >= tail.start;
         if is_last {
-            for event in tail.sends.iter().chain(&tail.mismatches) {
+            for event in &tail.unshared {
                 splitter.add(event.clone(), &mut window, &mut totals)?;
             }
             splitter.add_open_sends(&mut window)?;
         } else {
             tail.add_closing_writes(&mut window)?;
         }
-        tail.add_final_reads(&mut input, &mut window)?;
-        window.add_other_sends(|key, value| tail.was_sent(key, value))?;
+        let sent = &splitter.sent;
+        window.add_other_sends(|key, value| sent.contains(key, value, value))?;
+        tail.add_final_reads(&mut input, &mut window, is_last.then_some(sent))?;
+        // A later window may send a value of the final reads. The last one reports it if none did.
+        window.add_other_sends(|key, value| !is_last || sent.contains(key, value, value))?;
         let checked = check(window)?;
         visit(&checked)?;
         merge::add_window(&mut verdict, checked.verdict, &checked.origins, is_last);

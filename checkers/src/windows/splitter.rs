@@ -8,6 +8,7 @@ use std::rc::Rc;
 use history::internal::ObserverKind;
 use history::{Draft, Event, Function, Key, Kind, PROMISE, Process, RUN_CONFIG, SYSTEM, Value};
 
+use super::sent_values::SentValues;
 use super::totals::Totals;
 use super::window::{Window, field, is_record_check, polled, send_of, with_records};
 
@@ -41,6 +42,7 @@ pub(super) struct Splitter {
     consumers: BTreeMap<Process, Consumer>,
     highest: BTreeMap<Key, Rc<Acknowledged>>,
     inversion: Option<Window>,
+    pub(super) sent: SentValues,
 }
 
 impl Splitter {
@@ -78,6 +80,9 @@ impl Splitter {
         }
         if event.body.kind == Kind::Invoke {
             totals.invoked(&event);
+            if let Some(send) = send_of(&event) {
+                self.sent.insert(send.key, send.value);
+            }
             let must_follow = send_of(&event).and_then(|send| self.highest.get(send.key)).cloned();
             self.in_flight.insert(process, InFlight { invocation: event, must_follow });
             return Ok(());

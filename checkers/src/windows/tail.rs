@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use history::{Event, Function, Key, Kind, Pair, Process};
 
+use super::sent_values::SentValues;
 use super::window::{Window, is_record_check, polled, read_event, send_of, with_records};
 
 const MAX_BLOCKS: u64 = 1024;
@@ -19,6 +20,10 @@ struct Span {
 
 impl Span {
     const EMPTY: Self = Self { min: i64::MAX, max: i64::MIN };
+
+    const fn of(number: i64) -> Self {
+        Self { min: number, max: number }
+    }
 
     fn include(&mut self, number: i64) {
         *self = Self { min: self.min.min(number), max: self.max.max(number) };
@@ -34,6 +39,7 @@ struct Block {
     bytes: Range<u64>,
     /// The spans of the polled offsets and values, by partition.
     spans: BTreeMap<Key, [Span; 2]>,
+    has_failed_poll: bool,
 }
 
 #[derive(Default)]
@@ -43,15 +49,12 @@ pub(super) struct Tail {
     /// The number of events in the whole history.
     pub(super) events: u64,
     pub(super) end_ns: u64,
-    /// The invocations and completions of the closing writes.
-    pub(super) sends: Vec<Event>,
-    /// The final reads' altered records, which only the last window counts.
-    pub(super) mismatches: Vec<Event>,
+    /// What only the last window counts: the closing writes, the altered records, and all other
+    /// operations except those of the final readers.
+    pub(super) unshared: Vec<Event>,
     /// Other observer events and the readers' assignments, which every window needs.
     shared: Vec<Event>,
     readers: BTreeSet<Process>,
-    /// The value of the last closing write to each partition.
-    last_values: BTreeMap<Key, i64>,
     blocks: Vec<Block>,
 }
 
@@ -68,7 +71,7 @@ impl Tail {
         let block_bytes = (len - tail.start).div_ceil(MAX_BLOCKS);
         let (mut position, mut line) = (tail.start, Vec::new());
         while position < len {
-            let (start, mut spans) = (position, BTreeMap::new());
+            let (start, mut spans, mut has_failed_poll) = (position, BTreeMap::new(), false);
             while position < len.min(start + block_bytes) {
                 let event = read_event(input, &mut line)?;
                 position += line.len() as u64;
@@ -79,9 +82,10 @@ impl Tail {
                         values.include(*value);
                     }
                 }
+                has_failed_poll |= is_failed_poll(&event);
                 tail.keep(event);
             }
-            tail.blocks.push(Block { bytes: start..position, spans });
+            tail.blocks.push(Block { bytes: start..position, spans, has_failed_poll });
         }
         Ok(tail)
     }
@@ -89,29 +93,25 @@ impl Tail {
     fn keep(&mut self, event: Event) {
         (self.events, self.end_ns) = (event.index + 1, event.time_ns);
         let process = event.body.process;
-        if event.body.function == Function::Assign && event.body.kind == Kind::Invoke {
+        // The workload has stopped, so only the final readers start these.
+        if matches!(event.body.function, Function::Assign | Function::Poll)
+            && event.body.kind == Kind::Invoke
+        {
             self.readers.insert(process);
         }
-        if let Some(send) = send_of(&event).filter(|_| event.body.kind == Kind::Invoke) {
-            self.last_values.insert(send.key.clone(), send.value);
+        let is_client = matches!(process, Process::Client(_));
+        if is_record_check(&event, "mismatch") || (is_client && !self.readers.contains(&process)) {
+            self.unshared.push(event);
+        } else if event.body.function != Function::Poll {
+            self.shared.push(event);
         }
-        match event.body.function {
-            _ if is_record_check(&event, "mismatch") => self.mismatches.push(event),
-            _ if !matches!(process, Process::Client(_)) => self.shared.push(event),
-            Function::Send => self.sends.push(event),
-            Function::Assign if self.readers.contains(&process) => self.shared.push(event),
-            _ => {}
-        }
-    }
-
-    pub(super) fn was_sent(&self, key: &Key, value: i64) -> bool {
-        self.last_values.get(key).is_some_and(|last| (0..=*last).contains(&value))
     }
 
     /// Adds the closing writes without their completions. Reading one proves that a final read went
     /// past the window's records, but only the last window counts them as acknowledged.
     pub(super) fn add_closing_writes(&self, window: &mut Window) -> io::Result<()> {
-        for send in self.sends.iter().filter(|send| send.body.kind == Kind::Invoke) {
+        let sends = self.unshared.iter().filter(|event| send_of(event).is_some());
+        for send in sends.filter(|send| send.body.kind == Kind::Invoke) {
             window.mention(send);
             window.push_open_send(send.clone())?;
         }
@@ -121,48 +121,60 @@ impl Tail {
     /// Adds the final reads, reduced to the offsets and values that the window mentions and the
     /// last record of each partition. Checkers order only the offsets that occur in a history, so
     /// the omitted records do not look skipped.
+    ///
+    /// The last window passes `all_sent`, and also receives what no window mentions: the values
+    /// that were never sent, and the polls that failed.
     pub(super) fn add_final_reads(
         &self,
         input: &mut (impl BufRead + Seek),
         window: &mut Window,
+        all_sent: Option<&SentValues>,
     ) -> io::Result<()> {
         self.shared.iter().try_for_each(|event| window.push(event))?;
         let mut wanted = std::mem::take(&mut window.mentions);
         for (key, mentions) in &mut wanted {
             let spans = self.blocks.iter().filter_map(|block| block.spans.get(key));
-            // No window mentions a value that was never sent.
-            let extremes = spans.clone().flat_map(|[_, values]| [values.min, values.max]);
-            mentions.values.extend(extremes.filter(|value| !self.was_sent(key, *value)));
             mentions.offsets.extend(spans.map(|[offsets, _]| offsets.max).max());
             mentions.offsets.sort_unstable();
             mentions.values.sort_unstable();
         }
-        let overlaps = |(key, [offsets, values]): (&Key, &[Span; 2])| {
-            let mentions = wanted.get(key);
-            mentions.is_some_and(|it| {
-                offsets.contains_any(&it.offsets) || values.contains_any(&it.values)
-            })
+        let is_wanted = |key: &Key, [offsets, values]: [Span; 2]| {
+            all_sent.is_some_and(|sent| !sent.contains(key, values.min, values.max))
+                || wanted.get(key).is_some_and(|it| {
+                    offsets.contains_any(&it.offsets) || values.contains_any(&it.values)
+                })
         };
         let reduce = |(key, records): (&Key, &Vec<Pair>)| {
-            let (mentions, mut records) = (wanted.get(key)?, records.clone());
-            records.retain(|(offset, value)| {
-                mentions.offsets.binary_search(offset).is_ok()
-                    || mentions.values.binary_search(value).is_ok()
-            });
+            let mut records = records.clone();
+            records.retain(|(offset, value)| is_wanted(key, [Span::of(*offset), Span::of(*value)]));
             (!records.is_empty()).then(|| (key.clone(), records))
         };
+        let is_last = all_sent.is_some();
+        let blocks = self.blocks.iter().filter(|block| {
+            (is_last && block.has_failed_poll)
+                || block.spans.iter().any(|(key, spans)| is_wanted(key, *spans))
+        });
         let mut line = Vec::new();
-        for block in self.blocks.iter().filter(|block| block.spans.iter().any(overlaps)) {
+        for block in blocks {
             let mut position = input.seek(SeekFrom::Start(block.bytes.start))?;
             while position < block.bytes.end {
                 let event = read_event(input, &mut line)?;
                 position += line.len() as u64;
+                if !self.readers.contains(&event.body.process) {
+                    continue;
+                }
                 let records: BTreeMap<_, _> = polled(&event).filter_map(reduce).collect();
-                if !records.is_empty() && self.readers.contains(&event.body.process) {
+                if is_last && is_failed_poll(&event) {
+                    window.push_with_invocation(&event)?;
+                } else if !records.is_empty() {
                     window.push_with_invocation(&with_records(&event, records))?;
                 }
             }
         }
         Ok(())
     }
+}
+
+fn is_failed_poll(event: &Event) -> bool {
+    event.body.function == Function::Poll && matches!(event.body.kind, Kind::Fail | Kind::Info)
 }

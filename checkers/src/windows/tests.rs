@@ -258,3 +258,103 @@ fn window_size_does_not_depend_on_history_length() {
     let [short, long] = [200, 2_000].map(|sends| verdicts(Incident::None, sends, 0, 10_000).2);
     assert!(long < short * 5 / 4, "{short} and {long} bytes");
 }
+
+/// Returns every copy of `value` in which one number differs, or one record is missing, repeated
+/// or out of order.
+fn variants(value: &Value) -> Vec<Value> {
+    let mut all = Vec::new();
+    let mut push = |edit: &dyn Fn(&mut Value)| {
+        let mut copy = value.clone();
+        edit(&mut copy);
+        all.push(copy);
+    };
+    match value {
+        Value::Number(number) => {
+            for delta in [-1, 1, 100] {
+                push(&|copy| *copy = json!(number.as_i64().unwrap() + delta));
+            }
+        }
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                for variant in variants(field) {
+                    push(&|copy| copy[name] = variant.clone());
+                }
+            }
+        }
+        Value::Array(items) => {
+            for (at, item) in items.iter().enumerate() {
+                for variant in variants(item) {
+                    push(&|copy| copy[at] = variant.clone());
+                }
+                if item[0].is_number() {
+                    push(&|copy| drop(copy.as_array_mut().unwrap().remove(at)));
+                    push(&|copy| copy.as_array_mut().unwrap().insert(at, item.clone()));
+                    push(&|copy| copy.as_array_mut().unwrap().swap(at, (at + 1) % items.len()));
+                }
+            }
+        }
+        _ => {}
+    }
+    all
+}
+
+/// Returns the mutants of the completion or observation at `at`. Each is a list of events that
+/// replace those with the same index.
+fn mutants(events: &[Value], at: usize) -> Vec<Vec<Value>> {
+    let with = |at: usize, fields: Value| {
+        let mut event = events[at].clone();
+        event.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+        event
+    };
+    let remove = |at| with(at, json!({ "process": "observer", "type": "info", "f": "custom.x" }));
+    let values = variants(&events[at]["value"]).into_iter();
+    let mut all: Vec<_> = values.map(|value| vec![with(at, json!({ "value": value }))]).collect();
+    let is_invocation =
+        |it: &Value| it["process"] == events[at]["process"] && it["type"] == "invoke";
+    let Some(invoked) = events[..at].iter().rposition(is_invocation) else {
+        all.push(vec![remove(at)]);
+        return all;
+    };
+    all.extend([vec![remove(invoked), remove(at)], vec![remove(at)]]);
+    for error in ["timed-out", "bad-message", "offset-out-of-range", "from-a-later-release"] {
+        let value = &events[invoked]["value"];
+        let failure =
+            |kind| vec![with(at, json!({ "type": kind, "error": error, "value": value }))];
+        all.extend(["fail", "info"].map(failure));
+    }
+    all
+}
+
+#[test]
+fn windowed_and_whole_verdicts_agree_on_every_mutant() {
+    let mut model = Model::default();
+    model.observe("run-config", &json!({ "acks": "all" }));
+    model.workload(Incident::None, 13, &mut ChaCha8Rng::seed_from_u64(0));
+    let tail_index = model.lines.len() as u64;
+    model.tail(Incident::None, 13);
+    model.poll(1, 0, &json!([]));
+    let events: Vec<Value> = model.lines.iter().map(|line| line.parse().unwrap()).collect();
+    let positions = (1..events.len()).filter(|at| events[*at]["type"] != "invoke");
+    let (mut invalid, mut disagreements) = (0, Vec::new());
+    let sizes = [700, 1_500, 2_500].into_iter().cycle();
+    for (mutant, window_bytes) in positions.flat_map(|at| mutants(&events, at)).zip(sizes) {
+        let mut lines = model.lines.clone();
+        for event in &mutant {
+            lines[usize::try_from(event["index"].as_u64().unwrap()).unwrap()] =
+                format!("{event}\n");
+        }
+        let text = lines.concat();
+        // Some mutants are malformed.
+        let Ok(whole) = crate::check(text.as_bytes()) else { continue };
+        invalid += usize::from(whole.valid == Validity::False);
+        let windowing = Windowing { tail_index, window_bytes };
+        let windowed = check_in_windows(Cursor::new(&text), windowing, |_| Ok(())).unwrap();
+        if windowed.valid != whole.valid {
+            let [whole, windowed] = [&whole, &windowed].map(Verdict::headline);
+            let mutant = json!(mutant);
+            disagreements.push(format!("{whole}; in {window_bytes} bytes {windowed}: {mutant}"));
+        }
+    }
+    assert!(disagreements.is_empty(), "{}", disagreements.join("\n"));
+    assert!(invalid > 200, "only {invalid} mutants are invalid");
+}

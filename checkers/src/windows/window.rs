@@ -24,8 +24,8 @@ pub(super) struct Window {
     /// The original index of each event, and its text after that index.
     lines: Vec<(u64, Range<usize>)>,
     pub(super) mentions: BTreeMap<Key, Mentions>,
-    /// The values in the window by partition, and whether it has their sends.
-    has_send: BTreeMap<Key, BTreeMap<i64, bool>>,
+    /// The values in the window by partition, and whether their sends were added or ruled out.
+    is_resolved: BTreeMap<Key, BTreeMap<i64, bool>>,
     /// The index and time of the earliest event.
     first: Option<(u64, u64)>,
 }
@@ -40,10 +40,10 @@ impl Window {
         self.lines.push((event.index, start + comma..self.text.len()));
         self.first = self.first.into_iter().chain([(event.index, event.time_ns)]).min();
         if let Some(send) = send_of(event) {
-            self.has_send.entry(send.key.clone()).or_default().insert(send.value, true);
+            self.is_resolved.entry(send.key.clone()).or_default().insert(send.value, true);
         }
         for (key, records) in polled(event) {
-            let values = self.has_send.entry(key.clone()).or_default();
+            let values = self.is_resolved.entry(key.clone()).or_default();
             for (_, value) in records {
                 values.entry(*value).or_default();
             }
@@ -58,21 +58,24 @@ impl Window {
     }
 
     /// Adds a send for each polled value that another window sent, which would otherwise be a
-    /// `no-writer` anomaly. It spans the whole window, so it implies no order.
+    /// `no-writer` anomaly. It spans the whole window, so it implies no order. Each call considers
+    /// only the values that are new since the last one.
     pub(super) fn add_other_sends(
         &mut self,
         was_sent: impl Fn(&Key, i64) -> bool,
     ) -> io::Result<()> {
         let (index, time_ns) = self.first.unwrap_or_default();
-        for (key, values) in std::mem::take(&mut self.has_send) {
-            for (value, has_send) in values {
-                if !has_send && was_sent(&key, value) {
+        let mut all = std::mem::take(&mut self.is_resolved);
+        for (key, values) in &mut all {
+            for (&value, is_resolved) in values {
+                if !std::mem::replace(is_resolved, true) && was_sent(key, value) {
                     let value = Value::Ops(vec![MicroOp::Send { key: key.clone(), value }]);
                     let body = Draft::new(Process::Client(0), Kind::Invoke, Function::Send, value);
                     self.push_open_send(Event { index, time_ns, body })?;
                 }
             }
         }
+        self.is_resolved = all;
         Ok(())
     }
 
@@ -157,7 +160,9 @@ pub(super) fn polled(event: &Event) -> impl Iterator<Item = (&Key, &Vec<Pair>)> 
 /// Returns a copy of the completion `poll` that returns only `records`.
 pub(super) fn with_records(poll: &Event, records: BTreeMap<Key, Vec<Pair>>) -> Event {
     let value = Value::Ops(vec![MicroOp::Polled(records)]);
-    Event { body: Draft::new(poll.body.process, Kind::Ok, Function::Poll, value), ..*poll }
+    // Only a successful poll reads a record back.
+    let kind = if poll.body.kind == Kind::Ok { Kind::Ok } else { Kind::Fail };
+    Event { body: Draft::new(poll.body.process, kind, Function::Poll, value), ..*poll }
 }
 
 /// Reads the next line into `line` and parses it.
