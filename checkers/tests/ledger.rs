@@ -301,3 +301,13 @@ fn compaction_of_one_topic_does_not_excuse_a_loss_in_another() {
     assert_eq!(states("t"), (True, [2, 1, 0, 0]));
     assert_eq!(states("u"), (False, [2, 0, 1, 0]));
 }
+
+#[test]
+fn leader_must_not_exclude_records_even_if_they_return() {
+    let excluded = |ms: u64| native(json!({"retention": {"ms": ms}})).fault().bounds(2..3, &[]);
+    let broken = |script: Script| script.verdict().broken().collect::<Vec<_>>().join(", ");
+    let returns = |ms| broken(excluded(ms).close().bounds(0..3, &[]).read(&[0, 1, 2]));
+    assert_eq!(returns(60_000), "wrong-deletion");
+    assert_eq!(returns(5_000), "");
+    assert!(!broken(excluded(60_000).close().read(&[2])).contains("wrong-deletion"), "it is lost");
+}

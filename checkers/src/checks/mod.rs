@@ -78,6 +78,7 @@ const CHECKERS: &[&Checker] = &[
     &replication::replica_state::CHECKER,
     &visibility::committed_prefix::CHECKER,
     &durability::final_ends::HIGH_WATERMARK,
+    &durability::log_start::CHECKER,
     &durability::final_ends::LOG_START,
     &durability::final_ends::LOG_END,
     &replication::leader_epoch_caches::CHECKER,

@@ -190,9 +190,8 @@ anomalies! {
         /// In the `log` workload, compaction removed a key's latest value, or a tombstone before
         /// `delete.retention.ms`; or a deleted key reappeared although tombstones are retained.
         WrongCompaction = "wrong-compaction",
-        /// A replica's log on disk starts higher than any permission allows. In the `log` workload,
-        /// the log start offset is higher than DeleteRecords or `retention.ms` permits, or expired
-        /// records are not deleted.
+        /// A leader's log, or a replica's log on disk, starts higher than any permission allows. In
+        /// the `log` workload, also expired records that are not deleted.
         WrongDeletion = "wrong-deletion",
         /// A commit took effect although it was requested after another producer had taken over the
         /// transactional id. Allowed if a fenced producer's record was appended but never became

@@ -5,6 +5,7 @@
 //! The other checks find records that one replica lacked, although consumers could read them back.
 
 pub(super) mod final_ends;
+pub(super) mod log_start;
 pub(super) mod log_workload;
 pub(super) mod lost_write;
 mod tally;

@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use history::{History, KeyLog, Operation, Sent};
+use history::{At, History, KeyLog, Operation, Sent};
 
 use crate::model::survival::compaction::compactable;
 use crate::permissions::{Act, Permission, Permissions, Size, Skew, Subject, due_ns};
@@ -35,6 +35,15 @@ impl PrefixBound {
             && time_ns <= self.until_ns
             && !self.blind.iter().any(|(from_ns, to_ns)| (*from_ns..=*to_ns).contains(&time_ns))
     }
+}
+
+/// A log start offset that a leader reported in the event at `index`.
+#[derive(Clone, Debug)]
+pub(crate) struct LogStart {
+    pub(crate) offset: i64,
+    pub(crate) index: u64,
+    pub(crate) time_ns: u64,
+    pub(crate) leader: String,
 }
 
 /// The properties of a record that decide whether it may be removed.
@@ -69,6 +78,8 @@ pub(crate) struct Removal {
     /// See [`compactable`].
     compactable: BTreeMap<u32, u64>,
     pub(crate) topic_deletion: Option<Arc<Permission>>,
+    /// Each log start offset that is higher than all earlier ones, in order.
+    pub(crate) leader_starts: Vec<LogStart>,
 }
 
 impl Removal {
@@ -167,6 +178,7 @@ pub(crate) struct Removals<'a> {
     history: &'a History,
     /// The highest log start offset that a replica of each probed partition reported.
     probed_starts: BTreeMap<&'a str, i64>,
+    leader_starts: BTreeMap<&'a str, Vec<LogStart>>,
 }
 
 impl<'a> Removals<'a> {
@@ -181,7 +193,7 @@ impl<'a> Removals<'a> {
         }
         let named = history.probed.iter().zip(starts);
         let probed_starts = named.filter_map(|(name, start)| Some((name, start?))).collect();
-        Self { history, probed_starts }
+        Self { history, probed_starts, leader_starts: leader_starts(history) }
     }
 
     pub(crate) fn of(
@@ -191,6 +203,7 @@ impl<'a> Removals<'a> {
         permissions: &Permissions<'_>,
     ) -> Removal {
         let mut removal = Removal::new(partition, permissions);
+        removal.leader_starts = self.leader_starts.get(partition).cloned().unwrap_or_default();
         removal.bound = self.prefix_bound(partition, permissions);
         if let Some(Size::Superseded { tombstone_ms }) =
             removal.compaction.as_ref().map(|it| it.size)
@@ -224,6 +237,32 @@ impl<'a> Removals<'a> {
         };
         Some(PrefixBound { offset, until_ns, blind })
     }
+}
+
+/// Returns [`Removal::leader_starts`] by partition, from `ListOffsets`, Fetch and probes.
+fn leader_starts(history: &History) -> BTreeMap<&str, Vec<LogStart>> {
+    let probes = history.probes.iter().filter(|it| it.leads);
+    let probes = probes.map(|it| (it.index, it.answered_ns, it.key, it.node, it.state.log_start));
+    let fetches = history.fetches.iter();
+    let fetches = fetches.map(|it| (it.index, it.answered_ns, it.key, it.node, it.value.log_start));
+    let samples = probes.chain(fetches).map(|(index, time_ns, key, node, offset)| {
+        (index, time_ns, history.probed.get(key), history.probed.get(node), offset)
+    });
+    // Samples have the same name in every incarnation of a topic.
+    let samples = samples.filter(|(_, _, partition, ..)| !history.deleted.contains(*partition));
+    let bounds = history.log_bounds.iter().map(|At { index, time_ns, value }| {
+        (*index, *time_ns, value.partition.as_str(), value.leader.as_str(), value.log_start)
+    });
+    let mut all: Vec<_> = samples.chain(bounds).filter(|(.., offset)| *offset > 0).collect();
+    all.sort_unstable();
+    let mut starts: BTreeMap<&str, Vec<LogStart>> = BTreeMap::new();
+    for (index, time_ns, partition, leader, offset) in all {
+        let known = starts.entry(partition).or_default();
+        if known.last().is_none_or(|last| last.offset < offset) {
+            known.push(LogStart { offset, index, time_ns, leader: leader.to_owned() });
+        }
+    }
+    starts
 }
 
 /// The permission to delete committed offsets. The history does not show when a group became empty,
