@@ -311,3 +311,29 @@ fn leader_must_not_exclude_records_even_if_they_return() {
     assert_eq!(returns(5_000), "");
     assert!(!broken(excluded(60_000).close().read(&[2])).contains("wrong-deletion"), "it is lost");
 }
+
+#[test]
+fn recreated_topic_may_hold_only_values_that_were_in_flight_to_an_earlier_incarnation() {
+    let record = |offset: i64, value: i64| json!({"offset": offset, "value": value, "time_ms": 1});
+    let writes = [("x.1-0", 10), ("x.1-1", 11), ("x.2-0", 13), ("x.3-0", 14)];
+    let script = writes.iter().fold(imported().read(&[0, 1, 2]), |script, (partition, value)| {
+        let records = [record(1, *value)];
+        let write =
+            json!({"did": "wrote", "partition": partition, "records": records, "resent": true});
+        script.observe("extra", write).observe("deleted", json!({"keys": [partition]}))
+    });
+    let valid = |offset: i64, value: i64| {
+        let mut records = [record(1, 13), record(offset, value)];
+        records.sort_by_key(|record| record["offset"].as_i64());
+        let read = json!({
+            "did": "read", "partition": "x.2-0", "asked_ns": script.now_ns(), "from": "beginning",
+            "log_start": 0, "high_watermark": 3, "records": records,
+        });
+        script.clone().observe("extra", read).verdict().valid
+    };
+    assert_eq!(valid(2, 10), True, "a retry");
+    assert_eq!(valid(2, 12), True, "a batch that was never acknowledged");
+    assert_eq!(valid(2, 11), False, "a retry to another partition");
+    assert_eq!(valid(0, 14), False, "a retry to a later incarnation");
+    assert_eq!([valid(2, 3), valid(0, 3)], [Unknown; 2], "a value before the first known one");
+}

@@ -6,6 +6,7 @@
 //! offsets than the acknowledged ones.
 
 mod lookups;
+mod origins;
 mod unacknowledged;
 
 use std::collections::BTreeMap;

@@ -10,14 +10,14 @@
 //!
 //! - a second copy of a retried batch, if the first may have been removed, because the broker may
 //!   then have lost the producer's state;
-//! - values of an earlier incarnation of a recreated topic, which a delayed request may deliver;
+//! - values that a delayed request to an earlier incarnation of a recreated topic may deliver;
 //! - tombstones that differ from every acknowledged one, because the acks=0 check sends some.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::PartitionName;
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
+use super::origins::Origins;
 use super::{describe, example};
 use crate::model::survival::log_workload::{LogPartition, LogPartitions, Written};
 use crate::verdict::anomaly::AnomalyKind;
@@ -77,24 +77,6 @@ impl Partition {
     }
 }
 
-/// The partition and the acknowledgement of each value.
-struct Origins<'a>(BTreeMap<i64, (&'a str, &'a Written)>);
-
-impl<'a> Origins<'a> {
-    fn new(logs: &'a LogPartitions<'_>) -> Self {
-        let values = logs.iter().flat_map(|(name, log)| {
-            log.written.iter().filter_map(|it| Some((it.record.value?, (*name, it))))
-        });
-        Self(values.collect())
-    }
-
-    /// Returns the origin of `value` if it was sent only once, and not to `partition`. A copy of a
-    /// retried batch may reach a recreated topic with the same name.
-    fn misplaced(&self, partition: &str, value: i64) -> Option<(&'a str, &'a Written)> {
-        self.0.get(&value).copied().filter(|(name, written)| *name != partition && !written.resent)
-    }
-}
-
 pub(super) fn check(history: &History, logs: &LogPartitions<'_>, findings: &mut Findings) {
     let (origins, mut partitions) = (Origins::new(logs), BTreeMap::new());
     for At { index, time_ns, value } in &history.extra {
@@ -112,10 +94,9 @@ pub(super) fn check(history: &History, logs: &LogPartitions<'_>, findings: &mut 
             });
         }
         for record in records {
-            let first_value = known.values.values().next();
             let is_exempt = |value| {
                 origins.misplaced(partition, value).is_some()
-                    || (is_recreated(partition) && first_value.is_none_or(|first| value < *first))
+                    || origins.may_be_late(partition, value)
             };
             if known.offsets.contains(&record.offset) || record.value.is_some_and(is_exempt) {
                 continue;
@@ -150,7 +131,10 @@ pub(super) fn check(history: &History, logs: &LogPartitions<'_>, findings: &mut 
                         Some(index),
                     )
                 });
-            } else if record.value.is_some_and(|value| !known.may_have_sent(value, record.offset)) {
+            } else if record.value.is_some_and(|value| {
+                !known.may_have_sent(value, record.offset)
+                    && !origins.may_be_among_first(partition, value)
+            }) {
                 findings.add(AnomalyKind::NoWriter, Validity::False, || {
                     example("which the partition's only writer never sent".to_owned(), None)
                 });
@@ -164,9 +148,4 @@ pub(super) fn check(history: &History, logs: &LogPartitions<'_>, findings: &mut 
             known.offsets.insert(record.offset);
         }
     }
-}
-
-/// Returns true if the partition's topic has an incarnation number.
-fn is_recreated(partition: &str) -> bool {
-    PartitionName::parse(partition).and_then(PartitionName::original).is_some()
 }
