@@ -1,6 +1,7 @@
 //! Tests the ledger, permissions, per-class results, `--allow` and the headline on minimal histories.
 #![allow(clippy::unwrap_used, reason = "tests may panic")]
 
+mod cleanup_configs;
 mod permissions;
 
 use checkers::Validity::{False, True, Unknown};

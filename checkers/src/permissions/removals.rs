@@ -7,64 +7,99 @@
 //!   `delete.retention.ms`.
 //! - `delete-topic` covers that incarnation of the topic, and `expire-offsets` the commits older
 //!   than `offsets.retention.minutes`.
+//!
+//! A permission from a topic config lasts for the period of its value (`model/cleanup_configs.rs`),
+//! and so has no end if the value was never seen to be replaced. A record that could be removed
+//! before the end may be missing at any later time.
 
 use std::collections::BTreeSet;
 
-use history::internal::fault::Moment;
-use history::{At, ExtraValue, History, Retention};
+use history::internal::{CleanupConfig, topic_of};
+use history::{At, ExtraValue, History, RunConfigValue};
 
 use super::permission::{Act, Permission, Scope, Size};
+use crate::model::cleanup_configs::{CleanupConfigs, Period, limits};
+use crate::model::survival::compaction::tombstone_retention_ms;
 
 pub(super) fn permissions(history: &History) -> Vec<Permission> {
     let mut permissions = Vec::new();
-    retention(history, &mut permissions);
+    if let Some(run) = &history.run_config {
+        let configs = CleanupConfigs::new(history);
+        let topics = history.names.iter().map(topic_of).chain(configs.topics()).collect();
+        permissions.extend(retention(run, &configs, &topics));
+        permissions.extend(topics.iter().flat_map(|topic| compaction(history, &configs, topic)));
+        // This has no end, because the config cannot be changed while brokers run.
+        permissions.extend(run.offsets_retention_ms.map(|ms| {
+            let cause = "offsets.retention.minutes";
+            Permission::new(Act::ExpireOffsets, cause, Scope::All, Size::OlderThan { ms })
+        }));
+    }
     deletions(history, &mut permissions);
     permissions.extend(log_workload(history));
     permissions
 }
 
-/// Permits what the requested retention and compaction configs remove. Brokers apply a change at
-/// different times, so an earlier, shorter retention keeps applying.
-fn retention(history: &History, permissions: &mut Vec<Permission>) {
-    let Some(config) = &history.run_config else { return };
-    let limits = |Retention { ms, bytes }: Retention, scope: Scope| {
-        let records = |bytes: u64| Size::AllButLast(bytes / config.max_record_bytes.max(1));
-        let by_age = ms.map(|ms| (format!("retention.ms={ms}"), Size::OlderThan { ms }));
-        let by_size = bytes.map(|bytes| (format!("retention.bytes={bytes}"), records(bytes)));
-        let limits = by_age.into_iter().chain(by_size);
-        limits.map(move |(cause, size)| {
-            Permission::new(Act::RemovePrefix, cause, scope.clone(), size)
-        })
-    };
-    permissions.extend(limits(config.retention, Scope::All));
-    for (position, change) in history.retention.iter().enumerate() {
-        // After its closing writes, a watch records the shortest retention that it ever saw.
-        let is_request =
-            |at: &&Moment| history.closing.first().is_none_or(|it| at.index < it.index);
-        let requested = history.retention_requests.get(position).filter(is_request);
-        let changed = limits(change.retention, Scope::Topic(change.topic.clone()));
-        permissions.extend(changed.map(|permission| match requested {
-            Some(at) => permission.since(at.index, at.time_ns),
-            None => permission,
-        }));
+fn retention(
+    run: &RunConfigValue,
+    configs: &CleanupConfigs<'_>,
+    topics: &BTreeSet<&str>,
+) -> Vec<Permission> {
+    let scope = |topic: &str| Scope::Topic(topic.to_owned());
+    let mut periods = Vec::new();
+    for config in limits(run.retention) {
+        let by_topic = topics.iter().map(|topic| (scope(topic), configs.initial(topic, config)));
+        if by_topic.clone().any(|(_, period)| period.until_ns.is_some()) {
+            periods.extend(by_topic);
+        } else {
+            periods.push((Scope::All, Period::whole_run(config)));
+        }
     }
-    let topics: BTreeSet<&str> = history.names.iter().map(super::topic_of).collect();
     for topic in topics {
-        permissions.extend(
-            crate::model::survival::compaction::tombstone_retention_ms(history, topic).map(|ms| {
-                let (scope, size) =
-                    (Scope::Topic(topic.into()), Size::Superseded { tombstone_ms: ms });
-                Permission::new(Act::Compact, "cleanup.policy=compact", scope, size)
-            }),
-        );
+        periods.extend(configs.periods(topic).into_iter().map(|period| (scope(topic), period)));
     }
-    permissions.extend(config.offsets_retention_ms.map(|ms| {
-        let cause = "offsets.retention.minutes";
-        Permission::new(Act::ExpireOffsets, cause, Scope::All, Size::OlderThan { ms })
-    }));
+    let permissions = periods.into_iter().filter_map(|(scope, period)| {
+        let (limit, size) = match period.config {
+            CleanupConfig::RetentionMs(Some(ms)) => (ms, Size::OlderThan { ms }),
+            CleanupConfig::RetentionBytes(Some(bytes)) => {
+                (bytes, Size::AllButLast(bytes / run.max_record_bytes.max(1)))
+            }
+            _ => return None,
+        };
+        let cause = format!("{}={limit}", period.config.name());
+        Some(during(period, Act::RemovePrefix, &cause, scope, size))
+    });
+    permissions.collect()
 }
 
-/// Permits what `DeleteRecords` and `DeleteTopics` requests remove.
+/// Returns one permission for each `delete.retention.ms` that applied while `topic` was compacted.
+fn compaction(history: &History, configs: &CleanupConfigs<'_>, topic: &str) -> Vec<Permission> {
+    use CleanupConfig::{Compact, DeleteRetentionMs};
+    let mut periods = configs.periods(topic);
+    if !periods.iter().any(|period| matches!(period.config, Compact(_)))
+        && let Some(ms) = tombstone_retention_ms(history, topic)
+    {
+        periods.extend([Compact(true), DeleteRetentionMs(ms)].map(Period::whole_run));
+    }
+    let compacted = periods.iter().filter(|period| period.config == Compact(true));
+    let overlaps = compacted.flat_map(|outer| periods.iter().filter_map(|it| it.within(outer)));
+    let permissions = overlaps.filter_map(|period| {
+        let DeleteRetentionMs(tombstone_ms) = period.config else { return None };
+        let (scope, size) = (Scope::Topic(topic.into()), Size::Superseded { tombstone_ms });
+        Some(during(period, Act::Compact, "cleanup.policy=compact", scope, size))
+    });
+    permissions.collect()
+}
+
+fn during(period: Period, act: Act, cause: &str, scope: Scope, size: Size) -> Permission {
+    let mut permission = Permission::new(act, cause, scope, size);
+    if let Some(at) = period.requested {
+        permission = permission.since(at.index, at.time_ns);
+    }
+    permission.until(period.until_ns.unwrap_or(u64::MAX))
+}
+
+/// Permits what `DeleteRecords` and `DeleteTopics` requests remove. These have no end, because each
+/// names fixed offsets or one incarnation, and replicas may apply it at any later time.
 fn deletions(history: &History, permissions: &mut Vec<Permission>) {
     for At { index, value, .. } in &history.extra {
         if let ExtraValue::Deleted { partition, asked_ns, before } = value {

@@ -8,6 +8,7 @@
 mod admin;
 mod application;
 pub mod broker;
+mod cleanup_config;
 pub mod client;
 mod client_error;
 mod commits;
@@ -97,6 +98,7 @@ pub use transactions::{
 /// Items that only Highwater's own crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::cleanup_config::{CleanupConfig, CleanupValue};
     pub use crate::commits::ConsumerGroupValue;
     pub use crate::consumer_fetch::{
         PartitionRead, ReadReplicaValue, SessionFetchValue, SessionPartition,

@@ -9,6 +9,7 @@ use crate::admin::{
 };
 use crate::application::{APPLICATION, ApplicationValue};
 use crate::broker::{BROKER_EVENT, BrokerEvent};
+use crate::cleanup_config::CleanupValue;
 use crate::client::{CLIENT, ClientValue};
 use crate::commits::{
     COMMIT, COMMITTED, COMMITTED_UNREAD, CONSUMER_GROUP, CommitValue, CommittedUnreadValue,
@@ -123,6 +124,7 @@ observer_events! {
     Plan(Json) = PLAN, "a plan";
     KeyedRecords(KeyedRecordsValue) = KEYED_RECORDS, "record keys";
     Retention(RetentionValue) = RETENTION, "a retention change";
+    Cleanup(CleanupValue) = "cleanup-config", "a retention or compaction config";
     Closing(ClosingValue) = CLOSING, "the outcome of the closing writes";
     LogBounds(LogBoundsValue) = LOG_BOUNDS, "the log bounds of a partition";
     Interrupted(Json) = INTERRUPTED, "an interruption";

@@ -10,6 +10,7 @@ use std::ops::Range;
 use crate::admin::{AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue};
 use crate::application::{ApplicationValue, Declaration};
 use crate::broker::BrokerEvent;
+use crate::cleanup_config::CleanupValue;
 use crate::client::ClientValue;
 use crate::client_error::ClientError;
 use crate::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
@@ -371,6 +372,9 @@ pub struct History {
     /// The event of each entry of `retention`.
     #[doc(hidden)]
     pub retention_requests: Vec<Moment>,
+    /// `cleanup-config` events.
+    #[doc(hidden)]
+    pub cleanup_configs: Vec<At<CleanupValue>>,
     /// Outcomes of the closing writes. The final reads follow the last one.
     pub closing: Vec<At<ClosingValue>>,
     /// The offsets that leaders reported around the final reads.

@@ -51,6 +51,7 @@ const fn use_of(kind: Kind) -> Use {
         Kind::RunConfig
         | Kind::KeyedRecords
         | Kind::Retention
+        | Kind::Cleanup
         | Kind::LogBounds
         | Kind::Deleted => Use::Checked(&crate::checks::durability::lost_write::CHECKER),
         Kind::Closing => Use::Checked(&crate::checks::liveness::writable::CHECKER),

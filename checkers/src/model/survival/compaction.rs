@@ -7,11 +7,13 @@ use history::{History, KeyLog, KeyedRecordsValue, Outcome};
 
 /// Maps the invocation index of each send whose record may be compacted to the time from which that
 /// is permitted: when a later record with its key was sent, or when a tombstone expires.
-/// `expires_ns` maps the time of a tombstone's send to that time.
+/// `expires_ns` maps the time of a tombstone's send to that time. Sends after `until_ns` neither are
+/// compacted nor supersede a record.
 pub(crate) fn compactable(
     history: &History,
     partition: &str,
     log: &KeyLog,
+    until_ns: u64,
     expires_ns: impl Fn(u64) -> u64,
 ) -> BTreeMap<u32, u64> {
     let groups = history.keyed_records.iter().filter(|group| group.partition == partition);
@@ -20,7 +22,7 @@ pub(crate) fn compactable(
     let polled = log.records.iter().filter(|(_, value)| keyed.contains_key(value));
     let polled: BTreeMap<i64, i64> = polled.map(|(offset, value)| (*value, *offset)).collect();
     let mut records = Vec::new();
-    for sent in &log.sends {
+    for sent in log.sends.iter().filter(|sent| history.op(sent.op).invoked_ns <= until_ns) {
         let send = history.op(sent.op);
         let Some(group) = keyed.get(&sent.value).filter(|_| send.outcome != Outcome::Fail) else {
             continue;

@@ -72,11 +72,12 @@ pub(crate) struct Removal {
     retention: Vec<Arc<Permission>>,
     bound: Option<PrefixBound>,
     pub(super) skew: Skew,
-    /// An upper bound on the log end offset.
-    max_log_end: i64,
+    /// An upper bound on the log end offset at the end of each `retention.bytes`, by that time.
+    max_log_ends: BTreeMap<u64, i64>,
+    /// The earliest permission to compact.
     pub(super) compaction: Option<Arc<Permission>>,
-    /// See [`compactable`].
-    compactable: BTreeMap<u32, u64>,
+    /// [`Write::compaction`] by the invocation index of the send.
+    compactable: BTreeMap<u32, (u64, Arc<Permission>)>,
     pub(crate) topic_deletion: Option<Arc<Permission>>,
     /// Each log start offset that is higher than all earlier ones, in order.
     pub(crate) leader_starts: Vec<LogStart>,
@@ -136,12 +137,12 @@ impl Removal {
     }
 
     pub(super) fn write(&self, offset: Option<i64>, send: Option<&Operation>) -> Write<'_> {
-        let compactable_ns = send.and_then(|send| self.compactable.get(&send.invoked));
+        let compactable = send.and_then(|send| self.compactable.get(&send.invoked));
         Write {
             offset,
             sent_ns: send.map_or(0, |send| send.invoked_ns),
             expires_ns: None,
-            compaction: compactable_ns.copied().zip(self.compaction.as_ref()),
+            compaction: compactable.map(|(from_ns, permission)| (*from_ns, permission)),
         }
     }
 
@@ -155,11 +156,13 @@ impl Removal {
         let offset = write.offset.unwrap_or(0);
         let mut started = self.retention.iter().take_while(|it| it.from_ns <= time_ns);
         let retention = started.find_map(|permission| match permission.size {
+            _ if write.sent_ns > permission.until_ns => None,
             Size::AllButLast(count) => {
-                (offset < self.max_log_end.saturating_sub_unsigned(count)).then_some(permission)
+                let log_end = self.max_log_ends.get(&permission.until_ns)?;
+                (offset < log_end.saturating_sub_unsigned(count)).then_some(permission)
             }
             Size::Expired => (write.expires_ns? <= time_ns).then_some(permission),
-            _ => self.skew.expiry(permission, write.sent_ns, time_ns),
+            _ => self.skew.expiry(permission, write.sent_ns, time_ns.min(permission.until_ns)),
         });
         let request = || self.request(offset).filter(|it| it.from_ns <= time_ns);
         let is_retained = || self.bound.as_ref().is_some_and(|it| it.excludes(offset, time_ns));
@@ -169,7 +172,7 @@ impl Removal {
 
     /// Permits compaction to remove the records of `send` at any time.
     pub(crate) fn permit_compaction(&mut self, send: &Operation) {
-        self.compactable.insert(send.invoked, 0);
+        self.compactable.extend(self.compaction.clone().map(|it| (send.invoked, (0, it))));
     }
 }
 
@@ -205,15 +208,20 @@ impl<'a> Removals<'a> {
         let mut removal = Removal::new(partition, permissions);
         removal.leader_starts = self.leader_starts.get(partition).cloned().unwrap_or_default();
         removal.bound = self.prefix_bound(partition, permissions);
-        if let Some(Size::Superseded { tombstone_ms }) =
-            removal.compaction.as_ref().map(|it| it.size)
-        {
+        for permission in permissions.all(Act::Compact, Subject::Partition(partition)) {
+            let Size::Superseded { tombstone_ms } = permission.size else { continue };
             let expires_ns = |sent_ns| removal.skew.earliest(due_ns(sent_ns, tombstone_ms));
-            removal.compactable = compactable(self.history, partition, log, expires_ns);
+            let sends = compactable(self.history, partition, log, permission.until_ns, expires_ns);
+            for (send, from_ns) in sends {
+                let from_ns = from_ns.max(permission.from_ns);
+                if removal.compactable.get(&send).is_none_or(|(known_ns, _)| from_ns < *known_ns) {
+                    removal.compactable.insert(send, (from_ns, Arc::clone(permission)));
+                }
+            }
         }
-        if removal.retention.iter().any(|it| matches!(it.size, Size::AllButLast(_))) {
-            removal.max_log_end = max_log_end(log);
-        }
+        let by_size = removal.retention.iter().filter(|it| matches!(it.size, Size::AllButLast(_)));
+        removal.max_log_ends =
+            by_size.map(|it| (it.until_ns, max_log_end(self.history, log, it.until_ns))).collect();
         removal
     }
 
@@ -284,11 +292,15 @@ impl<'a> OffsetRetention<'a> {
     }
 }
 
-/// Returns an upper bound on the log end offset, by assuming that every send without a known offset
-/// was appended after the highest known one.
-fn max_log_end(log: &KeyLog) -> i64 {
-    let polled = log.records.iter().map(|(offset, _)| *offset);
-    let highest = log.sends.iter().filter_map(Sent::offset).chain(polled).max().unwrap_or(-1);
-    let unplaced = log.sends.iter().filter(|sent| sent.offset().is_none()).count() as u64;
+/// Returns an upper bound on the log end offset until `until_ns`, by assuming that every send without
+/// a known offset was appended after the highest known one.
+fn max_log_end(history: &History, log: &KeyLog, until_ns: u64) -> i64 {
+    let is_later = |sent: &&Sent| history.op(sent.op).invoked_ns > until_ns;
+    let next = log.sends.iter().filter(is_later).filter_map(Sent::offset).min();
+    let polled = || log.records.iter().map(|(offset, _)| *offset).max();
+    let last = next.map(|offset| offset - 1).or_else(polled);
+    let earlier = log.sends.iter().filter(|sent| !is_later(sent));
+    let highest = earlier.clone().filter_map(Sent::offset).chain(last).max().unwrap_or(-1);
+    let unplaced = earlier.filter(|sent| sent.offset().is_none()).count() as u64;
     highest.saturating_add_unsigned(unplaced + 1)
 }

@@ -57,6 +57,7 @@ pub use wire::WireError as ProbeError;
 /// Items that only Highwater's own crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use super::configs::cleanup_configs;
     pub use super::fetch_session::FetchSession;
     pub use super::leadership::LeadershipProbe;
     pub use super::read_replicas::read_replicas;

@@ -102,6 +102,7 @@ pub(super) fn store(
         Event::NodeLog(value) => push(&mut history.node_logs, at, value),
         Event::Recovery(value) => push(&mut history.recovery, at, value),
         Event::Commit(value) => push(&mut history.commits, at, value),
+        Event::Cleanup(value) => push(&mut history.cleanup_configs, at, value),
         Event::Closing(value) => push(&mut history.closing, at, value),
         Event::LogBounds(value) => push(&mut history.log_bounds, at, value),
         Event::Committed(value) => push(&mut history.committed, at, value),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use history::internal::CleanupConfig;
 use history::internal::record_check::{RecordSetup, TimestampType};
 use history::{Key, Retention, RetentionValue, RunConfigValue};
 use nemesis::internal::{Action, configured_values, numbered_steps};
@@ -96,16 +97,30 @@ pub(crate) fn compacted_topics(plan: &Plan) -> BTreeMap<String, u64> {
 
 fn tombstone_retention_ms(plan: &Plan, topic: &str) -> Option<u64> {
     let steps = plan.scenario.as_ref().map_or("", |scenario| &scenario.steps);
-    let values = |name: &str, broker_name: &str, default: &str| {
-        let initial = plan.topic_config.get(name).or(plan.cluster.system_config.get(broker_name));
+    let [policies, retentions] = compaction_configs(plan).map(|(name, initial)| {
         let mut values = configured_values(steps, topic, name);
-        values.push(initial.map_or(default, String::as_str).to_owned());
+        values.push(initial.to_owned());
         values
-    };
-    let policies = values("cleanup.policy", "log.cleanup.policy", "delete");
-    let retentions = values("delete.retention.ms", "log.cleaner.delete.retention.ms", "86400000");
+    });
     let lowest = retentions.iter().filter_map(|ms| ms.trim().parse().ok()).min();
     lowest.filter(|_| policies.iter().any(|policy| policy.contains("compact")))
+}
+
+/// Returns the compaction configs with which the workload's topics are created.
+pub(crate) fn initial_compaction(plan: &Plan) -> Vec<CleanupConfig> {
+    let configs = compaction_configs(plan).into_iter();
+    configs.filter_map(|(name, value)| CleanupConfig::parse(name, value)).collect()
+}
+
+fn compaction_configs(plan: &Plan) -> [(&'static str, &str); 2] {
+    let configs = [
+        ("cleanup.policy", "log.cleanup.policy", "delete"),
+        ("delete.retention.ms", "log.cleaner.delete.retention.ms", "86400000"),
+    ];
+    configs.map(|(name, broker_name, default)| {
+        let value = plan.topic_config.get(name).or(plan.cluster.system_config.get(broker_name));
+        (name, value.map_or(default, String::as_str))
+    })
 }
 
 /// Returns the event for setting `name` on the topic of `partition`, if that limits its retention.

@@ -207,6 +207,7 @@ impl Run<'_> {
         let await_progress = |due| progress.schedule_start(due).boxed_local();
         let load = (&clients, &workloads, Duration::from_millis(self.queue_plan().time_limit_ms));
         let player = Player::new(self.plan, &cluster, load, recorder, promise, &await_progress);
+        player.sample_cleanup_configs(&mut watching);
         if self.plan.record_states {
             player.record_states(&mut watching, self.plan.has_transactions());
         }

@@ -24,10 +24,12 @@ use workloads::{
     async_trait,
 };
 
+use self::cleanup_configs::AlteredTopics;
 use super::states::sample_states;
 use crate::plan::Plan;
 use crate::process::exit::Failure;
 
+mod cleanup_configs;
 mod expectations;
 mod operations;
 
@@ -54,6 +56,7 @@ pub(crate) struct Player<'a> {
     /// Topics that a step tried to delete and none has recreated. True if the deletion was
     /// confirmed.
     pending_recreation: RefCell<BTreeMap<String, bool>>,
+    altered: AlteredTopics,
     seed: u64,
     /// Producers for `send` steps. Replaced when a topic is deleted.
     producer: Mutex<ScriptedClient>,
@@ -102,6 +105,7 @@ impl<'a> Player<'a> {
             placement: plan.cluster.placement(),
             step_ends: watch::Sender::new(()),
             pending_recreation: RefCell::default(),
+            altered: AlteredTopics::new(plan),
             seed: plan.seed,
             producer: Mutex::new(clients.by_hand()),
             transactions: ScriptedTransactions::new(clients),

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster::probe::{TopicSpec, create_topics_with, delete_topic};
 use cluster::{NotDone, Operation};
-use history::internal::ObserverEvent;
 use history::internal::fault::{FaultEvent, FaultTargets, FaultValue};
+use history::internal::{CleanupConfig, ObserverEvent};
 use history::wait::Response;
 use history::{Effect, ExtraValue, Key, PromiseValue};
 use nemesis::NemesisRunner;
@@ -68,6 +68,9 @@ impl Player<'_> {
 
     /// Records how a topic config change affects retention and the durability guarantee.
     pub(super) fn record_config_change(&self, key: &Key, name: &str, value: &str) {
+        if let Some(config) = CleanupConfig::parse(name, value) {
+            self.record_cleanup_config(key, config);
+        }
         if let Some(change) = retention_change(&self.clients.key_in_history(key), name, value) {
             self.recorder.record(ObserverEvent::Retention(change).into());
         }
@@ -115,6 +118,10 @@ impl Player<'_> {
                 Err(NotDone::Refused(message)) => (key, Some(message)),
                 Err(late @ NotDone::InTime(_)) => {
                     self.record_response(step, key, None);
+                    // The request may still be applied.
+                    if let Action::Configure(key, name, value) = request {
+                        self.record_config_change(key, name, value);
+                    }
                     return Err(StepError(format!("{step}: {late}")));
                 }
             },
@@ -146,6 +153,7 @@ impl Player<'_> {
         deleted.map_err(StepError)?;
         self.pending_recreation.borrow_mut().insert(topic.to_owned(), true);
         self.clients.topic_deleted(topic);
+        self.altered.remove(topic);
         self.restore_initial_guarantee(topic);
         // Replace the producers, because the old ones hold sequence numbers for the deleted
         // partitions.
