@@ -179,8 +179,8 @@ mod tests {
     }
 
     fn plan_with(steps: &str) -> Plan {
-        let scenario = crate::plan::ScenarioPlan { name: "test".into(), steps: steps.into() };
-        Plan { scenario: Some(scenario), ..Plan::default() }
+        let scenario = serde_json::json!({ "name": "test", "steps": steps, "expected": "valid" });
+        Plan { scenario: serde_json::from_value(scenario).unwrap(), ..Plan::default() }
     }
 
     #[test]
