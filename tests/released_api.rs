@@ -1,7 +1,11 @@
 //! Uses released Rust items whose definitions have moved or grown. `cargo-semver-checks` covers the
 //! rest, but does not follow a re-export from another crate.
 
-use highwater::history::{Capability, NodeEvent};
+use highwater::checkers::{
+    ApplicationLedger, CheckReport, Class, FailoverLedger, Ledger, LostRecord, TransactionLedger,
+    UsedPermission, Validity, Verdict, judge,
+};
+use highwater::history::{Capability, History, NodeEvent};
 use highwater::workloads::plan::Compression;
 use highwater::{BackendKind, ClusterPlan, Exit, Failure, Plan, Probing, SystemDir, SystemKind};
 
@@ -17,7 +21,24 @@ fn moved_types_keep_their_paths() {
 }
 
 #[test]
+fn results_of_checkers_keep_their_paths() {
+    let history =
+        History::read(&include_bytes!("../checkers/tests/cases/lost-write/caught-hole.jsonl")[..])
+            .unwrap();
+    let Verdict { valid, classes, .. } = judge(&history);
+    assert_eq!((valid, classes[&Class::Safety]), (Validity::False, Validity::False));
+    let _: Option<(Ledger, TransactionLedger, ApplicationLedger, FailoverLedger)> = None;
+    let _: Option<(CheckReport, LostRecord, UsedPermission)> = None;
+}
+
+#[test]
 fn variants_keep_their_discriminants() {
     assert_eq!([NodeEvent::Panic as u8, NodeEvent::Unknown as u8], [10, 11]);
-    assert_eq!(Capability::Unknown as u8, 11);
+    let added = [
+        NodeEvent::UndatedSegmentDeletion,
+        NodeEvent::FollowerIoError,
+        NodeEvent::TopicChangeError,
+    ];
+    assert_eq!(added.map(|event| event as u8), [12, 13, 14]);
+    assert_eq!([Capability::Unknown as u8, Capability::Failpoints as u8], [11, 12]);
 }

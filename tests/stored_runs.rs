@@ -6,6 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output};
 
 use serde_json::Value;
+use tempfile::TempDir;
 
 fn highwater(arguments: &[&str], path: &Path) -> Output {
     let program = env!("CARGO_BIN_EXE_highwater");
@@ -19,27 +20,70 @@ fn assert_contains(of: &str, now: &Value, then: &Value) {
         let digits = |text: &str| text.replace(|c: char| !c.is_ascii_digit(), "");
         return assert_eq!(digits(now), digits(then), "{of}");
     }
+    if let (Value::Array(now), Value::Array(then)) = (now, then) {
+        assert_eq!(now.len(), then.len(), "{of}");
+        return now.iter().zip(then).for_each(|(now, then)| assert_contains(of, now, then));
+    }
     let Value::Object(then) = then else { return assert_eq!(now, then, "{of}") };
     then.iter()
         .for_each(|(name, then)| assert_contains(&format!("{of}, {name}"), &now[name], then));
 }
 
-#[test]
-fn run_stored_by_b35f487_keeps_its_verdict() {
+/// Extracts the results that the release `commit` stored.
+fn stored_by(commit: &str) -> TempDir {
     let directory = tempfile::tempdir().expect("a directory");
-    let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/b35f487.tar.gz");
+    let archive = format!("{}/tests/stored/{commit}.tar.gz", env!("CARGO_MANIFEST_DIR"));
     let unpacked =
         Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(directory.path()).status();
     assert!(unpacked.expect("tar runs").success());
-    let run = directory.path().join("run");
-    let then = fs::read(run.join("verdict.json")).expect("a verdict");
-    let then: Value = serde_json::from_slice(&then).expect("JSON");
-    let output = highwater(&["check", "--format", "json"], &run);
-    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
-    let now: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    assert_contains("the verdict", &now, &then);
-    let shown = highwater(&["show"], &run);
-    assert_eq!(shown.status.code(), Some(0), "{}", String::from_utf8_lossy(&shown.stderr));
+    directory
+}
+
+fn read_json(path: &Path) -> Value {
+    serde_json::from_slice(&fs::read(path).expect("a file")).expect("JSON")
+}
+
+/// Returns the standard output of a command that must exit with `code`.
+fn stdout_of(arguments: &[&str], path: &Path, code: i32) -> String {
+    let Output { status, stdout, stderr } = highwater(arguments, path);
+    assert_eq!(status.code(), Some(code), "{arguments:?}: {}", String::from_utf8_lossy(&stderr));
+    String::from_utf8(stdout).expect("UTF-8")
+}
+
+#[test]
+fn stored_runs_keep_their_verdicts() {
+    for (commit, name, code) in
+        [("b35f487", "run", 0), ("c959a88d", "steps", 0), ("c959a88d", "loss", 1)]
+    {
+        let directory = stored_by(commit);
+        let run = directory.path().join(name);
+        let mut then = read_json(&run.join("verdict.json"));
+        // A later release may need fewer permissions for the same verdict.
+        then.as_object_mut().expect("an object").remove("permissions");
+        stdout_of(&["show"], &run, 0);
+        let now = stdout_of(&["check", "--format", "json"], &run, code);
+        assert_contains(&format!("{name} of {commit}"), &now.parse().expect("JSON"), &then);
+    }
+}
+
+#[test]
+fn run_stored_by_c959a88d_can_be_explained_and_replayed() {
+    let directory = stored_by("c959a88d");
+    let run = directory.path().join("loss");
+    assert_eq!(primary_diagnosis(&[], &run)["cause"], "acks-1.isolated-leader");
+    let scenario = stdout_of(&["replay", "--print-scenario"], &run, 0);
+    assert!(scenario.contains("acks=1") && scenario.contains("lost-write"), "{scenario}");
+}
+
+#[test]
+fn shard_stored_by_c959a88d_can_be_merged() {
+    let directory = stored_by("c959a88d");
+    let results = format!("--results={}/merged", directory.path().display());
+    let arguments = ["nightly", "merge", "--format=json", &results];
+    let summary: Value =
+        stdout_of(&arguments, &directory.path().join("night"), 0).parse().expect("JSON");
+    assert_eq!(summary["cells"][0]["name"], "highwater scenario calm");
+    assert_eq!(summary["cells"][0]["passed"], 1);
 }
 
 #[test]
@@ -49,7 +93,7 @@ fn bench_stored_by_c163012_compares_all_metrics() {
     let output = highwater(&["bench", "--format", "json", "--against", &old, "--compare"], &path);
     assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
     let compared: Value = serde_json::from_slice(&output.stdout).expect("JSON");
-    let then: Value = serde_json::from_slice(&fs::read(&path).expect("a file")).expect("JSON");
+    let then = read_json(&path);
     let medians = |rows: &Value, side: fn(&Value) -> &Value| -> Vec<Value> {
         rows.as_array().expect("rows").iter().map(|row| side(row)["median"].clone()).collect()
     };

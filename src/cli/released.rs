@@ -15,7 +15,7 @@ macro_rules! releases {
     };
 }
 
-const RELEASES: [(&str, &str); 3] = releases!["b35f487", "7d970f6", "846ed543"];
+const RELEASES: [(&str, &str); 4] = releases!["b35f487", "7d970f6", "846ed543", "c959a88d"];
 
 /// Returns everything in `listing` that the current command line rejects.
 fn rejected(listing: &str) -> Vec<String> {

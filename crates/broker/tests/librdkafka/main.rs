@@ -58,7 +58,7 @@ fn main() {
         settings::alter_configs_replaces_all_configs,
         settings::ignored_broker_config_is_stored,
         settings::unsupported_configs_are_rejected,
-        stored::data_written_by_b35f487_is_readable,
+        stored::data_written_by_earlier_releases_is_readable,
     ];
     let trials = cases.into_iter().map(|(name, case)| {
         Trial::test(name, move || {

@@ -13,10 +13,13 @@ use crate::client::Client;
 use crate::node::{Cluster, eventually};
 use crate::topics::committed;
 
-/// Loads data directories left by a clean shutdown and by a crash.
-pub(crate) fn data_written_by_b35f487_is_readable() {
-    for (name, was_killed) in [("stopped", false), ("killed", true)] {
-        let archive = format!("tests/stored/b35f487/{name}.tar.gz");
+/// Loads data directories left by a clean shutdown and by a crash. They have the same contents, but
+/// in that of `c959a88d` the group `dynamic` uses the consumer protocol.
+pub(crate) fn data_written_by_earlier_releases_is_readable() {
+    for (name, was_killed) in
+        [("b35f487/stopped", false), ("b35f487/killed", true), ("c959a88d/killed", true)]
+    {
+        let archive = format!("tests/stored/{name}.tar.gz");
         let mut cluster = Cluster::start_on(&Path::new(env!("CARGO_MANIFEST_DIR")).join(archive));
         cluster.await_serving(1, 1);
         let client = Client::of(&cluster);
