@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use history::Key;
-use history::internal::PartitionName;
+use history::internal::recreated_topic;
 
 use crate::records::codec::Origin;
 
@@ -63,7 +63,7 @@ impl PartitionTable {
         let targets = table.targets.iter_mut().enumerate();
         for (index, target) in targets.filter(|(_, target)| target.topic == topic) {
             table.by_key.remove(&target.key);
-            target.key = PartitionName { topic, index: target.partition }.in_incarnation(number);
+            target.key = Key::new(&recreated_topic(topic, number), target.partition);
             target.incarnation = number;
             table.by_key.insert(target.key.clone(), index);
         }

@@ -105,7 +105,7 @@ pub mod internal {
     };
     pub use crate::leadership::{AssignmentValue, DeposedLeaderValue};
     pub use crate::observer::{ObserverEvent, ObserverKind, UnknownEvents};
-    pub use crate::partition_name::{PartitionName, original_topic, topic_of};
+    pub use crate::partition_name::{PartitionName, original_topic, recreated_topic, topic_of};
     pub use crate::producer::ProducerValue;
 
     pub mod application {

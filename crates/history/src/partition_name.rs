@@ -5,8 +5,6 @@
 
 use std::fmt;
 
-use crate::event::Key;
-
 /// A topic and a partition index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionName<'a> {
@@ -19,11 +17,6 @@ impl<'a> PartitionName<'a> {
     pub fn parse(name: &'a str) -> Option<Self> {
         let (topic, index) = name.rsplit_once('-')?;
         Some(Self { topic, index: index.parse().ok()? })
-    }
-
-    /// Returns the name that client operations use in incarnation `number` of the topic.
-    pub fn in_incarnation(self, number: u32) -> Key {
-        Key::new(&format!("{}.{number}", self.topic), self.index)
     }
 
     /// Returns the name that brokers use, if this one has an incarnation.
@@ -43,6 +36,11 @@ pub fn topic_of(partition: &str) -> &str {
     PartitionName::parse(partition).map_or(partition, |name| name.topic)
 }
 
+/// Returns the name that client operations use for incarnation `number` of `topic`.
+pub fn recreated_topic(topic: &str, number: u32) -> String {
+    format!("{topic}.{number}")
+}
+
 /// Returns the name that brokers use for `topic`, if it has an incarnation.
 pub fn original_topic(topic: &str) -> Option<&str> {
     let (original, number) = topic.rsplit_once('.')?;
@@ -57,9 +55,10 @@ mod tests {
     fn topic_may_contain_both_separators() {
         let name = PartitionName::parse("eu.orders-v1-12").unwrap();
         assert_eq!((name.topic, name.index, name.original()), ("eu.orders-v1", 12, None));
-        let recreated = name.in_incarnation(2);
-        assert_eq!(recreated.as_str(), "eu.orders-v1.2-12");
-        assert_eq!(PartitionName::parse(recreated.as_str()).unwrap().original(), Some(name));
+        let recreated =
+            PartitionName { topic: &recreated_topic(name.topic, 2), ..name }.to_string();
+        assert_eq!(recreated, "eu.orders-v1.2-12");
+        assert_eq!(PartitionName::parse(&recreated).unwrap().original(), Some(name));
     }
 
     #[test]

@@ -13,11 +13,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use super::event::{CrashedValue, FaultEvent, FaultOutcome, FaultPhase, FaultTargets, FaultValue};
+use super::event::FaultEvent;
 use super::evidence::Evidence;
 use super::link::Link;
 use super::message_rule::MessageRule;
 use super::step::{StepKind, StepValue};
+use super::value::{CrashedValue, FaultOutcome, FaultPhase, FaultTargets, FaultValue};
 use crate::application::Declaration;
 use crate::commits::At;
 use crate::effect::Effect;

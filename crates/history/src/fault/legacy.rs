@@ -5,29 +5,25 @@
 
 use serde_json::Value as Json;
 
-use super::event::{FaultEvent, FaultPhase, FaultValue};
 use super::evidence::Evidence;
 use super::message_rule::{MessageAction, MessageRule, MessageSide};
 use super::step::{StepKind, StepResult, StepValue};
+use super::value::{CrashedValue, FaultPhase, FaultValue};
 
-/// Completes `event`, which was parsed from `stored`.
-pub(super) fn complete(event: &mut FaultEvent, stored: &Json) {
-    match event {
-        FaultEvent::Fault { value, .. } => complete_fault(value),
-        FaultEvent::Step(value) => {
-            if stored.get("kind").is_none() {
-                value.kind = step_kind(&value.step).unwrap_or_default();
-            }
-            value.result = value.result.or_else(|| step_result(value));
-        }
-        FaultEvent::Crashed(value) => {
-            let described = || value.found.rsplit_once("exited with code ")?.1.parse().ok();
-            value.exit_code = value.exit_code.or_else(described);
-        }
+/// Completes `step`, which was parsed from `stored`.
+pub(super) fn complete_step(step: &mut StepValue, stored: &Json) {
+    if stored.get("kind").is_none() {
+        step.kind = step_kind(&step.step).unwrap_or_default();
     }
+    step.result = step.result.or_else(|| step_result(step));
 }
 
-fn complete_fault(FaultValue { targets, evidence, problems, .. }: &mut FaultValue) {
+pub(super) fn complete_crash(crash: &mut CrashedValue) {
+    let described = || crash.found.rsplit_once("exited with code ")?.1.parse().ok();
+    crash.exit_code = crash.exit_code.or_else(described);
+}
+
+pub(super) fn complete_fault(FaultValue { targets, evidence, problems, .. }: &mut FaultValue) {
     if targets.rule.is_none() {
         targets.rule = targets.messages.as_deref().and_then(message_rule);
     }
@@ -103,6 +99,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::fault::FaultEvent;
 
     /// Returns the event as this release would store it.
     fn completed(function: &str, stored: &Json) -> Json {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::link::LinkEnd;
 
-/// An action on the messages of the connections from any of `from` to any of `to`.
+/// An action on the messages that any of `from` sends to any of `to`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MessageRule {
     #[serde(flatten)]

@@ -11,10 +11,12 @@ mod legacy;
 mod link;
 mod message_rule;
 mod step;
+mod value;
 
-pub use event::{CrashedValue, FaultEvent, FaultOutcome, FaultPhase, FaultTargets, FaultValue};
+pub use event::FaultEvent;
 pub use evidence::Evidence;
 pub use interval::{Fault, FaultCache, Faults, Moment, Report};
 pub use link::{Link, LinkEnd};
 pub use message_rule::{MessageAction, MessageRule, MessageSide};
 pub use step::{StepKind, StepResult, StepValue};
+pub use value::{CrashedValue, FaultOutcome, FaultPhase, FaultTargets, FaultValue};

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-use super::event::FaultPhase;
+use super::value::FaultPhase;
 
 /// The value of a `step` event.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use history::internal::record_check::RecordReader;
-use history::internal::{ObserverEvent, PartitionName};
+use history::internal::{ObserverEvent, recreated_topic};
 use history::{ExtraRecord, ExtraValue, Key, ReadFrom};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProduceRequest;
@@ -212,7 +212,7 @@ impl LogTopics {
     /// A partition's name in the history.
     fn history_name(&self, (topic, partition): &TopicPartition) -> Key {
         match self.number {
-            Some(number) => PartitionName { topic, index: *partition }.in_incarnation(number),
+            Some(number) => Key::new(&recreated_topic(topic, number), *partition),
             None => Key::new(topic, *partition),
         }
     }
