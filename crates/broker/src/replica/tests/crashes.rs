@@ -12,7 +12,7 @@ use kafka_protocol::records::Compression;
 
 use self::Step::{
     Append, Checkpoint, Compact, DeleteBefore, Elect, Expire, Flush, Kill, PowerLoss, Recreate,
-    Restart, TruncateFully, TruncateTo,
+    Restart, Roll, TruncateFully, TruncateTo,
 };
 use super::*;
 use crate::log::batch::{HEADER_BYTES, place, stamp};
@@ -31,6 +31,8 @@ enum Step {
     Append(&'static str),
     /// Appends a batch in a new leader epoch, and checkpoints the epoch.
     Elect,
+    /// Appends a batch in a new segment.
+    Roll,
     /// Fsyncs the log.
     Flush,
     /// Fsyncs the log and checkpoints its recovery point.
@@ -63,14 +65,16 @@ const SEQUENCES: &[&[Step]] = &[
     &[Append("abcd"), Checkpoint, Expire, Append("a"), Recreate],
     &[Append("a"), Flush, Append("b"), Elect, PowerLoss, Append("cd")],
     &[Append("abcd"), Flush, Append("bce"), Compact, TruncateTo(4), Append("fgh")],
-    &[Append("aaaa"), Flush, Append("aab"), Checkpoint, Compact, Append("bcd"), Flush, Compact],
-    &[Append("abc__d"), Flush, TruncateTo(8), Append("efgh"), Flush],
+    &[Append("aaaa"), Flush, Append("aab"), Checkpoint, Compact],
+    &[Append("ab"), Roll, Flush, Roll, Checkpoint, Compact],
+    &[Append("a__b"), Flush, TruncateTo(4), Roll, Flush],
 ];
 
 const FURTHER_STEPS: &[Step] = &[
     Append("ab"),
     Append("_c"),
     Elect,
+    Roll,
     Flush,
     Checkpoint,
     TruncateTo(3),
@@ -200,6 +204,11 @@ impl Explorer {
                 store.assign_epoch(LeaderEpoch(self.timestamp.try_into()?));
                 self.append(&mut store, "z")?;
                 store.begin_sync()?;
+            }
+            Roll => {
+                store.set_settings(LogSettings { segment_bytes: 0, ..self.settings.clone() });
+                self.append(&mut store, "r")?;
+                store.set_settings(self.settings.clone());
             }
             Flush | Checkpoint => {
                 let ticket = store.begin_sync()?;
