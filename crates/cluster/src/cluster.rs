@@ -368,12 +368,21 @@ impl Cluster {
         key: &Key,
         corruption: Corruption,
     ) -> Result<Value, BackendError> {
+        self.corrupt_files(node, |spec| corruption.apply(spec, key)).await
+    }
+
+    /// Runs `corrupt` on the files of `node`, which must be stopped.
+    pub(crate) async fn corrupt_files(
+        &self,
+        node: NodeName,
+        corrupt: impl FnOnce(&NodeSpec) -> std::io::Result<Value>,
+    ) -> Result<Value, BackendError> {
         let state_error =
             |reason: String| BackendError::State { node, action: "corrupt a replica", reason };
         if self.backend.status(node).await?.is_alive() {
             return Err(state_error("the node is running".to_owned()));
         }
-        corruption.apply(self.spec(node)?, key).map_err(|error| state_error(error.to_string()))
+        corrupt(self.spec(node)?).map_err(|error| state_error(error.to_string()))
     }
 
     /// Flushes the node's file system, if it has a dedicated disk.

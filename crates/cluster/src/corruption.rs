@@ -1,5 +1,6 @@
 //! Corrupts the log segments and checkpoint files of a stopped node's replicas.
 
+use std::fmt;
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -10,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::node::NodeSpec;
 use crate::on_disk::{EPOCHS, HIGH_WATERMARKS, segments};
+use crate::{BackendError, Cluster, NodeName};
 
 /// A way to corrupt a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +75,53 @@ impl Corruption {
     }
 }
 
+/// Extends [`Corruption`], which is released and cannot gain variants.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Damage {
+    Corruption(Corruption),
+    /// Empties the segment before the active one, as a power loss before its fsync can.
+    EmptySegment,
+}
+
+impl Damage {
+    /// Like [`Cluster::corrupt_replica`].
+    pub async fn apply(
+        self,
+        cluster: &Cluster,
+        node: NodeName,
+        key: &Key,
+    ) -> Result<Value, BackendError> {
+        let corrupt = |spec: &NodeSpec| match self {
+            Self::Corruption(corruption) => corruption.apply(spec, key),
+            Self::EmptySegment => empty_segment(&spec.log_dir_of(key).join(key.as_str())),
+        };
+        cluster.corrupt_files(node, corrupt).await
+    }
+}
+
+impl fmt::Display for Damage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Corruption(corruption) => write!(f, "{corruption:?}"),
+            Self::EmptySegment => f.write_str("EmptySegment"),
+        }
+    }
+}
+
+fn empty_segment(dir: &Path) -> io::Result<Value> {
+    let segments = segments(dir)?;
+    let [.., (base, path), (end, _)] = &segments[..] else {
+        let dir = dir.display();
+        return Err(io::Error::other(format!("{dir} has no rolled segment; lower segment.ms")));
+    };
+    let length = fs::metadata(path)?.len();
+    if length == 0 {
+        return Err(io::Error::other(format!("{} is already empty", path.display())));
+    }
+    OpenOptions::new().write(true).open(path)?.set_len(0)?;
+    Ok(json!({ "base_offset": base, "end_offset": end, "bytes_before": length }))
+}
+
 /// Returns the path and length of the last non-empty segment.
 fn tail(dir: &Path) -> io::Result<(PathBuf, u64)> {
     for (_, path) in segments(dir)?.into_iter().rev() {
@@ -122,6 +171,21 @@ fn set_high_watermark(node: &NodeSpec, key: &Key, offset: i64) -> io::Result<Val
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_last_rolled_segment_is_emptied() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = [0, 4, 9].map(|base| dir.path().join(format!("{base:020}.log")));
+        fs::write(&paths[0], b"ab").unwrap();
+        assert!(empty_segment(dir.path()).is_err(), "the only segment is active");
+        for path in &paths {
+            fs::write(path, b"ab").unwrap();
+        }
+        let evidence = json!({ "base_offset": 4, "end_offset": 9, "bytes_before": 2 });
+        assert_eq!(empty_segment(dir.path()).unwrap(), evidence);
+        assert_eq!(paths.map(|path| fs::read(path).unwrap().len()), [2, 0, 2]);
+        assert!(empty_segment(dir.path()).is_err(), "nothing is left to remove");
+    }
 
     #[test]
     fn each_corruption_changes_only_its_target() {

@@ -95,6 +95,7 @@ pub mod internal {
     pub use crate::auxiliary::node::{
         AuxiliaryNode, AuxiliarySpec, INCOMPLETE_LINE, NODE_PLACEHOLDERS, SERVICE_PREFIX,
     };
+    pub use crate::corruption::Damage;
     pub use crate::disk::isolate_mounts;
     pub use crate::docker::run_launcher_if_requested;
     pub use crate::external::groups::list_groups;

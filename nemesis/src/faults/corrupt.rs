@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use cluster::internal::Damage;
 use cluster::{Cluster, Corruption, NodeName};
 use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
@@ -26,9 +27,12 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     steps: &[StepForm {
         pattern: "corrupt KEY on NODES by HOW",
         read: |args| {
-            let corruption = corruption(args.word(0))?;
+            let damage = match args.word(0) {
+                "empty-segment" => Damage::EmptySegment,
+                how => Damage::Corruption(corruption(how)?),
+            };
             Ok(Box::new(move |step| {
-                Ok(Box::new(Corrupt::new(step.nodes(), step.key()?.clone(), corruption)))
+                Ok(Box::new(Corrupt::new(step.nodes(), step.key()?.clone(), damage)))
             }))
         },
     }],
@@ -45,7 +49,7 @@ fn corruption(how: &str) -> Result<Corruption, String> {
         ("truncate", _) => number.parse().map(Corruption::CutTail).map_err(|_| invalid()),
         ("stale-epochs", _) => number.parse().map(Corruption::StaleEpochs).map_err(|_| invalid()),
         ("set-hw", _) => number.parse().map(Corruption::SetHighWatermark).map_err(|_| invalid()),
-        _ => Err("expected flip-bit, empty-epochs, `stale-epochs N`, `truncate BYTES` or `set-hw OFFSET`".into()),
+        _ => Err("expected flip-bit, empty-segment, empty-epochs, `stale-epochs N`, `truncate BYTES` or `set-hw OFFSET`".into()),
     }
 }
 
@@ -53,12 +57,12 @@ fn corruption(how: &str) -> Result<Corruption, String> {
 pub(crate) struct Corrupt {
     nodes: BTreeSet<NodeName>,
     key: Key,
-    corruption: Corruption,
+    damage: Damage,
 }
 
 impl Corrupt {
-    pub(crate) fn new(nodes: BTreeSet<NodeName>, key: Key, corruption: Corruption) -> Self {
-        Self { nodes, key, corruption }
+    pub(crate) fn new(nodes: BTreeSet<NodeName>, key: Key, damage: Damage) -> Self {
+        Self { nodes, key, damage }
     }
 }
 
@@ -66,13 +70,13 @@ impl Corrupt {
 impl Fault for Corrupt {
     fn targets(&self) -> FaultTargets {
         FaultTargets { key: Some(self.key.to_string()), ..FaultTargets::of_nodes(&self.nodes) }
-            .with_detail("what", format!("{:?}", self.corruption))
+            .with_detail("what", self.damage.to_string())
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         for node in &self.nodes {
-            results.add(node, cluster.corrupt_replica(*node, &self.key, self.corruption).await);
+            results.add(node, self.damage.apply(cluster, *node, &self.key).await);
         }
         Outcome::of_injection(results, false)
     }
