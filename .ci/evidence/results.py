@@ -39,8 +39,8 @@ def control(line: Any) -> str:
 
 
 def is_detected(line: Any) -> bool:
-    """An anomaly counts only if the same plan is valid without the bug."""
-    return bool(line["caught"]) and control(line) == "valid"
+    """An anomaly counts only if it is not a known issue, and the plan is valid without the bug."""
+    return bool(line["caught"]) and not line.get("known_as") and control(line) == "valid"
 
 
 def random_detection(output: Output) -> Result:

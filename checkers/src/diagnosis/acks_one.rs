@@ -21,6 +21,9 @@ pub(super) fn unreplicated(case: &Case) -> Option<Conclusion> {
     if !is_expected && (case.was_committed() || case.history.run_config.is_some()) {
         return None;
     }
+    if kept_its_leader(case) {
+        return None;
+    }
     let mechanism = mechanism(case);
     let has_fault = !mechanism.events.is_empty();
     let (basis, opening, caveat) = match case.acks() {
@@ -44,6 +47,19 @@ pub(super) fn unreplicated(case: &Case) -> Option<Conclusion> {
     let text =
         format!("{opening}: {leader} acknowledged {records} {}. {outcome}{caveat}", mechanism.text);
     Some(Conclusion { basis, text, ..mechanism })
+}
+
+/// Returns true if the samples rule out a failover: the leader epoch in which the records were sent
+/// was also the last one, and its log still covered their offsets.
+fn kept_its_leader(case: &Case) -> bool {
+    let Case { loss, probes, .. } = case;
+    let before = probes.iter().rfind(|it| it.leads && it.answered_ns <= loss.first_sent_ns);
+    let latest = probes.iter().max_by_key(|it| (it.state.leader_epoch, it.leads, it.index));
+    loss.reused_by.is_none()
+        && before.zip(latest).zip(loss.offsets).is_some_and(|((before, latest), (_, last))| {
+            before.state.leader_epoch == latest.state.leader_epoch
+                && last < latest.state.high_watermark
+        })
 }
 
 /// Returns the grounds for assuming acks=1, or `None` if acks=all fits the evidence equally well.

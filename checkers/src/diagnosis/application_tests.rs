@@ -94,7 +94,7 @@ fn commit_before_output_names_the_instance_the_offset_and_the_records() {
     let expected = "app1 committed offset 3 before it delivered offsets 1 to 2 (ids 1 to 2), \
                     and then was killed.";
     assert!(summary.starts_with(expected), "{summary}");
-    let found = violations(&history, |_, _| None);
+    let found = violations(&history, &crate::Verdict::default(), |_, _| None);
     let signatures: Vec<_> = found.iter().map(|it| it.signature.as_deref()).collect();
     assert_eq!(signatures, [Some("application.commit-before-output")]);
 }

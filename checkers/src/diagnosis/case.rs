@@ -109,6 +109,16 @@ impl<'a> Case<'a> {
             fault.overlaps(self.loss.first_sent_ns, self.lost_by_ns().max(self.loss.last_acked_ns))
                 && fault.has_any(effects)
                 && fault.affects(node)
+                && self.is_target_of(fault)
+        })
+    }
+
+    /// Returns false if `fault` acts on another partition.
+    pub(super) fn is_target_of(&self, fault: &Fault) -> bool {
+        let partition = self.loss.partition;
+        fault.targets.key.as_ref().is_none_or(|key| {
+            key == partition
+                || probes::recreated_name(self.history, partition).as_ref() == Some(key)
         })
     }
 

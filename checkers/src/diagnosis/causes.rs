@@ -1,5 +1,13 @@
 //! The causes that a diagnosis can name, for `docs/reference/causes.md`.
 
+/// The prefixes of causes among which the timing of a run decides.
+pub const FAMILIES: [&str; 2] = ["acks-1", "application"];
+
+/// Returns the family of `cause`, or `cause` itself if it has none.
+pub fn family_of(cause: &str) -> &str {
+    cause.split('.').next().filter(|prefix| FAMILIES.contains(prefix)).unwrap_or(cause)
+}
+
 /// The id and meaning of each cause. Ids are stable, because known-issues files refer to them.
 pub const CAUSES: &[(&str, &str)] = &[
     (
@@ -56,8 +64,8 @@ pub const CAUSES: &[(&str, &str)] = &[
     ),
     (
         "disk.replaced-or-corrupted",
-        "A fault replaced or corrupted the new leader's disk, or it logged an empty replica and \
-         lacked the records.",
+        "A fault replaced or corrupted the replica's disk, or a new leader logged an empty replica \
+         and lacked the records.",
     ),
     (
         "failover.leader-crashed",
@@ -140,13 +148,17 @@ pub const CAUSES: &[(&str, &str)] = &[
          log.",
     ),
     (
+        "producer.id-expired",
+        "A batch was retried after `producer.id.expiration.ms`, so the leader appended it again.",
+    ),
+    (
         "producer.retry-rejected-after-restart",
         "A retried batch was rejected as out of sequence after a restart.",
     ),
     (
         "transaction.delayed-end-txn",
-        "With transaction version 1, an EndTxn request that was sent during a fault ended a later \
-         transaction of the same producer.",
+        "With transaction version 1, a fault held an EndTxn request until a later transaction of \
+         the same producer was open, which it then ended.",
     ),
     (
         "transaction.wrong-marker",

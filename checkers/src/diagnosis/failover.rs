@@ -53,6 +53,8 @@ pub(super) struct Failover {
     pub(super) replication: Replication,
     /// True if the new leader had the first lost record at some point.
     pub(super) had_records: bool,
+    /// The index of the last sample in which any replica had that record.
+    pub(super) last_held: Option<u64>,
     /// A node that logged the truncation of the records.
     pub(super) truncated_by: Option<String>,
     pub(super) damage: Damage,

@@ -17,7 +17,13 @@ pub(crate) struct Fixture {
 }
 
 impl Fixture {
-    fn push(&mut self, process: impl Into<Value>, kind: &str, f: &str, value: Value) -> &mut Self {
+    pub(crate) fn push(
+        &mut self,
+        process: impl Into<Value>,
+        kind: &str,
+        f: &str,
+        value: Value,
+    ) -> &mut Self {
         self.wait_ms(1);
         let mut event =
             json!({ "index": self.events.len(), "time": self.time_ns, "type": kind, "f": f });
@@ -50,6 +56,14 @@ impl Fixture {
         self.faults += 1;
         self.nemesis(f, json!({ "id": self.faults, "phase": "done", "outcome": "installed" }))
             .with(if target.contains("->") { "links" } else { "nodes" }, json!([target]))
+    }
+
+    /// Applies `action` to the clients' requests of `api`.
+    pub(crate) fn intercept(&mut self, action: &str, api: &str) -> &mut Self {
+        let rule = json!({
+            "action": action, "side": "requests", "api": api, "from": ["clients"], "to": ["n1"],
+        });
+        self.fault("intercept-clients", "n1").with("rule", rule)
     }
 
     pub(crate) fn heal(&mut self) -> &mut Self {

@@ -56,6 +56,7 @@ pub(super) fn undated_segment(loss_case: &Case, last: i64) -> Option<Conclusion>
     let mut deletions = messages(loss_case.history, loss_case.loss.partition).filter(|message| {
         message.value.event == NodeEvent::UndatedSegmentDeletion
             && message.value.offset.is_some_and(|base| base <= last)
+            && message.index >= loss_case.loss.first_sent
     });
     deletions.find_map(|deletion| {
         let fault = |effects| last_fault(loss_case.faults, effects, deletion);

@@ -1,40 +1,44 @@
 //! The rules that determine the cause of a loss.
 
-use history::Effect;
 use history::broker::{BrokerChange, Election};
-use history::internal::fault::StepKind;
+use history::internal::{original_topic, topic_of};
+use history::{Effect, RetentionValue};
 
 use super::acks_one::unreplicated;
 use super::case::{Acks, Case};
 use super::client::early_ack;
 use super::early_deletions::logged_deletion;
 use super::failover::Failover;
-use super::faults::{STOPPING, reassignments, steps};
+use super::faults::{Fault, STOPPING, broker_id, reassignments};
 use super::finding::{Basis, Conclusion, node_list};
+use super::incident::Mechanism;
 use super::logged_causes::undated_segment;
 use super::probes::recreated_name;
 use super::transactions::hidden_records;
 
+type Rule = fn(&Case) -> Option<Conclusion>;
+
 /// The first rule that applies determines the cause.
-const RULES: &[fn(&Case) -> Option<Conclusion>] = &[
-    hidden_records,
-    log_start_advanced,
-    early_ack,
-    unclean_election,
-    disk_lost_records,
-    damaged_log,
-    truncated_by_recovery,
-    unreplicated,
-    elected_from_elr,
-    elected_outside_isr,
-    elected_from_isr,
+const RULES: &[(Rule, Mechanism)] = &[
+    (hidden_records, Mechanism::Skipped),
+    (log_start_advanced, Mechanism::Deleted),
+    (early_ack, Mechanism::Truncated),
+    (unclean_election, Mechanism::ElectedOutOfSync),
+    (disk_lost_records, Mechanism::Truncated),
+    (damaged_log, Mechanism::Truncated),
+    (truncated_by_recovery, Mechanism::Truncated),
+    (unreplicated, Mechanism::Uncommitted),
+    (elected_from_elr, Mechanism::ElectedOutOfSync),
+    (elected_outside_isr, Mechanism::ElectedOutOfSync),
+    (elected_from_isr, Mechanism::Truncated),
 ];
 
-pub(super) fn conclude(loss_case: &Case) -> Conclusion {
-    let conclusion =
-        RULES.iter().find_map(|rule| rule(loss_case)).unwrap_or_else(|| unexplained(loss_case));
-    let conclusion = qualified(conclusion, &loss_case.failover);
-    conclusion.citing(loss_case.loss.events.iter().chain(&loss_case.failover.events).copied())
+pub(super) fn conclude(loss_case: &Case) -> (Conclusion, Mechanism) {
+    let found = RULES.iter().find_map(|(rule, mechanism)| Some((rule(loss_case)?, *mechanism)));
+    let (conclusion, mechanism) =
+        found.unwrap_or_else(|| (unexplained(loss_case), Mechanism::Truncated));
+    let events = loss_case.loss.events.iter().chain(&loss_case.failover.events).copied();
+    (qualified(conclusion, &loss_case.failover).citing(events), mechanism)
 }
 
 /// Marks an observed cause as inferred if a step of the leader change has no line in the logs.
@@ -68,15 +72,7 @@ fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
         return Some(conclusion.citing([index]));
     }
     let text = format!("The log start offset advanced to {start}, past {}.", loss_case.records());
-    let had_retention = recreated_name(history, loss.partition).is_some()
-        && steps(history).any(|step| {
-            let StepKind::Configure { name, .. } = &step.value.kind else { return false };
-            step.time_ns < loss.first_sent_ns
-                && matches!(&**name, "retention.ms" | "retention.bytes")
-        });
-    let restart =
-        loss_case.faults.iter().rfind(|it| it.has_any(STOPPING) && it.injected().index < index);
-    Some(if let Some(restart) = restart.filter(|_| had_retention) {
+    Some(if let Some(restart) = restart_with_inherited_retention(loss_case, index) {
         let text = format!(
             "{text} A deleted topic with the same name had a retention override, which the brokers \
              appear to have applied to the new topic after they restarted."
@@ -86,6 +82,26 @@ fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
     } else {
         Conclusion::new("log.start-offset-advanced", Basis::Inferred, text).citing([index])
     })
+}
+
+/// Returns a restart before event `index` that could apply the retention of a deleted topic with
+/// the same name, if that retention was short enough to remove the records by then.
+fn restart_with_inherited_retention<'a>(loss_case: &Case<'a>, index: u64) -> Option<&'a Fault> {
+    let Case { history, loss, faults, probes, .. } = loss_case;
+    let name = recreated_name(history, loss.partition)?;
+    let (own, original) = (topic_of(loss.partition), topic_of(&name));
+    let seen = probes.iter().find(|probe| probe.index >= index);
+    let age_ms =
+        seen.map_or(u64::MAX, |it| it.answered_ns.saturating_sub(loss.first_sent_ns)) / 1_000_000;
+    let mut changes = history.retention.iter().zip(&history.retention_requests);
+    let (_, changed) = changes.find(|(RetentionValue { topic, retention }, at)| {
+        topic != own
+            && (topic == original || original_topic(topic) == Some(original))
+            && at.time_ns < loss.first_sent_ns
+            && (retention.bytes.is_some() || retention.ms.is_some_and(|ms| ms <= age_ms))
+    })?;
+    let mut restarts = faults.iter().copied().filter(|fault| fault.has_any(STOPPING));
+    restarts.rfind(|fault| *changed < fault.end() && fault.injected().index < index)
 }
 
 /// Attributes the loss to an unclean election if a broker logged one, or if the config allowed one
@@ -220,9 +236,11 @@ pub(super) fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
     }
     let fault =
         loss_case.faults_on(Some(node), &[Effect::DiskFull, Effect::DiskError]).find(|disk| {
-            loss_case
-                .faults_on(Some(node), &[Effect::Crash])
-                .any(|it| it.overlaps(disk.requested.time_ns, disk.end().time_ns))
+            loss_case.faults_on(Some(node), &[Effect::Crash]).any(|crash| {
+                // Recovery runs when the node starts, so the disk must still be failing then.
+                let start = crash.heal_requested.unwrap_or_else(|| crash.end());
+                disk.overlaps(start.time_ns, crash.end().time_ns)
+            })
         })?;
     let text = format!(
         "{node} had crashed and its disk was failing (`{}`), so log recovery appears to have \
@@ -238,11 +256,7 @@ pub(super) fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
 pub(super) fn elected_from_elr(loss_case: &Case) -> Option<Conclusion> {
     let (_, start) = loss_case.failover.epoch.filter(|_| loss_case.failover.was_in_elr())?;
     let node = loss_case.new_leader();
-    let removal =
-        reassignments(loss_case.history, loss_case.loss.partition).into_iter().rfind(|event| {
-            event.time_ns < loss_case.lost_by_ns() && event.value.iter().all(|it| it != node)
-        });
-    let removal = removal.map(|it| it.index).or(loss_case.failover.damage.deletion);
+    let removal = lasting_removal(loss_case).or(loss_case.failover.damage.deletion);
     let log = if start == 0 {
         "with an empty log".to_owned()
     } else {
@@ -256,6 +270,27 @@ pub(super) fn elected_from_elr(loss_case: &Case) -> Option<Conclusion> {
     };
     let text = format!("{node} was elected from the ELR {log}{reason}. {}", loss_case.outcome());
     Some(Conclusion::new(cause, Basis::Observed, text).citing(removal))
+}
+
+/// Returns the reassignment that removed the new leader's replica, unless the replica was in the
+/// ISR again before its election, and so had rebuilt its log.
+fn lasting_removal(loss_case: &Case) -> Option<u64> {
+    let (node, (epoch, _)) = (loss_case.new_leader(), loss_case.failover.epoch?);
+    let id = broker_id(node)?;
+    let mut requests = reassignments(loss_case.history, loss_case.loss.partition);
+    requests.retain(|request| request.time_ns < loss_case.lost_by_ns());
+    let position = requests.iter().rposition(|it| it.value.iter().all(|other| other != node))?;
+    let removal = &requests[position];
+    // The heal of a reassignment restores the earlier replicas.
+    let fault = loss_case.faults.iter().find(|it| it.requested.index == removal.index);
+    let healed_ns = fault.and_then(|it| it.heal_requested).map(|heal| heal.time_ns);
+    let added_ns = healed_ns.or(requests.get(position + 1).map(|it| it.time_ns));
+    let leaders = loss_case.probes.iter().filter(|it| {
+        it.leads && it.id != id && it.state.leader_epoch < epoch && it.asked_ns >= removal.time_ns
+    });
+    let mut since = leaders
+        .skip_while(|it| it.state.isr.contains(&id) && added_ns.is_none_or(|ns| it.asked_ns < ns));
+    since.all(|it| !it.state.isr.contains(&id)).then_some(removal.index)
 }
 
 pub(super) fn elected_outside_isr(loss_case: &Case) -> Option<Conclusion> {
@@ -288,6 +323,7 @@ pub(super) fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
     let isr = failover.isr.as_ref().filter(|_| failover.was_in_isr() == Some(true))?;
     let spoof = loss_case.faults.iter().find(|fault| {
         fault.has_any(&[Effect::ForgedFetches])
+            && loss_case.is_target_of(fault)
             && fault.overlaps(loss_case.loss.first_sent_ns, loss_case.loss.last_acked_ns)
     });
     let (cause, reason) = if spoof.is_some() {

@@ -6,7 +6,7 @@ use crate::model::survival::expected_loss::ExpectedLosses;
 use crate::{LostRecord, Verdict};
 use history::{History, NEVER, NameId, Operation, Outcome};
 
-use crate::diagnosis::transaction_log::is_transaction;
+use crate::diagnosis::transaction_log::{is_transaction, logged_at};
 
 /// Lost records at non-adjacent offsets belong together if acknowledged within this time.
 const MAX_GAP_NS: u64 = 2_000_000_000;
@@ -21,6 +21,8 @@ pub(super) struct Loss<'a> {
     pub(super) offsets: Option<(i64, i64)>,
     /// The values of the first and last records to be acknowledged.
     pub(super) values: (i64, i64),
+    /// The index of the first record's invocation.
+    pub(super) first_sent: u64,
     pub(super) first_sent_ns: u64,
     pub(super) first_acked_ns: u64,
     pub(super) last_acked_ns: u64,
@@ -97,12 +99,20 @@ pub(super) fn group<'a>(
     for records in records.chunk_by(|a, b| a.partition == b.partition) {
         let writers = writers(history, records[0].partition);
         let expected = ExpectedLosses::new(history, records[0].partition);
+        // Each aborted transaction has its own marker, and so needs its own cause.
+        let aborted_in = |record: &LostRecord| {
+            let offset = record.offset.filter(|_| is_transaction(history, record.send))?;
+            let logged = logged_at(history, history.names.get(record.partition), offset)?;
+            let is_own = writers.range((offset, i64::MIN)..=(offset, i64::MAX)).count() == 1;
+            (is_own && logged.is_committed() == Some(false)).then_some(record.send)
+        };
         let (mut start, mut offsets) = (0, BTreeSet::new());
         for (position, record) in records.iter().enumerate() {
             offsets.extend(record.offset);
             let expected_with = expected.config_for(record);
             let continues = records.get(position + 1).is_some_and(|next| match next.offset {
                 _ if expected.config_for(next) != expected_with => false,
+                _ if aborted_in(next) != aborted_in(record) => false,
                 Some(offset) if offsets.contains(&offset) => false,
                 Some(offset) if offsets.contains(&(offset - 1)) => true,
                 _ => acked_ns(next) - acked_ns(record) <= MAX_GAP_NS,
@@ -152,6 +162,7 @@ fn summarize<'a>(history: &'a History, records: &[LostRecord], writers: &Writers
         count: records.len() as u64,
         offsets: offsets.clone().min().zip(offsets.max()),
         values: (first.value, last.value),
+        first_sent: first_send.invoked.into(),
         first_sent_ns: first_send.invoked_ns,
         first_acked_ns: first_send.completed_ns,
         last_acked_ns: last_send.completed_ns,

@@ -6,13 +6,14 @@
 //! | lost records to ranges | `losses.rs` |
 //! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `epochs.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs` |
-//! | causes of other anomalies | `patterns.rs`, `divergence.rs`, `transactions.rs` |
+//! | its consequences | `incident.rs` |
+//! | causes of other anomalies | `patterns.rs`, `injected.rs`, `divergence.rs`, `transactions.rs` |
 //! | causes of an application's anomalies | `application.rs` |
 //! | causes that the nodes' logs show | `logged_causes.rs` |
 //! | findings from imported broker files alone | `broker_logs.rs`, `survey.rs`, `logged_losses.rs`, `early_deletions.rs`, `replica_files.rs` |
 //! | their summary | `overview/` |
 //! | the ids and meanings of all causes | `causes.rs` |
-//! | ids for known issues | `signatures.rs` |
+//! | ids for known issues and scenarios | `signatures.rs` |
 #![allow(
     clippy::similar_names,
     reason = "`logs` and `loss`, `case` and `cause` are the terms here"
@@ -37,6 +38,10 @@ mod finding;
 #[allow(dead_code, reason = "the tests of the reports use it too")]
 mod fixture;
 pub mod history_lines;
+mod incident;
+mod injected;
+#[cfg(test)]
+mod late_request_tests;
 mod logged_causes;
 mod logged_losses;
 #[cfg(test)]
@@ -60,7 +65,7 @@ mod transactions;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{Example, Validity, Verdict};
+use crate::{Validity, Verdict};
 use history::History;
 
 use anomaly_order::rank;
@@ -71,37 +76,22 @@ pub use faults::{Fault, faults};
 pub use finding::{Basis, Diagnosis, Severity, node_list, offset_range};
 use finding::{Conclusion, Risk};
 use history_lines::{by_line, source_of};
+use incident::Incident;
 use patterns::Symptom;
 pub use probes::probes_of;
 pub use record::record_fate;
 pub use replica_files::{Comparison, OpenTransaction, ReplicaFiles};
-pub use signatures::violations;
-
-/// Anomalies that follow from a loss if they involve its offsets.
-const CONSEQUENCES: &[&str] = &[
-    "ack-under-replicated",
-    "hw-violation",
-    "inconsistent-offsets",
-    "int-nonmonotonic-poll",
-    "int-nonmonotonic-send",
-    "int-poll-skip",
-    "isr-invalid",
-    "nonmonotonic-poll",
-    "nonmonotonic-send",
-    "poll-skip",
-    "producer-reorder",
-    "read-uncommitted-hw",
-    "realtime-order",
-];
+pub use signatures::{Violation, violations};
 
 /// Returns one diagnosis for each lost range and for each other cause. Losses come first, starting
 /// with the cause that lost the most writes.
 pub fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     let faults = faults(history);
     let logs = BrokerLogs::new(history);
-    let mut found = diagnose_losses(history, &logs, verdict, &faults);
-    let losses = found.len();
-    add_other_anomalies(history, verdict, &faults, &mut found);
+    let mut incidents = diagnose_losses(history, &logs, verdict, &faults);
+    let losses = incidents.len();
+    let others = diagnose_others(history, verdict, &faults, &mut incidents);
+    let mut found: Vec<_> = incidents.into_iter().map(|it| it.diagnosis).chain(others).collect();
     add_broker_findings(history, &logs, verdict, &mut found);
     if let Some(name) = &verdict.client {
         for diagnosis in &mut found {
@@ -125,80 +115,36 @@ fn diagnose_losses(
     logs: &BrokerLogs,
     verdict: &Verdict,
     faults: &[&Fault],
-) -> Vec<Diagnosis> {
+) -> Vec<Incident> {
     let losses = losses::losses(history, verdict);
     let cases = losses.iter().map(|loss| Case::new(history, logs, faults, loss));
-    let mut found: Vec<_> = cases.map(|case| of_loss(&case)).collect();
+    let mut found: Vec<_> = cases.map(|case| Incident::new(&case)).collect();
     let mut totals: BTreeMap<String, u64> = BTreeMap::new();
-    for diagnosis in &found {
+    for Incident { diagnosis, .. } in &found {
         *totals.entry(diagnosis.cause.clone()).or_default() += diagnosis.lost_writes;
     }
-    found.sort_by_cached_key(|it| {
+    found.sort_by_cached_key(|Incident { diagnosis: it, .. }| {
         (Reverse(totals[&it.cause]), it.cause.clone(), Reverse(it.lost_writes))
     });
     found
 }
 
-fn of_loss(case: &Case) -> Diagnosis {
-    let Case { history, loss, failover, .. } = case;
-    let id = |value| history.source.id(value).into_owned();
-    Diagnosis {
-        offsets: loss.offsets,
-        lost_writes: if loss.anomaly == "lost-write" { loss.count } else { 0 },
-        ids: Some((id(loss.values.0), id(loss.values.1))),
-        acknowledged_ns: Some((loss.first_acked_ns, loss.last_acked_ns)),
-        old_leader: failover.old_leader.clone(),
-        new_leader: failover.new_leader.clone(),
-        ..loss_causes::conclude(case).into_diagnosis(loss.anomaly, Some(loss.partition))
-    }
-}
-
-/// Returns true if `example` of `anomaly` is explained by the loss in `diagnosis`.
-fn explains(diagnosis: &Diagnosis, anomaly: &str, example: &Example) -> bool {
-    if diagnosis.ids.is_none() || diagnosis.partition != example.key {
-        return false;
-    }
-    let involved = example.offsets.iter().min().zip(example.offsets.iter().max());
-    let overlaps = involved
-        .zip(diagnosis.offsets)
-        .is_some_and(|((low, high), (first, last))| *low <= last && first <= *high);
-    let is_bad_election =
-        diagnosis.cause.starts_with("elr.") || diagnosis.cause.contains("election");
-    match anomaly {
-        "lost-write" => diagnosis.lost_writes > 0,
-        "wrong-leader" => is_bad_election,
-        // Report these anomalies separately: acks=1 permits the loss, but does not explain a
-        // violated replication invariant.
-        "ack-under-replicated" | "hw-violation" | "isr-invalid" | "truncation-below-hw"
-            if diagnosis.cause.starts_with("acks-1") =>
-        {
-            false
-        }
-        // A truncation removes every offset from its target on.
-        "truncation-below-hw" => {
-            involved.zip(diagnosis.offsets).is_some_and(|((target, _), (_, last))| *target <= last)
-        }
-        // A consumer that has read the last lost record is positioned just past it.
-        "false-out-of-range" => involved
-            .zip(diagnosis.offsets)
-            .is_some_and(|((position, _), (first, last))| (first..=last + 1).contains(position)),
-        _ => overlaps && CONSEQUENCES.contains(&anomaly),
-    }
-}
-
-fn add_other_anomalies(
+/// Diagnoses the anomalies that no loss explains, and lists the others as its consequences.
+fn diagnose_others(
     history: &History,
     verdict: &Verdict,
     faults: &[&Fault],
-    found: &mut Vec<Diagnosis>,
-) {
+    incidents: &mut [Incident],
+) -> Vec<Diagnosis> {
+    let mut found = Vec::new();
     let mut violations: Vec<_> =
         verdict.anomalies.iter().filter(|(_, it)| it.valid == Validity::False).collect();
     violations.sort_by_key(|(name, anomaly)| rank(name, anomaly));
     for (name, anomaly) in violations {
         let mut causes = BTreeSet::new();
         for example in anomaly.examples.iter().filter(|it| !application::is_of_application(it)) {
-            if let Some(loss) = found.iter_mut().find(|it| explains(it, name, example)) {
+            if let Some(incident) = incidents.iter_mut().find(|it| it.explains(name, example)) {
+                let loss = &mut incident.diagnosis;
                 if loss.anomaly != *name {
                     loss.consequences.insert(name.clone(), anomaly.count);
                 }
@@ -220,6 +166,7 @@ fn add_other_anomalies(
             }
         }
     }
+    found
 }
 
 /// Adds the findings that are based only on imported broker logs and segments, worst cause first.

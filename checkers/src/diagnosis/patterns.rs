@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use crate::Example;
 use history::conformance::{Observation, Outcome};
+use history::internal::PartitionName;
 use history::internal::fault::StepKind;
 use history::observation::{Check, Metadata, Observed, WriteOutcome};
 use history::wait::{PartitionState, Response, WaitValue};
@@ -56,6 +57,13 @@ fn inherited_configs() -> Conclusion {
     )
 }
 
+fn dropped_user() -> Conclusion {
+    inferred(
+        "scram.user-lost-after-restart",
+        "a restarted broker dropped this user while replaying another user's deletion",
+    )
+}
+
 fn full_index() -> Conclusion {
     inferred(
         "follower.index-overflow",
@@ -74,6 +82,17 @@ fn overrides(outcome: &Outcome) -> Option<BTreeSet<&str>> {
     Some(text.split(", ").filter(|pair| *pair != "none").collect())
 }
 
+/// Parses SCRAM credentials as the `restart` workload records them: `{"a": {1: 4096, 2: 8192}}`.
+fn credentials(outcome: &Outcome) -> Option<BTreeSet<(&str, &str)>> {
+    let Outcome::Value(text) = outcome else { return None };
+    let mut all = BTreeSet::new();
+    for entry in text.strip_prefix('{')?.strip_suffix('}')?.split_terminator('}') {
+        let (user, own) = entry.trim_start_matches(", ").split_once(": {")?;
+        all.extend(own.split_terminator(", ").map(|credential| (user, credential)));
+    }
+    Some(all)
+}
+
 impl Symptom<'_> {
     pub(super) fn conclude(&self, anomaly: &str) -> Option<Conclusion> {
         match anomaly {
@@ -84,6 +103,8 @@ impl Symptom<'_> {
                 .or_else(|| self.lookup_after_power_loss())
                 .or_else(|| self.lookup_after_truncation()),
             "truncation-below-hw" => self.adopted_high_watermark(),
+            "damaged-batch" => self.corrupted_replica(),
+            "duplicate" | "misnumbered-batch" => self.expired_producer(),
             "wrong-topic" => self.replicas_of_replaced_request(),
             "wrong-user" => self.lost_user(),
             "stuck-replica" => self
@@ -95,9 +116,10 @@ impl Symptom<'_> {
             "node-crash" => self.crash_on_full_index(),
             "fatal-fault" => self.fatal_fault_on_full_index(),
             "leftover-settings" => self.after_restart(inherited_configs()),
-            "wrong-answer" => {
-                self.configs_gained_in_restart().or_else(|| self.timestamp_regained_in_restart())
-            }
+            "wrong-answer" => self
+                .configs_gained_in_restart()
+                .or_else(|| self.timestamp_regained_in_restart())
+                .or_else(|| self.users_lost_in_restart()),
             "sequence-refused" => self.after_restart(inferred(
                 "producer.retry-rejected-after-restart",
                 "a restarted broker remembered only the producer's last batch",
@@ -115,12 +137,23 @@ impl Symptom<'_> {
         self.example.ops.last().is_some_and(|last| index < *last)
     }
 
+    /// Returns the last fault with one of `effects` before the symptom. If the symptom's partition
+    /// was sampled, the fault must be on one of its replicas.
+    fn last_fault(&self, effects: &[Effect]) -> Option<&Fault> {
+        let probes = self.example.key.iter().flat_map(|key| probes_of(self.history, key));
+        let nodes: BTreeSet<&str> = probes.map(|it| self.history.probed.get(it.node)).collect();
+        self.faults.iter().copied().rfind(|fault| {
+            fault.has_any(effects)
+                && self.follows(fault.injected().index)
+                && (nodes.is_empty() || nodes.iter().any(|node| fault.affects(Some(node))))
+        })
+    }
+
     fn after_restart(&self, conclusion: Conclusion) -> Option<Conclusion> {
-        let restart = self
-            .faults
-            .iter()
-            .rfind(|it| it.has_any(STOPPING) && self.follows(it.injected().index))?;
-        Some(conclusion.citing([restart.injected().index]))
+        let restart = self.last_fault(STOPPING)?;
+        // A node replays only what happened before it started.
+        let is_later = conclusion.events.iter().all(|index| *index < restart.end().index);
+        is_later.then(|| conclusion.citing([restart.injected().index]))
     }
 
     pub(super) fn wait(&self) -> Option<&WaitValue> {
@@ -145,9 +178,7 @@ impl Symptom<'_> {
 
     /// Matches only a timestamp lookup that found an intact, but too late, record.
     fn lookup_after_power_loss(&self) -> Option<Conclusion> {
-        let power_loss = self.faults.iter().rfind(|fault| {
-            fault.has_any(&[Effect::UnsyncedDataLoss]) && self.follows(fault.injected().index)
-        })?;
+        let power_loss = self.last_fault(&[Effect::UnsyncedDataLoss])?;
         let events = &self.history.extra;
         let is_too_late = match events.iter().rfind(|it| self.example.ops.last() == Some(&it.index))
         {
@@ -177,13 +208,26 @@ impl Symptom<'_> {
         Some(attempt.value.unexpected().filter(|it| it.check == check).collect())
     }
 
-    /// Matches only if topics gained overrides. A lost or changed override is another defect.
+    /// Matches only if topics that may have been recreated gained overrides. A lost or changed
+    /// override is another defect.
     fn configs_gained_in_restart(&self) -> Option<Conclusion> {
         let only_gained = self.restart_changes("topic-configs")?.into_iter().all(|change| {
             let configs = overrides(&change.expected).zip(overrides(&change.actual));
-            configs.is_some_and(|(before, after)| before.is_subset(&after))
+            let first = PartitionName { topic: &change.subject, index: 0 }.to_string();
+            let was_kept =
+                self.history.names.find(&first).is_some() && !self.history.deleted.contains(&first);
+            !was_kept && configs.is_some_and(|(before, after)| before.is_subset(&after))
         });
         only_gained.then(inherited_configs)
+    }
+
+    /// Matches only if credentials disappeared. A new or changed credential is another defect.
+    fn users_lost_in_restart(&self) -> Option<Conclusion> {
+        let only_lost = self.restart_changes("scram-users")?.into_iter().all(|change| {
+            let users = credentials(&change.expected).zip(credentials(&change.actual));
+            users.is_some_and(|(before, after)| after.is_subset(&before))
+        });
+        only_lost.then(dropped_user)
     }
 
     fn lost_user(&self) -> Option<Conclusion> {
@@ -196,8 +240,7 @@ impl Symptom<'_> {
             self.example.ops.contains(&event.index)
                 && matches!(event.value.observed, Observed::Read { value: Metadata::Absent, .. })
         })?;
-        let text = "a restarted broker dropped this user while replaying another user's deletion";
-        self.after_restart(inferred("scram.user-lost-after-restart", text).citing([deletion.index]))
+        self.after_restart(dropped_user().citing([deletion.index]))
     }
 
     fn replaced_reassignment(&self) -> Option<Conclusion> {
@@ -277,8 +320,9 @@ impl Symptom<'_> {
 
     fn failed_follower(&self) -> Option<Conclusion> {
         let state = self.partition_state()?;
-        // Attribute this to a full disk only if the node was not restarted afterwards, because a
-        // restart resumes fetching for a failed partition.
+        // Attribute this to a full disk only if the node was not restarted afterwards and the leader
+        // epoch did not change, because both resume fetching for a failed partition.
+        let probes = probes_of(self.history, self.example.key.as_ref()?);
         let full_disk = |node: &String| {
             let last = self.faults.iter().rfind(|fault| {
                 (fault.has_any(STOPPING) || fault.has_any(&[Effect::DiskFull]))
@@ -287,7 +331,11 @@ impl Symptom<'_> {
             })?;
             // A failed system call cannot cause the defect, which needs a write to a mapped file.
             let is_full = last.has_any(&[Effect::DiskFull]) && !last.has_any(&[Effect::DiskError]);
-            is_full.then_some(last.injected().index)
+            let later = probes.iter().filter(|it| {
+                it.leads && it.asked_ns >= last.end().time_ns && self.follows(it.index)
+            });
+            let epochs: BTreeSet<i32> = later.map(|probe| probe.state.leader_epoch).collect();
+            (is_full && epochs.len() <= 1).then_some(last.injected().index)
         };
         let faults: Vec<u64> =
             state.replicas.difference(&state.isr).map(full_disk).collect::<Option<_>>()?;

@@ -84,6 +84,7 @@ pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Opt
             (None, Some(old)) => Replication::StalledAt(old.state.high_watermark),
             (None, None) => Replication::Unknown,
         },
+        last_held: all.clone().rfind(|it| epoch_at(it, offset) == Some(written)).map(|it| it.index),
         had_records: new.is_some_and(|new| holders.any(|probe| probe.node == new.node)),
         events: [committed.or(old), latest, new].into_iter().flatten().map(|it| it.index).collect(),
         ..Failover::default()

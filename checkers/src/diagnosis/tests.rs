@@ -1,4 +1,4 @@
-use crate::Anomaly;
+use crate::{Anomaly, Example};
 use serde_json::{Value, json};
 
 use super::fixture::Fixture;
@@ -350,7 +350,7 @@ fn logged_election_explains_only_the_next_truncation() {
 }
 
 fn signatures_of(fixture: &Fixture) -> BTreeSet<Option<String>> {
-    violations(&fixture.history(), |_, _| None)
+    violations(&fixture.history(), &Verdict::default(), |_, _| None)
         .into_iter()
         .map(|violation| violation.signature)
         .collect()
@@ -465,7 +465,11 @@ fn truncation_below_the_high_watermark_shares_the_cause_of_the_loss_that_it_made
         fixture.commit(&[1, 2]).fail_over();
         let event = json!({ "node": "n1", "event": "truncation-below-high-watermark", "line": 7 });
         fixture.observe("node-log", event).with("partition", json!("t-0"));
-        let found = violations(&fixture.with("offset", json!(offset)).history(), |_, _| None);
+        let found = violations(
+            &fixture.with("offset", json!(offset)).history(),
+            &Verdict::default(),
+            |_, _| None,
+        );
         let truncation = found.iter().find(|it| it.anomaly == "truncation-below-hw").unwrap();
         assert_eq!(truncation.signature.is_some(), is_explained);
     }
@@ -498,7 +502,8 @@ fn early_retention_needs_an_undated_segment_and_its_trigger_on_the_same_node() {
         let history = fixture.history();
         let logs = BrokerLogs::new(&history);
         let loss = Loss { partition: "t-0", offsets: Some((0, 2)), ..Loss::default() };
-        let found = of_loss(&Case::new(&history, &logs, &super::faults(&history), &loss));
+        let found =
+            Incident::new(&Case::new(&history, &logs, &super::faults(&history), &loss)).diagnosis;
         assert_eq!(found.cause, cause, "{faults:?} {node} {base}");
     }
 }
@@ -567,8 +572,8 @@ fn high_watermark_is_adopted_only_if_the_replica_had_not_committed_the_records()
 
 #[test]
 fn loss_explains_reordering_and_lost_positions_only_at_its_own_offsets() {
-    let loss = start("all", false).commit(&[1, 2]).fail_over();
-    assert_eq!(loss.offsets, Some((1, 2)));
+    let loss = incident(start("all", false).commit(&[1, 2]));
+    assert_eq!(loss.diagnosis.offsets, Some((1, 2)));
     for (anomaly, offsets, is_explained) in [
         ("producer-reorder", vec![2, 1], true),
         ("producer-reorder", vec![8, 7], false),
@@ -578,6 +583,119 @@ fn loss_explains_reordering_and_lost_positions_only_at_its_own_offsets() {
         ("foreign-record", vec![1], false),
     ] {
         let example = Example { key: Some("t-0".into()), offsets, ..Example::default() };
-        assert_eq!(explains(&loss, anomaly, &example), is_explained, "{anomaly} {example:?}");
+        assert_eq!(loss.explains(anomaly, &example), is_explained, "{anomaly} {example:?}");
+    }
+}
+
+/// Fails over, and returns the loss.
+fn incident(fixture: &mut Fixture) -> Incident {
+    fixture.fail_over();
+    let history = fixture.history();
+    let (logs, verdict) = (BrokerLogs::new(&history), crate::judge(&history));
+    diagnose_losses(&history, &logs, &verdict, &faults(&history)).remove(0)
+}
+
+#[test]
+fn visibility_anomaly_shares_the_cause_only_of_a_committed_loss_in_the_same_incident() {
+    let committed = incident(start("all", false).commit(&[1, 2]));
+    let uncommitted = incident(start("1", false).write(&[1, 2]));
+    for anomaly in ["ack-under-replicated", "hw-regression", "hw-violation", "read-uncommitted-hw"]
+    {
+        for (key, offsets, ops, is_explained) in [
+            ("t-0", vec![2], vec![8, 9], true),
+            ("t-0", vec![5], vec![8, 99], true),
+            ("t-0", vec![], vec![8, 99], true),
+            ("t-1", vec![2], vec![8, 9], false),
+            ("t-0", vec![0], vec![8, 9], false),
+            ("t-0", vec![5], vec![98, 99], false),
+            ("t-0", vec![], vec![2, 3], false),
+        ] {
+            let example = Example { key: Some(key.into()), offsets, ops, ..Example::default() };
+            assert_eq!(committed.explains(anomaly, &example), is_explained, "{example:?}");
+            assert!(!uncommitted.explains(anomaly, &example), "{anomaly} {example:?}");
+        }
+    }
+}
+
+#[test]
+fn reassignment_does_not_explain_an_elr_member_that_had_rejoined_the_isr() {
+    for (isr, cause) in
+        [(&[1][..], "elr.reassigned-replica-elected"), (&[1, 2], "elr.member-lacked-records")]
+    {
+        let mut fixture = start("all", false);
+        fixture.reassign(&["n1"]).reassign(&["n1", "n2"]).commit(isr);
+        fixture.follower(2, 1, 1, &[3]).with("elr", json!([2]));
+        assert_eq!(fixture.fail_over().cause, cause);
+    }
+}
+
+#[test]
+fn fault_explains_no_loss_on_another_partition_or_after_its_heal() {
+    for (fault, cause) in [("spoof", "isr.spoofed-fetch"), ("spoil", "disk.replaced-or-corrupted")]
+    {
+        for key in ["t-0", "u-0"] {
+            let mut fixture = start("all", false);
+            fixture.fault(fault, "n2").with("key", json!(key)).commit(&[1, 2]);
+            assert_eq!(fixture.fail_over().cause == cause, key == "t-0", "{fault} {key}");
+        }
+    }
+    let mut fixture = start("all", false);
+    fixture.commit(&[1, 2]).fault("kill", "n2").fault("disk-full", "n2").heal();
+    assert_eq!(fixture.heal().with("id", json!(1)).fail_over().cause, "isr.member-lacked-records");
+}
+
+#[test]
+fn acks_1_does_not_explain_a_loss_without_a_leader_change() {
+    let mut fixture = start("1", false);
+    fixture.fault("pause", "n2").commit(&[1, 2]).heal().read_at(&[(0, 10), (2, 12)]);
+    assert_eq!(fixture.diagnoses()[0].cause, "lost-write.unexplained");
+}
+
+#[test]
+fn inherited_retention_must_be_that_of_the_deleted_topic_and_short_enough() {
+    for (topic, ms, is_inherited) in [("t", 100, true), ("u", 100, false), ("t", 60_000, false)] {
+        let mut fixture = Fixture::default();
+        fixture.observe("retention", json!({ "topic": topic, "retention": { "ms": ms } }));
+        fixture.observe("deleted", json!({ "keys": ["t-0"] })).wait_ms(1_000).fault("kill", "n1");
+        let history = fixture.heal().leader(1, 0, 4, &[1]).with("log_start", json!(3)).history();
+        let (partition, offsets, first_sent_ns) = ("t.2-0", Some((0, 2)), 5_000_000);
+        let loss = Loss { partition, offsets, first_sent_ns, ..Loss::default() };
+        let (logs, faults) = (BrokerLogs::new(&history), faults(&history));
+        let cause = Incident::new(&Case::new(&history, &logs, &faults, &loss)).diagnosis.cause;
+        assert_eq!(cause == "topic.inherited-configs", is_inherited, "{topic} {ms}");
+    }
+}
+
+#[test]
+fn restart_explains_a_rejected_retry_only_on_a_replica_of_the_partition() {
+    for node in ["n1", "n4"] {
+        let cause = start("all", false).fault("kill", node).heal().cause_of("sequence-refused");
+        assert_eq!(cause == "producer.retry-rejected-after-restart", node == "n1");
+    }
+}
+
+#[test]
+fn full_disk_does_not_explain_a_follower_that_stays_behind_after_an_election() {
+    let state = json!({ "partitions": { "t-0": { "replicas": ["n1", "n2"], "isr": ["n1"] } } });
+    for epoch in [0, 1] {
+        let mut fixture = Fixture::default();
+        fixture.fault("disk-full", "n2").heal().leader(1, 0, 1, &[1]).leader(1, epoch, 1, &[1]);
+        let cause = fixture.wait(&state).cause_of("stuck-replica");
+        assert_eq!(cause == "follower.stopped-after-disk-full", epoch == 0);
+    }
+}
+
+#[test]
+fn restart_loses_users_only_if_no_credential_is_new_or_changed() {
+    let (lost, other) = ("scram.user-lost-after-restart", "conformance.restart.scram-users");
+    for (after, expected) in [
+        ("{}", lost),
+        (r#"{"b": {2: 8192}}"#, lost),
+        (r#"{"a": {1: 5000}}"#, other),
+        (r#"{"c": {1: 4096}}"#, other),
+    ] {
+        let before = r#"{"a": {1: 4096}, "b": {1: 4096, 2: 8192}}"#;
+        let fixture = restart_changes(&[("scram-users", before, after)]);
+        assert_eq!(signatures_of(&fixture), [Some(expected.into())].into(), "{after}");
     }
 }

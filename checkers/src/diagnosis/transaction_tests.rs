@@ -17,28 +17,64 @@ fn log(offset: i64, marker_epoch: i16, marker: &str) -> Value {
     json!([[offset, offset, 7, 0, "data"], [offset + 1, offset + 1, 7, marker_epoch, marker]])
 }
 
+const DELAYED: &str = "transaction.delayed-end-txn";
+const WRONG: &str = "transaction.wrong-marker";
+
+/// Commits a transaction whose record no consumer receives. With `heals`, the last fault ends in it.
+fn lose_commit(fixture: &mut Fixture, heals: bool, log: Value) -> Vec<String> {
+    fixture.begin();
+    if heals {
+        fixture.heal();
+    }
+    fixture.end(true).complete("ok", &[(0, 10)]).send(2, 11).read_at(&[(2, 11)]);
+    causes(fixture.markers(log), "lost-write")
+}
+
 #[test]
-fn wrong_marker_is_a_delayed_end_txn_only_with_the_same_epoch_and_an_earlier_request_in_a_fault() {
-    for (has_fault, earlier_commits, marker_epoch, marker, expected) in [
-        (true, false, 0, "abort", "transaction.delayed-end-txn"),
-        (false, false, 0, "abort", "transaction.wrong-marker"),
-        (true, true, 0, "abort", "transaction.wrong-marker"),
-        (true, false, 1, "abort", "transaction.wrong-marker"),
-        (true, false, 0, "commit", "transaction.committed-records-skipped"),
+fn delayed_end_txn_needs_the_same_epoch_and_a_detached_request_for_that_marker() {
+    for (action, api, earlier_commits, marker_epoch, marker, expected) in [
+        ("detach", "EndTxn", false, 0, "abort", DELAYED),
+        ("drop", "EndTxn", false, 0, "abort", WRONG),
+        ("detach", "Fetch", false, 0, "abort", WRONG),
+        ("detach", "EndTxn", true, 0, "abort", WRONG),
+        ("detach", "EndTxn", false, 1, "abort", WRONG),
+        ("detach", "EndTxn", false, 0, "commit", "transaction.committed-records-skipped"),
     ] {
         let mut fixture = Fixture::default();
-        fixture.init(1).begin();
-        if has_fault {
-            fixture.fault("partition", "n1->n2");
-        }
-        fixture
-            .end(earlier_commits)
-            .complete(if earlier_commits { "ok" } else { "fail" }, &[])
-            .heal();
-        fixture.begin().end(true).complete("ok", &[(0, 10)]).send(2, 11).read_at(&[(2, 11)]);
-        fixture.markers(log(0, marker_epoch, marker));
-        assert_eq!(causes(&fixture, "lost-write"), [expected]);
+        fixture.init(1).begin().intercept(action, api).end(earlier_commits);
+        fixture.complete(if earlier_commits { "ok" } else { "fail" }, &[]);
+        let found = lose_commit(&mut fixture, true, log(0, marker_epoch, marker));
+        assert_eq!(found, [expected], "{action} {api} {earlier_commits} {marker_epoch}");
     }
+}
+
+#[test]
+fn delayed_end_txn_needs_a_request_that_timed_out_and_could_still_arrive() {
+    for (fault, target, in_flight_ms, since_heal_ms, expected) in [
+        ("partition", "clients->n1", 5_000, 4_000, DELAYED),
+        ("partition", "clients->n1", 5_000, 9_000, WRONG),
+        ("partition", "clients->n1", 10, 0, WRONG),
+        ("partition", "n1->n2", 5_000, 0, WRONG),
+        ("pause", "n1", 5_000, 0, DELAYED),
+        ("pause", "n1", 5_000, 4_000, WRONG),
+        ("clock", "n1", 5_000, 0, WRONG),
+    ] {
+        let mut fixture = Fixture::default();
+        fixture.init(1).begin().fault(fault, target).end(false).wait_ms(in_flight_ms);
+        fixture.complete("fail", &[]).heal().wait_ms(since_heal_ms);
+        let found = lose_commit(&mut fixture, false, log(0, 0, "abort"));
+        assert_eq!(found, [expected], "{fault} {target} {in_flight_ms} {since_heal_ms}");
+    }
+}
+
+#[test]
+fn delayed_end_txn_does_not_explain_a_transaction_that_ended_before_its_release() {
+    let mut fixture = Fixture::default();
+    fixture.init(1).begin().intercept("detach", "EndTxn").end(false).complete("fail", &[]);
+    fixture.begin().end(true).complete("ok", &[(0, 10)]);
+    fixture.begin().heal().end(true).complete("ok", &[(2, 11)]).send(4, 12).read_at(&[(4, 12)]);
+    fixture.markers(log(0, 0, "abort")).markers(log(2, 0, "abort"));
+    assert_eq!(causes(&fixture, "lost-write"), [DELAYED, WRONG]);
 }
 
 #[test]

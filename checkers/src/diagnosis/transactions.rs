@@ -7,10 +7,10 @@ use history::{History, OpId, Outcome};
 
 use super::case::Case;
 use super::client::stale_assignment;
-use super::faults::Fault;
 use super::finding::{Basis, Conclusion};
 use super::patterns::{Symptom, inferred};
 use crate::diagnosis::transaction_log::{Logged, is_transaction, logged_at, samples};
+use crate::model::held_requests::{Api, HeldRequests};
 
 /// A record of a transaction, as the final log holds it.
 struct Write<'a> {
@@ -53,14 +53,14 @@ fn cited_transactions(history: &History, events: &[u64]) -> BTreeSet<OpId> {
 
 /// Explains a loss of records that are still in the log.
 pub(super) fn hidden_records(case: &Case) -> Option<Conclusion> {
-    let Case { history, loss, faults, .. } = case;
+    let Case { history, loss, .. } = case;
     let (low, high) = loss.offsets.filter(|_| loss.reused_by.is_none())?;
     let is_lost =
         |write: &Write| write.partition == loss.partition && (low..=high).contains(&write.offset);
     cited_transactions(history, &loss.events).into_iter().find_map(|op| {
         let writes = writes(history, op);
         let hidden = writes.iter().find(|write| is_lost(write))?;
-        wrong_marker(history, faults, &writes).or_else(|| {
+        wrong_marker(history, &writes).or_else(|| {
             let text = "The record is committed, but read_committed consumers skipped it.";
             hidden.logged.is_committed()?.then(|| {
                 hidden.conclude("transaction.committed-records-skipped", Basis::Observed, text)
@@ -70,7 +70,7 @@ pub(super) fn hidden_records(case: &Case) -> Option<Conclusion> {
 }
 
 /// Finds a marker that contradicts the outcome of its transaction, or another of its markers.
-fn wrong_marker(history: &History, faults: &[&Fault], writes: &[Write]) -> Option<Conclusion> {
+fn wrong_marker(history: &History, writes: &[Write]) -> Option<Conclusion> {
     let has = |commit| writes.iter().any(|write| write.logged.is_committed() == Some(commit));
     let is_mixed = has(true) && has(false);
     let outcome = history.op(writes.first()?.op).outcome;
@@ -87,34 +87,39 @@ fn wrong_marker(history: &History, faults: &[&Fault], writes: &[Write]) -> Optio
             "Other records of its transaction have the opposite marker."
         }
     };
-    wrong.clone().find_map(|write| delayed_end_txn(history, faults, write)).or_else(|| {
+    wrong.clone().find_map(|write| delayed_end_txn(history, write)).or_else(|| {
         Some(wrong.clone().next()?.conclude("transaction.wrong-marker", Basis::Observed, text))
     })
 }
 
 /// Attributes an unrequested marker to KAFKA-17754. That needs transaction version 1, in which a
-/// marker has the epoch of its records, and an earlier request for such a marker during a fault.
-fn delayed_end_txn(history: &History, faults: &[&Fault], write: &Write) -> Option<Conclusion> {
+/// marker has the epoch of its records, and an earlier request for such a marker that was held,
+/// was retried, and could arrive during this transaction.
+fn delayed_end_txn(history: &History, write: &Write) -> Option<Conclusion> {
     let Logged { batch, marker, .. } = write.logged;
     marker.filter(|marker| marker.producer_epoch == batch.producer_epoch)?;
-    let process = history.op(write.op).process;
-    let earlier = history.transactions.ends.iter().rfind(|end| {
-        let op = history.op(end.op);
+    let (ended, held) = (history.op(write.op), HeldRequests::new(history, Api::EndTxn));
+    let mut candidates = history.transactions.ends.iter().rev().filter(|end| {
         end.op < write.op
-            && op.process == process
+            && history.op(end.op).process == ended.process
             && Some(end.commit) == write.logged.is_committed()
-            && faults.iter().any(|fault| fault.overlaps(end.time_ns, op.completed_ns))
+    });
+    let (earlier, open) = candidates.find_map(|end| {
+        let mut attempts = held.retried(end.time_ns..=history.op(end.op).completed_ns);
+        let open = attempts
+            .find(|it| it.earliest_ns <= ended.completed_ns && ended.invoked_ns <= it.latest_ns)?;
+        Some((end, open))
     })?;
     let text = "Likely cause: a delayed EndTxn request of an earlier transaction ended this one, \
                 because both have the same producer epoch (transaction version 1).";
     let conclusion = write.conclude("transaction.delayed-end-txn", Basis::Inferred, text);
-    Some(conclusion.citing([earlier.index.into()]))
+    Some(conclusion.citing([earlier.index.into(), open.fault.injected().index]))
 }
 
 impl Symptom<'_> {
     /// Determines the cause of an anomaly that may involve transactions.
     pub(super) fn conclude_transactional(&self, anomaly: &str) -> Option<Conclusion> {
-        let Self { history, faults, example } = *self;
+        let Self { history, example, .. } = *self;
         let txns: Vec<OpId> = cited_transactions(history, &example.ops).into_iter().collect();
         let writes: Vec<Vec<Write>> = txns.iter().map(|op| writes(history, *op)).collect();
         let subject = writes.iter().flatten().find(|write| {
@@ -125,7 +130,7 @@ impl Symptom<'_> {
             let write = subject.filter(|write| write.logged.is_committed() == Some(commit))?;
             Some(write.conclude(cause, Basis::Observed, text))
         };
-        let wrong_marker = || writes.iter().find_map(|all| wrong_marker(history, faults, all));
+        let wrong_marker = || writes.iter().find_map(|all| wrong_marker(history, all));
         match anomaly {
             "hanging-txn" => self.hanging(),
             "lso-regression" => self.regression(),
@@ -184,7 +189,7 @@ impl Symptom<'_> {
         subject: Option<&Write>,
         writes: &[Vec<Write>],
     ) -> Option<Conclusion> {
-        let Self { history, faults, example } = *self;
+        let Self { history, example, .. } = *self;
         let offset = *example.offsets.first()?;
         let samples = samples(history, example.key.as_deref()?);
         let requested = subject.and_then(|write| history.transactions.end(write.op));
@@ -199,7 +204,7 @@ impl Symptom<'_> {
                     .any(|other| other.partition == write.partition && other.offset > marker.first);
             if is_early {
                 let text = "The marker was written before the producer requested a commit.";
-                return delayed_end_txn(history, faults, write).or_else(|| {
+                return delayed_end_txn(history, write).or_else(|| {
                     Some(write.conclude("transaction.wrong-marker", Basis::Observed, text))
                 });
             }

@@ -18,8 +18,6 @@
 //!   (until 10 s after its heal), excuses polls that fail on such bytes, but no altered record.
 //! - `lead-while-deposed`: until 10 s after its heal, a fault that can hide an election from a
 //!   leader excuses `OFFSET_OUT_OF_RANGE` before a consumer's first record.
-//! - `repeat-commit`: until their heal, holding `OffsetCommit` requests or a thread, and network
-//!   faults on the clients' links, let a commit that was in flight overwrite a later one.
 //! - `apply-commit`: an indeterminate commit lets a restart or a failover change the offsets of
 //!   its group, until a later commit is acknowledged (`open_commits.rs`).
 //! - `repeat-records`: a producer epoch bump allows one more copy of that producer's pending sends.
@@ -32,7 +30,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::{Fault, FaultOutcome, Faults, Link};
+use history::internal::fault::{Fault, FaultOutcome, Faults};
 use history::{At, Effect, History};
 
 use super::permission::{Act, Permission, Scope, Size};
@@ -54,9 +52,6 @@ pub(super) fn all(history: &History) -> Vec<Permission> {
         let grant = Grant { fault, faults };
         fault.effects.iter().for_each(|effect| grant.of_effect(*effect, &mut permissions));
         permissions.push(grant.permit(Act::Reorder, Scope::All).until(grant.after_end(SETTLE_NS)));
-        if may_delay_client_requests(fault) {
-            permissions.push(grant.permit(Act::RepeatCommit, Scope::All).until(grant.after_end(0)));
-        }
     }
     permissions.sort();
     permissions.dedup();
@@ -64,15 +59,6 @@ pub(super) fn all(history: &History) -> Vec<Permission> {
     permissions.extend(removals::permissions(history));
     permissions.extend(open_commits::permissions(history));
     permissions
-}
-
-/// Returns true if a request can arrive after its retry. TCP keeps retransmitting what a client
-/// wrote to a connection, even after the client has closed it and retried on another.
-fn may_delay_client_requests(fault: &Fault) -> bool {
-    let links = fault.targets.links.as_ref();
-    let affects_clients = links.is_none_or(|links| links.iter().any(Link::involves_clients));
-    fault.targets.reorders_requests == Some(true)
-        || (affects_clients && fault.has_any(&[Effect::NetworkPartition, Effect::DegradedNetwork]))
 }
 
 struct Grant<'a> {

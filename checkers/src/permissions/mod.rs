@@ -15,6 +15,7 @@
 
 mod convergence;
 mod grants;
+pub(crate) mod late_requests;
 mod open_commits;
 mod permission;
 mod removals;

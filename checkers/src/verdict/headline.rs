@@ -135,7 +135,11 @@ impl Verdict {
             names.truncate(MAX_NAMES);
             names.push("...");
         }
-        format!("{class} violation ({})", names.join(", "))
+        let mut parts = vec![format!("{class} violation ({})", names.join(", "))];
+        for (config, count) in self.ledger.iter().flat_map(|it| &it.expected_duplicates) {
+            parts.push(format!("{} expected with {config}", counted(*count, "duplicate")));
+        }
+        parts.join("; ")
     }
 
     fn missing_evidence(&self, ledger: &Ledger) -> String {

@@ -41,6 +41,9 @@ pub struct Ledger {
     /// Counts of lost records, keyed by the config that permits their loss, such as `acks=1`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub expected_losses: BTreeMap<String, u64>,
+    /// Counts of duplicated records, keyed by the config that permits their duplication.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub expected_duplicates: BTreeMap<String, u64>,
     /// Absent unless Highwater's own clients ran transactions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub transactions: Option<TransactionLedger>,
@@ -89,6 +92,9 @@ impl Ledger {
         // Only one checker fills in each of these.
         self.transactions = self.transactions.or(other.transactions);
         self.application = self.application.take().or(other.application);
+        for (config, count) in other.expected_duplicates {
+            *self.expected_duplicates.entry(config).or_default() += count;
+        }
         for (config, count) in other.expected_losses {
             *self.expected_losses.entry(config).or_default() += count;
         }

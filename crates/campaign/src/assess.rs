@@ -2,13 +2,13 @@
 
 use std::fs::File;
 
-use checkers::internal::diagnosis::violations;
-use checkers::{Class, Validity, Verdict};
+use checkers::internal::diagnosis::{Violation, violations};
+use checkers::{Validity, Verdict};
 use history::History;
 use rig::internal::plan::ScenarioPlan;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
-use rig::internal::scenario::{self, Expectation::Anomalies};
+use rig::internal::scenario::{self, Expectation};
 use tracing::warn;
 
 use super::crash::Crashes;
@@ -42,17 +42,18 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
         let findings = || match plan.as_ref().zip(known) {
             Some((plan, known)) if verdict.valid == Validity::False => {
                 let release = Release::of(&plan.cluster);
-                let mut findings = signed_findings(run, &verdict, &release);
-                for finding in &mut findings {
-                    finding.similar = known.similar(finding, &release);
-                }
-                findings
+                diagnose(run, &verdict)
+                    .iter()
+                    .map(|it| finding(it, &release, Some(known)))
+                    .collect()
             }
             _ => findings_of(&verdict),
         };
         let scenario = plan.as_ref().and_then(|plan| Some((plan, plan.scenario.as_ref()?)));
-        let Some((plan, ScenarioPlan { name, expected: expected @ Anomalies(required), .. })) =
-            scenario
+        let Some((
+            plan,
+            ScenarioPlan { name, expected: expected @ Expectation::Invalid { .. }, .. },
+        )) = scenario
         else {
             result.assessment.add(&verdict, findings());
             continue;
@@ -61,13 +62,16 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
             || known.is_some_and(|it| it.has_scenario(name, &Release::of(&plan.cluster)));
         match scenario::compare(expected, &verdict) {
             scenario::Outcome::AsExpected => {
-                let (accepted, mut others): (Vec<_>, Vec<_>) =
-                    findings().into_iter().partition(|it| known.is_some_and(|all| all.matches(it)));
-                result.assessment.known.extend(accepted);
-                others.retain(|finding| !is_explained_by(required, finding));
-                let classes = others.iter().map(|finding| (finding.class, Validity::False));
-                result.assessment.classes.extend(classes);
-                result.assessment.findings.extend(others);
+                let (all, release) = (diagnose(run, &verdict), Release::of(&plan.cluster));
+                for violation in &all {
+                    let finding = finding(violation, &release, known);
+                    if !expected.accepts(violation, &all) {
+                        result.assessment.classes.insert(finding.class, Validity::False);
+                        result.assessment.findings.push(finding);
+                    } else if known.is_some_and(|issues| issues.matches(&finding)) {
+                        result.assessment.known.push(finding);
+                    }
+                }
             }
             scenario::Outcome::Otherwise(_)
                 if verdict.valid == Validity::True && shows_known_issue() =>
@@ -85,44 +89,24 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
     Ok(result)
 }
 
-/// Returns true if `finding` can be a consequence of the anomalies that a scenario provokes. A loss
-/// appears under many names, but a stuck replica or a wrong response never excuses one.
-fn is_explained_by(required: &[String], finding: &Finding) -> bool {
-    finding.class != Class::Safety
-        || required.iter().any(|name| *name == finding.anomaly || Class::of(name) == Class::Safety)
-}
-
-fn signed_findings(run: &RunDir, verdict: &Verdict, release: &Release) -> Vec<Finding> {
+fn diagnose(run: &RunDir, verdict: &Verdict) -> Vec<Violation> {
     let path = run.history();
     let history = File::open(&path).map_err(Into::into).and_then(History::read);
-    let violations = match history {
-        Ok(history) => {
-            let crashes = Crashes::new(&history, run.path());
-            violations(&history, |anomaly, example| crashes.identify(anomaly, example))
-        }
-        Err(error) => {
-            warn!("cannot read {} to diagnose the run: {error}", path.display());
-            Vec::new()
-        }
-    };
-    let signed = violations.into_iter().map(|violation| {
-        let class = verdict.anomalies.get(&violation.anomaly).and_then(|anomaly| anomaly.class);
-        Finding {
-            class: class.unwrap_or_else(|| Class::of(&violation.anomaly)),
-            anomaly: violation.anomaly,
-            check: violation.check,
-            signature: violation.signature.map(|id| Signature { id, release: release.clone() }),
-            example: violation.example,
-            in_rerun: false,
-            similar: Vec::new(),
-        }
+    let history = history.unwrap_or_else(|error| {
+        warn!("cannot read {} to diagnose the run: {error}", path.display());
+        History::default()
     });
-    let mut findings: Vec<Finding> = signed.collect();
-    // The stored verdict is authoritative. Whatever the diagnosis missed stays, unsigned.
-    let mut missed = findings_of(verdict);
-    missed.retain(|stored| findings.iter().all(|finding| finding.anomaly != stored.anomaly));
-    findings.extend(missed);
-    findings
+    let crashes = Crashes::new(&history, run.path());
+    violations(&history, verdict, |anomaly, example| crashes.identify(anomaly, example))
+}
+
+fn finding(violation: &Violation, release: &Release, known: Option<&KnownIssues>) -> Finding {
+    let Violation { anomaly, class, check, signature, example, .. } = violation.clone();
+    let signature = signature.map(|id| Signature { id, release: release.clone() });
+    let finding =
+        Finding { anomaly, check, signature, class, example, in_rerun: false, similar: Vec::new() };
+    let similar = known.map(|issues| issues.similar(&finding, release)).unwrap_or_default();
+    Finding { similar, ..finding }
 }
 
 #[cfg(test)]
@@ -132,7 +116,6 @@ mod tests {
     use checkers::Anomaly;
     use rig::internal::plan::Plan;
     use rig::internal::run::store::TestFile;
-    use rig::internal::scenario::Expectation;
 
     use super::*;
     use crate::known::tests::{ENTRY, known};
@@ -159,11 +142,18 @@ mod tests {
     fn expected_liveness_anomaly_does_not_hide_a_loss() {
         let findings = |expected: &str| {
             let found = ["lost-write", "realtime-order", "stuck-hw", "stuck-replica"];
-            let expected = Anomalies(vec![expected.into()]);
+            let expected = Expectation::anomalies(vec![expected.into()]);
             assess_run(expected, &found, &KnownIssues::default()).assessment.anomalies()
         };
         assert_eq!(findings("stuck-replica"), ["lost-write", "realtime-order"]);
         assert!(findings("lost-write").is_empty());
+    }
+
+    #[test]
+    fn expected_anomaly_without_the_expected_cause_is_a_finding() {
+        let (anomalies, causes) = (vec!["lost-write".into()], vec!["acks-1".into()]);
+        let result = assess_loss(Expectation::Invalid { anomalies, causes });
+        assert_eq!(result.assessment.anomalies(), ["lost-write"]);
     }
 
     #[test]
@@ -175,7 +165,11 @@ mod tests {
             ("kafka", "s", &[], false),
         ] {
             let issue = format!("{}scenario = '{scenario}'", ENTRY.replace("kafka", system));
-            let result = assess_run(Anomalies(vec!["lost-write".into()]), found, &known(&issue));
+            let result = assess_run(
+                Expectation::anomalies(vec!["lost-write".into()]),
+                found,
+                &known(&issue),
+            );
             assert_eq!((result.not_reproduced, result.missed_expectation), (excused, !excused));
         }
     }
@@ -189,7 +183,7 @@ mod tests {
     #[test]
     fn scenario_misses_its_expectation_only_without_the_expected_anomaly() {
         for (expected, missed) in [("lost-write", false), ("duplicate", true)] {
-            let result = assess_loss(Anomalies(vec![expected.into()]));
+            let result = assess_loss(Expectation::anomalies(vec![expected.into()]));
             assert_eq!(result.missed_expectation, missed);
             assert_eq!(result.assessment.findings.len(), usize::from(missed));
         }

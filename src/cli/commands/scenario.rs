@@ -18,7 +18,7 @@ use rig::internal::process::text_file::written_text;
 use rig::internal::run::store::{RunDir, TestFile, can_store_in, newest, read_json};
 use rig::internal::run::{Ended, prepare, run_test};
 use rig::internal::scenario::{
-    Expectation, Outcome, PlannedScenario, Scenario, compare, find, guide, ours, plan_all,
+    Expectation, Outcome, PlannedScenario, Scenario, compare_run, find, guide, ours, plan_all,
     problems, source_of, system_problems,
 };
 use serde::Serialize;
@@ -100,7 +100,7 @@ fn list(format: Format) -> Result<Exit, Failure> {
 fn describe(expected: &Expectation) -> String {
     match expected {
         Expectation::Valid => "valid".to_owned(),
-        Expectation::Anomalies(names) => names.join(", "),
+        Expectation::Invalid { anomalies, .. } => anomalies.join(", "),
         Expectation::Unsupported(why) => format!("unsupported: {why}"),
     }
 }
@@ -286,7 +286,7 @@ impl Batch<'_> {
         if let Some(run_dir) = run_dir
             && let Some(verdict) = run_dir.read_verdict()?
         {
-            result.outcome = compare(&result.expected, &verdict);
+            result.outcome = compare_run(&result.expected, &verdict, run_dir);
             let is_expected = result.outcome == Outcome::AsExpected;
             if is_expected && !self.plans[index].keep_data {
                 run_dir.remove_data();

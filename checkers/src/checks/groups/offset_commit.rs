@@ -10,14 +10,13 @@
 //! was requested. Such a group's offsets are fetched with `require_stable`.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use history::{At, CommitPhase, CommitValue, CommittedValue, History};
 
 use crate::checks::checker::{Checker, overall};
 use crate::model::order::Orders;
 use crate::model::survival::removal::OffsetRetention;
-use crate::permissions::{Act, Permission, Permissions, Subject};
+use crate::permissions::late_requests::LateCommits;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
@@ -32,8 +31,8 @@ struct Commit {
     sent_ns: u64,
     /// The time and event index of the acknowledgement.
     acknowledged: Option<(u64, u64)>,
-    /// The fault that may deliver an earlier attempt after the acknowledged one.
-    may_repeat: Option<Arc<Permission>>,
+    /// True if an attempt that arrives after the acknowledged one would be applied again.
+    may_repeat: bool,
 }
 
 pub(crate) const CHECKER: Checker = overall(
@@ -46,25 +45,23 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.committed.is_empty() {
         return;
     }
-    let mut commits = commits(history, &orders.permissions);
+    let mut commits = commits(history);
     add_transactional_commits(orders, history, &mut commits);
     let retention = OffsetRetention::new(&orders.permissions);
+    let late = LateCommits::new(history);
     for fetch in &history.committed {
         for (key, found) in &fetch.value.offsets {
             let at = (fetch.value.group.as_str(), key.as_str());
             let known = commits.get(&at).map_or(&[][..], Vec::as_slice);
             // Ignore commits sent after the response.
             let known = &known[..known.partition_point(|commit| commit.sent < fetch.index)];
-            check_fetch(fetch, key, *found, known, &retention, findings);
+            check_fetch(fetch, key, *found, known, &retention, &late, findings);
         }
     }
 }
 
 /// Returns the commits for each group and partition, in send order.
-fn commits<'a>(
-    history: &'a History,
-    permissions: &Permissions<'_>,
-) -> BTreeMap<(&'a str, &'a str), Vec<Commit>> {
+fn commits(history: &History) -> BTreeMap<(&str, &str), Vec<Commit>> {
     let mut per_partition: BTreeMap<(&str, &str), Vec<Commit>> = BTreeMap::new();
     let mut sent: BTreeMap<u64, Vec<CommitRef<'_>>> = BTreeMap::new();
     for At { index, time_ns, value: CommitValue { id, group, phase, offsets } } in &history.commits
@@ -80,7 +77,7 @@ fn commits<'a>(
                         sent: *index,
                         sent_ns: *time_ns,
                         acknowledged: None,
-                        may_repeat: None,
+                        may_repeat: true,
                     });
                 }
             }
@@ -91,9 +88,6 @@ fn commits<'a>(
                             per_partition.get_mut(at).and_then(|all| all.get_mut(*position))
                     {
                         commit.acknowledged = Some((*time_ns, *index));
-                        let in_flight = commit.sent_ns..=time_ns.saturating_sub(1);
-                        let held = permissions.find(Act::RepeatCommit, Subject::Cluster, in_flight);
-                        commit.may_repeat = held.cloned();
                     }
                 }
             }
@@ -121,16 +115,14 @@ fn add_transactional_commits<'a>(
             if let Some(earlier) = last_of_transaction.insert(at, known.len()) {
                 let earlier = &mut known[earlier];
                 earlier.acknowledged = acknowledged.map(|(time_ns, _)| (time_ns, earlier.sent));
-                let open = earlier.sent_ns..=end.time_ns;
-                earlier.may_repeat =
-                    orders.permissions.find(Act::RepeatCommit, Subject::Cluster, open).cloned();
+                earlier.may_repeat = true;
             }
             known.push(Commit {
                 offset: *offset,
                 sent: event.index,
                 sent_ns: event.time_ns,
                 acknowledged,
-                may_repeat: None,
+                may_repeat: false,
             });
         }
     }
@@ -145,6 +137,7 @@ fn check_fetch(
     found: Option<i64>,
     known: &[Commit],
     retention: &OffsetRetention<'_>,
+    late: &LateCommits<'_>,
     findings: &mut Findings,
 ) {
     // Of the commits acknowledged before the offset fetch, find the one sent last.
@@ -173,9 +166,13 @@ fn check_fetch(
     if known.iter().rev().filter(may_hold).any(|commit| commit.offset == found) {
         return;
     }
-    let mut same = known.iter().filter(|commit| commit.offset == found);
-    if let Some(repeated) = same.find_map(|commit| commit.may_repeat.as_ref()) {
-        findings.waive(repeated, AnomalyKind::OffsetCommitLost);
+    let mut same = known.iter().filter(|commit| commit.offset == found && commit.may_repeat);
+    let repeated = same.find_map(|commit| {
+        let in_flight = commit.sent_ns..=commit.acknowledged?.0.saturating_sub(1);
+        late.permission(&fetch.value.group, in_flight, last.sent_ns)
+    });
+    if let Some(repeated) = repeated {
+        findings.waive(&repeated, AnomalyKind::OffsetCommitLost);
     } else if known.iter().all(|commit| commit.offset < found) {
         ahead(fetch, key, found, findings);
     } else {

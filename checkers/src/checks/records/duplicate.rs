@@ -4,6 +4,7 @@
 //! pending (`epoch_bumps.rs`). A send is never appended again after its acknowledgement, and a
 //! bump aborts a transaction.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use history::{Capability, Outcome};
@@ -11,6 +12,7 @@ use history::{Capability, Outcome};
 use crate::checks::checker::{Checker, lacks, per_partition};
 use crate::model::epoch_bumps::EpochBumps;
 use crate::model::order::{PartitionOrder, ValueId};
+use crate::model::producer_expiry::ExpiredRetries;
 use crate::permissions::{Act, Permission};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
@@ -29,6 +31,9 @@ pub(crate) fn check_values(
     findings: &mut Findings,
 ) {
     let mut bumps = None;
+    let expired = LazyCell::new(|| {
+        ExpiredRetries::new(order.history, order.history.names.find(order.name())?)
+    });
     for value in values.filter(|value| order.span(*value).is_some_and(|(low, high)| low < high)) {
         let offsets: Vec<i64> = ranks(order, value).map(|rank| order.offset(rank)).collect();
         let mut permission = None;
@@ -44,6 +49,12 @@ pub(crate) fn check_values(
             }
             let bumps = bumps.get_or_insert_with(|| EpochBumps::new(order));
             permission = separating_bump(order, bumps, value, &offsets);
+        }
+        if permission.is_none()
+            && let Some(retries) = &*expired
+            && offsets.get(1..).is_some_and(|copies| retries.explain(copies))
+        {
+            *findings.ledger.expected_duplicates.entry(retries.config.clone()).or_default() += 1;
         }
         findings.add_unless(permission.as_ref(), AnomalyKind::Duplicate, || example(order, value));
     }

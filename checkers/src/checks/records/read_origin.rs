@@ -3,12 +3,15 @@
 //! A value that nobody sent is a violation only if the history has every send to its topic.
 //! Otherwise it makes the verdict unknown, because another writer may have sent it.
 
+use std::cell::LazyCell;
+
 use history::{History, Outcome};
 
 use super::aborted_read;
 use super::record_integrity::has_shared_topics;
 use crate::checks::checker::{Checker, per_partition};
 use crate::model::order::{PartitionOrder, Record, recorded_txn};
+use crate::permissions::late_requests::late_records;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
@@ -18,8 +21,14 @@ pub(crate) const CHECKER: Checker =
 
 pub(crate) fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let mut validity = None;
+    let late = LazyCell::new(|| late_records(order.history, order.name()));
     for value in order.value_ids() {
         if order.writer_summary(value).is_none() && order.is_read(value) {
+            let offset = order.span(value).map(|(_, last)| order.offset(last));
+            if let Some(permission) = offset.and_then(|offset| late.get(&offset)) {
+                findings.waive(permission, AnomalyKind::NoWriter);
+                continue;
+            }
             let valid = *validity.get_or_insert_with(|| {
                 if has_every_send(order.history) { Validity::False } else { Validity::Unknown }
             });

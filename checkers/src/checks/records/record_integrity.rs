@@ -1,9 +1,10 @@
 //! Checks that records were read as they were sent. Reports `corrupt-record` and `foreign-record`.
 //!
 //! Readers compare each record with the bytes that its stamp determines, and record the differences
-//! and their totals. No fault or config permits a difference. On topics that existed before the
-//! run, an unknown record may be another application's, unless its offset was acknowledged to this
-//! run. The poll of a record without any number fails, and `client_errors.rs` reports that.
+//! and their totals. No fault or config permits a difference, except that a held Produce request
+//! may reach a recreated topic (`permissions/late_requests.rs`). On topics that existed before
+//! the run, an unknown record may be another application's, unless its offset was acknowledged to
+//! this run. The poll of a record without any number fails, and `client_errors.rs` reports that.
 //!
 //! Each kind of reader has a check under `records.`. `timestamp-type` requires the topic's
 //! `message.timestamp.type`, if the rig knows it. `log-append-time` requires each such timestamp to
@@ -21,6 +22,7 @@ use history::{History, Outcome};
 use crate::checks::checker::{Checker, overall};
 use crate::model::order::Orders;
 use crate::permissions::Subject;
+use crate::permissions::late_requests::late_records;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::{CorruptRecord, ForeignRecord};
 use crate::verdict::class::Class::Safety;
@@ -52,10 +54,20 @@ pub(crate) fn has_shared_topics(history: &History) -> bool {
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let (setup, is_shared) = (setup(history), has_shared_topics(history));
     let mut is_finished = false;
+    let mut late = BTreeMap::new();
     for event in &history.record_checks {
         match &event.value {
             RecordCheckValue::Started(_) => {}
             RecordCheckValue::Mismatch(mismatch) => {
+                let RecordPosition { partition, offset, .. } = &mismatch.at;
+                if mismatch.defect == RecordDefect::OtherIncarnation {
+                    let late =
+                        late.entry(partition).or_insert_with(|| late_records(history, partition));
+                    if let Some(permission) = late.get(offset) {
+                        findings.waive(permission, ForeignRecord);
+                        continue;
+                    }
+                }
                 let is_proven = !(is_shared && mismatch.defect.may_be_another_writers())
                     || is_acknowledged(orders, &mismatch.at);
                 report(mismatch, event.index, is_proven, findings);

@@ -19,7 +19,7 @@ use crate::record::Release;
 /// The defects of Apache Kafka that have a signature.
 const WITH_SIGNATURES: &str = include_str!("known-issues.toml");
 /// The name that selects [`built_in`] in place of a path.
-const BUILT_IN_NAME: &str = "builtin";
+pub(crate) const BUILT_IN_NAME: &str = "builtin";
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

@@ -15,6 +15,9 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::crash::is_crash_id;
 use crate::record::{Finding, Release};
 
+/// A cause that existing files name by its check id, `conformance.restart.scram-users`.
+const FORMERLY_UNDIAGNOSED: &str = "scram.user-lost-after-restart";
+
 /// An `[[issue]]` table of a known-issues file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -56,8 +59,9 @@ impl Issue {
     /// A crash has no diagnosed cause, so its check id identifies it too.
     fn has_signature_of(&self, finding: &Finding) -> bool {
         finding.signature.as_ref().is_some_and(|it| {
+            let keeps_check_id = is_crash_id(&it.id) || it.id == FORMERLY_UNDIAGNOSED;
             it.id == self.signature
-                || (is_crash_id(&it.id) && finding.check.as_ref() == Some(&self.signature))
+                || (keeps_check_id && finding.check.as_ref() == Some(&self.signature))
         })
     }
 

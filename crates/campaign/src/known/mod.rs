@@ -18,6 +18,7 @@ pub(crate) mod tests;
 
 pub use candidates::candidates;
 pub(crate) use candidates::scenario_of;
+pub(crate) use file::BUILT_IN_NAME;
 pub use file::{built_in, load};
 pub(crate) use issue::Issue;
 pub use issue::KnownIssues;

@@ -1,6 +1,7 @@
 //! A single run, either with a seeded bug enabled or without it as a control.
 
-use std::path::PathBuf;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checkers::is_gray_box;
@@ -8,10 +9,14 @@ use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::patch::options::Config;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::store;
 use rig::internal::scenario::find;
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;
+use crate::assess::assess;
+use crate::known::{BUILT_IN_NAME, KnownIssues, load};
+use crate::record::Finding;
 use crate::{Job, JobTemplate, Outcome, RunRecord, Timeout};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
@@ -108,6 +113,21 @@ pub(super) fn anomalies(record: &RunRecord, black_box_only: bool) -> Vec<String>
     names
 }
 
+/// Returns the signatures of the built-in known issues that together accept every finding of the
+/// runs in `dir`. Empty if a finding remains, so that a night would fail. Blocks the thread.
+pub(super) fn accepting_issues(dir: &Path) -> Result<BTreeSet<String>, Failure> {
+    // Without a start time, no issue has expired.
+    let known = KnownIssues::new(load(&[BUILT_IN_NAME.to_owned()], &[])?, "");
+    let assessed = assess(&store::list(dir)?, Some(&known))?;
+    Ok(signatures_if_known(&assessed.assessment.findings, &known))
+}
+
+fn signatures_if_known(findings: &[Finding], known: &KnownIssues) -> BTreeSet<String> {
+    let signature =
+        |it: &Finding| Some(it.signature.as_ref().filter(|_| known.matches(it))?.id.clone());
+    findings.iter().map(signature).collect::<Option<_>>().unwrap_or_default()
+}
+
 fn slug(course: &TestKind) -> String {
     course.words().replace(['/', ' ', '.'], "-")
 }
@@ -115,7 +135,17 @@ fn slug(course: &TestKind) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::record;
+    use crate::fixtures::{caused_by, record};
+
+    #[test]
+    fn catch_is_known_only_if_every_finding_is() {
+        let known = KnownIssues::new(load(&[BUILT_IN_NAME.to_owned()], &[]).unwrap(), "");
+        let cause = "transaction.delayed-end-txn";
+        let mut findings = caused_by(cause, &["lost-write", "torn-txn"]).assessment.findings;
+        assert_eq!(signatures_if_known(&findings, &known), [cause.to_owned()].into());
+        findings.extend(caused_by("transaction.wrong-marker", &["G1a"]).assessment.findings);
+        assert!(signatures_if_known(&findings, &known).is_empty());
+    }
 
     #[test]
     fn gray_box_anomalies_sort_last_and_can_be_excluded() {

@@ -1,5 +1,6 @@
 //! Measures bug detection. The rig must catch each seeded bug in the in-repo broker, and the same
-//! plan must pass without the bug.
+//! plan must pass without the bug. A catch that the built-in known issues accept fails the proof,
+//! because a night would pass with that bug.
 //!
 //! | part | file | pure |
 //! |---|---|---|

@@ -1,5 +1,6 @@
 //! Results of `highwater prove`.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use checkers::Validity;
@@ -33,6 +34,9 @@ pub struct BugResult {
     pub(crate) tries: Vec<Attempt>,
     /// How the bug was detected, or `None` if it was not.
     pub caught: Option<Detection>,
+    /// The signatures of the built-in known issues, if they accept every finding of the catch.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) known_as: BTreeSet<String>,
     /// The control run, which repeats the detecting run with the bug disabled.
     pub control: Option<Control>,
     /// True if this bug's runs were interrupted.
@@ -85,6 +89,7 @@ impl BugResult {
             unobservable: case.unobservable.map(str::to_owned),
             tries: Vec::new(),
             caught: None,
+            known_as: BTreeSet::new(),
             control: None,
             cut_short: false,
         }
@@ -95,10 +100,10 @@ impl BugResult {
         !self.cut_short && self.control.as_ref().is_none_or(|control| control.clean)
     }
 
-    /// Returns true if the bug was caught with a clean control, or is unobservable.
+    /// Returns true if the bug was caught as a new finding with a clean control, or is unobservable.
     pub(crate) fn is_proven(&self) -> bool {
         let clean = self.control.as_ref().is_some_and(|control| control.clean);
-        self.unobservable.is_some() || (self.caught.is_some() && clean)
+        self.unobservable.is_some() || (self.caught.is_some() && self.known_as.is_empty() && clean)
     }
 }
 
@@ -133,12 +138,16 @@ impl Proof {
             0 => String::new(),
             cut => format!("; {cut} interrupted"),
         };
+        let known = match count(|line| !line.known_as.is_empty()) {
+            0 => String::new(),
+            known => format!("; {known} accepted by the built-in known issues"),
+        };
         let median = self
             .median_ms()
             .map_or_else(String::new, |ms| format!(", median time {:.1} s", ms as f64 / 1000.0));
         format!(
             "{caught} of {} bugs caught{median}; {hidden} unobservable; {dirty} control runs \
-             failed{cut}",
+             failed{known}{cut}",
             self.lines.len()
         )
     }
@@ -157,7 +166,11 @@ fn cells(line: &BugResult) -> [String; 9] {
     let missed = |why| [why, "-", "-", "-"].map(str::to_owned);
     let [by, visibility, after, seed] = match &line.caught {
         Some(catch) => [
-            catch.anomalies.join(", "),
+            if line.known_as.is_empty() {
+                catch.anomalies.join(", ")
+            } else {
+                format!("ACCEPTED AS KNOWN: {}", Vec::from_iter(line.known_as.clone()).join(", "))
+            },
             if catch.gray_box { "gray-box" } else { "black-box" }.to_owned(),
             format!("{:.1} s", catch.after_ms as f64 / 1000.0),
             catch.seed.to_string(),
@@ -213,6 +226,7 @@ mod tests {
                 after_ms,
                 seed: 7,
             }),
+            known_as: BTreeSet::new(),
             control: Some(Control { clean, found: "x".into(), run: PathBuf::new() }),
             cut_short: false,
         }
@@ -248,6 +262,15 @@ mod tests {
         ] {
             assert_eq!(proof(lines.clone()).validity(), validity, "{lines:?}");
         }
+    }
+
+    #[test]
+    fn catch_that_known_issues_accept_fails_the_proof() {
+        let proof =
+            proof(vec![BugResult { known_as: ["a.b".into()].into(), ..line(Some(1), true) }]);
+        assert_eq!(proof.validity(), Validity::False);
+        let output = text(&proof);
+        assert!(output.contains("ACCEPTED AS KNOWN: a.b") && output.contains("; 1 accepted by"));
     }
 
     #[test]

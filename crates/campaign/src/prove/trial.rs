@@ -13,10 +13,10 @@ use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::store::newest;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tracing::info;
 
-use super::attempt::{Context, TestKind, anomalies, describe, job};
+use super::attempt::{Context, TestKind, accepting_issues, anomalies, describe, job};
 use super::case::{Case, HUNT_FLAGS};
 use super::table::{Attempt, BugResult, Control, Detection, Proof};
 use crate::{Outcome, Timeout, repeat, run_one};
@@ -143,6 +143,11 @@ async fn trial(
         Ok(Break(()))
     })
     .await?;
+    if let Some(attempt) = line.tries.last().filter(|_| line.caught.is_some()) {
+        let dir = attempt.run.clone();
+        let accepting = spawn_blocking(move || accepting_issues(&dir)).await;
+        line.known_as = accepting.map_err(|error| Failure::internal(error.to_string()))??;
+    }
     // In random mode, release the permit so that the next bug starts during the control run.
     let _permit = permit.filter(|_| !settings.random);
     let catching = line.tries.last().filter(|_| line.caught.is_some());

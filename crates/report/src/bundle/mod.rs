@@ -107,7 +107,7 @@ impl<'a> Bundle<'a> {
         scenario.steps = lines.collect::<Vec<_>>().join("\n");
         scenario.title = self.title();
         scenario.about = self.redactor.clean(&self.diagnosis.summary);
-        let expected = Expectation::Anomalies(vec![self.diagnosis.anomaly.clone()]);
+        let expected = Expectation::anomalies(vec![self.diagnosis.anomaly.clone()]);
         scenario.expect = [(plan.cluster.system.portable_name(), expected)].into();
         scenario.to_toml()
     }

@@ -6,6 +6,7 @@ pub mod client;
 pub(crate) mod config_validation;
 pub mod durations;
 pub(crate) mod existing;
+mod expectation;
 pub(crate) mod fault_schedule;
 pub(crate) mod features;
 pub(crate) mod final_steps;
@@ -40,6 +41,7 @@ use workloads::{ProducerPlan, QueuePlan, Workload, registry};
 use crate::plan::app::AppPlan;
 use crate::plan::client::ClientChoice;
 use crate::plan::existing::ExistingPlan;
+pub use crate::plan::expectation::Expectation;
 use crate::plan::features::{Features, UpgradePlan};
 use crate::plan::final_steps::LastSteps;
 pub use crate::plan::portable::is_portable_config;
@@ -195,18 +197,6 @@ pub struct ScenarioPlan {
     /// Source text of the steps.
     pub steps: String,
     pub expected: Expectation,
-}
-
-/// A scenario's expected result on one system.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Expectation {
-    /// A valid verdict.
-    Valid,
-    /// An invalid verdict that includes all of these anomalies.
-    Anomalies(Vec<String>),
-    /// The scenario cannot run on this system, for the given reason.
-    Unsupported(String),
 }
 
 impl ClusterPlan {

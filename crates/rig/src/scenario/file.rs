@@ -367,7 +367,7 @@ mod tests {
         assert_eq!(variants.len(), 1);
         assert_eq!(variants[0].name, "s/v");
         assert_eq!(variants[0].topic.settings["a"], "2");
-        let lost = Expectation::Anomalies(vec!["lost-write".into()]);
+        let lost = Expectation::anomalies(vec!["lost-write".into()]);
         assert_eq!(variants[0].expected(SystemKind::Kafka), lost);
         assert_eq!(variants[0].expected(SystemKind::Highwater), Expectation::Valid);
     }

@@ -16,8 +16,10 @@
 //! | sampling partition states for comparisons | `states.rs` | no |
 //! | conversion to a run plan | `plan.rs` | yes |
 //! | conversion from a run plan | `from_plan.rs` | yes |
-//! | comparing the verdict with the expectation | `outcome.rs` | yes |
+//! | comparing a run with the expectation | `outcome.rs` | reads files |
+//! | the violations that an expectation accepts | `accepted.rs` | yes |
 
+mod accepted;
 mod condition;
 mod file;
 mod from_plan;
@@ -37,7 +39,7 @@ mod write;
 pub use file::{Bug, Expectation, LoadShape, Scenario, guide, ours, source_of, track_record};
 pub use from_plan::scenario_file;
 pub use lookup::find;
-pub use outcome::{Outcome, compare};
+pub use outcome::{Outcome, compare, compare_run};
 pub use plan::{PlannedScenario, plan_all};
 pub(crate) use play::Player;
 pub use problems::{problems, system_problems};

@@ -1,9 +1,15 @@
 //! Compares a run's verdict with the scenario's expectation.
 
+use std::collections::BTreeSet;
+use std::fs::File;
+
+use checkers::internal::diagnosis::{Violation, violations};
 use checkers::{Validity, Verdict};
+use history::History;
 use serde::Serialize;
 
 use super::file::Expectation;
+use crate::run::store::RunDir;
 
 /// The result of running a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -22,8 +28,44 @@ pub enum Outcome {
 const UNMET_STEP: &str = "the condition of step ";
 const INCOMPLETE: &str = "the scenario is incomplete";
 
-/// Compares a verdict with the expectation. A scenario that ended early never passes, because its
-/// anomaly may have another cause than the steps under test.
+/// Compares a run with the expectation: its verdict, and then the cause of every violation.
+pub fn compare_run(expected: &Expectation, verdict: &Verdict, run: &RunDir) -> Outcome {
+    let outcome = compare(expected, verdict);
+    if outcome != Outcome::AsExpected || verdict.valid == Validity::True {
+        return outcome;
+    }
+    let path = run.history();
+    match File::open(&path).map_err(Into::into).and_then(History::read) {
+        Ok(history) => compare_causes(expected, &violations(&history, verdict, |_, _| None)),
+        Err(error) => Outcome::Unknown(format!("cannot read {}: {error}", path.display())),
+    }
+}
+
+fn compare_causes(expected: &Expectation, found: &[Violation]) -> Outcome {
+    let (accepted, others): (Vec<_>, Vec<_>) =
+        found.iter().partition(|violation| expected.accepts(violation, found));
+    if others.is_empty() {
+        return Outcome::AsExpected;
+    }
+    let join = |items: BTreeSet<String>| Vec::from_iter(items).join(", ");
+    let label = |it: &&Violation| {
+        format!("{} ({})", it.anomaly, it.cause.as_deref().unwrap_or("cause unknown"))
+    };
+    let others = join(others.iter().map(label).collect());
+    Outcome::Otherwise(match expected {
+        Expectation::Invalid { causes, .. } if !causes.is_empty() => {
+            format!("found {others}, which {} does not explain", causes.join(" or "))
+        }
+        _ => format!(
+            "found {others} in addition to {}; if the scenario has several causes, list them in \
+             `causes`",
+            join(accepted.iter().map(label).collect())
+        ),
+    })
+}
+
+/// Checks only that a verdict has the expected anomalies. A scenario that ended early never passes,
+/// because its anomaly may have another cause than the steps under test.
 pub fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
     let unmet = verdict.reasons().into_iter().find(|reason| reason.starts_with(UNMET_STEP));
     match (compare_anomalies(expected, verdict), unmet) {
@@ -49,7 +91,7 @@ fn compare_anomalies(expected: &Expectation, verdict: &Verdict) -> Outcome {
         (Expectation::Valid, Validity::False) => {
             Outcome::Otherwise(format!("expected to be valid, found {}", found.join(", ")))
         }
-        (Expectation::Anomalies(required), _) => {
+        (Expectation::Invalid { anomalies: required, .. }, _) => {
             let missing: Vec<&str> =
                 required.iter().map(String::as_str).filter(|name| !found.contains(name)).collect();
             if missing.is_empty() {
@@ -85,7 +127,7 @@ mod tests {
             let checkers = checkers::check(line.as_slice()).unwrap().checkers;
             let lost = verdict(Validity::False, &[("lost-write", Validity::False)]);
             compare(
-                &Expectation::Anomalies(vec!["lost-write".into()]),
+                &Expectation::anomalies(vec!["lost-write".into()]),
                 &Verdict { checkers, ..lost },
             )
         };
@@ -96,7 +138,7 @@ mod tests {
 
     #[test]
     fn outcome_is_as_expected_only_for_matching_verdict() {
-        let lost = Expectation::Anomalies(vec!["lost-write".into()]);
+        let lost = Expectation::anomalies(vec!["lost-write".into()]);
         let bad = verdict(Validity::False, &[("lost-write", Validity::False)]);
         let other = verdict(Validity::False, &[("duplicate", Validity::False)]);
         let allowed = verdict(Validity::True, &[("lost-write", Validity::True)]);

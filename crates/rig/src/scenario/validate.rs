@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::ANOMALIES;
+use checkers::internal::diagnosis::causes::{CAUSES, FAMILIES};
 use cluster::no_such;
 use history::{Effect, Key};
 use nemesis::internal::{
@@ -54,7 +55,11 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
     check_topic_settings(None, &topic.settings)
         .map_err(|reason| format!("`topic.config`: {reason}"))?;
     for expected in scenario.expect.values() {
-        let Expectation::Anomalies(names) = expected else { continue };
+        let Expectation::Invalid { anomalies: names, causes } = expected else { continue };
+        let known = CAUSES.iter().map(|(id, _)| *id).chain(FAMILIES);
+        if let Some(cause) = causes.iter().find(|cause| known.clone().all(|id| id != *cause)) {
+            return Err(no_such("cause", cause, known));
+        }
         if let Some(name) = names.iter().find(|name| !ANOMALIES.contains(&name.as_str())) {
             return Err(no_such("anomaly", name, ANOMALIES.iter().copied()));
         }

@@ -132,7 +132,7 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
             [] => format!("{target} without any fault"),
             faults => format!("{target} after {}", faults.join("; ")),
         };
-        let expected = Expectation::Anomalies(target.anomalies.clone());
+        let expected = Expectation::anomalies(target.anomalies.clone());
         scenario.expect.insert(plan.cluster.system.portable_name(), expected);
         let text = scenario.to_toml()?;
         write_file(&args.scenario, &text)?;
@@ -217,7 +217,7 @@ fn scenario_text(incident: &Incident<'_>, replay: &Replay) -> Result<Option<Stri
     let Some(mut scenario) = replay.scenario.clone() else { return Ok(None) };
     let target = incident.target.narrowed(incident.diagnosis.as_ref());
     if !target.anomalies.is_empty() {
-        let expected = Expectation::Anomalies(target.anomalies.clone());
+        let expected = Expectation::anomalies(target.anomalies.clone());
         scenario.expect.insert(replay.plan.cluster.system.portable_name(), expected);
     }
     scenario.to_toml().map(Some)

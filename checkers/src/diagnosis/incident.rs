@@ -1,0 +1,139 @@
+//! Decides which other anomalies are consequences of a loss, and so share its cause.
+//!
+//! One loss appears under many names. An occurrence is a consequence only if all of these hold:
+//!
+//! - It is on the partition of the loss.
+//! - The way in which the records disappeared ([`Mechanism`]) can produce that anomaly. For example,
+//!   acks=1 explains a reused offset, but no high watermark that passed the lost records.
+//! - It involves the lost offsets. A truncation also removes records that no client knows of, so a
+//!   violation of the replication rules may instead involve any offset from the truncation on, if
+//!   its evidence starts before the last replica dropped the records and does not end before the
+//!   first was sent.
+
+use std::ops::RangeInclusive;
+
+use super::case::Case;
+use super::finding::Diagnosis;
+use super::loss_causes;
+use super::probes::recreated_name;
+use crate::Example;
+use crate::verdict::anomaly::AnomalyKind as Kind;
+
+/// The way in which lost records disappeared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mechanism {
+    /// They are in the log, but consumers skip them.
+    Skipped,
+    /// The log start offset passed them.
+    Deleted,
+    /// They were replaced before the high watermark passed them.
+    Uncommitted,
+    /// A leader lacked them although they were committed, or the mechanism is unknown.
+    Truncated,
+    /// As `Truncated`, by a leader from outside the ISR.
+    ElectedOutOfSync,
+}
+
+/// A diagnosed loss and its extent.
+pub(super) struct Incident {
+    pub(super) diagnosis: Diagnosis,
+    mechanism: Mechanism,
+    /// The brokers' name for the partition, if its topic was recreated.
+    broker_name: Option<String>,
+    /// The lowest offset that was removed.
+    first_offset: Option<i64>,
+    /// The indices of the events during which some replica had the records.
+    events: RangeInclusive<u64>,
+}
+
+impl Incident {
+    pub(super) fn new(case: &Case) -> Self {
+        let Case { history, loss, failover, .. } = case;
+        let (conclusion, mechanism) = loss_causes::conclude(case);
+        let id = |value| history.source.id(value).into_owned();
+        let diagnosis = Diagnosis {
+            offsets: loss.offsets,
+            lost_writes: if loss.anomaly == "lost-write" { loss.count } else { 0 },
+            ids: Some((id(loss.values.0), id(loss.values.1))),
+            acknowledged_ns: Some((loss.first_acked_ns, loss.last_acked_ns)),
+            old_leader: failover.old_leader.clone(),
+            new_leader: failover.new_leader.clone(),
+            ..conclusion.into_diagnosis(loss.anomaly, Some(loss.partition))
+        };
+        let epoch_start = failover.epoch.map(|(_, start)| start);
+        Self {
+            mechanism,
+            broker_name: recreated_name(history, loss.partition),
+            first_offset: epoch_start.or(loss.offsets.map(|(first, _)| first)),
+            events: loss.first_sent..=diagnosis.last_event().max(failover.last_held.unwrap_or(0)),
+            diagnosis,
+        }
+    }
+
+    /// Returns true if `example` of `anomaly` is this loss or a consequence of it.
+    pub(super) fn explains(&self, anomaly: &str, example: &Example) -> bool {
+        use Mechanism::{Deleted, ElectedOutOfSync, Truncated, Uncommitted};
+        let Self { diagnosis, mechanism, .. } = self;
+        let is_own = example.key == diagnosis.partition
+            || (example.key.is_some() && example.key == self.broker_name);
+        let Some(kind) = Kind::named(anomaly).filter(|_| is_own) else { return false };
+        let offsets = bounds(&example.offsets).zip(diagnosis.offsets);
+        let overlaps =
+            offsets.is_some_and(|((low, high), (first, last))| low <= last && first <= high);
+        match (kind, mechanism) {
+            (Kind::LostWrite, _) => diagnosis.lost_writes > 0 && (overlaps || offsets.is_none()),
+            _ if overlaps && anomaly == diagnosis.anomaly => true,
+            (Kind::PollSkip | Kind::IntPollSkip, _)
+            | (Kind::Duplicate | Kind::TornTxn, Truncated | ElectedOutOfSync)
+            | (
+                Kind::InconsistentOffsets
+                | Kind::IntNonmonotonicPoll
+                | Kind::IntNonmonotonicSend
+                | Kind::NonmonotonicPoll
+                | Kind::NonmonotonicSend
+                | Kind::ProducerReorder
+                | Kind::RealtimeOrder,
+                Uncommitted | Truncated | ElectedOutOfSync,
+            ) => overlaps,
+            (Kind::HwRegression | Kind::ReadUncommittedHw, Deleted) => {
+                overlaps || (example.offsets.is_empty() && self.is_concurrent(example))
+            }
+            (
+                Kind::AckUnderReplicated
+                | Kind::HwRegression
+                | Kind::HwViolation
+                | Kind::IsrInvalid
+                | Kind::LsoRegression
+                | Kind::ReadUncommittedHw,
+                Truncated | ElectedOutOfSync,
+            ) => overlaps || self.is_concurrent(example),
+            // A truncation removes every offset from its target on.
+            (Kind::TruncationBelowHw, Truncated | ElectedOutOfSync) => {
+                offsets.is_some_and(|((target, _), (_, last))| target <= last)
+            }
+            // A consumer that has read the last lost record is positioned just past it.
+            (Kind::FalseOutOfRange, Deleted | Truncated | ElectedOutOfSync) => {
+                offsets.is_some_and(|((at, _), (first, last))| {
+                    first <= at && at <= last.saturating_add(1)
+                })
+            }
+            (Kind::WrongDeletion, Deleted) | (Kind::WrongLeader, ElectedOutOfSync) => {
+                example.ops.last() >= Some(self.events.start())
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns true if `example` overlaps the incident in time, and does not concern only offsets
+    /// below the removed ones.
+    fn is_concurrent(&self, example: &Example) -> bool {
+        bounds(&example.offsets).is_none_or(|(_, high)| Some(high) >= self.first_offset)
+            && bounds(&example.ops).is_some_and(|(first, last)| {
+                first <= *self.events.end() && *self.events.start() <= last
+            })
+    }
+}
+
+fn bounds<T: Copy + Ord>(items: &[T]) -> Option<(T, T)> {
+    items.iter().copied().min().zip(items.iter().copied().max())
+}

@@ -1,0 +1,110 @@
+//! Decides which violations a scenario accepts, so that its expected anomaly hides no other defect.
+//!
+//! A scenario with `causes` accepts exactly the occurrences with one of those causes, as a known
+//! issue does. The diagnosis gives the consequences of a loss the cause of that loss.
+//!
+//! Without `causes`, each expected anomaly stands for one cause: the first that is diagnosed for
+//! it. An occurrence without any cause is accepted in three cases:
+//!
+//! - Its anomaly is expected, and is not a safety anomaly that has a cause elsewhere in the run.
+//! - It is on the partition or node of such an occurrence, and is a safety anomaly only if that one
+//!   is. Nothing then shows whether they are related.
+//! - It is a liveness anomaly, and a node is expected to crash.
+
+use checkers::Class;
+use checkers::internal::diagnosis::Violation;
+use checkers::internal::diagnosis::causes::family_of;
+
+use crate::plan::Expectation;
+
+impl Expectation {
+    /// Returns true if the scenario accepts `violation`, which is one of `all` in its run.
+    pub fn accepts(&self, violation: &Violation, all: &[Violation]) -> bool {
+        let Self::Invalid { anomalies, causes } = self else { return false };
+        if !causes.is_empty() {
+            let is_listed = |id: &str| causes.iter().any(|it| it == id || it == family_of(id));
+            return violation.cause.as_deref().is_some_and(is_listed);
+        }
+        let cause_of = |name: &String| all.iter().filter(|it| it.anomaly == *name).find_map(family);
+        if let Some(own) = family(violation) {
+            return anomalies.iter().any(|name| cause_of(name) == Some(own));
+        }
+        let is_expected = |it: &Violation| {
+            anomalies.contains(&it.anomaly)
+                && family(it).is_none()
+                && (it.class != Class::Safety || cause_of(&it.anomaly).is_none())
+        };
+        let related = all.iter().filter(|it| {
+            is_expected(it) && (it.class == Class::Safety || violation.class != Class::Safety)
+        });
+        // The occurrences beyond the diagnosis's limit have no key, so the others decide.
+        is_expected(violation)
+            || violation.keys.iter().all(|key| related.clone().any(|it| it.keys.contains(key)))
+            || (violation.class == Class::Liveness && anomalies.iter().any(|it| it == "node-crash"))
+    }
+}
+
+/// Returns the family of a violation's cause. An application's checks belong to its causes' family.
+fn family(violation: &Violation) -> Option<&str> {
+    let check = violation.check.as_deref().filter(|id| family_of(id) != *id);
+    violation.cause.as_deref().or(check).map(family_of)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses `ANOMALY KEY [CAUSE]`.
+    fn violation(text: &str) -> Violation {
+        let mut words = text.split(' ').map(str::to_owned);
+        let (anomaly, key, cause) = (words.next().unwrap(), words.next(), words.next());
+        let class = Class::of(&anomaly);
+        Violation { anomaly, class, cause, keys: [key].into(), ..Violation::default() }
+    }
+
+    /// Returns whether a scenario that expects the anomaly of `first` also accepts `second`.
+    fn accepts(causes: &[&str], first: &str, second: &str) -> bool {
+        let all = [first, second].map(violation);
+        let expected = Expectation::Invalid {
+            anomalies: vec![all[0].anomaly.clone()],
+            causes: causes.iter().map(ToString::to_string).collect(),
+        };
+        expected.accepts(&all[1], &all)
+    }
+
+    #[test]
+    fn expected_loss_accepts_only_occurrences_of_its_own_cause() {
+        let loss = "lost-write t-0 acks-1.isolated-leader";
+        for (other, is_accepted) in [
+            (loss, true),
+            ("inconsistent-offsets t-0 acks-1.isolated-leader", true),
+            ("lost-write t-1 acks-1.failover-race", true),
+            ("lost-write t-0 log.start-offset-advanced", false),
+            ("lost-write u-0 isr.spoofed-fetch", false),
+            ("lost-write t-0", false),
+            ("hw-violation t-0", false),
+            ("stuck-replica t-0", false),
+        ] {
+            assert_eq!(accepts(&[], loss, other), is_accepted, "{other}");
+            assert_eq!(accepts(&["acks-1"], loss, other), is_accepted, "{other}");
+        }
+        assert!(!accepts(&["unclean-election"], loss, loss));
+    }
+
+    #[test]
+    fn anomaly_without_a_cause_accepts_only_what_may_be_related() {
+        for (expected, other, is_accepted) in [
+            ("duplicate t-0", "duplicate t-1", true),
+            ("duplicate t-0", "misnumbered-batch t-0", true),
+            ("duplicate t-0", "misnumbered-batch t-1", false),
+            ("duplicate t-0", "lost-write t-0 unclean-election", false),
+            ("stuck-replica t-0", "stuck-hw t-0", true),
+            ("stuck-replica t-0", "lost-write t-0", false),
+            ("stuck-replica t-0", "node-crash n1", false),
+            ("node-crash n1", "unavailable t-0", true),
+            ("node-crash n1", "lost-write t-0", false),
+        ] {
+            assert_eq!(accepts(&[], expected, other), is_accepted, "{expected}, {other}");
+        }
+    }
+}
