@@ -5,7 +5,7 @@
 
 use std::cmp::Ordering;
 
-use history::internal::PartitionName;
+use history::internal::topic_of;
 use history::source::Origin;
 use history::{History, Outcome};
 
@@ -95,7 +95,7 @@ fn config_permitting_loss(
     record: &Acknowledged<'_>,
 ) -> Option<&'static str> {
     let source = &order.history.source;
-    let topic = PartitionName::parse(order.name())?.topic;
+    let topic = topic_of(order.name());
     match (source.config("acks"), source.topic_config(topic, "unclean.leader.election.enable")) {
         (Some("0"), _) if !order.is_read(record.value) => Some("acks=0"),
         (Some("1"), _) if !order.is_read(record.value) => Some("acks=1"),

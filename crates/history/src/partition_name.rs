@@ -31,9 +31,10 @@ impl fmt::Display for PartitionName<'_> {
     }
 }
 
-/// Returns the topic of `partition`, or the whole name if it has no index.
+/// Returns the topic of `partition`, even if its index is unknown, as in an import's `orders-?`. A
+/// name without a separator is its own topic.
 pub fn topic_of(partition: &str) -> &str {
-    PartitionName::parse(partition).map_or(partition, |name| name.topic)
+    partition.rsplit_once('-').map_or(partition, |(topic, _)| topic)
 }
 
 /// Returns the name that client operations use for incarnation `number` of `topic`.
@@ -62,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn key_without_an_index_is_its_own_topic() {
-        assert_eq!(["7", "a-b", "a-"].map(topic_of), ["7", "a-b", "a-"]);
+    fn key_without_an_index_has_a_topic() {
+        assert_eq!(["7", "eu-orders-?"].map(topic_of), ["7", "eu-orders"]);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::partition_name::PartitionName;
+use crate::partition_name::topic_of;
 
 /// Event name (`f`) for the durability configs, recorded at the start of a run and on every change.
 pub const PROMISE: &str = "promise";
@@ -31,7 +31,7 @@ pub struct PromiseValue {
 impl PromiseValue {
     /// Returns the durability configs for a partition name such as `orders-0`.
     pub fn of(&self, key: &str) -> Option<TopicPromise> {
-        self.topics.get(PartitionName::parse(key)?.topic).copied()
+        self.topics.get(topic_of(key)).copied()
     }
 }
 

@@ -16,7 +16,7 @@ use std::fmt::Display;
 
 use checkers::internal::diagnosis::{BrokerLogs, Diagnosis};
 use history::broker::BrokerChange;
-use history::internal::PartitionName;
+use history::internal::{PartitionName, topic_of};
 use history::{Change, History};
 use rig::internal::plan::Plan;
 use rig::internal::plan::system::SystemKind;
@@ -204,8 +204,8 @@ impl Inference {
 
     fn topic_configs(&mut self, history: &History, diagnosis: &Diagnosis) {
         let mut topics = self.plan.queue.topics.clone();
-        let affected = diagnosis.partition.as_deref().and_then(PartitionName::parse);
-        topics.extend(affected.map(|name| name.topic.to_owned()));
+        let affected = diagnosis.partition.as_deref().map(topic_of);
+        topics.extend(affected.map(str::to_owned));
         let stated = history.promises.first().and_then(|at| at.value.topics.values().next());
         let mut probes = history.probes.iter();
         let sampled = probes

@@ -87,7 +87,7 @@ impl Timeline {
                     recorded.insert(index, Played { end_ns: event.time_ns, result, nodes });
                 }
                 Some(FaultEvent::Step(step)) if step.number == Some(1) => {
-                    timeline.start_ns = event.time_ns
+                    timeline.start_ns = event.time_ns;
                 }
                 _ => {}
             }
