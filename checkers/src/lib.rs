@@ -26,6 +26,7 @@ pub use verdict::check_report::{CheckReport, CheckStatus};
 pub use verdict::class::Class;
 pub use verdict::event_times::times_of;
 pub use verdict::exhaustive::{MAX_OCCURRENCES, judge_exhaustively};
+pub use verdict::gaps::{Gap, GapOrigin};
 pub use verdict::ledger::{Ledger, TransactionLedger};
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity, Verdict};
 pub use windows::{CheckedWindow, Windowing, check_in_windows};

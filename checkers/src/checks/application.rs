@@ -24,6 +24,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::counted;
 
 /// The checker's name, with which the ids of its checks start.
@@ -187,9 +188,14 @@ fn check_evidence(fates: &Fates<'_>, ledger: &ApplicationLedger, findings: &mut 
     });
     let pending = (ledger.pending > 0)
         .then(|| format!("the application had not reached {}", counted(ledger.pending, "record")));
-    match seen.output_problem().or(unverified).or(pending).or_else(|| unexposed(seen)) {
+    match seen.output_problem().or(unverified).or(pending) {
         Some(reason) => findings.inconclusive(DELIVERY, Class::Safety, reason),
-        None => findings.passed(DELIVERY, Class::Safety),
+        None => match unexposed(seen) {
+            Some(reason) => {
+                findings.inconclusive_due_to(GapOrigin::Test, DELIVERY, Class::Safety, reason)
+            }
+            None => findings.passed(DELIVERY, Class::Safety),
+        },
     }
     if let Some(example) = silent_source(seen) {
         findings.failed(PROGRESS, Class::Liveness, AnomalyKind::StalledApplication, || example);
@@ -295,7 +301,7 @@ fn check_order(seen: &Observations<'_>, findings: &mut Findings) {
         findings.inconclusive(ORDER, Class::Safety, format!("{partition} was not read back"));
     } else if comparison.compared == 0 {
         let reason = "no two records with the same key reached the same output".to_owned();
-        findings.inconclusive(ORDER, Class::Safety, reason);
+        findings.inconclusive_due_to(GapOrigin::Test, ORDER, Class::Safety, reason);
     } else {
         findings.passed(ORDER, Class::Safety);
     }

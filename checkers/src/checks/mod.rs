@@ -37,6 +37,7 @@ use crate::algorithms::parallel::map_parallel;
 use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::{Gap, GapOrigin, HostState};
 use crate::verdict::{CheckerReport, Validity, Verdict};
 use custom::CustomChecker;
 
@@ -180,6 +181,7 @@ impl Suite<'_> {
             Verdict { allowed: recorded.chain(allow).cloned().collect(), ..Verdict::default() };
         verdict.client = coverage::client_driver::client_name(history);
         let exhausted = coverage::shortage::host_was_exhausted(history);
+        let host = HostState::of(history, exhausted);
         let mut report = |name: &str, mut findings: Findings| {
             if exhausted {
                 findings.excuse("the host ran out of resources");
@@ -187,6 +189,7 @@ impl Suite<'_> {
                 findings.excuse("the client driver failed");
             }
             findings.allow(&verdict.allowed);
+            verdict.gaps.extend(findings.gaps().map(|(class, it)| host.attribute(name, class, it)));
             let report = verdict.checkers.entry(name.to_owned()).or_default();
             report.valid = report.valid.merge(findings.valid());
             report.anomalies.extend(findings.names());
@@ -245,6 +248,8 @@ pub(crate) fn crashed(mut verdict: Verdict, part: &str, panic: &(dyn Any + Send)
     verdict.valid = verdict.valid.merge(report.valid);
     let safety = verdict.classes.entry(Class::Safety).or_default();
     *safety = safety.merge(report.valid);
+    let origin = GapOrigin::Unexplained;
+    verdict.gaps.insert(Gap { checker: part.to_owned(), class: Class::Safety, origin });
     verdict.checkers.insert(part.to_owned(), report);
     verdict
 }

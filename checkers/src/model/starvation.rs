@@ -25,6 +25,22 @@ pub(crate) fn lost_ns(history: &History, window: &Range<u64>) -> u64 {
     lost_ms.fold(0, u64::saturating_add).saturating_mul(1_000_000)
 }
 
+/// Returns the most time lost in the intervals that end within any `window_ns`, in nanoseconds.
+pub(crate) fn max_lost_ns(history: &History, window_ns: u64) -> u64 {
+    let (mut sum_ms, mut max_ms) = (0_u64, 0);
+    let mut earlier = history.starved.iter().peekable();
+    for last in &history.starved {
+        while let Some(old) =
+            earlier.next_if(|it| last.time_ns.saturating_sub(it.time_ns) >= window_ns)
+        {
+            sum_ms = sum_ms.saturating_sub(old.value.lost_ms);
+        }
+        sum_ms = sum_ms.saturating_add(last.value.lost_ms);
+        max_ms = max_ms.max(sum_ms);
+    }
+    max_ms.saturating_mul(1_000_000)
+}
+
 fn overlapping<'a>(
     history: &'a History,
     window: &Range<u64>,

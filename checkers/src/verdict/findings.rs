@@ -9,6 +9,7 @@ use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::check_report::{CheckReport, CheckStatus};
 use crate::verdict::class::Class;
 use crate::verdict::exhaustive::{self, example_limit};
+use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::Ledger;
 use crate::verdict::{Anomaly, Example, Validity};
 
@@ -21,6 +22,8 @@ pub(crate) struct Findings {
     /// The first inconclusive evaluation by check id and class. `checks` holds only the worst
     /// status, and allowing a check's failure must not waive its missing evidence.
     inconclusive: BTreeMap<(String, Class), String>,
+    /// The origins of `unknown` and `inconclusive`.
+    origins: BTreeSet<(Class, GapOrigin)>,
     pub(crate) checks: BTreeMap<String, CheckReport>,
     pub(crate) ledger: Ledger,
     pub(crate) waivers: Waivers,
@@ -113,6 +116,12 @@ impl Findings {
 
     /// Records why `class` could not be decided.
     pub(crate) fn unknown(&mut self, class: Class, reason: String) {
+        self.unknown_due_to(GapOrigin::Unexplained, class, reason);
+    }
+
+    /// Like [`Findings::unknown`], if the history shows what caused the gap.
+    pub(crate) fn unknown_due_to(&mut self, origin: GapOrigin, class: Class, reason: String) {
+        self.origins.insert((class, origin));
         self.unknown.push((class, reason));
     }
 
@@ -128,6 +137,18 @@ impl Findings {
 
     /// Records that check `id` could not be completed, which makes `class` unknown.
     pub(crate) fn inconclusive(&mut self, id: &str, class: Class, reason: String) {
+        self.inconclusive_due_to(GapOrigin::Unexplained, id, class, reason);
+    }
+
+    /// Like [`Findings::inconclusive`], if the history shows what caused the gap.
+    pub(crate) fn inconclusive_due_to(
+        &mut self,
+        origin: GapOrigin,
+        id: &str,
+        class: Class,
+        reason: String,
+    ) {
+        self.origins.insert((class, origin));
         self.inconclusive.entry((id.to_owned(), class)).or_insert_with(|| reason.clone());
         let status = CheckStatus::Inconclusive;
         self.check(id, CheckReport { status, class, reason: Some(reason) });
@@ -174,6 +195,7 @@ impl Findings {
             if is_allowed { Validity::True } else { Validity::False }
         });
         let is_waived = |class: Class| class != Class::Safety && names.contains(class.name());
+        self.origins.retain(|(class, _)| !is_waived(*class));
         self.unknown.retain(|(class, _)| !is_waived(*class));
         self.inconclusive.retain(|(_, class), _| !is_waived(*class));
         for check in self.checks.values_mut() {
@@ -209,6 +231,7 @@ impl Findings {
         for (check, reason) in other.inconclusive {
             self.inconclusive.entry(check).or_insert(reason);
         }
+        self.origins.extend(other.origins);
         self.unknown.extend(other.unknown);
         self.ledger.append(other.ledger);
         self.waivers.append(other.waivers);
@@ -224,6 +247,13 @@ impl Findings {
             .iter()
             .map(|((id, class), reason)| (*class, format!("check {id} is inconclusive: {reason}")));
         self.unknown.iter().cloned().chain(checks)
+    }
+
+    /// Returns the class and the stated origin of each unknown result.
+    pub(crate) fn gaps(&self) -> impl Iterator<Item = (Class, GapOrigin)> {
+        let undecided = self.found.iter().filter(|(_, found)| found.valid == Validity::Unknown);
+        let undecided = undecided.map(|((_, class), _)| (*class, GapOrigin::Unexplained));
+        self.origins.iter().copied().chain(undecided)
     }
 
     /// Returns the result for each class.

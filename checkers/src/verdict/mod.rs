@@ -7,6 +7,7 @@ pub(crate) mod class;
 pub(crate) mod event_times;
 pub(crate) mod exhaustive;
 pub(crate) mod findings;
+pub(crate) mod gaps;
 pub(crate) mod headline;
 pub(crate) mod ledger;
 
@@ -21,6 +22,7 @@ use crate::permissions::UsedPermission;
 use crate::stats::Stats;
 use crate::verdict::check_report::CheckReport;
 use crate::verdict::class::Class;
+use crate::verdict::gaps::Gap;
 use crate::verdict::ledger::Ledger;
 
 /// The maximum number of examples kept per anomaly.
@@ -118,6 +120,9 @@ pub struct Verdict {
     pub anomalies: BTreeMap<String, Anomaly>,
     /// The result of each checker, by name.
     pub checkers: BTreeMap<String, CheckerReport>,
+    /// The origin of each unknown result. Empty in verdicts stored by earlier releases.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub gaps: BTreeSet<Gap>,
     /// Operation counts, latencies and fault windows.
     #[serde(default)]
     pub stats: Stats,

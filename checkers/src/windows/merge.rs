@@ -51,6 +51,7 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
             total.checks.insert(id, check);
         }
     }
+    total.gaps.extend(part.gaps.into_iter().filter(|it| part.checkers.contains_key(&it.checker)));
     for (name, report) in part.checkers {
         let known = total.checkers.entry(name).or_default();
         known.valid = known.valid.merge(report.valid);

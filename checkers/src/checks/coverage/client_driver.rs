@@ -10,6 +10,7 @@ use crate::checks::checker::{Checker, overall};
 use crate::model::order::Orders;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 pub(crate) const NAME: &str = "client-driver";
 
@@ -24,8 +25,10 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     };
     if let Some(problem) = problem {
         let index = last.index;
+        let is_stopped = matches!(last.value, ClientValue::Stopped(_));
+        let origin = if is_stopped { GapOrigin::Test } else { GapOrigin::Unexplained };
         let reason = format!("the client driver {problem} (index {index}); see client.log");
-        findings.unknown(Class::Safety, reason);
+        findings.unknown_due_to(origin, Class::Safety, reason);
     }
 }
 

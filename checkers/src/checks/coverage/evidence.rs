@@ -8,6 +8,7 @@ use crate::checks::checker::{Checker, overall};
 use crate::model::order::{Orders, Partition, polling_txn};
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 /// The maximum number of partitions named in one message.
 const MAX_PARTITIONS_SHOWN: usize = 8;
@@ -15,6 +16,10 @@ const MAX_PARTITIONS_SHOWN: usize = 8;
 pub(crate) const CHECKER: Checker = overall("coverage", &[], check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    // An awaited condition is a precondition of the test. Only `expect` steps bind the cluster.
+    for reason in unmet_steps(history) {
+        findings.unknown_due_to(GapOrigin::Test, Class::Safety, reason);
+    }
     for reason in missing_evidence(orders, history) {
         findings.unknown(Class::Safety, reason);
     }
@@ -39,7 +44,6 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
         let (name, index) = (&fault.name, fault.injected().index);
         reasons.push(format!("the {name} fault injected at index {index} was never healed"));
     }
-    reasons.extend(unmet_steps(history));
     reasons.extend(unconfirmed_hooks(history));
     // Reads must continue after the last nemesis event, even one in another tool's format.
     let last_fault = history.faults().last_event;

@@ -6,6 +6,7 @@ use history::History;
 use crate::checks::checker::{Checker, Scope};
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::Ledger;
 
 pub(crate) const NAME: &str = "exposure";
@@ -48,5 +49,5 @@ fn check(ledger: &Ledger, history: &History, findings: &mut Findings) {
         }
         Some(_) => return,
     };
-    findings.unknown(Class::Safety, reason);
+    findings.unknown_due_to(GapOrigin::Test, Class::Safety, reason);
 }

@@ -8,6 +8,7 @@ use crate::checks::checker::{Checker, gray_box};
 use crate::model::order::Orders;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "tiered-storage.segments-offloaded";
 
@@ -30,6 +31,6 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         findings.passed(CHECK, Class::Safety);
     } else {
         let reason = "no segment was deleted locally after its upload; run for longer".to_owned();
-        findings.inconclusive(CHECK, Class::Safety, reason);
+        findings.inconclusive_due_to(GapOrigin::Test, CHECK, Class::Safety, reason);
     }
 }

@@ -16,6 +16,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "nodes.keep-running";
 
@@ -96,7 +97,12 @@ fn check_exit(orders: &Orders<'_>, history: &History, exit: &Exit<'_>, findings:
     {
         findings.waive(fault, AnomalyKind::NodeCrash);
     } else if code == Some(KILLED) {
-        findings.inconclusive(CHECK, Class::Liveness, format!("{text}; something sent SIGKILL"));
+        findings.inconclusive_due_to(
+            GapOrigin::Host,
+            CHECK,
+            Class::Liveness,
+            format!("{text}; something sent SIGKILL"),
+        );
     } else if code == Some(1) && starvation::stalled(history, &(alive_ns..time_ns)) {
         // Kafka exits with this code when it cannot register in time.
         findings.inconclusive(CHECK, Class::Liveness, format!("{text}; the host had stalled"));

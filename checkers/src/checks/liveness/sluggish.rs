@@ -12,6 +12,7 @@ use crate::model::starvation;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker = overall("sluggish", &[AnomalyKind::Sluggish], check);
@@ -200,7 +201,8 @@ fn check_slo(
         Measured::Recovery => (recoveries(history), 1),
     };
     if samples.len() < min_samples {
-        findings.unknown(
+        findings.unknown_due_to(
+            GapOrigin::Test,
             Class::Performance,
             format!(
                 "SLO `{}` was not checked: too few samples ({}) in fault-free intervals",
@@ -218,7 +220,7 @@ fn check_slo(
     let window = found.start_ns..found.start_ns.saturating_add(found.duration_ns);
     if found.duration_ns.saturating_sub(starvation::lost_ns(history, &window)) < limit_ns {
         let reason = format!("`{}` was exceeded while the run was starved of CPU", slo.text);
-        return findings.unknown(Class::Performance, reason);
+        return findings.unknown_due_to(GapOrigin::Host, Class::Performance, reason);
     }
     findings.add(AnomalyKind::Sluggish, Validity::False, || {
         let text = format!(

@@ -20,6 +20,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 /// A stall this close to the start of a step may have invalidated the step's preconditions.
 const STALL_WINDOW_NS: u64 = 3_000_000_000;
@@ -78,7 +79,18 @@ pub(crate) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
         findings.failed(check, class, violation.kind, text);
     }
     if !unobserved.is_empty() {
-        findings.inconclusive(check, class, format!("{} (index {index})", unobserved.join(", ")));
+        // During a step, a fault may keep a broker from responding.
+        let origin = match history.faults().active_at(index) {
+            Some(_) => GapOrigin::Test,
+            None if timing.expiry == Some(Expiry::Elapsed) => GapOrigin::Cluster,
+            None => GapOrigin::Unexplained,
+        };
+        findings.inconclusive_due_to(
+            origin,
+            check,
+            class,
+            format!("{} (index {index})", unobserved.join(", ")),
+        );
     }
 }
 

@@ -8,6 +8,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "recovery.accepts-writes";
 
@@ -46,9 +47,15 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             );
             let by_config = is_one_of(error, &RECORD_ERRORS)
                 || (rejects_records && is_one_of(error, &PRODUCER_ERRORS));
+            let origin = if by_config { GapOrigin::Test } else { GapOrigin::Unexplained };
             let by_config = by_config.then_some("check the topic's config");
             if let Some(excuse) = by_config.or(excuse.as_deref()) {
-                findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {excuse}"));
+                findings.inconclusive_due_to(
+                    origin,
+                    CHECK,
+                    Class::Liveness,
+                    format!("{observed}; {excuse}"),
+                );
             } else {
                 findings.failed(CHECK, Class::Liveness, AnomalyKind::Unavailable, || Example {
                     ops: vec![*index],

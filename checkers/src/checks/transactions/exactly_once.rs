@@ -13,6 +13,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "transactions.exactly-once";
 
@@ -73,7 +74,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             findings.passed(CHECK, Class::Safety);
         } else {
             let reason = format!("no output of group {group} was read back");
-            findings.inconclusive(CHECK, Class::Safety, reason);
+            findings.inconclusive_due_to(GapOrigin::Test, CHECK, Class::Safety, reason);
         }
     }
 }

@@ -11,6 +11,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "recovery.transactions-end";
 
@@ -36,8 +37,13 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             timing.waited_ms
         );
         match unconfirmed(history, &skew, wait) {
-            Some(reason) => {
-                findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {reason}"));
+            Some((origin, reason)) => {
+                findings.inconclusive_due_to(
+                    origin,
+                    CHECK,
+                    Class::Liveness,
+                    format!("{observed}; {reason}"),
+                );
             }
             None => findings.failed(CHECK, Class::Liveness, AnomalyKind::HangingTxn, || {
                 example(history, wait, last_stable, &observed)
@@ -47,11 +53,15 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
 }
 
 /// Returns why the coordinator was not yet required to have ended every transaction.
-fn unconfirmed(history: &History, skew: &Skew, wait: &At<LsoWaitValue>) -> Option<String> {
+fn unconfirmed(
+    history: &History,
+    skew: &Skew,
+    wait: &At<LsoWaitValue>,
+) -> Option<(GapOrigin, String)> {
     let LsoWaitValue { timing, fenced, transaction_timeout_ms, .. } = wait.value;
     let ended_early = "the wait ended before its deadline";
     if let Some(reason) = unconfirmed_timeout(history, wait.index, timing.expiry, ended_early) {
-        return Some(reason);
+        return Some((GapOrigin::Unexplained, reason));
     }
     let reason = if fenced {
         return None;
@@ -66,7 +76,7 @@ fn unconfirmed(history: &History, skew: &Skew, wait: &At<LsoWaitValue>) -> Optio
     } else {
         return None;
     };
-    Some(reason.to_owned())
+    Some((GapOrigin::Test, reason.to_owned()))
 }
 
 fn example(history: &History, wait: &At<LsoWaitValue>, offset: i64, observed: &str) -> Example {

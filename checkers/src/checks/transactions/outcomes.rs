@@ -9,6 +9,7 @@ use crate::checks::checker::{Checker, overall};
 use crate::model::order::{Orders, PartitionOrder, recorded_txn};
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::{TransactionLedger, counted};
 
 pub(crate) const NAME: &str = "txn-outcomes";
@@ -18,7 +19,11 @@ pub(in crate::checks) const CHECKER: Checker = overall(NAME, &[], check);
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for workload in &history.transactions.workloads {
         if let Some(missing) = missing_evidence(orders, workload) {
-            findings.unknown(Class::Safety, format!("the {} workload {missing}", workload.name));
+            findings.unknown_due_to(
+                GapOrigin::Test,
+                Class::Safety,
+                format!("the {} workload {missing}", workload.name),
+            );
         }
     }
     let Some(function) = recorded_txn(history) else { return };

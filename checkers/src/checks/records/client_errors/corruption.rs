@@ -13,6 +13,7 @@ use crate::permissions::Act;
 use crate::verdict::anomaly::AnomalyKind::CorruptRecord;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 pub(super) fn check(
     orders: &Orders<'_>,
@@ -46,7 +47,12 @@ pub(super) fn check(
         match doubt.filter(|_| permission.is_none()) {
             Some(doubt) => {
                 let reason = poll.describe("met bytes that this run did not write");
-                findings.inconclusive("records.polls", Class::Safety, format!("{reason}; {doubt}"));
+                findings.inconclusive_due_to(
+                    GapOrigin::Test,
+                    "records.polls",
+                    Class::Safety,
+                    format!("{reason}; {doubt}"),
+                );
             }
             None => findings.add_unless(permission, CorruptRecord, example),
         }

@@ -26,6 +26,7 @@ use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::FalseOutOfRange;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
+use crate::verdict::gaps::GapOrigin;
 
 /// The time after a fault in which a client may still be served from outdated metadata.
 const RECENT_NS: u64 = 30_000_000_000;
@@ -86,8 +87,10 @@ pub(super) fn check(
                 continue;
             }
         };
+        let origin = if recent.is_some() { GapOrigin::Test } else { GapOrigin::Unexplained };
         let reason = poll.describe("lost its position, although no record may have been removed");
-        findings.inconclusive(
+        findings.inconclusive_due_to(
+            origin,
             "consumers.keep-position",
             Class::Safety,
             format!("{reason}; {doubt}"),
