@@ -9,16 +9,22 @@
 use std::sync::Arc;
 
 use history::Operation;
+use history::internal::record_check::RecordCheckValue;
 
 use crate::model::order::PartitionOrder;
 use crate::model::producers::Producers;
 use crate::permissions::{Act, Permission, Scope, Size};
+
+/// The sentence that follows an occurrence which is undecided without the bumps.
+pub(crate) const UNREAD: &str = "The producer epochs that may allow this were not read.";
 
 pub(crate) struct EpochBumps<'a> {
     order: &'a PartitionOrder<'a>,
     producers: Producers<'a>,
     /// The base offset of each first batch of an epoch, with the event that reports it. Sorted.
     bumps: Vec<(i64, u64)>,
+    /// True if the run was aborted before its end, at which it reads the bumps.
+    pub(crate) are_unread: bool,
 }
 
 impl<'a> EpochBumps<'a> {
@@ -33,7 +39,11 @@ impl<'a> EpochBumps<'a> {
             lists.flat_map(|(offsets, index)| offsets.iter().map(move |at| (*at, index))).collect();
         bumps.sort_unstable();
         bumps.dedup_by_key(|(offset, _)| *offset);
-        Self { order, producers: Producers::new(order.history), bumps }
+        let phases = || order.history.record_checks.iter().map(|event| &event.value);
+        let are_unread = bumps.is_empty()
+            && phases().any(|it| matches!(it, RecordCheckValue::Started(_)))
+            && !phases().any(|it| matches!(it, RecordCheckValue::Finished { .. }));
+        Self { order, producers: Producers::new(order.history), bumps, are_unread }
     }
 
     /// Returns the permission for `act` of a bump above offset `low` and at or below `high`, at

@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
-use checkers::{Validity, Verdict};
+use checkers::{GapOrigin, Validity, Verdict};
 use libtest_mimic::{Arguments, Failed, Trial};
 use rand::SeedableRng as _;
 use rand::seq::SliceRandom as _;
@@ -44,6 +44,7 @@ use trace::Trace;
 
 const SEEDS: &str = "HIGHWATER_MUTATION_SEEDS";
 const MAX_HISTORIES: usize = 3;
+const PREFIXES_PER_SEED: usize = 6;
 
 /// Changes a history. Returns `None` if the history has no place for the change.
 type Mutate = fn(&mut Trace) -> Option<()>;
@@ -78,6 +79,7 @@ static RECORDINGS: LazyLock<Vec<(String, Trace)>> = LazyLock::new(|| {
 fn main() -> ExitCode {
     let mut trials = vec![
         Trial::test("recorded_histories_are_valid", check_recordings),
+        Trial::test("aborted_run_has_no_false_finding", check_prefixes),
         Trial::test("every_workload_is_recorded", check_workloads),
         Trial::test("every_fault_and_effect_is_recorded", faults::check_completeness),
     ];
@@ -108,6 +110,24 @@ fn check_recordings() -> Result<(), Failed> {
         }
     }
     Ok(())
+}
+
+/// Checks prefixes of the valid histories, as a campaign does with the runs that it aborts.
+fn check_prefixes() -> Result<(), Failed> {
+    let count = PREFIXES_PER_SEED * usize::try_from(requested_seeds().unwrap_or(1))?;
+    let mut failures = Vec::new();
+    for (name, trace) in &*RECORDINGS {
+        let text = trace.text();
+        let mut ends: Vec<_> = (1..).zip(text.match_indices('\n').map(|(end, _)| end)).collect();
+        ends.shuffle(&mut ChaCha8Rng::seed_from_u64(stream(name, 0)));
+        for (lines, end) in ends.into_iter().take(count) {
+            let verdict = checkers::check(&text.as_bytes()[..=end])?;
+            let gaps = verdict.gaps.iter().filter(|gap| gap.origin == GapOrigin::Cluster);
+            let found = verdict.broken().chain(gaps.map(|gap| gap.checker.as_str()));
+            failures.extend(found.map(|it| format!("{it} in the first {lines} lines of {name}")));
+        }
+    }
+    if failures.is_empty() { Ok(()) } else { Err(failures.join("\n").into()) }
 }
 
 /// Reads the registry as text, because this crate must not depend on the workloads.

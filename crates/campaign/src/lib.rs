@@ -13,6 +13,7 @@
 //! | `plan_job.rs` | stores a plan for a child process | no |
 //! | `process.rs` | executes one run in a child process | no |
 //! | `assess.rs` | reads and diagnoses the results of a job | no |
+//! | `inconclusive.rs` | which unknown results are findings; checks unfinished runs | no |
 //! | `crash.rs` | identifies a crash by its stack trace | no |
 //! | `notify.rs` | posts new findings to a webhook | no |
 //! | `runner.rs` | executes runs concurrently | no |
@@ -28,6 +29,7 @@ mod confirmation;
 mod crash;
 mod experiments;
 mod hunt;
+mod inconclusive;
 mod job;
 mod known;
 mod night;

@@ -6,11 +6,13 @@
 use std::convert::Infallible;
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use checkers::{Class, GapOrigin};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use rig::internal::plan::secrets;
@@ -22,6 +24,7 @@ use tokio::process::{Child, Command};
 use tokio::task::spawn_blocking;
 
 use super::assess::assess;
+use super::inconclusive::{NO_VERDICT, TIMEOUT, UNAVAILABLE, check_unfinished};
 use super::job::Job;
 use super::known::KnownIssues;
 use super::notify::URL_VARIABLE;
@@ -32,6 +35,7 @@ const OUTPUT_FILE: &str = "output.log";
 /// The time in which an aborted run must remove its cluster before it is killed.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 const ABORT_INTERVAL: Duration = Duration::from_millis(200);
+const KILL: i32 = Signal::SIGKILL as i32;
 
 /// Runs `job` until it exits, times out or `stop` resolves. With `known`, diagnoses its findings and
 /// sets the known ones aside.
@@ -85,9 +89,16 @@ pub(super) async fn execute(
     let (took, interrupted) = (started.elapsed(), was_aborted || interrupts.is_stopped());
     let runs: Vec<_> = store::list(&job.dir)?.into_iter().skip(earlier_runs).collect();
     let issues = known.clone();
-    let assessed = spawn_blocking(move || assess(&runs, issues.as_deref()))
-        .await
-        .map_err(|error| Failure::internal(error.to_string()))??;
+    let startup_failure = runs.last().and_then(|run| run.read_test().ok()?.startup_failure);
+    let ended_early = interrupted || status.is_none();
+    let assessing = move || {
+        if ended_early && issues.is_some() {
+            runs.iter().for_each(check_unfinished);
+        }
+        assess(&runs, issues.as_deref())
+    };
+    let assessed =
+        spawn_blocking(assessing).await.map_err(|error| Failure::internal(error.to_string()))??;
     let record = RunRecord {
         outcome: Outcome::Unknown,
         assessment: assessed.assessment,
@@ -96,15 +107,12 @@ pub(super) async fn execute(
         dir: job.dir.clone(),
         took,
     };
-    let mut record = with_status(record, status);
-    if interrupted && !record.outcome.is_judged() {
-        record.outcome = Outcome::Unknown;
-    }
+    let mut record = with_status(record, status, startup_failure);
     let may_be_known = record.has_findings() || assessed.not_reproduced;
     if let Some(known) = known.filter(|_| may_be_known && !assessed.missed_expectation) {
         if assessed.lacks_verdict {
             let reason = "a variant of the scenario ended without a verdict".to_owned();
-            record.assessment.reasons.insert("no-verdict".to_owned(), reason);
+            record.assessment.reasons.insert(NO_VERDICT.to_owned(), reason);
         }
         if record.has_findings() {
             record.accept_known(|finding| known.matches(finding));
@@ -129,7 +137,7 @@ fn last_message(output: &str, status: Option<ExitStatus>) -> &str {
 /// Returns the record of a run that was not started, because its seed drew options that conflict
 /// with the given ones.
 fn without_plan(job: &Job, failure: Failure) -> RunRecord {
-    let reasons = [("no-verdict".to_owned(), failure.message.clone())].into();
+    let reasons = [(NO_VERDICT.to_owned(), failure.message.clone())].into();
     RunRecord {
         outcome: Outcome::Unknown,
         assessment: Assessment { reasons, ..Assessment::default() },
@@ -195,32 +203,54 @@ async fn abort(child: &mut Child, pid: Option<Pid>) -> Option<ExitStatus> {
 }
 
 /// Sets the outcome from the child's exit status, which is `None` if the runner killed it.
-fn with_status(mut record: RunRecord, status: Option<ExitStatus>) -> RunRecord {
+fn with_status(
+    mut record: RunRecord,
+    status: Option<ExitStatus>,
+    startup_failure: Option<GapOrigin>,
+) -> RunRecord {
     let exited_with = |exit: Exit| status.and_then(|status| status.code()) == Some(exit as i32);
+    if (record.interrupted || status.is_none()) && !exited_with(Exit::Invalid) {
+        record.assessment.discount_early_end();
+    }
+    record.outcome = Outcome::Unknown;
     if exited_with(Exit::Invalid) || record.has_findings() {
         record.outcome = Outcome::Failed;
     } else if exited_with(Exit::Valid) {
         record.outcome = Outcome::Passed;
-    } else if exited_with(Exit::Unavailable) {
+    } else if exited_with(Exit::Unavailable) && !record.interrupted {
         record.outcome = Outcome::Unavailable;
-        record.assessment.reasons.insert("unavailable".to_owned(), record.last_line.clone());
-    } else {
-        record.outcome = Outcome::Unknown;
-        if record.assessment.reasons.is_empty() {
-            let (source, reason) = match status {
-                Some(status) => ("no-verdict", format!("{} ({status})", record.last_line)),
-                None => ("timeout", format!("killed after {} s", record.took.as_secs())),
-            };
-            record.assessment.reasons.insert(source.to_owned(), reason);
-        }
+        // Any failure before the nodes exist is a missing prerequisite.
+        let origin = startup_failure.unwrap_or(GapOrigin::Host);
+        record.assessment.add_gap(UNAVAILABLE, origin, record.last_line.clone());
+    } else if status.is_none() || record.assessment.reasons.is_empty() {
+        let (source, reason) = match status {
+            Some(status) => (NO_VERDICT, format!("{} ({status})", record.last_line)),
+            None => (TIMEOUT, format!("killed after {} s", record.took.as_secs())),
+        };
+        // The kernel's OOM killer sends SIGKILL.
+        let by_host = status
+            .is_some_and(|it| it.signal() == Some(KILL) || it.code() == Some(128 + KILL))
+            || record
+                .assessment
+                .gaps
+                .iter()
+                .any(|it| (it.1, it.2) == (Class::Safety, GapOrigin::Host));
+        let origin = if by_host {
+            GapOrigin::Host
+        } else if record.interrupted
+            || [Exit::Unknown, Exit::Usage, Exit::BadData].into_iter().any(exited_with)
+        {
+            GapOrigin::Test
+        } else {
+            GapOrigin::Unexplained
+        };
+        record.assessment.add_gap(source, origin, reason);
     }
     record
 }
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::process::ExitStatusExt as _;
-
     use super::super::record::fixtures::record;
     use super::*;
 
@@ -234,7 +264,7 @@ mod tests {
             (Exit::Unavailable, Outcome::Unavailable),
         ] {
             let status = ExitStatus::from_raw((exit as i32) << 8);
-            assert_eq!(with_status(record(&[]), Some(status)).outcome, expected, "{exit:?}");
+            assert_eq!(with_status(record(&[]), Some(status), None).outcome, expected, "{exit:?}");
         }
     }
 
@@ -249,7 +279,27 @@ mod tests {
 
     #[test]
     fn killed_run_is_unknown_unless_it_stored_a_finding() {
-        assert_eq!(with_status(record(&[]), None).to_string(), "unknown: killed after 0 s");
-        assert_eq!(with_status(record(&["lost-write"]), None).outcome, Outcome::Failed);
+        assert_eq!(with_status(record(&[]), None, None).to_string(), "unknown: killed after 0 s");
+        assert_eq!(with_status(record(&["lost-write"]), None, None).outcome, Outcome::Failed);
+    }
+
+    #[test]
+    fn hang_crash_and_failed_startup_are_findings_unless_the_host_caused_them() {
+        let exit = |exit: Exit| Some(ExitStatus::from_raw((exit as i32) << 8));
+        for (status, startup_failure, interrupted, expected) in [
+            (None, None, false, true),
+            (None, None, true, false),
+            (exit(Exit::Internal), None, false, true),
+            (Some(ExitStatus::from_raw(KILL)), None, false, false),
+            (exit(Exit::Usage), None, false, false),
+            (exit(Exit::Unavailable), Some(GapOrigin::Cluster), false, true),
+            (exit(Exit::Unavailable), Some(GapOrigin::Host), false, false),
+            (exit(Exit::Unavailable), None, false, false),
+        ] {
+            let mut run =
+                with_status(RunRecord { interrupted, ..record(&[]) }, status, startup_failure);
+            run.report_gaps();
+            assert_eq!(run.has_findings(), expected, "{status:?}, {startup_failure:?}");
+        }
     }
 }

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checkers::internal::diagnosis::history_lines::by_line;
-use checkers::{CheckReport, CheckStatus, Class, Validity, Verdict};
+use checkers::{CheckReport, CheckStatus, Class, GapOrigin, Validity, Verdict};
 use rig::internal::plan::ClusterPlan;
 use serde::{Deserialize, Serialize};
 
 use super::crash::is_crash_id;
+use super::inconclusive;
 
 /// The subdirectory of a job's directory that holds its rerun.
 pub(super) const RERUN_DIR: &str = "rerun";
@@ -23,7 +24,7 @@ pub enum Outcome {
     Passed,
     /// The run was invalid, but every finding is a known issue and no evidence is missing.
     Known,
-    /// The run was invalid, or the scenario gave another result.
+    /// The run was invalid or repeatedly inconclusive, or the scenario gave another result.
     Failed,
     /// The run was inconclusive, or none of its findings was confirmed.
     Unknown,
@@ -118,7 +119,12 @@ impl Finding {
     /// Returns true if the finding needs no rerun, because its proof does not rest on a timeout.
     /// The checkers report a node's exit only if CPU starvation does not explain it.
     pub(super) fn is_conclusive(&self) -> bool {
-        self.class == Class::Safety || self.anomaly == "node-crash"
+        (self.class == Class::Safety && !self.is_gap()) || self.anomaly == "node-crash"
+    }
+
+    /// Returns true if the finding is missing evidence, which leaves its class unknown.
+    fn is_gap(&self) -> bool {
+        self.anomaly == inconclusive::ANOMALY
     }
 
     /// Returns the directory that holds the evidence, given the job's directory.
@@ -186,6 +192,9 @@ pub(crate) struct Assessment {
     /// `timeout`, `unavailable` or `no-verdict`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) reasons: BTreeMap<String, String>,
+    /// The key in `reasons`, the class and the origin of each unknown result.
+    #[serde(skip)]
+    pub(crate) gaps: BTreeSet<(String, Class, GapOrigin)>,
 }
 
 impl Assessment {
@@ -195,6 +204,7 @@ impl Assessment {
             self.worsen(*class, *valid);
         }
         self.findings.extend(findings);
+        self.gaps.extend(verdict.gaps.iter().map(|it| (it.checker.clone(), it.class, it.origin)));
         let is_undecided = |name: &String| {
             verdict.anomalies.get(name).is_some_and(|anomaly| anomaly.valid == Validity::Unknown)
         };
@@ -241,8 +251,13 @@ impl Assessment {
         for valid in self.classes.values_mut() {
             *valid = Validity::Unknown.min(*valid);
         }
-        let unknown = self.unconfirmed.iter().map(|finding| (finding.class, Validity::Unknown));
-        let invalid = self.findings.iter().map(|finding| (finding.class, Validity::False));
+        let all = self.unconfirmed.iter().chain(&self.findings);
+        let unknown = all.map(|finding| (finding.class, Validity::Unknown));
+        let invalid = self
+            .findings
+            .iter()
+            .filter(|finding| !finding.is_gap())
+            .map(|finding| (finding.class, Validity::False));
         self.classes.extend(unknown.chain(invalid));
     }
 }
@@ -375,6 +390,15 @@ pub(crate) mod fixtures {
             dir: "run".into(),
             took: Duration::ZERO,
         }
+    }
+
+    /// Builds the record of a run whose records were not read back.
+    pub(crate) fn undecided(origin: GapOrigin) -> RunRecord {
+        let mut record = RunRecord { outcome: Outcome::Unknown, ..record(&[]) };
+        record.assessment.classes.insert(Class::Safety, Validity::Unknown);
+        record.assessment.gaps.insert(("ledger".into(), Class::Safety, origin));
+        record.assessment.reasons.insert("ledger".into(), "unread".into());
+        record
     }
 
     /// Builds the record of a run on Kafka 4.4.0 whose violations all have the signature `id`.

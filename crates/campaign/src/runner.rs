@@ -153,9 +153,13 @@ impl<T: Send + 'static> Runner<T> {
             cancel.run_until_cancelled(budget_spent).await;
         };
         self.running.spawn(async move {
-            let record = execute(&task.job, known, &interrupts, stop).await;
-            if task.original.is_some() && record.as_ref().is_ok_and(RunRecord::is_stopped) {
-                let _ = fs::remove_dir_all(&task.job.dir);
+            let mut record = execute(&task.job, known, &interrupts, stop).await;
+            if let (Some(_), Ok(rerun)) = (&task.original, &mut record) {
+                // A gap may become a finding, whose evidence must stay.
+                rerun.report_gaps();
+                if rerun.is_stopped() {
+                    let _ = fs::remove_dir_all(&task.job.dir);
+                }
             }
             (task, record)
         });

@@ -77,7 +77,10 @@ impl<T> Scheduler<T> {
     }
 
     /// Records the result of an admitted task.
-    pub(super) fn complete(&mut self, mut task: Task<T>, record: RunRecord) {
+    pub(super) fn complete(&mut self, mut task: Task<T>, mut record: RunRecord) {
+        if self.confirms {
+            record.report_gaps();
+        }
         self.slots_in_use -= task.job.weight;
         self.rerun_in_progress = false;
         self.confirmations.observe(&task.job.group, task.started, &record.assessment.findings);
@@ -130,8 +133,10 @@ mod tests {
     use std::path::Path;
     use std::time::Duration;
 
+    use checkers::GapOrigin::{Host, Unexplained};
+
     use super::super::job::Timeout;
-    use super::super::record::fixtures::{caused_by, record};
+    use super::super::record::fixtures::{caused_by, record, undecided};
     use super::*;
 
     fn job() -> Job {
@@ -245,5 +250,22 @@ mod tests {
         scheduler.complete(light, record(&[]));
         assert_eq!(admit(scheduler, job()).unwrap().job.weight, 5);
         assert!(admit(scheduler, job()).is_none());
+    }
+
+    #[test]
+    fn unknown_run_is_rerun_and_reported_unless_the_host_caused_it() {
+        for (records, expected) in [
+            (vec![undecided(Host)], "unknown: unread"),
+            (vec![undecided(Unexplained), undecided(Unexplained)], "inconclusive (ledger)"),
+            (vec![undecided(Unexplained), undecided(Host)], "unconfirmed: inconclusive (ledger)"),
+            (vec![undecided(Unexplained), record(&[])], "unconfirmed: inconclusive (ledger)"),
+        ] {
+            let scheduler = &mut Scheduler::new(true);
+            for record in records {
+                let task = admit(scheduler, job()).unwrap();
+                scheduler.complete(task, record);
+            }
+            assert_eq!(results(scheduler), [expected]);
+        }
     }
 }

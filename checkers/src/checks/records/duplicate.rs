@@ -10,7 +10,7 @@ use std::sync::Arc;
 use history::{Capability, Outcome};
 
 use crate::checks::checker::{Checker, lacks, per_partition};
-use crate::model::epoch_bumps::EpochBumps;
+use crate::model::epoch_bumps::{EpochBumps, UNREAD};
 use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::producer_expiry::ExpiredRetries;
 use crate::permissions::{Act, Permission};
@@ -38,16 +38,14 @@ pub(crate) fn check_values(
         let offsets: Vec<i64> = ranks(order, value).map(|rank| order.offset(rank)).collect();
         let mut permission = None;
         if may_be_resent(order, value) {
-            if lacks(order.history, Capability::KafkaDiskFormat)
-                && order.bounds.iter().all(|bounds| bounds.value.epoch_bumps.is_none())
+            let bumps = bumps.get_or_insert_with(|| EpochBumps::new(order));
+            if bumps.are_unread
+                || (lacks(order.history, Capability::KafkaDiskFormat)
+                    && order.bounds.iter().all(|bounds| bounds.value.epoch_bumps.is_none()))
             {
-                let text = example(order, value).text;
-                let reason =
-                    format!("{text} The producer epochs that may allow this were not read.");
-                findings.unknown(Class::Safety, reason);
+                findings.unknown(Class::Safety, format!("{} {UNREAD}", example(order, value).text));
                 continue;
             }
-            let bumps = bumps.get_or_insert_with(|| EpochBumps::new(order));
             permission = separating_bump(order, bumps, value, &offsets);
         }
         if permission.is_none()

@@ -18,12 +18,13 @@ use history::{At, Operation, Outcome};
 use rustc_hash::FxHashMap;
 
 use crate::checks::checker::{Checker, per_partition};
-use crate::model::epoch_bumps::EpochBumps;
+use crate::model::epoch_bumps::{EpochBumps, UNREAD};
 use crate::model::order::PartitionOrder;
 use crate::model::producers::Producers;
 use crate::permissions::{Act, Permission, Scope, Size, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
 
 pub(crate) const CHECKER: Checker =
@@ -52,6 +53,10 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         } else if overtaker.send.invoked < record.send.completed {
             let permission = if producer.value.idempotent {
                 let bumps = bumps.get_or_insert_with(|| EpochBumps::new(order));
+                if bumps.are_unread {
+                    let text = example(order, producer.value.producer, record, *overtaker).text;
+                    return findings.unknown(Class::Safety, format!("{text} {UNREAD}"));
+                }
                 bumps.between((overtaker.offset, record.offset), record.send, Act::Reorder)
             } else {
                 without_idempotence(order, producer, record.send)

@@ -97,7 +97,8 @@ impl Entry {
     }
 
     /// Returns a sort key. The run with the lowest key determines the result of its cell. A passed
-    /// run sorts before an inconclusive one, but after one with an unconfirmed finding.
+    /// run sorts before an inconclusive one that the host or the test explains. Any other
+    /// inconclusive run has a finding.
     pub fn precedence(&self) -> u8 {
         match self.outcome {
             Outcome::Failed => 0,
@@ -116,6 +117,13 @@ impl Entry {
             (entry.precedence(), class.is_none(), class)
         };
         key(self) < key(other)
+    }
+
+    /// Returns true if no cluster started for this entry.
+    pub(super) fn lacks_cluster(&self) -> bool {
+        self.outcome == Outcome::Unavailable
+            || (self.assessment.lacks_cluster()
+                && !self.experiments.as_ref().is_some_and(Coverage::has_verdicts))
     }
 
     /// Returns true if the entry only records why its cell was not started.

@@ -280,12 +280,12 @@ async fn figures(dir: PathBuf) -> Option<Figures> {
 
 /// Returns the cells of each system that failed to start at least twice and never started.
 fn unavailable(cells: &[Cell], done: &[Entry]) -> BTreeSet<usize> {
-    let mut systems: BTreeMap<&str, Vec<Outcome>> = BTreeMap::new();
+    let mut systems: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
     for entry in done.iter().filter(|entry| !entry.is_skipped()) {
         let Some(cell) = cells.iter().find(|cell| cell.name() == entry.cell) else { continue };
-        systems.entry(&cell.info.system).or_default().push(entry.outcome);
+        systems.entry(&cell.info.system).or_default().push(entry);
     }
-    systems.retain(|_, runs| runs.len() > 1 && runs.iter().all(|it| *it == Outcome::Unavailable));
+    systems.retain(|_, runs| runs.len() > 1 && runs.iter().all(|it| it.lacks_cluster()));
     (0..cells.len()).filter(|cell| systems.contains_key(&*cells[*cell].info.system)).collect()
 }
 

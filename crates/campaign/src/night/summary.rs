@@ -163,6 +163,9 @@ pub fn summary<'a>(
 /// Returns the worst outcome of any run. A night that was interrupted, or that lacks a shard or
 /// the verdict of a required cell, is unknown at best.
 fn outcome(tonight: &[Entry], is_complete: bool) -> Outcome {
+    if !tonight.is_empty() && tonight.iter().all(Entry::lacks_cluster) {
+        return Outcome::Unavailable;
+    }
     match tonight.iter().min_by_key(|entry| entry.precedence()).map(|entry| entry.outcome) {
         Some(Outcome::Passed | Outcome::Known) if !is_complete => Outcome::Unknown,
         worst => worst.unwrap_or(Outcome::Unknown),
@@ -223,10 +226,12 @@ fn line<'a>(cell: &'a CellInfo, tonight: &'a [Entry]) -> Option<CellLine<'a>> {
 fn classes(runs: &[&Entry]) -> BTreeMap<Class, Validity> {
     let combined = |class: Class| {
         let results = || runs.iter().filter_map(|run| run.assessment.classes.get(&class).copied());
-        let mut unconfirmed = runs.iter().flat_map(|run| &run.assessment.unconfirmed);
+        let mut findings = runs
+            .iter()
+            .flat_map(|run| run.assessment.findings.iter().chain(&run.assessment.unconfirmed));
         let worst = results().max()?;
         let has_finding =
-            worst == Validity::False || unconfirmed.any(|finding| finding.class == class);
+            worst == Validity::False || findings.any(|finding| finding.class == class);
         Some((class, if has_finding { worst } else { results().min()? }))
     };
     Class::ALL.into_iter().filter_map(combined).collect()

@@ -1,6 +1,8 @@
+use checkers::{Class, GapOrigin, Validity};
+
 use super::cell::CellInfo;
 use super::*;
-use crate::fixtures::{record, rerun};
+use crate::fixtures::{record, rerun, undecided};
 use crate::known::tests::{ENTRY, known, triaged};
 use crate::{Outcome, RunRecord, Shard};
 
@@ -260,5 +262,22 @@ fn interrupted_night_does_not_pass() {
     for (interrupted, expected) in [(false, Outcome::Passed), (true, Outcome::Unknown)] {
         let frame = Frame { interrupted, ..Frame::default() };
         assert_eq!(summary(&cells, &tonight, &[], frame).outcome, expected);
+    }
+}
+
+#[test]
+fn passed_run_outvotes_only_an_unknown_run_that_the_host_caused() {
+    let cells = cells("systems = ['highwater']");
+    for (origin, is_confirmed, expected) in [
+        (GapOrigin::Host, false, (Outcome::Passed, Validity::True)),
+        (GapOrigin::Unexplained, false, (Outcome::Unknown, Validity::Unknown)),
+        (GapOrigin::Unexplained, true, (Outcome::Failed, Validity::Unknown)),
+    ] {
+        let mut run = undecided(origin);
+        run.report_gaps();
+        run.confirm(None, |_| is_confirmed);
+        let tonight = [record(&[]), run].map(|run| entry_of("highwater", run));
+        let summary = summary(&cells, &tonight, &[], frame());
+        assert_eq!((summary.outcome, summary.classes[&Class::Safety]), expected);
     }
 }

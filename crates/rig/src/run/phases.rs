@@ -21,7 +21,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checkers::Verdict;
+use checkers::{GapOrigin, Verdict};
+use cluster::deadline::Stopwatch;
 use cluster::docker::Lifetime;
 use cluster::probe::{self, CoordinatorKind, Replication};
 use cluster::{Cluster, scan_log_for_exhaustion};
@@ -60,7 +61,7 @@ use crate::plan::guarantee::promise;
 use crate::plan::run_config::run_config;
 use crate::plan::system::BackendKind;
 use crate::process::console::{Console, Watched};
-use crate::process::exit::Failure;
+use crate::process::exit::{Exit, Failure};
 use crate::process::interrupt::Interrupts;
 use crate::run::recorder::Recorder;
 use crate::run::store::{FileCallsSeen, RunDir, TestFile};
@@ -76,6 +77,8 @@ const RETENTION_TIMEOUT: Duration = Duration::from_secs(20);
 const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for the final reads of all partitions.
 const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(120);
+/// The least CPU starvation that can make a starting node time out.
+const MIN_STARTUP_STARVATION: Duration = Duration::from_secs(2);
 
 /// The way in which a run ended.
 #[derive(Debug)]
@@ -131,10 +134,11 @@ pub(super) async fn run_on(
         _ = run.recorder.failed() => Some(Ok(())),
         result = run.all(prepared, test, console) => Some(result),
     };
+    // Close the history first, or the clients of an aborted run would record the teardown.
+    let closed = run.recorder.close();
     if !host.is_shared {
         host.destroy(run_dir).await;
     }
-    let closed = run.recorder.close();
     match outcome {
         None => return Ok(Ended::Aborted),
         Some(result) => result?,
@@ -168,7 +172,7 @@ impl Run<'_> {
         let starting = async {
             let driver = self.start_client_driver().await?;
             test.versions.extend(driver.iter().map(|driver| ("client".to_owned(), driver.name())));
-            Ok::<_, Failure>((driver, self.bring_up(prepared, test).await?))
+            Ok::<_, Failure>((driver, self.start_cluster(prepared, test).await?))
         };
         let (driver, cluster) = tokio::select! {
             biased;
@@ -353,6 +357,26 @@ impl Run<'_> {
         for slo in &self.plan.slos {
             self.recorder.record(ObserverEvent::Slo(slo.clone()).into());
         }
+    }
+
+    /// Brings the cluster up. If its nodes fail, stores whether the host explains that.
+    async fn start_cluster(
+        &self,
+        prepared: Prepared,
+        test: &mut TestFile,
+    ) -> Result<Arc<Cluster>, Failure> {
+        let stopwatch = Stopwatch::start();
+        let started = self.bring_up(prepared, test).await;
+        if started.as_ref().is_err_and(|failure| failure.exit == Exit::Unavailable)
+            && let Some(cluster) = self.host.cluster.get()
+        {
+            let is_starved =
+                stopwatch.starved() >= MIN_STARTUP_STARVATION.max(stopwatch.elapsed() / 2);
+            let by_host = is_starved || !cluster.shortages().await.is_empty();
+            test.startup_failure = Some(if by_host { GapOrigin::Host } else { GapOrigin::Cluster });
+            self.stored.write_test(test)?;
+        }
+        started
     }
 
     async fn bring_up(

@@ -18,7 +18,7 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use checkers::Verdict;
+use checkers::{GapOrigin, Verdict};
 use chrono::{DateTime, SecondsFormat, Utc};
 use cluster::security::is_secret;
 use cluster::{CallSeen, NodeName};
@@ -48,6 +48,9 @@ pub struct TestFile {
     /// Cluster startup time.
     #[serde(default)]
     pub(crate) ready_ms: Option<u64>,
+    /// Set if the nodes were created, but the cluster did not become ready.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub startup_failure: Option<GapOrigin>,
 }
 
 /// Omits the credentials among each node's configs. Only some systems withhold them.
@@ -70,6 +73,7 @@ impl TestFile {
             settings: Value::Null,
             effective_settings: Value::Null,
             ready_ms: None,
+            startup_failure: None,
         }
     }
 }
