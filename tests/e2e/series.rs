@@ -52,6 +52,8 @@ pub(crate) fn ends_at_the_first_finding_and_leaves_its_plan() {
     assert!(of_send.as_array().is_some_and(|points| points.contains(&produce)), "{of_send}");
     let left = parse(&fs::read_to_string(&file).expect("the plan exists"));
     assert_eq!(left["scenario"]["name"], "c");
-    let history = fs::read_to_string(dir.path().join("latest/history.jsonl")).expect("it is kept");
-    assert!(!history.contains(r#"["send","b-0""#) && history.contains(r#"["send","c-0""#));
+    // Each of the three members wrote three records and a closing write, and the last read them all.
+    let verdict =
+        parse(&fs::read_to_string(dir.path().join("latest/verdict.json")).expect("it is kept"));
+    assert_eq!([&verdict["ledger"]["acknowledged"], &verdict["ledger"]["read_back"]], [12, 12]);
 }

@@ -75,6 +75,7 @@ pub mod internal {
     pub use crate::client_set::ClientSet;
     pub use crate::codec::Codec;
     pub use crate::compat::{set_codec, take_codec};
+    pub use crate::records::batch::values_in;
     pub use crate::records::stamp::MAX_STAMP_BYTES;
     pub use crate::records::verifier::RecordVerifier;
 }

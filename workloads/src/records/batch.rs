@@ -42,6 +42,14 @@ pub(crate) fn visit_records(
     parse(base, checked, visit).ok_or(BatchError::Malformed)
 }
 
+/// Returns the offset and the history's value of each record of a batch, or `None` if the batch
+/// cannot be decoded.
+pub fn values_in(batch: &[u8]) -> Option<Vec<history::Pair>> {
+    let mut pairs = Vec::new();
+    visit_records(batch, |it| pairs.extend(it.sequence().map(|value| (it.offset, value)))).ok()?;
+    Some(pairs)
+}
+
 /// Returns the base offset and the bytes that the CRC covers, if it matches.
 fn checked_part(mut batch: &[u8]) -> Option<(i64, &[u8])> {
     let base = batch.try_get_i64().ok()?;

@@ -19,7 +19,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 /// Passes each batch within `bounds` to `visit`. Returns `None` if not all could be read.
-pub(super) async fn scan_log(
+pub async fn scan_log(
     nodes: &[NodeSpec],
     partition: &Key,
     bounds: &LogBoundsValue,

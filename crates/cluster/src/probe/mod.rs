@@ -60,5 +60,6 @@ pub mod internal {
     pub use super::configs::cleanup_configs;
     pub use super::fetch_session::FetchSession;
     pub use super::leadership::LeadershipProbe;
+    pub use super::log_scan::scan_log;
     pub use super::read_replicas::read_replicas;
 }

@@ -1,11 +1,14 @@
 //! The cluster of one run, or of a series of runs.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use cluster::{Cluster, NodeSpec};
-use history::Record;
+use history::{History, Key, Record};
+use nemesis::internal::Step;
 use tracing::warn;
 
+use super::carried::Carried;
 use super::node_logs::NodeLogs;
 use super::store::RunDir;
 
@@ -17,6 +20,9 @@ pub(super) struct Host {
     pub(super) cluster: OnceLock<Arc<Cluster>>,
     /// The latest run's reader of the nodes' logs.
     logs: Mutex<Option<Arc<NodeLogs>>>,
+    /// The latest run's partitions, with their last names in its history.
+    partitions: Mutex<BTreeMap<Key, Key>>,
+    pub(super) carried: Carried,
 }
 
 impl Host {
@@ -36,6 +42,16 @@ impl Host {
             logs.continue_after(&previous);
         }
         logs
+    }
+
+    pub(super) fn set_partitions(&self, partitions: BTreeMap<Key, Key>) {
+        *self.partitions.lock().unwrap_or_else(PoisonError::into_inner) = partitions;
+    }
+
+    /// Makes later runs check the records and guarantees of the latest one.
+    pub(super) fn carry(&mut self, history: &History, steps: &[Step]) {
+        let partitions = self.partitions.get_mut().unwrap_or_else(PoisonError::into_inner);
+        self.carried.add(history, steps, partitions);
     }
 
     pub(super) async fn destroy(&self, run_dir: &RunDir) {

@@ -194,6 +194,7 @@ impl Run<'_> {
         recorder.record(ObserverEvent::System(cluster.system().describe()).into());
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref());
+        self.host.carried.record_sends(&*recorder);
         let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
         let mut nemesis_runner = self.nemesis_runner(&cluster, Arc::clone(&faults))?;
         let rounds = Rounds::new();
@@ -241,6 +242,7 @@ impl Run<'_> {
         }
         phase.send_replace("reading back");
         let result = self.read_back(&clients, &workloads, &mut recovery).await;
+        Box::pin(self.read_carried(&clients, &recovery)).await;
         if let Some(app) = &app {
             Box::pin(app.read_back(recovery.is_recovered)).await;
             cluster.stop_instances().await?;
@@ -352,7 +354,9 @@ impl Run<'_> {
         self.recorder.record(ObserverEvent::Plan(json!(self.plan.clone().portable())).into());
         self.recorder.record(ObserverEvent::RunConfig(run_config(self.plan)).into());
         if let Some(promise) = promise {
-            self.recorder.record(ObserverEvent::Promise(promise.clone()).into());
+            self.recorder.record(
+                ObserverEvent::Promise(self.host.carried.extend_guarantees(promise.clone())).into(),
+            );
         }
         for slo in &self.plan.slos {
             self.recorder.record(ObserverEvent::Slo(slo.clone()).into());
@@ -563,6 +567,16 @@ impl Run<'_> {
         }
         workloads.settle(closing_limit).await;
         tokio::join!(finishing, reading).1
+    }
+
+    /// Reads the records of the earlier runs of a series, and notes this run's partitions for the next.
+    async fn read_carried(&self, clients: &QueueClients, recovery: &Recovery<'_>) {
+        if self.host.is_shared && recovery.is_recovered {
+            let Recovery { cluster, recorder, timeout, .. } = *recovery;
+            self.host.carried.read_back(cluster, recorder, timeout).await;
+            let names = cluster.keys().iter().map(|key| (key.clone(), clients.key_in_history(key)));
+            self.host.set_partitions(names.collect());
+        }
     }
 
     /// Stops the nodes and records what their disks hold.

@@ -6,7 +6,8 @@
 //!
 //! Invariants:
 //! - A member starts only after all earlier ones ended on a recovered cluster without an anomaly.
-//! - The directory therefore ends as an ordinary run of the only member that may have a finding.
+//! - Each member reads the records of the earlier ones again after its faults (`carried.rs`).
+//! - The directory ends as an ordinary run of the only member that may have a finding.
 //! - The file that held the series holds the plan of the latest member. Running that file again
 //!   repeats that member alone, on a new cluster.
 
@@ -96,8 +97,8 @@ impl Series {
         context: &SeriesContext<'_>,
         test: &mut TestFile,
     ) -> Result<Option<Ended>, Failure> {
-        let host = Host::shared();
-        let ended = self.run_members(context, &host, test).await;
+        let mut host = Host::shared();
+        let ended = self.run_members(context, &mut host, test).await;
         host.destroy(context.run_dir).await;
         ended
     }
@@ -105,7 +106,7 @@ impl Series {
     async fn run_members(
         &self,
         context: &SeriesContext<'_>,
-        host: &Host,
+        host: &mut Host,
         test: &mut TestFile,
     ) -> Result<Option<Ended>, Failure> {
         let SeriesContext { file, run_dir, prepared, console, interrupts } = *context;
@@ -144,12 +145,12 @@ impl Series {
     }
 }
 
-/// Evaluates the member whose history began at `start`, and ends its trace.
+/// Evaluates the member whose history began at `start`, ends its trace and carries its records.
 fn result_of(
     plan: &Plan,
     verdict: &Verdict,
     run_dir: &RunDir,
-    host: &Host,
+    host: &mut Host,
     start: Instant,
 ) -> Result<MemberResult, Failure> {
     let since_start =
@@ -159,6 +160,7 @@ fn result_of(
     let history = File::open(run_dir.history()).map_err(Into::into).and_then(History::read);
     let history = history.context("cannot read the history")?;
     let steps = plan.program()?.steps;
+    host.carry(&history, &steps);
     let is_reached = is_reached(&steps, &history);
     let mut undecided = verdict.checkers.iter().filter(|(_, it)| it.valid != Validity::True);
     let only_lacks_faults = !is_reached && undecided.all(|(name, _)| name == EXPOSURE);
