@@ -157,6 +157,11 @@ fn whole_runs() -> Vec<Trial> {
         &[Namespaces],
         series::ends_at_the_first_finding_and_leaves_its_plan,
     ));
+    trials.push(trial(
+        "nights::scenario_tests_the_program_of_the_suite",
+        &[Namespaces],
+        nights::scenario_tests_the_program_of_the_suite,
+    ));
     trials.push(trial("hunt::print_plan_starts_no_run", &[], hunt::print_plan_starts_no_run));
     trials.push(trial(
         "runs::highwater_open_file_limit_is_not_a_violation",

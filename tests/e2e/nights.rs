@@ -113,3 +113,17 @@ pub(crate) fn untested_shards_do_not_merge_into_a_passing_night() {
     let junit = fs::read_to_string(test_dir.path().join("results/nightly/latest/junit.xml"));
     assert!(junit.expect("a file").contains(r#"tests="5" failures="0" errors="3""#));
 }
+
+/// A scenario runs the suite's program instead of the built-in broker, and the summary names it.
+pub(crate) fn scenario_tests_the_program_of_the_suite() {
+    let test_dir = TestDir::new();
+    let suite = "systems = ['highwater']\nflags = '--program /bin/false'\nscenarios = ['calm']\n\
+                 [[without]]\nfaults = 'default'";
+    fs::write(test_dir.path().join("suite.toml"), suite).expect("a suite");
+    let mut command = Command::new(PROGRAM);
+    let output = command.current_dir(test_dir.path()).args(["nightly", "suite.toml"]).output();
+    let output = output.expect("the process starts");
+    let text = output_text(&output);
+    assert_eq!(output.status.code(), Some(69), "{text}");
+    assert!(text.contains("sha256:") && text.contains("--program=/bin/false"), "{text}");
+}

@@ -163,7 +163,7 @@ mod tests {
     fn aborted_run_reports_a_node_that_missed_its_recovery_deadline() {
         let waited = |expiry: &str| {
             aborted_after(&[&format!(
-                r#""process":"observer","type":"info","f":"wait","value":{{"check":"recovery.after-heal","expectation":"recovered","observed":{{"unresponsive":["n1"]}},"timing":{{"budget_ms":9,"waited_ms":9,"starved_ms":0,"expiry":"{expiry}"}}}}"#
+                r#""process":"observer","type":"info","f":"wait","value":{{"check":"recovery.after-heal","expectation":"recovered","observed":{{"unresponsive":["n1"]}},"budget_ms":9,"waited_ms":9,"starved_ms":0,"expiry":"{expiry}"}}"#
             )])
         };
         assert_eq!(waited("elapsed").to_string(), "inconclusive (recovery)");

@@ -10,6 +10,7 @@
 //! | `throttle.rs` | the concurrency limit for a given CPU pressure | yes |
 //! | `shard.rs` | splits seeds between machines | yes |
 //! | `pressure.rs` | measures CPU pressure | no |
+//! | `optional_clients.rs` | sets up the client drivers that seeds may choose | no |
 //! | `plan_job.rs` | stores a plan for a child process | no |
 //! | `process.rs` | executes one run in a child process | no |
 //! | `assess.rs` | reads and diagnoses the results of a job | no |
@@ -34,6 +35,7 @@ mod job;
 mod known;
 mod night;
 mod notify;
+mod optional_clients;
 mod plan_job;
 mod pressure;
 mod process;
@@ -63,6 +65,7 @@ use shard::{Seeds, Shard};
 pub mod internal {
     pub use crate::archive::Archive;
     pub use crate::job::{Job, Timeout, cpus, default_jobs, run_flags};
+    pub use crate::optional_clients::OptionalClients;
     pub use crate::plan_job::{plan_job, write_file};
     pub use crate::record::{Outcome, Release};
     pub use crate::repeat::repeat;

@@ -3,14 +3,16 @@
 use std::time::Duration;
 
 use campaign::internal::experiments::{Search, conflicting_option};
-use campaign::internal::hunt::{Hunt, hunt as search, text};
+use campaign::internal::hunt::{Findings, Hunt, hunt as search, text};
 use campaign::internal::known::{self, KnownIssues};
-use campaign::internal::{Release, Timeout, default_jobs, run_flags};
+use campaign::internal::{OptionalClients, Release, Timeout, default_jobs, run_flags};
 use rig::internal::plan::patch::{PlanPatch, resolve};
 use rig::internal::plan::{ClusterPlan, fresh_seed};
 use rig::internal::process::console::Console;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
+use rig::internal::run::build::Build;
+use rig::internal::run::client_driver;
 use rig::internal::run::store::{RunDir, can_store_in, now_text, write_json};
 use tracing::info;
 
@@ -47,7 +49,8 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let passed_on = given.into_iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
     let mut flags: Vec<GivenFlag> = passed_on.collect();
     let own = args.test.campaign_patch()?;
-    let system = ClusterPlan::from_args(&own.cluster)?.system;
+    let cluster = ClusterPlan::from_args(&own.cluster)?;
+    let system = cluster.system;
     // Restarting every node takes longer than a normal run of a hunt.
     let for_upgrade = own.cluster.upgrade_to.as_ref().map(|_| GivenFlag::new("time-limit", "60s"));
     let mut patch = PlanPatch::default();
@@ -78,6 +81,8 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let issues = known::load(&args.findings.known_issues, std::slice::from_ref(&release))?;
     let webhook = args.findings.notify.webhook()?;
     can_store_in(&args.test.results)?;
+    own.workload.client.iter().try_for_each(|it| client_driver::prepare(it).map(drop))?;
+    let software = Build::of(&cluster)?;
     let experiments = open_experiments(args, &own)?;
     let name =
         args.shard.map_or_else(|| "hunt".to_owned(), |shard| format!("hunt-{}", shard.slug()));
@@ -113,10 +118,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         results: dir.path().to_owned(),
     };
     info!("seed {seed}; up to {} runs at a time, stored in {}", plan.jobs, dir.path().display());
-    let findings = runtime()?.block_on(async {
-        let interrupts = Interrupts::watch()?;
-        search(&plan, experiments, &interrupts).await
-    })?;
+    let findings = execute(plan, experiments, &cluster, software)?;
     write_json(&dir.path().join("hunt.json"), &findings)?;
     if let Some(webhook) = webhook {
         let headline = format!("Highwater hunt from seed {seed}: {}", findings.counts());
@@ -126,7 +128,29 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         Format::Json => super::stored::print_json(&findings)?,
         Format::Human => console.print(&text(&findings))?,
     }
-    Ok(findings.validity().into())
+    let exit = findings.validity().into();
+    findings.unavailable.map_or(Ok(exit), |error| Err(Failure::unavailable(error)))
+}
+
+/// Runs `hunt` with the optional parts that this host can set up.
+fn execute(
+    mut hunt: Hunt,
+    experiments: Option<Search>,
+    cluster: &ClusterPlan,
+    software: Build,
+) -> Result<Findings, Failure> {
+    let mut clients = OptionalClients::default();
+    if experiments.is_none() || hunt.random_share > 0.0 {
+        clients.prepare(cluster, &mut hunt.patch, &mut hunt.args);
+    }
+    let mut findings = runtime()?.block_on(async {
+        let interrupts = Interrupts::watch()?;
+        search(&hunt, experiments, &interrupts).await
+    })?;
+    findings.omitted.extend(clients.omitted());
+    findings.software_changed = software.has_changed();
+    findings.software = Some(software);
+    Ok(findings)
 }
 
 /// Opens the search for experiments. The inner error says why the hunt has none.

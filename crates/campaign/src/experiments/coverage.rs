@@ -50,6 +50,9 @@ pub struct Coverage {
     /// The operations without a valid trace, whose experiments are unknown.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) untraced: BTreeSet<String>,
+    /// The kinds of experiment that the host could not set up, with the reasons.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) omitted: BTreeSet<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) shard: Option<Shard>,
 }
@@ -69,6 +72,7 @@ impl Coverage {
         for one in latest.values() {
             total.covered += one.covered;
             total.enumerated += one.enumerated;
+            total.omitted.extend(one.omitted.iter().cloned());
             total.untraced.extend(one.untraced.iter().cloned());
         }
         (!latest.is_empty()).then_some(total)
@@ -83,6 +87,6 @@ impl fmt::Display for Coverage {
         if !self.untraced.is_empty() {
             write!(f, "; not traced: {}", Vec::from_iter(self.untraced.clone()).join(", "))?;
         }
-        Ok(())
+        self.omitted.iter().try_for_each(|part| write!(f, "; not tested: {part}"))
     }
 }

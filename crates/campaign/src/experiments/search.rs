@@ -30,7 +30,7 @@ use crate::{Job, Outcome, RunRecord, Shard, Timeout, command_line, labels, run_f
 
 /// The options that an experiment can take from its campaign. All others choose a workload, faults
 /// or a cluster shape, which the operations do themselves.
-const OPTIONS: [&str; 15] = [
+const OPTIONS: [&str; 16] = [
     "system",
     "backend",
     "system-config",
@@ -39,6 +39,7 @@ const OPTIONS: [&str; 15] = [
     "program",
     "node-log",
     "stock-jvm",
+    "ready-limit",
     "client",
     "allow",
     "recovery-limit",
@@ -86,6 +87,8 @@ pub struct Search {
     cluster: ClusterPlan,
     has_disks: bool,
     has_agent: bool,
+    /// The kinds of experiment that the host could not set up.
+    omitted: BTreeSet<String>,
     shard: Option<Shard>,
     operations: Vec<Operation>,
     /// This shard's experiments of the traced operations.
@@ -135,11 +138,14 @@ impl Search {
             return Ok(Err(reason));
         }
         let (system, image) = (cluster.system, cluster.kafka_image.as_deref());
+        let mut omitted = BTreeSet::new();
         let has_disks = unsupported(&supported[0], "power-off L").is_none()
-            && preflight::fault_prerequisite(Needs::Disks, system, cluster.backend, image).is_ok();
+            && preflight::fault_prerequisite(Needs::Disks, system, cluster.backend, image)
+                .map_err(|error| omitted.insert(format!("power-off ({error})")))
+                .is_ok();
         let has_agent = unsupported(&supported[0], "halt L at exit of A.b").is_none()
             && FailpointAgent::resolve(&mut |text| info!("{text}"))
-                .inspect_err(|error| warn!("no experiments at methods: {error}"))
+                .map_err(|error| omitted.insert(format!("faults at methods ({error})")))
                 .is_ok();
         let release = format!("{} {}", cluster.system.portable_name(), cluster.version);
         let path = store::path(results, &release, shard);
@@ -153,6 +159,7 @@ impl Search {
             to_repeat: store.failed.values().cloned().collect(),
             has_disks,
             has_agent,
+            omitted,
             operations: supported,
             experiments: Vec::new(),
             exhausted: BTreeSet::new(),
@@ -392,6 +399,7 @@ impl Search {
             covered: self.experiments.iter().filter(is_covered).count(),
             enumerated: self.experiments.len(),
             untraced: untraced.map(|operation| operation.name.clone()).collect(),
+            omitted: self.omitted.clone(),
             shard: self.shard,
         }
     }

@@ -10,6 +10,7 @@ use cluster::Crashed;
 use history::History;
 use report::internal::document::Document;
 use report::internal::table::Format;
+use rig::internal::run::build::Build;
 use serde::Serialize;
 
 use crate::experiments::Coverage;
@@ -56,6 +57,17 @@ pub struct Findings {
     pub seed: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub shard: Option<Shard>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub software: Option<Build>,
+    /// True if the software was replaced during the hunt.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub software_changed: bool,
+    /// The optional parts that could not be set up, with the reasons.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub omitted: BTreeSet<String>,
+    /// The last error, if no cluster could be started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unavailable: Option<String>,
     /// The number of finished runs, without reruns: the sum of the next five fields.
     pub runs: u64,
     pub valid: u64,
@@ -159,7 +171,7 @@ impl Findings {
             || self.experiments.as_ref().is_some_and(Coverage::has_verdicts);
         if self.invalid_runs > 0 {
             Validity::False
-        } else if is_tested && self.unconfirmed_runs == 0 {
+        } else if is_tested && self.unconfirmed_runs == 0 && !self.software_changed {
             Validity::True
         } else {
             Validity::Unknown
@@ -191,6 +203,13 @@ pub fn text(findings: &Findings) -> String {
     let mut document = Document::new(Format::Terminal);
     document
         .line(format!("{runs} runs in {seconds:.0} s, from seed {seed}: {}", findings.counts()));
+    if let Some(software) = &findings.software {
+        let caveat = if findings.software_changed { " (replaced during the hunt)" } else { "" };
+        document.line(format!("software: {software}{caveat}"));
+    }
+    for part in &findings.omitted {
+        document.line(format!("not tested: {part}"));
+    }
     if let Some(experiments) = &findings.experiments {
         document.line(format!("experiments: {experiments}"));
     }

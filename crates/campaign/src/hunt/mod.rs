@@ -13,5 +13,5 @@ mod findings;
 mod search;
 mod share;
 
-pub use findings::text;
+pub use findings::{Findings, text};
 pub use search::{Hunt, hunt};

@@ -29,6 +29,8 @@ use crate::{
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The minimum free disk space required to start a run.
 const MIN_FREE_BYTES: u64 = 256 << 20;
+/// The number of failed cluster starts, without a successful one, that rules out a kind of job.
+const MAX_FAILED_STARTS: u32 = 3;
 
 /// A series that must be this many times shorter than usual would not finish one experiment.
 const MAX_SERIES_SHORTENING: u32 = 8;
@@ -87,6 +89,30 @@ struct Supply<'a> {
     share: Share,
     /// The longest duration of a random run. `None` before the first job.
     longest_run: Option<Duration>,
+    random_starts: Starts,
+    series_starts: Starts,
+}
+
+/// Whether the clusters of one kind of job start. One seed may choose something that the host
+/// lacks, so a single failure does not decide.
+#[derive(Default)]
+struct Starts {
+    has_succeeded: bool,
+    failures: u32,
+}
+
+impl Starts {
+    const fn is_possible(&self) -> bool {
+        self.has_succeeded || self.failures < MAX_FAILED_STARTS
+    }
+
+    /// Counts an attempt. Returns true if it is the one that rules out further jobs.
+    fn gives_up_after(&mut self, has_started: bool) -> bool {
+        let was_possible = self.is_possible();
+        self.has_succeeded |= has_started;
+        self.failures += u32::from(!has_started);
+        was_possible && !self.is_possible()
+    }
 }
 
 impl Supply<'_> {
@@ -96,10 +122,15 @@ impl Supply<'_> {
         let fits = |needed| self.longest_run.is_none() || needed <= left;
         let (run_time, longest) =
             (self.longest_run.unwrap_or(hunt.time_limit), series_duration(hunt.system_kind));
-        let allows_random = fits(run_time) && (experiments.is_none() || hunt.random_share > 0.0);
+        let allows_random = fits(run_time)
+            && self.random_starts.is_possible()
+            && (experiments.is_none() || hunt.random_share > 0.0);
         let prefers_random = allows_random && self.share.is_random_below(hunt.random_share);
-        let search =
-            experiments.filter(|_| !prefers_random && fits(longest / MAX_SERIES_SHORTENING));
+        let search = experiments.filter(|_| {
+            !prefers_random
+                && self.series_starts.is_possible()
+                && fits(longest / MAX_SERIES_SHORTENING)
+        });
         let series = search.and_then(|it| it.next_job(seed, hunt.dir(seed), left, hunt.jobs));
         let (is_random, job, expected) = match series {
             Some(job) => (false, job, longest.min(left)),
@@ -119,7 +150,7 @@ impl Supply<'_> {
 /// Runs until the budget is spent, enough has been found or a signal arrives.
 ///
 /// # Errors
-/// No cluster can be started, or the rig failed.
+/// The rig failed.
 pub async fn hunt(
     hunt: &Hunt,
     mut experiments: Option<Search>,
@@ -132,8 +163,15 @@ pub async fn hunt(
     let mut archive = Archive::new(hunt.keep_bytes).with_budget(hunt.budget);
     let mut findings = Findings { seed: hunt.seed, shard: hunt.shard, ..Findings::default() };
     let mut seeds = hunt.shard.unwrap_or(Shard::WHOLE).seeds(hunt.seed);
-    let mut supply =
-        Supply { hunt, seed: seeds.take(), seeds, share: Share::default(), longest_run: None };
+    let mut supply = Supply {
+        hunt,
+        seed: seeds.take(),
+        seeds,
+        share: Share::default(),
+        longest_run: None,
+        random_starts: Starts::default(),
+        series_starts: Starts::default(),
+    };
     let mut series = Vec::new();
     let mut with_known = Vec::new();
     let mut had_cluster = false;
@@ -149,10 +187,18 @@ pub async fn hunt(
         let Some((seed, record)) = runner.next(source).await? else { break };
         let coverage = experiments.as_mut().and_then(|search| search.finish(seed, &record));
         supply.finish(seed, record.took, coverage.is_none());
-        had_cluster |= record.outcome != Outcome::Unavailable;
-        if !had_cluster {
-            runner.shutdown().await;
-            return Err(Failure::unavailable(record.last_line));
+        if !record.is_stopped() {
+            let has_started = !record.assessment.lacks_cluster()
+                || coverage.as_ref().is_some_and(Coverage::has_verdicts);
+            had_cluster |= has_started;
+            findings.unavailable = (!had_cluster).then(|| record.last_line.clone());
+            let (kind, starts) = match coverage {
+                Some(_) => ("experiments", &mut supply.series_starts),
+                None => ("random runs", &mut supply.random_starts),
+            };
+            if starts.gives_up_after(has_started) {
+                findings.omitted.insert(format!("{kind}: {}", record.last_line));
+            }
         }
         let dir = (!record.is_stopped()).then(|| record.dir.clone());
         let (reached, crashes) =
@@ -236,4 +282,19 @@ fn add_crash_points(findings: &mut Findings, crashes: &[Crashed], dir: &Path) {
     }
     let calls = run.read_file_calls().into_values().flatten();
     findings.file_calls.extend(calls.map(|call| call.to_string()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kind_of_job_is_ruled_out_only_if_its_clusters_never_start() {
+        let gives_up_at = |attempts: [bool; 5]| {
+            let mut starts = Starts::default();
+            attempts.into_iter().position(|it| starts.gives_up_after(it))
+        };
+        assert_eq!(gives_up_at([false; 5]), Some(2));
+        assert_eq!(gives_up_at([false, true, false, false, false]), None);
+    }
 }

@@ -7,6 +7,7 @@ use rig::internal::plan::system::{BackendKind, SystemKind};
 use rig::internal::systems::SystemFlag;
 use serde::{Deserialize, Serialize};
 
+use super::software::Software;
 use crate::{JobTemplate, Release, Shard, Timeout, command_line};
 
 /// The kind of run that a cell executes.
@@ -52,6 +53,7 @@ pub struct CellInfo {
 pub struct Cell {
     pub info: CellInfo,
     pub(super) kind: Kind,
+    pub(super) software: Software,
     /// The timeout of a run, if its plan is known in advance.
     pub(super) timeout: Option<Timeout>,
     /// The cluster, with the prerequisites that every run of the cell has.

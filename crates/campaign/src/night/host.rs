@@ -1,4 +1,4 @@
-//! Determines which cells cannot run on this host.
+//! Sets up the software of the cells, and determines which cells cannot run on this host.
 
 use std::collections::BTreeMap;
 
@@ -7,16 +7,46 @@ use rig::internal::plan::client::ClientChoice;
 use rig::internal::plan::system::BackendKind;
 use rig::internal::plan::{ClusterPlan, preflight};
 use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::run::build::Build;
 use rig::internal::run::{client_driver, prepare};
 
 use super::cell::{Cell, Kind};
+use super::store::Manifest;
+use crate::optional_clients::OptionalClients;
+
+/// Like `blocked_cells`. Except in a dry run, also records in `manifest` the builds of the other
+/// cells, and the optional parts that they run without.
+///
+/// # Errors
+/// A cell could not run on any host.
+pub fn prepare_cells(
+    cells: &mut [Cell],
+    manifest: &mut Manifest,
+    dry_run: bool,
+) -> Result<BTreeMap<usize, String>, Failure> {
+    let mut blocked = blocked_cells(cells, dry_run)?;
+    let mut clients = OptionalClients::default();
+    for (index, Cell { info, software, cluster, flags, words, .. }) in cells.iter_mut().enumerate()
+    {
+        if dry_run || info.unsupported.is_some() || blocked.contains_key(&index) {
+            continue;
+        }
+        if let Err(failure) = manifest.software.add(software, &info.name, || Build::of(cluster)) {
+            blocked.insert(index, failure.message);
+        } else if let Some(flags) = flags {
+            clients.prepare(cluster, &mut flags.patch, words);
+        }
+    }
+    manifest.omitted.extend(clients.omitted());
+    Ok(blocked)
+}
 
 /// Returns the missing prerequisite and its remedy, by cell index. Blocks the thread. Downloads the
 /// systems and clients that are not cached, except in a dry run.
 ///
 /// # Errors
 /// A cell could not run on any host, for example because its Kafka version does not exist.
-pub fn blocked_cells(cells: &[Cell], dry_run: bool) -> Result<BTreeMap<usize, String>, Failure> {
+fn blocked_cells(cells: &[Cell], dry_run: bool) -> Result<BTreeMap<usize, String>, Failure> {
     if !cfg!(feature = "seeded-bugs") && cells.iter().any(|cell| cell.kind == Kind::Bug) {
         return Err(Failure::usage(
             "bugs: this build has no seeded bugs; rebuild with `cargo build --release --features \
@@ -26,8 +56,8 @@ pub fn blocked_cells(cells: &[Cell], dry_run: bool) -> Result<BTreeMap<usize, St
     let mut checked = Vec::new();
     let mut blocked = BTreeMap::new();
     for (index, cell) in cells.iter().enumerate().filter(|it| it.1.info.unsupported.is_none()) {
-        let ClusterPlan { backend, kafka_home, node_needs, app, .. } = &cell.cluster;
-        let key = (&cell.info.system, backend, kafka_home, node_needs, app, &cell.client);
+        let ClusterPlan { node_needs, app, .. } = &cell.cluster;
+        let key = (cell.software.name(), node_needs, app);
         let position = checked.iter().position(|(other, _)| *other == key).unwrap_or_else(|| {
             checked.push((key, check(cell, dry_run)));
             checked.len() - 1

@@ -39,7 +39,8 @@ pub fn merge(sources: &[PathBuf], seed: Option<u64>, store: &Store<'_>) -> Resul
         ignored.insert(0, format!("found no results of `nightly --shard I/N{with_seed}`"));
         return Err(Failure::bad_data(ignored.join("; ")));
     };
-    let attempts = attempts_of(newest, &found, &mut ignored);
+    let mut night = newest.clone();
+    let attempts = attempts_of(&mut night, &found, &mut ignored);
     let dir = store.create_night()?;
     let mut shards = Vec::new();
     for shard in newest.shard.into_iter().flat_map(Shard::all) {
@@ -48,7 +49,7 @@ pub fn merge(sources: &[PathBuf], seed: Option<u64>, store: &Store<'_>) -> Resul
         runs.into_iter().try_for_each(|(attempt, entry)| copy_run(attempt, entry, &dir))?;
     }
     let begun_at = attempts.into_iter().map(|attempt| attempt.begun_at).min().unwrap_or_default();
-    let manifest = Manifest { begun_at, shard: None, merged: true, ..newest.clone() };
+    let manifest = Manifest { begun_at, shard: None, merged: true, ..night };
     // An earlier merge of this night leaves the history, but keeps its files.
     for (earlier, _) in
         store.nights().filter(|(_, it)| it.merged && it.difference(newest).is_none())
@@ -91,9 +92,9 @@ fn nights_under(dir: PathBuf, depth: usize) -> Vec<PathBuf> {
     subdirectories(&dir).into_iter().flat_map(|dir| nights_under(dir, depth)).collect()
 }
 
-/// Loads the attempts that belong to `night`.
+/// Loads the attempts that belong to `night`, and adds their builds and omissions to it.
 fn attempts_of(
-    night: &Manifest,
+    night: &mut Manifest,
     found: &BTreeMap<PathBuf, Manifest>,
     ignored: &mut Vec<String>,
 ) -> Vec<Attempt> {
@@ -105,6 +106,8 @@ fn attempts_of(
         } else if let Some(parameter) = night.difference(manifest) {
             ignored.push(format!("{}: its {parameter} differs", near(dir).display()));
         } else if let Some(shard) = manifest.shard {
+            night.software.merge(&manifest.software);
+            night.omitted.extend(manifest.omitted.iter().cloned());
             // Read the summary first, in case the shard finishes in between.
             let ending = read_json(&dir.join(SUMMARY_FILE)).ok();
             let begun_at = manifest.begun_at.clone();
@@ -225,5 +228,23 @@ mod tests {
         let dir = fixture.attempt("1/1", &[Passed, Failed]);
         fs::write(dir.join("runs/a-1/entry.json"), "{").unwrap();
         assert!(!fixture.merge().shards[0].is_finished());
+    }
+
+    #[test]
+    fn shards_merge_only_if_the_same_flags_select_the_same_build() {
+        for (flags, hash, expected) in [("x", "1", (0, 1)), ("x", "2", (1, 1)), ("y", "2", (0, 2))]
+        {
+            let fixture = Fixture::new();
+            for (shard, flags, hash) in [("1/2", "x", "1"), ("2/2", flags, hash)] {
+                let path = fixture.attempt(shard, &[Passed]).join(MANIFEST_FILE);
+                let software = format!(
+                    r#"{{"software": {{"{flags}": {{"version": "v", "sha256": "{hash}", "cells": ["a"]}}}},"#
+                );
+                fs::write(&path, fs::read_to_string(&path).unwrap().replacen('{', &software, 1))
+                    .unwrap();
+            }
+            let Merged { ignored, manifest, .. } = fixture.merge();
+            assert_eq!((ignored.len(), manifest.software.describe().count()), expected);
+        }
     }
 }

@@ -5,7 +5,8 @@
 //! |---|---|---|
 //! | `suite.rs`, `selector.rs` | expand a suite file into cells | read scenario files |
 //! | `cell.rs` | one cell, and the cells of a shard | yes |
-//! | `host.rs` | the cells that cannot run on this host | no |
+//! | `software.rs` | the flags that select the software under test, and its builds | hashes files |
+//! | `host.rs` | sets the cells up, and lists those that cannot run on this host | no |
 //! | `agenda.rs` | chooses the next run | yes |
 //! | `run.rs` | executes runs concurrently | no |
 //! | `entry.rs` | the stored result of one run | except for file I/O |
@@ -28,6 +29,7 @@ mod render;
 mod run;
 mod selector;
 mod shards;
+mod software;
 mod store;
 mod suite;
 mod summary;
@@ -37,7 +39,7 @@ mod untested;
 
 pub use cell::{Cell, cells_of_shard};
 pub use entry::{Entry, entries};
-pub use host::blocked_cells;
+pub use host::prepare_cells;
 pub use junit::junit;
 pub use merge::merge;
 pub use render::{markdown, progress, text};

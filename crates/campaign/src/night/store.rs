@@ -1,5 +1,6 @@
 //! The stored nights: `results/nightly/TIMESTAMP`, or `results/nightly-shard-I-of-N/TIMESTAMP`.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -11,6 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cell::CellInfo;
 use super::entry::{Entry, entries};
+use super::software::Builds;
 use crate::known::{Issue, KnownIssues};
 use crate::{Archive, Outcome, Shard};
 
@@ -40,6 +42,12 @@ pub struct Manifest {
     /// The cells of all shards. Empty in nights of earlier releases.
     #[serde(default)]
     pub cells: Vec<CellInfo>,
+    /// The builds that this shard tests. Empty in nights of earlier releases.
+    #[serde(default)]
+    pub software: Builds,
+    /// What the night runs without, with the reasons.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub omitted: BTreeSet<String>,
 }
 
 impl Manifest {
@@ -65,6 +73,7 @@ impl Manifest {
             ("--system-config", self.system_config != other.system_config),
             ("list of known issues", self.known_issues != other.known_issues),
             ("list of cells or versions", !other.cells.is_empty() && self.cells != other.cells),
+            ("software under test", self.software.conflicts_with(&other.software)),
         ];
         differences.into_iter().find(|(_, differs)| *differs).map(|(name, _)| name)
     }

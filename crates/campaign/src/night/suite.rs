@@ -1,7 +1,7 @@
 //! Parses a nightly suite file and expands it into runnable cells.
 
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use cluster::no_such;
 use cluster::security::hide_secret;
@@ -18,6 +18,7 @@ use serde::Deserialize;
 
 use super::cell::{Cell, CellInfo, Kind};
 use super::selector::{Axis, Labelled, Selector};
+use super::software::{self, Software, option_name};
 use crate::prove::catalog;
 use crate::{JobTemplate, Release, Timeout, run_flags};
 
@@ -67,19 +68,6 @@ impl Flags {
         }
         Ok(())
     }
-
-    fn value_of(&self, flag: &str) -> Option<String> {
-        let words = self.words();
-        let joined = words.iter().find_map(|word| word.strip_prefix(flag)?.strip_prefix('='));
-        let separate = words.iter().map(String::as_str).skip_while(|it| *it != flag).nth(1);
-        joined.or(separate).map(str::to_owned)
-    }
-
-    /// Returns the value of `--client`, the only flag that applies to all scenarios too.
-    fn client(&self) -> Result<ClientChoice, Failure> {
-        let Some(text) = self.value_of("--client") else { return Ok(ClientChoice::default()) };
-        text.parse::<ClientChoice>().map_err(|error| Failure::usage(format!("--client: {error}")))
-    }
 }
 
 type Choices = BTreeMap<String, Flags>;
@@ -115,6 +103,8 @@ pub struct Suite {
     pub cells: Vec<Cell>,
     /// The known-issues files to load.
     pub known_issues: Vec<String>,
+    /// Describes the flags that do not apply to every cell.
+    pub omitted: Option<String>,
 }
 
 impl Suite {
@@ -133,7 +123,7 @@ impl Suite {
         flags.try_for_each(Flags::reject_credentials)?;
         let mut others = scenario_cells(&file)?;
         for system in file.systems.iter().filter(|_| file.experiments) {
-            others.push(experiments_cell(system, &file.flags.client()?)?);
+            others.push(experiments_cell(system, &file.flags)?);
         }
         for bug in &file.bugs {
             others.push(bug_cell(bug)?);
@@ -163,7 +153,8 @@ impl Suite {
         if cells.is_empty() {
             return Err(Failure::bad_data("the suite has nothing to run"));
         }
-        Ok(Self { cells, known_issues: file.known_issues })
+        file.require_software(&cells)?;
+        Ok(Self { omitted: file.omitted_flags(&cells), cells, known_issues: file.known_issues })
     }
 }
 
@@ -193,6 +184,35 @@ impl File {
             }
         }
         all
+    }
+
+    /// Fails if the suite names a build that none of `cells` runs.
+    fn require_software(&self, cells: &[Cell]) -> Result<(), Failure> {
+        let words = self.flags.words();
+        for (flag, is_used) in [
+            ("kafka-home", cells.iter().any(|cell| cell.cluster.kafka_home.is_some())),
+            ("program", cells.iter().any(|cell| cell.cluster.program.is_some())),
+        ] {
+            if !is_used && words.iter().any(|word| option_name(word) == Some(flag)) {
+                return Err(Failure::bad_data(format!(
+                    "flags: no cell runs the build of --{flag}; check `systems` and --backend"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    fn omitted_flags(&self, cells: &[Cell]) -> Option<String> {
+        let words = self.flags.words();
+        let names = words.iter().filter_map(|word| option_name(word));
+        let names: BTreeSet<_> = names
+            .filter(|name| !software::OPTIONS.contains(name) && !["swarm", "app"].contains(name))
+            .collect();
+        let has_others =
+            cells.iter().any(|it| matches!(it.kind, Kind::Scenario | Kind::Experiments));
+        (has_others && !names.is_empty()).then(|| {
+            format!("scenarios and experiments with --{}", Vec::from_iter(names).join(", --"))
+        })
     }
 
     /// `others` holds the scenario and bug cells.
@@ -231,10 +251,12 @@ fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, 
             let is_set =
                 |name: &str| flags.iter().any(|word| word.starts_with(&format!("--{name}")));
             words.extend(defaults.iter().filter(|it| !is_set(&it.name)).flat_map(GivenFlag::words));
+            let software = Software::new(system, &flags, &["upgrade-to"]);
             words.extend(flags.into_iter().chain(config_flags(system_config)));
             let cell = Cell {
                 info: info(name, system, &plan.cluster),
                 kind: Kind::Test,
+                software,
                 timeout: Some(Timeout::of_plan(&plan)),
                 cluster: plan.cluster,
                 client: plan.client,
@@ -263,7 +285,7 @@ fn plan(
     flags: &[String],
     system_config: &[String],
 ) -> Result<(JobTemplate, Plan), Failure> {
-    let mut names = flags.iter().filter_map(|word| word.strip_prefix("--")?.split('=').next());
+    let mut names = flags.iter().filter_map(|word| option_name(word));
     if let Some(flag) = names.find(|name| RESERVED_FLAGS.contains(name)) {
         return Err(Failure::usage(format!("--{flag} cannot be used in a suite")));
     }
@@ -309,16 +331,11 @@ fn scenario_cell(
     system: &str,
     of_suite: &Flags,
 ) -> Result<Cell, Failure> {
-    let client = &of_suite.client()?;
     // `--app` applies only to the scenarios that were written for an application.
     let has_app = variants.iter().any(|variant| variant.options.workload.app.is_some());
-    let app = of_suite.value_of("--app").filter(|_| has_app);
-    let mut flags = PlanPatch::default();
-    flags.workload.app = app.as_ref().map(PathBuf::from);
-    flags.cluster.system = Some(system.to_owned());
-    flags.workload.client = Some(client.clone()).filter(|client| !client.is_built_in());
-    let mut cluster = ClusterPlan::default();
-    flags.cluster.apply(&mut cluster)?;
+    let software = Software::new(system, &of_suite.words(), has_app.then_some("app").as_slice());
+    let flags = software.patch()?;
+    let mut cluster = ClusterPlan::from_args(&flags.cluster)?;
     let mut info = info(format!("{system} scenario {name}"), system, &cluster);
     let mut unsupported = Vec::new();
     for variant in variants {
@@ -334,35 +351,31 @@ fn scenario_cell(
     if unsupported.len() == variants.len() {
         (info.optional, info.unsupported) = (true, unsupported.pop());
     }
-    let mut words = ["scenario", "run", name, "--system", system].map(str::to_owned).to_vec();
-    words.extend((!client.is_built_in()).then(|| format!("--client={client}")));
-    words.extend(app.map(|path| format!("--app={path}")));
     Ok(Cell {
         info,
         kind: Kind::Scenario,
         timeout: None,
         cluster,
-        client: client.clone(),
+        client: flags.workload.client.clone().unwrap_or_default(),
         flags: Some(JobTemplate::of_scenarios(variants.to_vec(), flags)),
-        words,
+        words: software.command(&["scenario", "run", name]),
+        software,
     })
 }
 
-fn experiments_cell(system: &str, client: &ClientChoice) -> Result<Labelled, Failure> {
-    let mut flags = PlanPatch::default();
-    flags.cluster.system = Some(system.to_owned());
-    flags.workload.client = Some(client.clone()).filter(|client| !client.is_built_in());
+fn experiments_cell(system: &str, of_suite: &Flags) -> Result<Labelled, Failure> {
+    let software = Software::new(system, &of_suite.words(), &[]);
+    let flags = software.patch()?;
     let cluster = ClusterPlan::from_args(&flags.cluster)?;
-    let mut words = ["hunt", "--random-share=0", "--system", system].map(str::to_owned).to_vec();
-    words.extend((!client.is_built_in()).then(|| format!("--client={client}")));
     let cell = Cell {
         info: info(format!("{system} experiments"), system, &cluster),
         kind: Kind::Experiments,
         timeout: None,
         cluster,
-        client: client.clone(),
+        client: flags.workload.client.clone().unwrap_or_default(),
         flags: Some(JobTemplate::of_scenarios(Vec::new(), flags)),
-        words,
+        words: software.command(&["hunt", "--random-share=0"]),
+        software,
     };
     Ok(Labelled { cell, labels: Vec::new() })
 }
@@ -377,6 +390,8 @@ fn bug_cell(bug: &str) -> Result<Labelled, Failure> {
     let cell = Cell {
         info,
         kind: Kind::Bug,
+        // Seeded bugs test the rig, and exist only in this executable.
+        software: Software::new(cluster.system.name(), &[], &[]),
         timeout: None,
         cluster,
         client: ClientChoice::default(),

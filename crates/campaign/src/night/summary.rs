@@ -11,6 +11,7 @@ use super::cell::CellInfo;
 use super::entry::Entry;
 use super::news::{News, news};
 use super::shards::ShardReport;
+use super::software::Builds;
 use super::untested::{Untested, untested, verdict};
 use crate::experiments::Coverage;
 use crate::known::{IssueStatus, KnownIssues, NewFindings, Sighting, statuses};
@@ -24,6 +25,10 @@ pub struct Summary<'a> {
     /// Start time in UTC.
     pub begun_at: String,
     pub host: String,
+    software: Builds,
+    /// What the night ran without, with the reasons.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    omitted: BTreeSet<String>,
     /// The nightly's directory, as shown in suggested commands.
     #[serde(skip)]
     pub dir: PathBuf,
@@ -111,6 +116,8 @@ pub struct Frame {
     pub shards: Vec<ShardReport>,
     pub ignored: Vec<String>,
     pub known: KnownIssues,
+    pub software: Builds,
+    pub omitted: BTreeSet<String>,
 }
 
 /// Summarizes `tonight` and compares it with the earlier `nights`, which are ordered newest first.
@@ -143,6 +150,8 @@ pub fn summary<'a>(
         dir: frame.dir,
         begun_at: frame.begun_at,
         host: frame.host,
+        software: frame.software,
+        omitted: frame.omitted,
         seed: frame.seed,
         budget_ms: frame.budget_ms,
         spent_ms: frame.spent_ms,
@@ -292,6 +301,8 @@ impl Summary<'_> {
             let caveat = if has_known { " (apart from known issues)" } else { "" };
             notes.push(classes.collect::<Vec<_>>().join(", ") + caveat);
         }
+        notes.extend(self.software.describe());
+        notes.extend(self.omitted.iter().map(|part| format!("not tested: {part}")));
         let coverage =
             |it: &CellLine<'_>| Some(format!("{}: {}", it.name, it.experiments.as_ref()?));
         notes.extend(self.cells.iter().filter_map(coverage));

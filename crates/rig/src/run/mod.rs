@@ -4,6 +4,7 @@ mod application;
 mod attachment;
 mod auxiliary;
 mod bring_up;
+pub mod build;
 mod carried;
 pub mod client_driver;
 mod compatibility;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cluster::docker::{ImageChoice, ImageInfo};
@@ -135,6 +135,11 @@ pub trait Installation: Debug + Send + Sync {
     /// Returns the image that the Docker backend runs, if there is one.
     fn image(&self) -> Option<ImageChoice> {
         None
+    }
+
+    /// Returns the files on the host that identify the build, in a stable order.
+    fn files(&self) -> Vec<PathBuf> {
+        Vec::new()
     }
 
     /// Returns the versions of the system and its runtime, by name, to be stored with the run.

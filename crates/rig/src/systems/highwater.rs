@@ -162,6 +162,10 @@ impl Installation for Executable {
         Ok(Box::new(broker.logging(software.node_log.map(str::to_owned))))
     }
 
+    fn files(&self) -> Vec<PathBuf> {
+        vec![self.0.clone()]
+    }
+
     fn image(&self) -> Option<ImageChoice> {
         // Other builds are mounted instead, because concurrent runs share the image's tag.
         Self::current().ok().map(|Self(path)| ImageChoice::Highwater(path))

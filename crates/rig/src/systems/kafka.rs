@@ -1,7 +1,7 @@
 //! Apache Kafka, from the Maven cache, an unpacked distribution or a container image.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_images};
@@ -154,6 +154,11 @@ impl Installation for Installed {
         }
         let kafka = Kafka::new(self.distribution.clone(), setup.options, setup.seed)?;
         Ok(Box::new(kafka.with_agent(self.agent.clone())))
+    }
+
+    fn files(&self) -> Vec<PathBuf> {
+        let jars = std::env::split_paths(&self.distribution.classpath);
+        jars.filter(|_| self.image.is_none()).collect()
     }
 
     fn image(&self) -> Option<ImageChoice> {

@@ -8,8 +8,8 @@ use std::io::Write as _;
 use std::path::Path;
 
 use campaign::internal::night::{
-    self, BUILT_IN, Cell, Frame, Manifest, Night, Store, Suite, blocked_cells, cells_of_shard,
-    entries, progress, summary,
+    self, BUILT_IN, Cell, Frame, Manifest, Night, Store, Suite, cells_of_shard, entries,
+    prepare_cells, progress, summary,
 };
 use campaign::internal::{Archive, Outcome, Shard, default_jobs, known};
 use chrono::{Datelike as _, Utc};
@@ -41,17 +41,18 @@ pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
 fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
     let webhook = args.findings.notify.webhook()?;
     let seed = args.seed.or_else(|| args.shard.map(|_| seed_of_today()));
-    let (manifest, cells) = load(args, seed.unwrap_or_else(fresh_seed))?;
+    let (mut manifest, mut cells) = load(args, seed.unwrap_or_else(fresh_seed))?;
     can_store_in(&args.results)?;
     let store = Store::new(&args.results, args.shard);
     let _lock = (!args.dry_run).then(|| store.lock()).transpose()?;
+    let blocked = prepare_cells(&mut cells, &mut manifest, args.dry_run)?;
     let (dir, resumed) = store.unfinished(&manifest, seed).filter(|_| !args.new).unzip();
     let mut done = dir.as_deref().map(entries).unwrap_or_default();
     // The host may have gained the missing prerequisites since.
     done.retain(|entry| !entry.is_skipped());
     let night = Night {
         manifest: resumed.unwrap_or(manifest),
-        blocked: blocked_cells(&cells, args.dry_run)?,
+        blocked,
         cells,
         nights: store.history(dir.as_deref()),
         done,
@@ -80,7 +81,7 @@ fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>), Failure>
         Some(path) => Failure { message: format!("{}: {failure}", path.display()), ..failure },
         None => failure,
     };
-    let Suite { cells, mut known_issues } =
+    let Suite { cells, mut known_issues, omitted } =
         Suite::parse(&text, &args.system_config).map_err(in_file)?;
     known_issues.extend_from_slice(&args.findings.known_issues);
     let releases: Vec<_> = cells.iter().map(|cell| cell.info.release.clone()).collect();
@@ -101,6 +102,8 @@ fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>), Failure>
         merged: false,
         known_issues: known::load(&known_issues, &releases)?,
         cells: cells.iter().map(|cell| cell.info.clone()).collect(),
+        omitted: omitted.into_iter().collect(),
+        ..Manifest::default()
     };
     Ok((manifest, cells_of_shard(&cells, shard)))
 }
@@ -134,9 +137,13 @@ fn execute(night: &Night, dir: &Path, archive: Archive, output: &Output) -> Resu
         })
         .await
     })?;
+    // A night that tested two builds stays unfinished, so that it neither passes nor merges.
+    let replaced = night.manifest.software.replaced();
     let frame = Frame {
-        ended_early: over.ended_early,
-        interrupted: over.interrupted,
+        ended_early: replaced
+            .map(|it| format!("{it} was replaced during the night"))
+            .or(over.ended_early),
+        interrupted: over.interrupted || replaced.is_some(),
         evicted: over.evicted.iter().map(|run| near(run)).collect(),
         ..frame(dir, &night.manifest, over.spent_ms)
     };

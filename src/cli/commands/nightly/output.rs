@@ -80,6 +80,8 @@ pub(super) fn frame(dir: &Path, manifest: &Manifest, spent_ms: u64) -> Frame {
         spent_ms,
         shard: manifest.shard,
         known: manifest.known(),
+        software: manifest.software.clone(),
+        omitted: manifest.omitted.clone(),
         ..Frame::default()
     }
 }

@@ -110,6 +110,11 @@ fn scenario_cell_passes_its_options_only_in_the_plan() {
 fn invalid_suite_is_rejected_before_any_run() {
     for (text, expected) in [
         ("systems = []", "nothing to run"),
+        ("systems=['highwater']\nflags='--kafka-home k'", "no cell runs the build of --kafka-home"),
+        (
+            "systems=['kafka']\nscenarios=['calm']\nflags='--program /bin/sh'\n[[without]]\nfaults='default'",
+            "--program",
+        ),
         ("systems=[]\nbugs=['r19-no-minisr']", "did you mean `r19-no-min-isr`"),
         ("systems=['kafka']\n[[optional]]\nscenarios='calm'", "has no scenarios"),
         ("systems=['kafka']\n[[optional]]\nneeds='rot'", "`root`"),
@@ -154,5 +159,29 @@ fn scenario_that_the_system_cannot_run_is_unsupported() {
         let suite = format!("systems = ['{}']\nscenarios = ['{scenario}']", dir.path().display());
         let info = cells(&suite, &[]).unwrap().pop().unwrap().info;
         assert!(info.optional && info.unsupported.as_ref().unwrap().contains(expected), "{info:?}");
+    }
+}
+
+#[test]
+fn every_cell_and_its_command_get_the_software_of_the_suite() {
+    for (system, flags) in [
+        ("highwater", "--program /bin/sh --ready-limit=7s"),
+        ("kafka", "--stock-jvm --kafka-home=/opt/kafka"),
+        ("kafka", "--backend docker --kafka-image team/kafka"),
+    ] {
+        let text = format!(
+            "systems=['{system}']\nscenarios=['calm']\nexperiments=true\nflags='{flags} --rate 9'"
+        );
+        let Suite { cells, omitted, .. } = Suite::parse(&text, &[]).unwrap();
+        let software =
+            |patch: PlanPatch| patch.filtered(|name, _| software::OPTIONS.contains(&name));
+        let expected = JobTemplate::read(&flags.split(' ').collect::<Vec<_>>()).unwrap().patch;
+        assert_eq!(cells.len(), 3);
+        for Cell { flags, words, .. } in cells {
+            let start = words.iter().position(|word| word.starts_with("--system")).unwrap();
+            assert_eq!(software(JobTemplate::read(&words[start..]).unwrap().patch), expected);
+            assert_eq!(software(flags.unwrap().patch), expected);
+        }
+        assert_eq!(omitted.unwrap(), "scenarios and experiments with --rate");
     }
 }

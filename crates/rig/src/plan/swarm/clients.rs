@@ -1,6 +1,8 @@
 //! Randomizes the transactional workloads and the client library. Each choice has its own random
 //! stream, so that it does not change a seed's other choices.
 
+use std::sync::LazyLock;
+
 use history::Capability;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
@@ -8,9 +10,11 @@ use workloads::registry::{QUEUE, TRANSACTIONAL};
 use workloads::rng::stream;
 
 use super::{Draw, has_flag};
+use crate::plan::ClusterPlan;
 use crate::plan::client::ClientChoice;
 use crate::plan::flag::GivenFlag;
-use crate::systems::SystemFlag;
+use crate::plan::patch::PlanPatch;
+use crate::systems::{SystemFlag, SystemKind};
 
 const TRANSACTIONS_PROBABILITY: f64 = 0.35;
 /// The probability that a run with transactions, and without other targets, targets a coordinator.
@@ -19,10 +23,16 @@ const COORDINATOR_PROBABILITY: f64 = 0.5;
 const CONFLICTS: [&str; 6] =
     ["workload", "retention", "cleanup.policy", "isolation", "transactional.id", "tiered-storage"];
 const JAVA_PROBABILITY: f64 = 0.2;
+/// The options that fix the client library. The user's client configs are meant for the default.
+const CLIENT_OPTIONS: [&str; 3] = ["client", "producer-config", "consumer-config"];
 
 /// Returns true if the Java client driver can be downloaded and run.
 pub(super) fn has_java() -> bool {
-    cluster::is_executable("mvn", std::path::Path::new(".")) && cluster::kafka::find_java().is_ok()
+    static FOUND: LazyLock<bool> = LazyLock::new(|| {
+        cluster::is_executable("mvn", std::path::Path::new("."))
+            && cluster::kafka::find_java().is_ok()
+    });
+    *FOUND
 }
 
 impl Draw {
@@ -50,18 +60,31 @@ impl Draw {
         given: &[GivenFlag],
         has_java: fn() -> bool,
     ) {
-        // The user's client configs are meant for the default library.
-        let is_chosen =
-            ["client", "producer-config", "consumer-config"].iter().any(|it| has_flag(given, it));
-        if !stream(seed, "swarm, client").random_bool(JAVA_PROBABILITY) || is_chosen || !has_java()
+        if stream(seed, "swarm, client").random_bool(JAVA_PROBABILITY)
+            && !CLIENT_OPTIONS.iter().any(|it| has_flag(given, it))
+            && has_java()
         {
-            return;
+            self.flag("client", &java_client(self.system, version));
         }
-        // Test the client of the same Apache Kafka release, which other versions do not name.
-        let same = format!("java:{version}");
-        let is_release = self.system.accepts(SystemFlag::KafkaHome)
-            && !version.contains('-')
-            && same.parse::<ClientChoice>().is_ok();
-        self.flag("client", if is_release { &same } else { "java" });
+    }
+}
+
+/// Returns the value of `--client` for the Java client that suits a system.
+fn java_client(system: SystemKind, version: &str) -> String {
+    // Test the client of the same Apache Kafka release, which other versions do not name.
+    let same = format!("java:{version}");
+    let is_release = system.accepts(SystemFlag::KafkaHome)
+        && !version.contains('-')
+        && same.parse::<ClientChoice>().is_ok();
+    if is_release { same } else { "java".to_owned() }
+}
+
+impl PlanPatch {
+    /// Returns the client driver that some seeds choose on this host.
+    pub fn optional_client(&self, cluster: &ClusterPlan) -> Option<ClientChoice> {
+        let given = self.entries();
+        let is_open = self.run.swarm == Some(true)
+            && !CLIENT_OPTIONS.iter().any(|it| given.contains_key(*it));
+        java_client(cluster.system, &cluster.version).parse().ok().filter(|_| is_open && has_java())
     }
 }

@@ -150,7 +150,13 @@ impl Definition for SystemDir {
                 manifest.image.as_ref().ok_or_else(|| lacks("image", "namespaces"))?.program.clone()
             }
         };
-        Ok(Arc::new(Located { name, dir: self.path.clone().into(), manifest, program }))
+        Ok(Arc::new(Located {
+            name,
+            dir: self.path.clone().into(),
+            manifest,
+            program,
+            backend: software.backend,
+        }))
     }
 
     fn check_broker_config(&self, name: &str) -> Result<(), ConfigError> {

@@ -12,9 +12,10 @@ use cluster::{
 };
 use history::Capability;
 
-use super::manifest::Manifest;
+use super::manifest::{FILE, Manifest};
 use crate::process::exit::Failure;
 use crate::systems::definition::{Installation, Setup};
+use crate::systems::software::BackendKind;
 use crate::systems::template::{CONFIG_PREFIX, Template};
 
 /// Has its own name so that a template can be called `server.properties`.
@@ -28,6 +29,7 @@ pub(super) struct Located {
     pub(super) manifest: &'static Manifest,
     /// The program, as the nodes see it.
     pub(super) program: String,
+    pub(super) backend: BackendKind,
 }
 
 impl Installation for Located {
@@ -38,6 +40,12 @@ impl Installation for Located {
             cluster_id: cluster::kafka::cluster_id(setup.seed),
             services: BTreeMap::new(),
         }))
+    }
+
+    fn files(&self) -> Vec<PathBuf> {
+        let program =
+            (self.backend == BackendKind::Namespaces).then(|| self.program.clone().into());
+        program.into_iter().chain([self.dir.join(FILE)]).collect()
     }
 
     fn image(&self) -> Option<ImageChoice> {

@@ -1,0 +1,119 @@
+//! The software under test: the flags that select it, and the builds that they resolve to.
+//!
+//! Invariants:
+//! - Matrix cells, scenarios and experiments get the same software flags of the suite. Their jobs
+//!   and the commands that repeat them are built from the same [`Software`].
+//! - The shards and the resumed parts of a night have the same hash for the same flags.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::process::exit::Failure;
+use rig::internal::run::build::Build;
+use serde::{Deserialize, Serialize};
+
+use crate::JobTemplate;
+
+/// The options that select the nodes' software, how it is launched, and the client library.
+pub(super) const OPTIONS: [&str; 8] = [
+    "backend",
+    "program",
+    "kafka-home",
+    "kafka-image",
+    "stock-jvm",
+    "node-log",
+    "ready-limit",
+    "client",
+];
+
+/// The flags that select the software under test, as the suite spells them.
+#[derive(Clone, Debug)]
+pub(super) struct Software(Vec<String>);
+
+impl Software {
+    /// Selects the [`OPTIONS`] among `flags`, and the options in `more`.
+    pub(super) fn new(system: &str, flags: &[String], more: &[&str]) -> Self {
+        let is_selected = |words: &&[String]| {
+            option_name(&words[0])
+                .is_some_and(|name| OPTIONS.contains(&name) || more.contains(&name))
+        };
+        let selected = flags.chunk_by(|_, next| !next.starts_with('-')).filter(is_selected);
+        let selected = selected.map(|words| words.join("="));
+        Self(["--system", system].map(str::to_owned).into_iter().chain(selected).collect())
+    }
+
+    pub(super) fn patch(&self) -> Result<PlanPatch, Failure> {
+        Ok(JobTemplate::read(&self.0)?.patch)
+    }
+
+    /// Returns the arguments that run `command` on this software.
+    pub(super) fn command(&self, command: &[&str]) -> Vec<String> {
+        command.iter().map(|word| (*word).to_owned()).chain(self.0.clone()).collect()
+    }
+
+    /// Returns a name that is the same on every host.
+    pub(super) fn name(&self) -> String {
+        self.0.join(" ")
+    }
+}
+
+/// Returns the name in `--NAME` or `--NAME=VALUE`.
+pub(super) fn option_name(word: &str) -> Option<&str> {
+    word.strip_prefix("--")?.split('=').next()
+}
+
+/// The builds of a night, by the flags that select them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Builds(BTreeMap<String, Tested>);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Tested {
+    #[serde(flatten)]
+    build: Build,
+    cells: BTreeSet<String>,
+}
+
+impl Builds {
+    /// Records that `cell` tests `software`. Calls `identify` for the first such cell.
+    pub(super) fn add(
+        &mut self,
+        software: &Software,
+        cell: &str,
+        identify: impl FnOnce() -> Result<Build, Failure>,
+    ) -> Result<(), Failure> {
+        let tested = match self.0.entry(software.name()) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(new) => new.insert(Tested { build: identify()?, cells: BTreeSet::new() }),
+        };
+        tested.cells.insert(cell.to_owned());
+        Ok(())
+    }
+
+    /// Returns true if the same flags select other files in `other`. Image IDs are not compared,
+    /// because each host builds its own images.
+    pub(super) fn conflicts_with(&self, other: &Self) -> bool {
+        self.0.iter().any(|(name, own)| {
+            other.0.get(name).is_some_and(|it| it.build.sha256 != own.build.sha256)
+        })
+    }
+
+    /// Adds the builds of another shard.
+    pub(super) fn merge(&mut self, other: &Self) {
+        for (name, tested) in &other.0 {
+            let own = self.0.entry(name.clone()).or_insert_with(|| tested.clone());
+            own.cells.extend(tested.cells.iter().cloned());
+        }
+    }
+
+    /// Returns a build whose files have been replaced since it was identified. Blocks the thread.
+    pub fn replaced(&self) -> Option<&Build> {
+        self.0.values().map(|tested| &tested.build).find(|build| build.has_changed())
+    }
+
+    pub(super) fn describe(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|(flags, Tested { build, cells })| {
+            format!("software of {} cells: {build} ({flags})", cells.len())
+        })
+    }
+}

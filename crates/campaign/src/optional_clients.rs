@@ -1,0 +1,41 @@
+//! Sets up the client drivers that `--swarm` may choose, and rules out those that are unavailable.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use rig::internal::plan::ClusterPlan;
+use rig::internal::plan::client::ClientChoice;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::run::client_driver;
+
+/// The drivers that a campaign has tried to set up, each with its error if that failed.
+#[derive(Debug, Default)]
+pub struct OptionalClients(BTreeMap<String, Option<String>>);
+
+impl OptionalClients {
+    /// Sets up the driver that the seeds of `patch` may choose. If that fails, selects the built-in
+    /// client in `patch` and in the `words` that repeat a run. Blocks the thread.
+    pub fn prepare(
+        &mut self,
+        cluster: &ClusterPlan,
+        patch: &mut PlanPatch,
+        words: &mut Vec<String>,
+    ) {
+        let Some(client) = patch.optional_client(cluster) else { return };
+        let attempt = || client_driver::prepare(&client).err().map(|failure| failure.message);
+        if self.0.entry(client.to_string()).or_insert_with(attempt).is_some() {
+            words.push(format!(
+                "--client={}",
+                patch.workload.client.insert(ClientChoice::default())
+            ));
+        }
+    }
+
+    /// Describes the drivers that are not tested.
+    pub fn omitted(self) -> BTreeSet<String> {
+        self.0
+            .into_values()
+            .flatten()
+            .map(|error| error.split_whitespace().collect::<Vec<_>>().join(" "))
+            .collect()
+    }
+}
