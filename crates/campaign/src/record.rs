@@ -123,7 +123,7 @@ impl Finding {
     }
 
     /// Returns true if the finding is missing evidence, which leaves its class unknown.
-    fn is_gap(&self) -> bool {
+    pub(crate) fn is_gap(&self) -> bool {
         self.anomaly == inconclusive::ANOMALY
     }
 

@@ -229,7 +229,9 @@ pub async fn hunt(
             findings.experiments.iter().for_each(|it| info!("experiments: {it}"));
         }
     }
-    let tested = Vec::from_iter((findings.runs > findings.unknown_runs).then_some(&hunt.release));
+    let tested = Vec::from_iter(
+        (had_cluster && findings.runs > findings.unknown_runs).then_some(&hunt.release),
+    );
     findings.known_issues = statuses(&hunt.known, &tested, &Vec::from_iter(&with_known), &[]);
     findings.took_ms = as_millis(started.elapsed());
     findings.evicted = archive.into_evicted();

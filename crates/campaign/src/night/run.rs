@@ -22,7 +22,7 @@ use super::store::{Manifest, subdirectories};
 use crate::comparison::sample;
 use crate::experiments::Search;
 use crate::{
-    Archive, Assessment, Job, Outcome, RunRecord, Runner, Shard, Timeout, command_line,
+    Archive, Assessment, Finding, Job, Outcome, RunRecord, Runner, Shard, Timeout, command_line,
     default_jobs, labels, strip,
 };
 
@@ -236,15 +236,21 @@ fn prepare_job(
 /// Converts a record to its stored form, without end time and metrics.
 fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
     let assessment = &record.assessment;
+    // Otherwise the last line of the run is not its result.
+    let is_decided = !record.interrupted && !assessment.worst().is_some_and(Finding::is_gap);
     let (anomalies, message) = match (record.outcome, cell.kind) {
         (Outcome::Passed, _) => (Vec::new(), String::new()),
         (Outcome::Known, _) => (Vec::new(), labels(&assessment.known)),
-        (Outcome::Failed, Kind::Test | Kind::Experiments) => {
+        (Outcome::Failed, Kind::Scenario) if is_decided => {
+            (vec!["not-as-expected".to_owned()], record.last_line)
+        }
+        (Outcome::Failed, Kind::Bug) if is_decided => {
+            (vec!["not-caught".to_owned()], record.last_line)
+        }
+        (Outcome::Failed, _) => {
             let example = assessment.worst().map(|finding| finding.example.clone());
             (assessment.anomalies(), example.unwrap_or_default())
         }
-        (Outcome::Failed, Kind::Scenario) => (vec!["not-as-expected".to_owned()], record.last_line),
-        (Outcome::Failed, Kind::Bug) => (vec!["not-caught".to_owned()], record.last_line),
         _ if record.has_findings() => (Vec::new(), record.to_string()),
         _ => (Vec::new(), assessment.reason()),
     };

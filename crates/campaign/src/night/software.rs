@@ -113,7 +113,7 @@ impl Builds {
 
     pub(super) fn describe(&self) -> impl Iterator<Item = String> {
         self.0.iter().map(|(flags, Tested { build, cells })| {
-            format!("software of {} cells: {build} ({flags})", cells.len())
+            format!("software: {build} ({flags}; cells: {})", cells.len())
         })
     }
 }

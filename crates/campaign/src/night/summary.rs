@@ -136,7 +136,9 @@ pub fn summary<'a>(
         "did not fit the budget"
     };
     let untested = untested(cells, tonight, nights, not_run);
-    let tested = cells.iter().filter(|cell| verdict(cell, tonight).is_some());
+    let has_started =
+        |cell: &CellInfo| tonight.iter().any(|it| it.cell == cell.name && !it.lacks_cluster());
+    let tested = cells.iter().filter(|cell| verdict(cell, tonight).is_some() && has_started(cell));
     let tested: Vec<_> = tested.map(|cell| &cell.release).collect();
     let earlier: Vec<_> = nights.iter().map(|night| assessments(night)).collect();
     let is_complete =
