@@ -2,6 +2,7 @@ use std::path::Path;
 
 use checkers::internal::diagnosis::causes::CAUSES;
 use checkers::{Class, Validity};
+use rig::internal::scenario::{Expectation, find};
 
 use super::file::parse;
 use super::*;
@@ -144,9 +145,13 @@ fn built_in_issues_cover_the_documented_defects() {
     for anchor in anchors {
         assert!(issues.iter().any(|issue| issue.link.ends_with(anchor)), "{anchor}");
     }
-    for scenario in issues.iter().filter_map(|issue| issue.scenario.as_ref()) {
-        let source = rig::internal::scenario::source_of(scenario).unwrap();
-        assert!(source.contains("kafka.anomalies"), "{scenario}");
+    for issue in &issues {
+        let Some(name) = &issue.scenario else { continue };
+        let scenario = find(std::slice::from_ref(name)).unwrap().remove(0);
+        let Expectation::Invalid { causes, .. } = &scenario.expect["kafka"] else {
+            panic!("{name} expects no anomaly");
+        };
+        assert!(causes.iter().all(|cause| *cause == issue.signature), "{name}");
     }
     let has_cause = |it: &&Issue| it.anomaly.is_none() && !crate::crash::is_crash_id(&it.signature);
     for Issue { signature, .. } in issues.iter().filter(has_cause) {

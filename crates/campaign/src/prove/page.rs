@@ -75,6 +75,7 @@ mod tests {
         let caught =
             Detection { anomalies: vec!["lost-write".into()], gray_box: false, after_ms, seed: 7 };
         let line = BugResult {
+            known_as: [].into(),
             bug: "r1-x".into(),
             rule: "R1".into(),
             mistake: "m".into(),
