@@ -77,6 +77,10 @@ pub const CAUSES: &[(&str, &str)] = &[
         "A new leader wrote other records at the lost offsets. Only a symptom.",
     ),
     (
+        "recovery.kept-hole",
+        "After a fault on its disk, a replica lacked records in the middle of its log and led.",
+    ),
+    (
         "recovery.truncated-after-io-error",
         "The new leader recovered from a crash on a full or failing disk.",
     ),

@@ -26,6 +26,8 @@ pub(super) enum Mechanism {
     Skipped,
     /// The log start offset passed them.
     Deleted,
+    /// One replica lacks them but has later offsets.
+    Hole,
     /// They were replaced before the high watermark passed them.
     Uncommitted,
     /// A leader lacked them although they were committed, or the mechanism is unknown.
@@ -72,7 +74,7 @@ impl Incident {
 
     /// Returns true if `example` of `anomaly` is this loss or a consequence of it.
     pub(super) fn explains(&self, anomaly: &str, example: &Example) -> bool {
-        use Mechanism::{Deleted, ElectedOutOfSync, Truncated, Uncommitted};
+        use Mechanism::{Deleted, ElectedOutOfSync, Hole, Truncated, Uncommitted};
         let Self { diagnosis, mechanism, .. } = self;
         let is_own = example.key == diagnosis.partition
             || (example.key.is_some() && example.key == self.broker_name);
@@ -107,6 +109,10 @@ impl Incident {
                 | Kind::ReadUncommittedHw,
                 Truncated | ElectedOutOfSync,
             ) => overlaps || self.is_concurrent(example),
+            // These name no offsets, but cite the disk with the hole, which is the last evidence.
+            (Kind::MisnumberedBatch | Kind::ReadUncommittedHw | Kind::ReplicaDivergence, Hole) => {
+                example.ops.contains(&diagnosis.last_event())
+            }
             // A truncation removes every offset from its target on.
             (Kind::TruncationBelowHw, Truncated | ElectedOutOfSync) => {
                 offsets.is_some_and(|((target, _), (_, last))| target <= last)

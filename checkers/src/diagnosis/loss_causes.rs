@@ -11,6 +11,7 @@ use super::early_deletions::logged_deletion;
 use super::failover::Failover;
 use super::faults::{Fault, STOPPING, broker_id, reassignments};
 use super::finding::{Basis, Conclusion, node_list};
+use super::holes::kept_by_recovery;
 use super::incident::Mechanism;
 use super::logged_causes::undated_segment;
 use super::probes::recreated_name;
@@ -22,6 +23,7 @@ type Rule = fn(&Case) -> Option<Conclusion>;
 const RULES: &[(Rule, Mechanism)] = &[
     (hidden_records, Mechanism::Skipped),
     (log_start_advanced, Mechanism::Deleted),
+    (kept_by_recovery, Mechanism::Hole),
     (early_ack, Mechanism::Truncated),
     (unclean_election, Mechanism::ElectedOutOfSync),
     (disk_lost_records, Mechanism::Truncated),

@@ -38,6 +38,7 @@ mod finding;
 #[allow(dead_code, reason = "the tests of the reports use it too")]
 mod fixture;
 pub mod history_lines;
+mod holes;
 mod incident;
 mod injected;
 #[cfg(test)]

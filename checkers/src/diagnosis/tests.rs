@@ -152,6 +152,29 @@ fn disk_fault_explains_a_loss_only_if_it_targeted_the_new_leader() {
 }
 
 #[test]
+fn hole_explains_a_loss_only_on_the_faulted_replica_and_if_another_has_the_records() {
+    for (faulted, holders, log_end, is_hole) in [
+        ("n2", &["n1"][..], 3, true),
+        ("n1", &["n1"], 3, false),
+        ("n2", &["n1"], 1, false),
+        ("n2", &["n1", "n2"], 3, false),
+        ("n2", &[], 3, false),
+    ] {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).fault("power-off", faulted).heal();
+        fixture.leader(2, 1, 3, &[2]).with("epochs", json!([[0, 0], [1, 3]]));
+        fixture.read_at(&[(0, 10), (2, 12)]);
+        let log = json!({ "key": "t-0", "nodes": holders, "batches": [[1, 1, 0, 7]] });
+        let disk = json!({
+            "node": "n2", "key": "t-0", "log_start": 0, "log_end": log_end, "epochs": [],
+            "torn_bytes": 0, "damaged": [],
+        });
+        let cause = fixture.observe("log", log).observe("disk", disk).diagnoses().remove(0).cause;
+        assert_eq!(cause == "recovery.kept-hole", is_hole, "{faulted} {holders:?} {log_end}");
+    }
+}
+
+#[test]
 fn cause_is_inferred_from_client_records_only_if_a_fault_was_recorded() {
     let diagnose = |fixture: &mut Fixture| {
         fixture.send(0, 10).send(1, 11).heal().overwrite().diagnoses().remove(0)
