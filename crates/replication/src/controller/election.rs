@@ -147,7 +147,7 @@ impl<'a> PartitionChangeBuilder<'a> {
     ///
     /// Nothing commits while the ISR is below its minimum size, so a replica that leaves then has
     /// all committed records. When the ISR empties, the last leader becomes the last known ELR.
-    /// Unassigned replicas are dropped from both.
+    /// Unassigned replicas are dropped from both; an ELR member then replaces the last leader.
     fn elr(
         &self,
         replicas: &[NodeId],
@@ -170,7 +170,10 @@ impl<'a> PartitionChangeBuilder<'a> {
             Some(leader) if isr.is_empty() => vec![leader],
             _ => state.last_known_elr.clone(),
         };
-        last_known.retain(|id| replicas.contains(id));
+        if last_known.iter().any(|id| !replicas.contains(id)) {
+            // Without a successor, no replica could be elected once all ELR members have crashed.
+            last_known = trusted.first().copied().into_iter().collect();
+        }
         (trusted.into_iter().collect(), last_known)
     }
 

@@ -352,4 +352,19 @@ mod tests {
         propose_isr(&mut cluster, &[1, 2, 3]);
         assert_eq!(cluster.partition("t", 0).isr.clone(), ids(&[2, 3]));
     }
+
+    #[test]
+    fn replica_is_elected_after_a_cancellation_removed_the_last_leader() {
+        let mut cluster = Cluster::of(3).with_elr().with_topic("t", &[&[1]]);
+        cluster.set("t", "min.insync.replicas", "2");
+        let id = cluster.id("t", 0);
+        let started = reassign(cluster.state(), id, Some(&[1, 2, 3].map(NodeId)));
+        cluster.apply(started.unwrap().as_slice());
+        cluster.grow("t", 0, &[1, 2]);
+        cluster.fence(1);
+        cluster.apply(reassign(cluster.state(), id, None).unwrap().as_slice());
+        cluster.restart_uncleanly(1);
+        cluster.unfence(1);
+        assert_eq!(cluster.partition("t", 0).leader, Some(NodeId(1)));
+    }
 }

@@ -1,542 +1,235 @@
-//! A model of one partition's replicas and the controller. Invariants are checked after every step.
+//! The model's state and transitions: three brokers, the controller's metadata, and the network.
+//!
+//! Messages and metadata arrive within the step that sends them, unless a step delays them. That
+//! makes a delay a fault, whose number a search can bound.
 
-use std::collections::BTreeMap;
 use std::fmt;
 
-use replication::controller::alter_partition::{IsrChangeRequest, alter};
-use replication::controller::sessions::Sessions;
-use replication::controller::{ClusterState, fencing, registration};
-use replication::leader_epoch_cache::{EpochEnd, LeaderEpochCache};
-use replication::metadata::settings::Defaults;
-use replication::metadata::{BrokerRegistration, Image, PartitionState, Record};
-use replication::partition::{
-    Acked, AlterPartitionError, AlterPartitionOk, Assignment, BrokerState, Effects, FollowerFetch,
-    IsrProposal, Leader, Settings, Truncation, diverging, follower_high_watermark,
-    on_becoming_follower, on_diverging,
-};
-use replication::types::{
-    BrokerEpoch, LeaderEpoch, Millis, NodeId, Offset, PartitionEpoch, PartitionId, Recovery,
-    TopicId,
-};
-use uuid::Uuid;
+use replication::metadata::{Image, PartitionState, Record};
+use replication::partition::IsrProposal;
+use replication::types::{BrokerEpoch, NodeId};
 
-use crate::steps::Delivery;
+use crate::invariants::Observer;
+use crate::node::{AlterResponse, FetchRequest, FetchResponse, Node};
+use crate::requests::{self, PARTITION, Request};
+use crate::shared::Shared;
+use crate::steps::{Delivery, Step};
 
-pub(crate) const NODES: i32 = 3;
-const LAG_MAX_MS: u64 = 20;
+pub(crate) const NODES: [i32; 3] = [0, 1, 2];
 
-type Entry = (LeaderEpoch, u32);
-
-enum Role {
-    Leader(Box<Leader>),
-    Follower { leader: Option<NodeId>, epoch: LeaderEpoch },
+/// The initial configuration.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Setup {
+    pub(crate) replicas: &'static [i32],
+    /// The static `min.insync.replicas` of every broker.
+    pub(crate) min_isr: i16,
+    pub(crate) elr: bool,
 }
 
-struct Node {
-    id: NodeId,
-    up: bool,
-    broker_epoch: BrokerEpoch,
-    log: Vec<Entry>,
-    epochs: LeaderEpochCache,
-    high_watermark: Offset,
-    role: Role,
-    proposal: Option<IsrProposal>,
+impl Setup {
+    pub(crate) const DEFAULT: Self = Self { replicas: &NODES, min_isr: 2, elr: true };
 }
 
-/// A delayed response.
-enum Late {
-    Fetch {
-        to: NodeId,
-        from: NodeId,
-        epoch: LeaderEpoch,
-        offset: Offset,
-        response: Reply,
-    },
-    Alter {
-        to: NodeId,
-        proposal: IsrProposal,
-        response: Result<AlterPartitionOk, AlterPartitionError>,
-    },
+#[derive(Clone, PartialEq, Hash)]
+enum Message {
+    FetchRequest(FetchRequest),
+    FetchResponse(FetchRequest, FetchResponse),
+    AlterRequest(NodeId, BrokerEpoch, IsrProposal),
+    AlterResponse(NodeId, IsrProposal, AlterResponse),
 }
 
-#[derive(Clone)]
-struct Reply {
-    /// The request's last fetched epoch.
-    after: Option<LeaderEpoch>,
-    entries: Vec<Entry>,
-    high_watermark: Offset,
-    diverging: Option<EpochEnd>,
-}
-
-/// The replicas of one partition, and the metadata.
+#[derive(Clone, PartialEq, Hash)]
 pub(crate) struct Cluster {
-    image: Image,
-    defaults: Defaults,
-    index: i64,
-    pub(crate) now: Millis,
-    nodes: Vec<Node>,
-    late: Vec<Late>,
-    /// Pending acks=all writes: leader, epoch, offset, value.
-    waiting: Vec<(NodeId, LeaderEpoch, Offset, u32)>,
-    pub(crate) acked: BTreeMap<Offset, u32>,
-    seen: BTreeMap<Offset, Entry>,
-    tops: BTreeMap<(NodeId, LeaderEpoch), Offset>,
-    next_value: u32,
-    registrations: u128,
-    pub(crate) elections: usize,
-    pub(crate) cuts: usize,
-    pub(crate) expansions: usize,
-}
-
-fn partition() -> PartitionId {
-    PartitionId { topic: TopicId(Uuid::from_u128(1)), index: 0 }
-}
-
-fn end(node: &Node) -> Offset {
-    Offset(i64::try_from(node.log.len()).unwrap())
-}
-
-fn at(offset: Offset) -> usize {
-    usize::try_from(offset.0).unwrap()
+    pub(crate) image: Shared<Image>,
+    pub(crate) nodes: [Shared<Node>; 3],
+    delayed: Vec<Message>,
+    writes: u32,
+    pub(crate) observer: Observer,
 }
 
 impl Cluster {
-    pub(crate) fn new() -> Self {
-        let ids: Vec<NodeId> = (0..NODES).map(NodeId).collect();
+    pub(crate) fn new(setup: Setup) -> Self {
         let mut cluster = Self {
-            image: Image::default(),
-            defaults: Defaults::new(),
-            index: 0,
-            now: Millis(1_000),
-            nodes: Vec::new(),
-            late: Vec::new(),
-            waiting: Vec::new(),
-            acked: BTreeMap::new(),
-            seen: BTreeMap::new(),
-            tops: BTreeMap::new(),
-            next_value: 0,
-            registrations: 0,
-            elections: 0,
-            cuts: 0,
-            expansions: 0,
+            image: Shared::default(),
+            nodes: NODES.map(|id| Node::new(NodeId(id), setup.min_isr).into()),
+            delayed: Vec::new(),
+            writes: 0,
+            observer: Observer::new(setup),
         };
-        for id in &ids {
-            cluster.nodes.push(Node {
-                id: *id,
-                up: true,
-                broker_epoch: BrokerEpoch(-1),
-                log: Vec::new(),
-                epochs: LeaderEpochCache::default(),
-                high_watermark: Offset::ZERO,
-                role: Role::Follower { leader: None, epoch: LeaderEpoch::UNDEFINED },
-                proposal: None,
-            });
-            cluster.register(*id);
-            cluster.unfence(*id);
+        for id in NODES {
+            cluster.play(Step::Start(id));
+            cluster.play(Step::Controller(Request::Heartbeat(id)));
         }
-        let state = PartitionState {
-            replicas: ids.clone(),
-            isr: ids.clone(),
-            leader: Some(ids[0]),
-            leader_epoch: LeaderEpoch(0),
-            partition_epoch: PartitionEpoch(0),
-            recovery: Recovery::Recovered,
-            adding: Vec::new(),
-            removing: Vec::new(),
-            elr: Vec::new(),
-            last_known_elr: Vec::new(),
-        };
-        let topic = Record::Topic { name: "t".to_owned(), id: partition().topic };
-        cluster.commit(&[topic, Record::Partition { id: partition(), state }]);
-        for id in ids {
-            cluster.metadata(id);
-        }
+        cluster.commit(0, &requests::bootstrap(&cluster.image, setup));
         cluster
     }
 
-    fn commit(&mut self, records: &[Record]) {
-        self.index += 1;
+    pub(crate) fn node(&self, id: i32) -> &Node {
+        &self.nodes[usize::try_from(id).unwrap()]
+    }
+
+    fn node_mut(&mut self, id: i32) -> &mut Node {
+        &mut self.nodes[usize::try_from(id).unwrap()]
+    }
+
+    pub(crate) fn partition(&self) -> &PartitionState {
+        self.image.partition(PARTITION).unwrap()
+    }
+
+    pub(crate) fn is_enabled(&self, step: Step) -> bool {
+        let broker = |id| self.image.broker(NodeId(id));
+        match step {
+            Step::Append(id) | Step::Elapse(id) | Step::Tick(id) => {
+                self.node(id).leader().is_some()
+            }
+            Step::Fetch(id, _) => self.node(id).fetch_request().is_some(),
+            Step::Alter(id, _) => self.node(id).proposal.is_some(),
+            Step::Deliver(index) => index < self.delayed.len(),
+            Step::Lag(id) => self.node(id).is_up() && self.node(id).backlog.is_none(),
+            Step::Metadata(id, count) => {
+                self.node(id).backlog.as_ref().is_some_and(|images| count <= images.len())
+            }
+            Step::CatchUp(id) => {
+                self.node(id).backlog.as_ref().is_some_and(|images| !images.is_empty())
+            }
+            Step::Stop(id, _) | Step::Controller(Request::Shutdown(id)) => self.node(id).is_up(),
+            Step::Start(id) => !self.node(id).is_up() || broker(id).is_none(),
+            Step::StaticMinIsr(id, _) => !self.node(id).is_up(),
+            Step::Controller(Request::Heartbeat(id)) => {
+                self.node(id).is_up() && !self.image.is_active(NodeId(id))
+            }
+            Step::Controller(_) => true,
+        }
+    }
+
+    /// Returns the next state, or `None` if the step is impossible or changes nothing.
+    pub(crate) fn after(&self, step: Step) -> Option<Self> {
+        let mut next = self.is_enabled(step).then(|| self.clone())?;
+        next.play(step);
+        if next == *self {
+            return None;
+        }
+        next.observer = self.observer.after(self, step, &next);
+        Some(next)
+    }
+
+    fn play(&mut self, step: Step) {
+        match step {
+            Step::Append(id) => {
+                let value = self.writes;
+                self.writes += 1;
+                self.node_mut(id).append(value);
+            }
+            Step::Fetch(id, delivery) => {
+                self.send(Message::FetchRequest(self.node(id).fetch_request().unwrap()), delivery);
+            }
+            Step::Alter(id, delivery) => {
+                // A retry abandons the previous request's response (R16: one request in flight).
+                self.delayed
+                    .retain(|it| !matches!(it, Message::AlterResponse(to, ..) if to.0 == id));
+                let node = self.node(id);
+                let proposal = node.proposal.clone().unwrap();
+                self.send(Message::AlterRequest(node.id, node.broker_epoch, proposal), delivery);
+            }
+            Step::Deliver(index) => {
+                // The sender of a delayed request has timed out, so it gets no response.
+                let message = self.delayed.remove(index);
+                self.receive(message);
+            }
+            Step::Lag(id) => self.node_mut(id).backlog = Some(Vec::new()),
+            Step::Metadata(id, count) => {
+                let node = self.node_mut(id);
+                let image = node.backlog.as_mut().unwrap().drain(..count).next_back();
+                node.apply(&image.unwrap());
+            }
+            Step::CatchUp(id) => {
+                let node = self.node_mut(id);
+                let image = node.backlog.take().unwrap().pop();
+                node.apply(&image.unwrap());
+            }
+            Step::Elapse(id) => self.node_mut(id).elapse(),
+            Step::Tick(id) => self.node_mut(id).tick(),
+            Step::Stop(id, exit) => {
+                self.node_mut(id).stop(exit);
+                self.delayed.retain(|message| match message {
+                    Message::FetchResponse(FetchRequest { from: to, .. }, _)
+                    | Message::AlterResponse(to, ..) => to.0 != id,
+                    Message::FetchRequest(_) | Message::AlterRequest(..) => true,
+                });
+            }
+            Step::Start(id) => {
+                let records = requests::register(&self.image, self.node(id));
+                let node = self.node_mut(id);
+                let epoch = node.broker_epoch.0 + 1;
+                (node.exit, node.broker_epoch) = (None, BrokerEpoch(epoch));
+                self.commit(epoch, &records);
+            }
+            Step::StaticMinIsr(id, value) => self.node_mut(id).static_min_isr = value,
+            Step::Controller(request) => self.commit(0, &request.decide(self)),
+        }
+    }
+
+    /// Commits one metadata entry. Its `index` matters only as the epoch of a registration. Counting
+    /// those per broker lets different orders of the same steps reach the same state.
+    fn commit(&mut self, index: i64, records: &[Record]) {
+        if records.is_empty() {
+            return;
+        }
         for record in records {
-            self.image.apply(self.index, record).unwrap();
+            self.image.apply(index, record).unwrap();
+        }
+        for node in self.nodes.iter_mut().filter(|node| node.is_up()) {
+            match &mut node.backlog {
+                Some(images) => images.push(self.image.clone()),
+                None => node.apply(&self.image),
+            }
         }
     }
 
-    fn state(&self) -> ClusterState<'_> {
-        ClusterState { image: &self.image, defaults: &self.defaults, most_replicas: usize::MAX }
-    }
-
-    fn node(&mut self, id: NodeId) -> &mut Node {
-        &mut self.nodes[usize::try_from(id.0).unwrap()]
-    }
-
-    fn brokers(&self) -> BTreeMap<NodeId, BrokerState> {
-        self.image.brokers().map(|broker| (broker.id, BrokerState::from(broker))).collect()
-    }
-
-    pub(crate) fn is_up(&mut self, id: NodeId) -> bool {
-        self.node(id).up
-    }
-
-    fn register(&mut self, id: NodeId) {
-        self.registrations += 1;
-        let requested = BrokerRegistration {
-            id,
-            incarnation: Uuid::from_u128(self.registrations),
-            listeners: Vec::new(),
-            log_dirs: Vec::new(),
-            rack: None,
+    fn send(&mut self, request: Message, delivery: Delivery) {
+        let delayed = match delivery {
+            Delivery::Now => self.receive(request).and_then(|response| self.receive(response)),
+            Delivery::LateRequest => Some(request),
+            Delivery::LateResponse => self.receive(request),
         };
-        let records = registration::register(
-            self.state(),
-            &Sessions::default(),
-            requested,
-            BrokerEpoch::BYPASS,
-            self.now,
-        );
-        self.commit(&records.unwrap());
-        let broker_epoch = BrokerEpoch(self.index);
-        self.node(id).broker_epoch = broker_epoch;
+        self.delayed.extend(delayed);
     }
 
-    pub(crate) fn unfence(&mut self, id: NodeId) {
-        let records = fencing::unfence(self.state(), id);
-        self.commit(&records);
-    }
-
-    fn settle(&mut self, id: NodeId, effects: Effects) {
-        if let Some(proposal) = effects.propose {
-            self.node(id).proposal = Some(proposal);
-        }
-    }
-
-    /// Delivers the latest metadata to node `id`.
-    pub(crate) fn metadata(&mut self, id: NodeId) {
-        let state = self.image.partition(partition()).unwrap().clone();
-        let (brokers, now) = (self.brokers(), self.now);
-        let node = self.node(id);
-        if !node.up {
-            return;
-        }
-        let assignment = Assignment::from(&state);
-        let mut effects = Effects::default();
-        match &mut node.role {
-            Role::Leader(leader) if leader.leader_epoch() == state.leader_epoch => {
-                effects = leader.assigned(assignment, now, &brokers);
-                let more = leader.brokers_changed(now, &brokers);
-                effects.propose = effects.propose.or(more.propose);
+    /// Delivers a message and returns its response.
+    fn receive(&mut self, message: Message) -> Option<Message> {
+        match message {
+            Message::FetchRequest(request) => {
+                let response = self.node_mut(request.to.0).serve_fetch(request)?;
+                Some(Message::FetchResponse(request, response))
             }
-            _ if state.leader == Some(id) => {
-                let log_end = end(node);
-                node.epochs.assign(state.leader_epoch, log_end);
-                let settings = Settings { lag_max_ms: LAG_MAX_MS, min_insync_replicas: 1 };
-                let hw = node.high_watermark;
-                let mut leader =
-                    Box::new(Leader::elected(id, assignment, settings, log_end, hw, now));
-                effects = leader.appended(log_end, now, &brokers);
-                node.role = Role::Leader(leader);
-                node.proposal = None;
-                self.elections += 1;
+            Message::AlterRequest(from, epoch, proposal) => {
+                let (records, response) = requests::alter_isr(&self.image, from, epoch, &proposal);
+                self.commit(0, &records);
+                Some(Message::AlterResponse(from, proposal, response))
             }
-            _ => {
-                let is_new = !matches!(&node.role, Role::Follower { epoch, .. } if *epoch == state.leader_epoch);
-                node.role = Role::Follower { leader: state.leader, epoch: state.leader_epoch };
-                node.proposal = None;
-                if is_new {
-                    let cut = on_becoming_follower(&node.epochs, end(node), node.high_watermark);
-                    self.cut(id, cut);
-                }
+            Message::FetchResponse(request, response) => {
+                self.node_mut(request.from.0).on_fetch_response(request, response);
+                None
+            }
+            Message::AlterResponse(to, proposal, response) => {
+                self.node_mut(to.0).on_alter_response(&proposal, response);
+                None
             }
         }
-        self.settle(id, effects);
-    }
-
-    fn cut(&mut self, id: NodeId, truncation: Truncation) {
-        let node = self.node(id);
-        let Truncation::To { offset, .. } = truncation else { return };
-        let cuts = offset < end(node);
-        if cuts {
-            node.log.truncate(at(offset));
-        }
-        node.epochs.truncate_from_end(offset);
-        node.high_watermark = node.high_watermark.min(end(node));
-        self.cuts += usize::from(cuts);
-    }
-
-    pub(crate) fn append(&mut self, id: NodeId) {
-        let (brokers, now) = (self.brokers(), self.now);
-        self.next_value += 1;
-        let value = self.next_value;
-        let node = self.node(id);
-        let Role::Leader(leader) = &mut node.role else { return };
-        if !node.up || leader.refuse_acks_all().is_some() {
-            return;
-        }
-        let (epoch, offset) =
-            (leader.leader_epoch(), Offset(i64::try_from(node.log.len()).unwrap()));
-        node.log.push((epoch, value));
-        let effects = leader.appended(offset + 1, now, &brokers);
-        self.waiting.push((id, epoch, offset, value));
-        self.settle(id, effects);
-    }
-
-    /// Sends a fetch to the follower's leader. `delivery` controls delivery of the response.
-    pub(crate) fn fetch(&mut self, id: NodeId, delivery: Delivery) {
-        let (brokers, now) = (self.brokers(), self.now);
-        let node = self.node(id);
-        let Role::Follower { leader: Some(source), epoch } = node.role else { return };
-        let (offset, broker_epoch) = (end(node), node.broker_epoch);
-        let last = node.epochs.latest().map(|latest| latest.epoch);
-        let up = node.up;
-        let from = self.node(source);
-        let log_end = end(from);
-        let Role::Leader(leader) = &mut from.role else { return };
-        if !up || !from.up || leader.leader_epoch() != epoch {
-            return;
-        }
-        let parted = last.and_then(|last| diverging(&from.epochs, log_end, last, offset));
-        if parted.is_none() && offset > log_end {
-            // The fetch offset is out of range and there is no common epoch, so the follower
-            // truncates to the leader's log end.
-            let cut = Truncation::To { offset: log_end, settled: true };
-            return self.cut(id, cut);
-        }
-        let mut effects = Effects::default();
-        if parted.is_none() {
-            let fetch =
-                FollowerFetch { from: id, broker_epoch, offset, now, log_start: Offset::ZERO };
-            match leader.fetched(fetch, &brokers) {
-                Ok(done) => effects = done,
-                Err(_) => return,
-            }
-        }
-        let response = Reply {
-            after: last,
-            entries: if parted.is_some() { Vec::new() } else { from.log[at(offset)..].to_vec() },
-            high_watermark: leader.high_watermark(),
-            diverging: parted,
-        };
-        self.settle(source, effects);
-        match delivery {
-            Delivery::Lost => {}
-            Delivery::Now => self.take(id, source, epoch, offset, &response),
-            Delivery::Late => {
-                self.late.push(Late::Fetch { to: id, from: source, epoch, offset, response });
-            }
-        }
-    }
-
-    fn take(
-        &mut self,
-        id: NodeId,
-        source: NodeId,
-        epoch: LeaderEpoch,
-        offset: Offset,
-        response: &Reply,
-    ) {
-        let node = self.node(id);
-        let follows = matches!(node.role, Role::Follower { leader, epoch: own } if leader == Some(source) && own == epoch);
-        // The log must be unchanged since the request, which the end offset alone does not prove.
-        let same = node.epochs.latest().map(|latest| latest.epoch) == response.after;
-        if !node.up || !follows || !same || end(node) != offset {
-            return;
-        }
-        if let Some(parted) = response.diverging {
-            let cut = on_diverging(&node.epochs, end(node), node.high_watermark, parted);
-            return self.cut(id, cut);
-        }
-        for (number, entry) in response.entries.iter().enumerate() {
-            node.epochs.assign(entry.0, offset + i64::try_from(number).unwrap());
-            node.log.push(*entry);
-        }
-        let taken = follower_high_watermark(
-            node.high_watermark,
-            response.high_watermark,
-            Offset::ZERO,
-            end(node),
-        );
-        node.high_watermark = taken.value;
-    }
-
-    /// Sends the leader's proposal to the controller. `delivery` controls delivery of the response.
-    pub(crate) fn alter(&mut self, id: NodeId, delivery: Delivery) {
-        let node = self.node(id);
-        let Some(proposal) = node.proposal.clone().filter(|_| node.up) else { return };
-        let broker_epoch = node.broker_epoch;
-        // A retry discards the previous request's response (R16: one request in flight).
-        self.late.retain(|late| !matches!(late, Late::Alter { to, .. } if *to == id));
-        let requested = [IsrChangeRequest {
-            id: partition(),
-            leader_epoch: proposal.leader_epoch,
-            partition_epoch: proposal.partition_epoch,
-            isr: proposal.isr.clone(),
-            recovery: proposal.recovery,
-        }];
-        let Ok((records, mut outcomes)) = alter(self.state(), id, broker_epoch, &requested, 3)
-        else {
-            return;
-        };
-        let before = self.image.partition(partition()).unwrap().isr.len();
-        self.commit(&records);
-        let after = self.image.partition(partition()).unwrap().isr.len();
-        self.expansions += usize::from(after > before);
-        let response = match outcomes.remove(0).1 {
-            Ok(state) => Ok(AlterPartitionOk {
-                leader_epoch: state.leader_epoch,
-                partition_epoch: state.partition_epoch,
-                isr: state.isr,
-                recovery: state.recovery,
-            }),
-            Err(error) if error.code() == 107 => Err(AlterPartitionError::IneligibleReplica),
-            Err(error) if error.code() == 95 => Err(AlterPartitionError::InvalidUpdateVersion),
-            Err(_) => Err(AlterPartitionError::FencedLeaderEpoch),
-        };
-        match delivery {
-            Delivery::Lost => {}
-            Delivery::Now => self.on_response(id, &proposal, response),
-            Delivery::Late => self.late.push(Late::Alter { to: id, proposal, response }),
-        }
-    }
-
-    fn on_response(
-        &mut self,
-        id: NodeId,
-        proposal: &IsrProposal,
-        response: Result<AlterPartitionOk, AlterPartitionError>,
-    ) {
-        let (brokers, now) = (self.brokers(), self.now);
-        let node = self.node(id);
-        let Role::Leader(leader) = &mut node.role else { return };
-        if !node.up {
-            return;
-        }
-        let effects = leader.on_response(proposal, response, now, &brokers);
-        if node.proposal.as_ref() == Some(proposal) && !effects.retry {
-            node.proposal = None;
-        }
-        self.settle(id, effects);
-    }
-
-    pub(crate) fn deliver(&mut self, which: usize) {
-        if self.late.is_empty() {
-            return;
-        }
-        let which = which % self.late.len();
-        match self.late.swap_remove(which) {
-            Late::Fetch { to, from, epoch, offset, response } => {
-                self.take(to, from, epoch, offset, &response);
-            }
-            Late::Alter { to, proposal, response } => self.on_response(to, &proposal, response),
-        }
-    }
-
-    pub(crate) fn tick(&mut self, id: NodeId) {
-        let (brokers, now) = (self.brokers(), self.now);
-        let node = self.node(id);
-        let Role::Leader(leader) = &mut node.role else { return };
-        let effects = leader.tick(now, &brokers);
-        self.settle(id, effects);
-    }
-
-    /// Crashes a node. Its log survives, and its high watermark reverts to a stale checkpoint.
-    pub(crate) fn kill(&mut self, id: NodeId) {
-        let node = self.node(id);
-        node.up = false;
-        node.high_watermark = Offset(node.high_watermark.0 / 2);
-        node.role = Role::Follower { leader: None, epoch: LeaderEpoch::UNDEFINED };
-        node.proposal = None;
-    }
-
-    pub(crate) fn fence(&mut self, id: NodeId) {
-        let records = fencing::fence(self.state(), id);
-        self.commit(&records);
-    }
-
-    pub(crate) fn restart(&mut self, id: NodeId) {
-        if self.node(id).up {
-            return;
-        }
-        self.register(id);
-        self.node(id).up = true;
-        self.unfence(id);
-        self.metadata(id);
-    }
-
-    /// Asserts the safety invariants.
-    pub(crate) fn check(&mut self) {
-        let mut acked = Vec::new();
-        for node in &mut self.nodes {
-            if let Role::Leader(leader) = &node.role {
-                node.high_watermark = leader.high_watermark();
-                assert!(node.high_watermark <= Offset(i64::try_from(node.log.len()).unwrap()));
-                let top = self.tops.entry((node.id, leader.leader_epoch())).or_default();
-                assert!(
-                    node.high_watermark >= *top,
-                    "R18: the high watermark of {} decreased",
-                    node.id
-                );
-                *top = node.high_watermark;
-                for (id, epoch, offset, value) in &self.waiting {
-                    let is_here = *id == node.id && *epoch == leader.leader_epoch();
-                    if is_here && leader.acked(*offset + 1) == Acked::Yes {
-                        acked.push((*offset, *value));
-                    }
-                }
-            }
-            // Records below the high watermark must never change, since a consumer may have read
-            // them.
-            for (offset, entry) in node.log.iter().take(at(node.high_watermark)).enumerate() {
-                let offset = Offset(i64::try_from(offset).unwrap());
-                let known = self.seen.entry(offset).or_insert(*entry);
-                assert_eq!(known, entry, "offset {offset} changed on {}", node.id);
-            }
-        }
-        self.acked.extend(acked);
-        let state = self.image.partition(partition()).unwrap();
-        for id in &state.isr {
-            let node = &self.nodes[usize::try_from(id.0).unwrap()];
-            for (offset, value) in &self.acked {
-                let held = node.log.get(at(*offset)).map(|(_, value)| *value);
-                assert_eq!(held, Some(*value), "{id} is in the ISR and lacks offset {offset}");
-            }
-        }
-    }
-
-    /// Heals all faults and asserts that the logs converge and the ISR becomes full.
-    pub(crate) fn heal(&mut self) {
-        self.late.clear();
-        for round in 0..40 {
-            self.now = self.now + LAG_MAX_MS;
-            for id in (0..NODES).map(NodeId) {
-                self.restart(id);
-                self.unfence(id);
-                self.metadata(id);
-            }
-            for id in (0..NODES).map(NodeId) {
-                self.fetch(id, Delivery::Now);
-                self.alter(id, Delivery::Now);
-                self.check();
-            }
-            let state = self.image.partition(partition()).unwrap();
-            let whole = state.isr.len() == usize::try_from(NODES).unwrap();
-            let same = self.nodes.windows(2).all(|pair| pair[0].log == pair[1].log);
-            if whole && same && round > 3 {
-                return;
-            }
-        }
-        panic!("the cluster did not recover: {:?}", self.image.partition(partition()));
     }
 }
 
-/// Formats the state as in `epoch 2 leader 0 isr 0,1; 0: end 5 hw 4; 2: down, end 3 hw 1`.
+/// Formats the state as in `epoch 2 leader 0 isr [0] elr [2]; 0: end 5 hw 4; 2: down, end 3 hw 1`.
 impl fmt::Display for Cluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = self.image.partition(partition()).unwrap();
-        let isr: Vec<String> = state.isr.iter().map(ToString::to_string).collect();
+        let state = self.partition();
+        let [isr, elr] =
+            [&state.isr, &state.elr].map(|ids| ids.iter().map(|id| id.0).collect::<Vec<_>>());
         let leader = state.leader.map_or("none".to_owned(), |leader| leader.to_string());
-        write!(f, "epoch {} leader {leader} isr {}", state.leader_epoch, isr.join(","))?;
+        write!(f, "epoch {} leader {leader} isr {isr:?} elr {elr:?}", state.leader_epoch)?;
         for node in &self.nodes {
-            let down = if node.up { "" } else { "down, " };
-            write!(f, "; {}: {down}end {} hw {}", node.id, end(node), node.high_watermark)?;
+            let down = if node.is_up() { "" } else { "down, " };
+            write!(f, "; {}: {down}end {} hw {}", node.id, node.log_end(), node.high_watermark)?;
         }
         Ok(())
     }

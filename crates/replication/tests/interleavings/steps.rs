@@ -1,194 +1,180 @@
-//! Simulation steps, their random generator and their replayable text format.
+//! The model's steps, and the kinds by which a search limits them.
 
-use std::error::Error;
 use std::fmt;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::LazyLock;
 
-use goldenscript::{Command, Context, Runner};
-use proptest::prelude::*;
 use replication::types::NodeId;
 
 use crate::cluster::{Cluster, NODES};
+use crate::requests::{Level, Request};
 
-/// Delivery of a response.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// A late message waits for [`Step::Deliver`], and is lost without it.
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Delivery {
     Now,
-    Late,
-    Lost,
+    LateRequest,
+    LateResponse,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// How a broker's process ends.
+#[derive(Clone, Copy, Debug, PartialEq, Hash)]
+pub(crate) enum Exit {
+    Clean,
+    Killed,
+    /// A power loss that removes the last record.
+    LostRecord,
+    LostDisk,
+}
+
+impl Exit {
+    pub(crate) fn loses_data(self) -> bool {
+        matches!(self, Self::LostRecord | Self::LostDisk)
+    }
+}
+
+/// A transition of the model. An `i32` is the ID of the broker that acts.
+#[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Step {
     Append(i32),
     Fetch(i32, Delivery),
+    /// Sends or resends the leader's AlterPartition request.
     Alter(i32, Delivery),
+    /// Delivers the delayed message with this index.
     Deliver(usize),
-    Metadata(i32),
+    /// Holds back the broker's metadata until `CatchUp`.
+    Lag(i32),
+    /// Applies this many of the held metadata entries, as one image.
+    Metadata(i32, usize),
+    CatchUp(i32),
+    /// Lets `replica.lag.time.max.ms` pass on a leader.
+    Elapse(i32),
+    /// Checks for lagging followers.
     Tick(i32),
-    Fence(i32),
-    Unfence(i32),
-    Kill(i32),
-    Restart(i32),
-    Time(u64),
+    Stop(i32, Exit),
+    /// Starts and registers a broker, or registers one again that was unregistered.
+    Start(i32),
+    /// Edits the config file of a stopped broker.
+    StaticMinIsr(i32, i16),
+    Controller(Request),
 }
 
-pub(crate) fn step() -> impl Strategy<Value = Step> {
-    let node = || 0..NODES;
-    let delivery = || prop_oneof![4 => Just(Delivery::Now), 1 => Just(Delivery::Late), 1 => Just(Delivery::Lost)];
-    prop_oneof![
-        6 => node().prop_map(Step::Append),
-        12 => (node(), delivery()).prop_map(|(id, delivery)| Step::Fetch(id, delivery)),
-        6 => (node(), delivery()).prop_map(|(id, delivery)| Step::Alter(id, delivery)),
-        3 => any::<usize>().prop_map(Step::Deliver),
-        6 => node().prop_map(Step::Metadata),
-        3 => node().prop_map(Step::Tick),
-        1 => node().prop_map(Step::Fence),
-        2 => node().prop_map(Step::Unfence),
-        1 => node().prop_map(Step::Kill),
-        2 => node().prop_map(Step::Restart),
-        3 => (1..30_u64).prop_map(Step::Time),
-    ]
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) enum Kind {
+    /// What the cluster does by itself. No search limits it.
+    Progress,
+    Write,
+    LateFetch,
+    LateAlter,
+    LateMetadata,
+    Timeout,
+    Fencing,
+    CleanStop,
+    Kill,
+    DataLoss,
+    Unregistration,
+    TopicMinIsr,
+    BrokerMinIsr,
+    Reassignment,
+    Election,
+    OtherRequest,
 }
+
+const ASSIGNMENTS: [&[i32]; 8] =
+    [&[0], &[1], &[2], &[0, 1], &[0, 2], &[2, 1], &[0, 1, 2], &[2, 1, 0]];
+
+pub(crate) static STEPS: LazyLock<Vec<Step>> = LazyLock::new(|| {
+    let mut steps: Vec<Step> = (0..3).map(Step::Deliver).collect();
+    let mut requests = vec![
+        Request::CancelReassignment,
+        Request::ElectPreferred,
+        Request::PreferredSweep,
+        Request::AllowUnclean,
+        Request::ElectUnclean,
+        Request::UncleanSweep,
+        Request::ControllerFailover,
+        Request::CreateTopic,
+        Request::DeleteTopic,
+        Request::CreatePartitions,
+        Request::AllocateProducerIds,
+    ];
+    requests.extend(ASSIGNMENTS.map(Request::Reassign));
+    for level in [Level::Topic, Level::AllBrokers].into_iter().chain(NODES.map(Level::Broker)) {
+        requests.extend((1..=3).map(|value| Request::SetMinIsr(level, value)));
+        requests.push(Request::ResetConfigs(level));
+    }
+    for id in NODES {
+        let plain = [Step::Append, Step::Lag, Step::CatchUp, Step::Elapse, Step::Tick, Step::Start];
+        steps.extend(plain.map(|step| step(id)));
+        for delivery in [Delivery::Now, Delivery::LateRequest, Delivery::LateResponse] {
+            steps.extend([Step::Fetch(id, delivery), Step::Alter(id, delivery)]);
+        }
+        let exits = [Exit::Clean, Exit::Killed, Exit::LostRecord, Exit::LostDisk];
+        steps.extend(exits.map(|exit| Step::Stop(id, exit)));
+        steps.extend((1..=3).map(|count| Step::Metadata(id, count)));
+        steps.extend((1..=3).map(|value| Step::StaticMinIsr(id, value)));
+        let of_broker =
+            [Request::Heartbeat, Request::Shutdown, Request::Fence, Request::Unregister];
+        requests.extend(of_broker.map(|request| request(id)));
+    }
+    steps.extend(requests.into_iter().map(Step::Controller));
+    steps
+});
 
 impl Step {
-    /// Applies the step and checks the invariants.
-    pub(crate) fn play(self, cluster: &mut Cluster) {
+    pub(crate) fn kind(self, cluster: &Cluster) -> Kind {
+        let is_leaving =
+            |id| cluster.image.broker(NodeId(id)).is_some_and(|it| it.in_controlled_shutdown);
         match self {
-            Self::Append(id) => cluster.append(NodeId(id)),
-            Self::Fetch(id, delivery) => cluster.fetch(NodeId(id), delivery),
-            Self::Alter(id, delivery) => cluster.alter(NodeId(id), delivery),
-            Self::Deliver(which) => cluster.deliver(which),
-            Self::Metadata(id) => cluster.metadata(NodeId(id)),
-            Self::Tick(id) => cluster.tick(NodeId(id)),
-            Self::Fence(id) => cluster.fence(NodeId(id)),
-            Self::Unfence(id) if cluster.is_up(NodeId(id)) => cluster.unfence(NodeId(id)),
-            Self::Unfence(_) => {}
-            Self::Kill(id) => cluster.kill(NodeId(id)),
-            Self::Restart(id) => cluster.restart(NodeId(id)),
-            Self::Time(ms) => cluster.now = cluster.now + ms,
+            Self::Fetch(_, Delivery::Now)
+            | Self::Alter(_, Delivery::Now)
+            | Self::Deliver(_)
+            | Self::Metadata(..)
+            | Self::CatchUp(_)
+            | Self::Tick(_)
+            | Self::Start(_) => Kind::Progress,
+            Self::Append(_) => Kind::Write,
+            Self::Fetch(..) => Kind::LateFetch,
+            Self::Alter(..) => Kind::LateAlter,
+            Self::Lag(_) => Kind::LateMetadata,
+            Self::Elapse(_) => Kind::Timeout,
+            Self::Stop(id, Exit::Clean) if is_leaving(id) => Kind::Progress,
+            Self::Stop(_, Exit::Clean) => Kind::CleanStop,
+            Self::Stop(_, Exit::Killed) => Kind::Kill,
+            Self::Stop(_, Exit::LostRecord | Exit::LostDisk) => Kind::DataLoss,
+            Self::StaticMinIsr(..) => Kind::BrokerMinIsr,
+            Self::Controller(request) => match request {
+                Request::Fence(id) if cluster.node(id).is_up() => Kind::Fencing,
+                Request::Fence(_) | Request::Heartbeat(_) => Kind::Progress,
+                Request::Shutdown(_) => Kind::CleanStop,
+                Request::Unregister(_) => Kind::Unregistration,
+                Request::SetMinIsr(Level::Topic, _) | Request::ResetConfigs(Level::Topic) => {
+                    Kind::TopicMinIsr
+                }
+                Request::SetMinIsr(..) | Request::ResetConfigs(_) => Kind::BrokerMinIsr,
+                Request::Reassign(_) | Request::CancelReassignment => Kind::Reassignment,
+                Request::ElectPreferred
+                | Request::PreferredSweep
+                | Request::AllowUnclean
+                | Request::ElectUnclean
+                | Request::UncleanSweep => Kind::Election,
+                Request::ControllerFailover
+                | Request::CreateTopic
+                | Request::DeleteTopic
+                | Request::CreatePartitions
+                | Request::AllocateProducerIds => Kind::OtherRequest,
+            },
         }
-        cluster.check();
     }
 }
 
-impl fmt::Display for Delivery {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Now => "now",
-            Self::Late => "late",
-            Self::Lost => "lost",
-        })
-    }
-}
-
+/// Formats the step as a line of a script, such as `Fetch 1 Now`.
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Append(id) => write!(f, "append {id}"),
-            Self::Fetch(id, delivery) => write!(f, "fetch {id} {delivery}"),
-            Self::Alter(id, delivery) => write!(f, "alter {id} {delivery}"),
-            Self::Deliver(which) => write!(f, "deliver {which}"),
-            Self::Metadata(id) => write!(f, "metadata {id}"),
-            Self::Tick(id) => write!(f, "tick {id}"),
-            Self::Fence(id) => write!(f, "fence {id}"),
-            Self::Unfence(id) => write!(f, "unfence {id}"),
-            Self::Kill(id) => write!(f, "kill {id}"),
-            Self::Restart(id) => write!(f, "restart {id}"),
-            Self::Time(ms) => write!(f, "time {ms}"),
-        }
-    }
-}
-
-impl TryFrom<&Command> for Step {
-    type Error = Box<dyn Error>;
-
-    fn try_from(command: &Command) -> Result<Self, Box<dyn Error>> {
-        let mut arguments = command.consume_args();
-        let first = arguments.next_pos().ok_or("expected a number")?;
-        let delivery = match arguments.next_pos() {
-            None | Some("now") => Delivery::Now,
-            Some("late") => Delivery::Late,
-            Some("lost") => Delivery::Lost,
-            Some(other) => return Err(format!("expected now, late or lost, got `{other}`").into()),
+        let text = match self {
+            Self::Controller(request) => format!("{request:?}"),
+            _ => format!("{self:?}"),
         };
-        arguments.reject_next()?;
-        let id = || first.parse::<i32>();
-        Ok(match command.name.as_str() {
-            "append" => Self::Append(id()?),
-            "fetch" => Self::Fetch(id()?, delivery),
-            "alter" => Self::Alter(id()?, delivery),
-            "deliver" => Self::Deliver(first.parse()?),
-            "metadata" => Self::Metadata(id()?),
-            "tick" => Self::Tick(id()?),
-            "fence" => Self::Fence(id()?),
-            "unfence" => Self::Unfence(id()?),
-            "kill" => Self::Kill(id()?),
-            "restart" => Self::Restart(id()?),
-            "time" => Self::Time(first.parse()?),
-            other => return Err(format!("unknown step `{other}`").into()),
-        })
-    }
-}
-
-/// Replays saved steps and prints the state after each. Reports the first invariant violation and
-/// stops.
-pub(crate) struct Trace {
-    cluster: Cluster,
-    /// The violation that ended the run.
-    pub(crate) broken: Option<String>,
-}
-
-impl Trace {
-    pub(crate) fn new() -> Self {
-        Self { cluster: Cluster::new(), broken: None }
-    }
-
-    fn guarded(&mut self, action: impl FnOnce(&mut Cluster)) {
-        if self.broken.is_some() {
-            return;
-        }
-        let cluster = &mut self.cluster;
-        if let Err(panic) = catch_unwind(AssertUnwindSafe(|| action(cluster))) {
-            self.broken = Some(words_of(&*panic));
-        }
-    }
-}
-
-/// Extracts a panic's message.
-pub(crate) fn words_of(panic: &(dyn std::any::Any + Send)) -> String {
-    let text = panic.downcast_ref::<String>().map(String::as_str);
-    text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or("a panic").to_owned()
-}
-
-impl Runner for Trace {
-    type Command = Step;
-
-    fn run(&mut self, step: &Step, _: &Context) -> Result<String, Box<dyn Error>> {
-        if self.broken.is_some() {
-            return Ok(String::new());
-        }
-        self.guarded(|cluster| step.play(cluster));
-        Ok(self
-            .broken
-            .as_ref()
-            .map_or_else(|| self.cluster.to_string(), |reason| format!("BROKEN: {reason}")))
-    }
-
-    fn end_script(&mut self) -> Result<(), Box<dyn Error>> {
-        self.guarded(Cluster::heal);
-        Ok(())
-    }
-}
-
-/// Formats the steps and resulting states as a replayable script.
-pub(crate) fn format_script(steps: &[Step]) -> String {
-    let lines: Vec<String> = steps.iter().map(|step| format!("{step}\n---\n")).collect();
-    let mut trace = Trace::new();
-    let text =
-        goldenscript::generate(&mut trace, &lines.join("\n")).unwrap_or_else(|e| e.to_string());
-    match trace.broken {
-        Some(reason) => format!("{text}\n{reason}"),
-        None => text,
+        let words = text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty());
+        f.write_str(&words.collect::<Vec<_>>().join(" "))
     }
 }

@@ -1,0 +1,192 @@
+//! Breadth-first search of every state within a bound, with stateright.
+//!
+//! The search has no depth limit. It ends because only steps of `Kind::Progress` are unlimited, and
+//! those lead to a state that none of them changes.
+#![allow(clippy::print_stdout, reason = "the state counts are a result")]
+
+use replication::seeded::Bug;
+use stateright::{Checker, Model, Property};
+
+use crate::bounds::{self, Bound, MAX_BUDGETS};
+use crate::cluster::{Cluster, Setup};
+use crate::invariants::Violation;
+use crate::steps::{Kind, STEPS, Step};
+use crate::trace::{Trace, format_script};
+
+const SAFETY: &str = "safety";
+
+#[derive(Clone, Copy)]
+struct Search {
+    bound: Bound,
+    assumes_failure_bound: bool,
+    #[cfg_attr(not(feature = "seeded-bugs"), expect(dead_code, reason = "this build has no bugs"))]
+    bug: Option<Bug>,
+}
+
+/// The steps taken from each budget of the bound.
+type Spent = [u8; MAX_BUDGETS];
+
+impl Model for Search {
+    type State = (Cluster, Spent);
+    type Action = (Step, Spent);
+
+    fn init_states(&self) -> Vec<Self::State> {
+        #[cfg(feature = "seeded-bugs")]
+        let _on = self.bug.map(Bug::on_here);
+        vec![(Trace::of(self.bound.setup, self.bound.prefix).0, Spent::default())]
+    }
+
+    fn actions(&self, (cluster, spent): &Self::State, actions: &mut Vec<Self::Action>) {
+        let mut costs = [None; Kind::OtherRequest as usize + 1];
+        costs[Kind::Progress as usize] = Some(*spent);
+        for (index, (limit, kinds)) in self.bound.budgets.iter().enumerate() {
+            if spent[index] < *limit {
+                let mut spent = *spent;
+                spent[index] += 1;
+                for kind in *kinds {
+                    costs[*kind as usize].get_or_insert(spent);
+                }
+            }
+        }
+        for step in STEPS.iter() {
+            if let Some(spent) = costs[step.kind(cluster) as usize] {
+                actions.push((*step, spent));
+            }
+        }
+    }
+
+    fn next_state(&self, state: &Self::State, (step, spent): Self::Action) -> Option<Self::State> {
+        #[cfg(feature = "seeded-bugs")]
+        let _on = self.bug.map(Bug::on_here);
+        Some((state.0.after(step)?, spent))
+    }
+
+    fn within_boundary(&self, (cluster, _): &Self::State) -> bool {
+        let observer = &cluster.observer;
+        !(observer.has_elected_uncleanly
+            || (self.assumes_failure_bound && observer.exceeds_failure_bound))
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        vec![Property::always(SAFETY, |_, state: &Self::State| {
+            state.0.observer.violation.is_none()
+        })]
+    }
+}
+
+struct Outcome {
+    states: usize,
+    /// False if the search stopped at its limit.
+    is_complete: bool,
+    /// A violation, and a shortest trace that reaches it.
+    counterexample: Option<(Violation, Vec<Step>)>,
+}
+
+impl Search {
+    fn of(bound: Bound) -> Self {
+        Self { bound, assumes_failure_bound: true, bug: None }
+    }
+
+    /// Runs the search. It needs a limit because a livelock that bumps an epoch never repeats a state.
+    fn run(self, max_transitions: usize) -> Outcome {
+        let checker = self.checker().target_state_count(max_transitions).spawn_bfs().join();
+        let counterexample = checker.discovery(SAFETY).map(|path| {
+            let violation = path.last_state().0.observer.violation.unwrap();
+            let steps = path.into_actions().into_iter().map(|(step, _)| step);
+            (violation, self.bound.prefix.iter().copied().chain(steps).collect())
+        });
+        let is_complete = checker.state_count() < max_transitions;
+        Outcome { states: checker.unique_state_count(), is_complete, counterexample }
+    }
+}
+
+fn assert_safe(bounds: &[Bound], max_transitions: usize) {
+    for bound in bounds {
+        let outcome = Search::of(*bound).run(max_transitions);
+        println!("{}: {} states", bound.name, outcome.states);
+        if let Some((violation, steps)) = outcome.counterexample {
+            panic!("{}: {violation:?}\n\n{}", bound.name, format_script(bound.setup, &steps));
+        }
+        assert!(outcome.is_complete, "{}: over {max_transitions} transitions", bound.name);
+    }
+}
+
+#[test]
+fn invariants_hold_within_small_bounds() {
+    assert_safe(bounds::SMALL, 1_000_000);
+}
+
+/// Absent from debug builds, in which `--include-ignored` would take far too long.
+#[cfg_attr(not(debug_assertions), test, ignore = "takes minutes")]
+#[cfg_attr(debug_assertions, expect(dead_code, reason = "a test only with --release"))]
+fn invariants_hold_within_large_bounds() {
+    assert_safe(bounds::LARGE, 10_000_000);
+}
+
+/// Shows that the search can fail, and that it needs each condition of the failure bound.
+#[test]
+fn records_are_lost_beyond_the_failure_bound() {
+    for (min_isr, elr) in [(1, true), (2, false), (2, true)] {
+        let bound = Bound {
+            name: "one lost disk and one crash",
+            setup: Setup { replicas: &[0, 1], min_isr, elr },
+            prefix: &[Step::Append(0)],
+            budgets: &[(1, &[Kind::DataLoss]), (1, &[Kind::Kill])],
+        };
+        let outcome = Search { assumes_failure_bound: false, ..Search::of(bound) }.run(1_000_000);
+        assert!(outcome.counterexample.is_some(), "{:?}", bound.setup);
+    }
+}
+
+#[cfg(feature = "seeded-bugs")]
+const DETECTED_BUGS: &[&str] = &[
+    "added-partitions-overlap",
+    "broker-min-isr-ignored",
+    "elr-at-min-isr",
+    "elr-leader-outside-isr",
+    "elr-outlives-election",
+    "end-before-acknowledged",
+    "last-leader-forgotten",
+    "last-leader-not-replaced",
+    "lowered-min-isr-keeps-elr",
+    "min-isr-of-old-stays",
+    "moved-replica-stays-in-isr",
+    "preferred-out-of-sync",
+    "r1-no-recheck",
+    "r10-assume-success",
+    "r12-accept-older",
+    "r18-plain-assignment",
+    "r19-no-min-isr",
+    "r20-no-upper-clamp",
+    "r22-offset-without-epoch",
+    "r24-truncate-to-hw",
+    "r25-compare-lengths",
+    "r29-ignore-topic",
+    "r3-accept-mismatch",
+    "r30-empty-isr",
+    "r34-serve-to-log-end",
+    "r35-no-partition-epoch",
+    "r36-no-eligibility",
+    "r4-no-epoch-clause",
+    "r5-admit-by-lag",
+    "r9-maximal-is-isr",
+    "raised-min-isr-keeps-epoch",
+    "rejected-expansion-stays-valid",
+    "restart-keeps-isr",
+    "unheard-follower-has-all",
+    "unregistered-stays-in-elr",
+];
+
+#[cfg(feature = "seeded-bugs")]
+#[test]
+fn small_bounds_detect_seeded_bugs() {
+    for name in DETECTED_BUGS {
+        let bug = Some(Bug::named(name).unwrap());
+        let found = bounds::SMALL.iter().find_map(|bound| {
+            let outcome = Search { bug, ..Search::of(*bound) }.run(50_000);
+            Some((bound.name, outcome.states, outcome.counterexample?))
+        });
+        let (bound, states, (violation, steps)) = found.expect(name);
+        println!("{name}: {violation:?} in {} steps ({bound}, {states} states)", steps.len());
+    }
+}
