@@ -48,6 +48,14 @@ pub const CAUSES: &[(&str, &str)] = &[
         "An ELR member was elected after a reassignment had deleted its log.",
     ),
     (
+        "elr.raised-min-isr-unseen",
+        "A leader committed records without an ELR member before it saw a raised minimum ISR.",
+    ),
+    (
+        "isr.delayed-expansion",
+        "A delayed AlterPartition request added a lagging replica to the ISR.",
+    ),
+    (
         "elr.member-lacked-records",
         "An ELR member was elected without committed records, and no reassignment explains it.",
     ),

@@ -7,6 +7,7 @@ use history::{Effect, RetentionValue};
 use super::acks_one::unreplicated;
 use super::case::{Acks, Case};
 use super::client::early_ack;
+use super::delayed_metadata::{delayed_expansion, unseen_min_isr};
 use super::early_deletions::logged_deletion;
 use super::failover::Failover;
 use super::faults::{Fault, STOPPING, broker_id, reassignments};
@@ -30,6 +31,8 @@ const RULES: &[(Rule, Mechanism)] = &[
     (damaged_log, Mechanism::Truncated),
     (truncated_by_recovery, Mechanism::Truncated),
     (unreplicated, Mechanism::Uncommitted),
+    (unseen_min_isr, Mechanism::ElectedOutOfSync),
+    (delayed_expansion, Mechanism::ElectedOutOfSync),
     (elected_from_elr, Mechanism::ElectedOutOfSync),
     (elected_outside_isr, Mechanism::ElectedOutOfSync),
     (elected_from_isr, Mechanism::Truncated),

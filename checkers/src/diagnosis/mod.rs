@@ -28,6 +28,7 @@ mod broker_logs;
 mod case;
 pub mod causes;
 mod client;
+mod delayed_metadata;
 mod divergence;
 mod early_deletions;
 mod epochs;

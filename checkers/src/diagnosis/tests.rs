@@ -114,6 +114,27 @@ fn election_from_empty_isr_is_not_diagnosed_as_unclean() {
 }
 
 #[test]
+fn delayed_controller_message_explains_a_loss_only_with_its_trigger() {
+    let other = "isr.member-lacked-records";
+    for (action, api, from, min_isr, cause) in [
+        ("hold", "quorum", "n1", 2, "elr.raised-min-isr-unseen"),
+        ("hold", "quorum", "n1", 1, other),
+        ("hold", "quorum", "n2", 2, other),
+        ("detach", "AlterPartition", "n1", 1, "isr.delayed-expansion"),
+        ("hold", "AlterPartition", "n1", 1, other),
+    ] {
+        let rule = json!({
+            "action": action, "side": "requests", "api": api, "from": [from], "to": ["n3"],
+        });
+        let topic = json!({ "replicas": 2, "min_isr": min_isr, "unclean": false });
+        let mut fixture = start("all", false);
+        fixture.fault("intercept", from).with("rule", rule);
+        fixture.observe("promise", json!({ "topics": { "t": topic } }));
+        assert_eq!(fixture.commit(&[1, 2]).heal().fail_over().cause, cause, "{action} {api}");
+    }
+}
+
+#[test]
 fn unclean_election_needs_the_config_and_a_leader_outside_the_isr() {
     assert_eq!(start("all", true).commit(&[1]).fail_over().cause, "unclean-election");
     assert_eq!(start("all", false).commit(&[1]).fail_over().cause, "election.outside-isr");

@@ -101,6 +101,7 @@ pub mod internal {
     pub use crate::external::groups::list_groups;
     pub use crate::external::health::{check_health, intolerance};
     pub use crate::file_calls::kind_of as file_kind;
+    pub use crate::operations::unregister_broker;
     pub use crate::placeholders::{Part, Syntax};
     pub use crate::proc_stat::{cpu_time, pids_in_namespace_of};
     pub use crate::stalled_clients::{Stall, StalledClients};

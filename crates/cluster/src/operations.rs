@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use history::Key;
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use wire::{TopicPartition, WireError, requests, versions};
 
 use crate::node::{NodeName, NodeSpec};
@@ -118,6 +119,23 @@ pub async fn set_broker_config(
         let response =
             send(node, versions::INCREMENTAL_ALTER_CONFIGS, request, ATTEMPT_TIMEOUT).await?;
         Ok(response.responses.iter().map(|resource| resource.error_code).collect())
+    })
+    .await
+}
+
+/// Removes the registration of `broker`.
+///
+/// # Errors
+/// Fails on a non-retriable error or after `timeout`.
+pub async fn unregister_broker(
+    nodes: &[NodeSpec],
+    broker: NodeName,
+    timeout: Duration,
+) -> Result<(), NotDone> {
+    let id = BrokerId(i32::try_from(broker.id()).unwrap_or(i32::MAX));
+    let request = &UnregisterBrokerRequest::default().with_broker_id(id);
+    until_accepted(nodes, timeout, |node| async move {
+        Ok(vec![send(node, 0..=0, request, ATTEMPT_TIMEOUT).await?.error_code])
     })
     .await
 }

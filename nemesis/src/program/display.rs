@@ -119,6 +119,7 @@ impl Display for Action {
             Self::Configure(key, name, value) => write!(f, "configure {key} with {name}={value}"),
             Self::DeleteRecords(key, offset) => write!(f, "delete-records {key} before {offset}"),
             Self::Sync(nodes) => write!(f, "sync {}", list(nodes)),
+            Self::Unregister(nodes) => write!(f, "unregister {}", list(nodes)),
             Self::Boot(nodes) => write!(f, "boot {}", list(nodes)),
             Self::Await(condition, limit) => write!(f, "await {condition}{}", within(*limit)),
             Self::Expect(condition, limit) => write!(f, "expect {condition}{}", within(*limit)),

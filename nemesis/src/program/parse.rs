@@ -302,6 +302,7 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["delete-records", key, "before", offset] => {
             Action::DeleteRecords(key_of(key)?, offset_of(offset)?)
         }
+        ["unregister", rest @ ..] => Action::Unregister(nodes(rest)?),
         ["sync", rest @ ..] => Action::Sync(nodes(rest)?),
         ["boot", rest @ ..] => Action::Boot(nodes(rest)?),
         words => fault_or_heal(words).unwrap_or_else(|| Err(no_such_step(words)))?,
@@ -321,7 +322,7 @@ fn count_of(word: &str) -> Result<usize, String> {
 }
 
 /// Step keywords other than the fault and heal verbs.
-const VERBS: [&str; 31] = [
+const VERBS: [&str; 32] = [
     "track",
     "join",
     "end",
@@ -343,6 +344,7 @@ const VERBS: [&str; 31] = [
     "load",
     "writes",
     "boot",
+    "unregister",
     "sync",
     "reassign",
     "cancel",

@@ -264,6 +264,7 @@ const ADMIN: &[Row] = &[
         "deletes a topic that no client is using; recreates it with the scenario's configs. The \
          history names the new partitions `t.2-0` and so on",
     ),
+    (&["unregister F"], "unregisters these brokers, which must not be running"),
     (
         &["create user alice", "delete user alice"],
         "creates or deletes a SCRAM user. At the end, every broker must reflect the last change \

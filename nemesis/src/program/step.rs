@@ -269,6 +269,8 @@ pub enum Action {
     Sync(Vec<Selector>),
     /// Starts the nodes' processes without healing their other faults.
     Boot(Vec<Selector>),
+    /// Removes the registrations of these brokers.
+    Unregister(Vec<Selector>),
     /// Waits for a condition. A timeout is not an anomaly.
     Await(Condition, Duration),
     /// Asserts that the condition holds within the timeout.

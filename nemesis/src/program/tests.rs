@@ -154,6 +154,7 @@ fn actions(key: &Key, nodes: &[Selector], time: Duration, count: u8, flag: bool)
         Action::Elect(key()),
         Action::Configure(key(), "cleanup.policy".to_owned(), "compact,delete".to_owned()),
         Action::DeleteRecords(key(), offset),
+        Action::Unregister(nodes.to_vec()),
         Action::Sync(nodes.to_vec()),
         Action::Boot(nodes.to_vec()),
         Action::Expect(expectable.clone(), time),

@@ -241,6 +241,7 @@ impl Workload for Player<'_> {
             Action::ExpectRejected(it) => return self.expect_rejected(step, scope, it).await,
             Action::Delete(topic) => self.delete(topic).await?,
             Action::Create(topic) => self.create(topic).await?,
+            Action::Unregister(who) => self.unregister(scope.in_order(who).await?).await?,
             Action::User(name, exists) => self.set_user(name, *exists).await?,
             request => {
                 if let Action::Configure(key, name, value) = request {

@@ -403,7 +403,9 @@ fn references(action: &Action) -> References<'_> {
         )
         | Action::Send { key, .. } => References::key(key),
         Action::Reassign(key, who) => References::both(key, who),
-        Action::Let(_, who) | Action::Sync(who) | Action::Boot(who) => References::who(who),
+        Action::Let(_, who) | Action::Sync(who) | Action::Boot(who) | Action::Unregister(who) => {
+            References::who(who)
+        }
         Action::FaultStep(fault_step) => References {
             key: fault_step.key(),
             who: fault_step.who().flatten().cloned().collect(),

@@ -3,8 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cluster::internal::unregister_broker;
 use cluster::probe::{TopicSpec, create_topics_with, delete_topic};
-use cluster::{NotDone, Operation};
+use cluster::{NodeName, NotDone, Operation};
 use history::internal::fault::{FaultEvent, FaultTargets, FaultValue};
 use history::internal::{CleanupConfig, ObserverEvent};
 use history::wait::Response;
@@ -64,6 +65,18 @@ impl Player<'_> {
             self.recorder.record(ObserverEvent::Extra(deleted).into());
         }
         Ok(done)
+    }
+
+    pub(super) async fn unregister(&self, brokers: Vec<NodeName>) -> Result<(), StepError> {
+        for broker in brokers {
+            // A running Kafka broker never registers again, so the cluster could not recover.
+            if self.cluster.backend().status(broker).await.map_err(StepError::because)?.is_alive() {
+                return Err(StepError(format!("cannot unregister {broker}: stop it first")));
+            }
+            let result = unregister_broker(self.cluster.nodes(), broker, OPERATION_TIMEOUT).await;
+            result.map_err(|reason| StepError(format!("cannot unregister {broker}: {reason}")))?;
+        }
+        Ok(())
     }
 
     /// Records how a topic config change affects retention and the durability guarantee.
