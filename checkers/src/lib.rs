@@ -1,4 +1,50 @@
 //! Checks a history for anomalies and produces a verdict.
+//!
+//! A history lists what clients requested and received, which faults were injected, and what an
+//! observer sampled from the brokers. It contains no judgments. This crate reads nothing else, so a
+//! stored run can be checked again at any time.
+//!
+//! # The model (`model/`)
+//!
+//! Every sent value is unique within its partition, and acknowledgements and polls return offsets.
+//! No search over possible orders is needed, and three structures follow directly:
+//!
+//! - The *version order* (`order/`) gives the value at each offset, with its writer and readers.
+//! - The *fate* of a record (`survival/`) is read back, removed on purpose, lost or unverified.
+//! - The *timeline* (`timeline.rs`) lists each claim that an offset is committed, beside the high
+//!   watermarks, log ends and leader epochs that brokers reported (`replicas/`).
+//!
+//! An operation takes effect between its invocation and its completion. One that timed out may take
+//! effect at any later time, or never. Two observations are compared only if their order is certain.
+//!
+//! # The checks (`checks/`)
+//!
+//! Each directory tests one guarantee. The verdict starts with two of them:
+//!
+//! - **Durability.** An acknowledged record survives. The ledger counts the fate of each, and a
+//!   record is lost only if a read went past it or the leader's offsets exclude it.
+//! - **Visibility.** Consumers read only committed records, and those stay committed. Suppose that
+//!   a poll returns offset 21. If that leader then reports high watermark 21, or a member of its ISR
+//!   log end offset 21, the record was exposed too early, even if it is never lost.
+//!
+//! The others cover the order and content of records, replication, groups, transactions, the
+//! protocol and liveness. `coverage/` tests the run itself.
+//!
+//! # Permissions (`permissions/`)
+//!
+//! A correct cluster deletes expired records, and a replica without power loses unsynced ones. A
+//! check excuses such an event only with a permission, which has a cause, a scope, a start and an
+//! end. The verdict lists each permission on which it relies.
+//!
+//! # The verdict (`verdict/`)
+//!
+//! The result is invalid if the history proves an anomaly, and each example cites the events that
+//! prove it. It is valid only if every acknowledged record is accounted for and no check was
+//! inconclusive. Otherwise it is unknown.
+//!
+//! `diagnosis/` then groups the anomalies into incidents and names their causes. It never changes
+//! the verdict. `stats/` measures latency and availability, and `windows/` applies the same checks
+//! to a history that does not fit into memory.
 #![forbid(unsafe_code)]
 
 mod algorithms;
@@ -27,6 +73,7 @@ pub use verdict::class::Class;
 pub use verdict::event_times::times_of;
 pub use verdict::exhaustive::{MAX_OCCURRENCES, judge_exhaustively};
 pub use verdict::gaps::{Gap, GapOrigin};
+pub use verdict::guarantees::{Durability, Visibility, VisibilityEvidence};
 pub use verdict::ledger::{Ledger, TransactionLedger};
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity, Verdict};
 pub use windows::{CheckedWindow, Windowing, check_in_windows};
@@ -35,6 +82,7 @@ pub use windows::{CheckedWindow, Windowing, check_in_windows};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::checks::reader_of;
+    pub use crate::model::replicas::COORDINATOR_TOPICS;
     pub use crate::verdict::anomaly::definition_of;
 
     pub mod diagnosis {

@@ -3,6 +3,7 @@
 
 mod cleanup_configs;
 mod permissions;
+mod visibility;
 
 use checkers::Validity::{False, True, Unknown};
 use checkers::{Class, Validity, Verdict};

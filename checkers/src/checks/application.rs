@@ -192,7 +192,7 @@ fn check_evidence(fates: &Fates<'_>, ledger: &ApplicationLedger, findings: &mut 
         Some(reason) => findings.inconclusive(DELIVERY, Class::Safety, reason),
         None => match unexposed(seen) {
             Some(reason) => {
-                findings.inconclusive_due_to(GapOrigin::Test, DELIVERY, Class::Safety, reason)
+                findings.inconclusive_due_to(GapOrigin::Test, DELIVERY, Class::Safety, reason);
             }
             None => findings.passed(DELIVERY, Class::Safety),
         },

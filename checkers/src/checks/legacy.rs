@@ -130,7 +130,7 @@ fn log_workload(orders: &Orders<'_>, history: &History, findings: &mut Findings)
         let Some((anomaly, what)) = log_violation(value) else { continue };
         let subject = Subject::Partition(value.partition());
         if anomaly == WrongDeletion
-            && let Some(skew) = orders.permissions.at(Act::SkewTimers, subject, *time_ns)
+            && let Some(skew) = orders.permissions.find(Act::SkewTimers, subject, 0..=*time_ns)
         {
             findings.waive(skew, anomaly);
             continue;

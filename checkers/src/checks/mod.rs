@@ -32,6 +32,7 @@ pub use liveness::expectation::{Violation, violations};
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use protocol::conformance::asked_in;
 pub(crate) use transactions::outcomes::NAME as TXN_OUTCOMES;
+pub(crate) use visibility::NAME as VISIBILITY;
 
 use crate::algorithms::parallel::map_parallel;
 use crate::model::order::{Orders, PartitionOrder};
@@ -77,13 +78,12 @@ const CHECKERS: &[&Checker] = &[
     &application::CHECKER,
     &liveness::recovery::CHECKER,
     &replication::replica_state::CHECKER,
-    &visibility::committed_prefix::CHECKER,
-    &durability::final_ends::HIGH_WATERMARK,
+    &visibility::CHECKER,
     &durability::log_start::CHECKER,
     &durability::final_ends::LOG_START,
     &durability::final_ends::LOG_END,
     &replication::leader_epoch_caches::CHECKER,
-    &visibility::raw_fetch::CHECKER,
+    &protocol::raw_fetch::CHECKER,
     &visibility::served_batches::CHECKER,
     &protocol::fetch_sessions::CHECKER,
     &protocol::read_replicas::CHECKER,
@@ -93,11 +93,9 @@ const CHECKERS: &[&Checker] = &[
     &liveness::node_exits::CHECKER,
     &coverage::tiered_storage::CHECKER,
     &replication::isr_changes::CHECKER,
-    &visibility::early_high_watermark::CHECKER,
     &liveness::stuck_shutdown::CHECKER,
     &replication::isr_thrash::CHECKER,
     &groups::offset_commit::CHECKER,
-    &visibility::under_replicated::CHECKER,
     &replication::disks::CHECKER,
     &liveness::writable::CHECKER,
     &liveness::readable_offsets::CHECKER,
@@ -222,7 +220,10 @@ impl Suite<'_> {
         verdict.checks = std::mem::take(&mut all.checks);
         verdict.ledger = Some(std::mem::take(&mut all.ledger));
         verdict.permissions = std::mem::take(&mut all.waivers).into_report();
+        let evidence = all.visibility;
         verdict.anomalies = all.into_anomalies();
+        verdict.update_guarantees(evidence);
+        crate::compat::add_former_checkers(&mut verdict, history);
         verdict
     }
 }

@@ -10,10 +10,9 @@ use super::faults::Fault;
 use super::finding::{Basis, offset_range};
 use super::losses::Loss;
 use super::probes;
+use crate::model::replicas::COORDINATOR_TOPICS;
 
 const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
-/// Only coordinators write to these, and they wait for the whole ISR.
-const COORDINATOR_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
 
 /// The producer's `acks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

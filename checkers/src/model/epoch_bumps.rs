@@ -58,7 +58,8 @@ impl<'a> EpochBumps<'a> {
         let mut between = above.iter().take_while(|(offset, _)| *offset <= high);
         let (_, index) = between.find(|(offset, _)| self.may_cover(*offset, send))?;
         let scope = Scope::Partition(self.order.name().to_owned());
-        let permission = Permission::new(act, "a producer epoch bump", scope, Size::Pending);
+        let permission = Permission::draft(act, "a producer epoch bump", scope, Size::Pending)
+            .open("it covers only the sends that were pending at the bump");
         Some(Arc::new(Permission { evidence: Some(*index), ..permission }))
     }
 

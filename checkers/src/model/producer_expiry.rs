@@ -36,16 +36,15 @@ impl ExpiredRetries {
         let (mut values, mut offsets) = (BTreeSet::new(), BTreeSet::new());
         let mut last_sent_ns = FxHashMap::default();
         for (offset, value) in records {
-            let Some(send) = sends.get(&value).map(|op| history.op(*op)) else { continue };
-            let producer = producers.of(send).map(|event| event.value.producer);
-            let previous_ns = last_sent_ns.insert(producer, send.invoked_ns).unwrap_or(u64::MAX);
+            let Some(op) = sends.get(&value).map(|id| history.op(*id)) else { continue };
+            let producer = producers.of(op).map(|event| event.value.producer);
+            let previous_ns = last_sent_ns.insert(producer, op.invoked_ns).unwrap_or(u64::MAX);
             // A producer does not expire during a transaction.
-            if values.insert(value) || Some(send.function) == recorded_txn(history) {
+            if values.insert(value) || Some(op.function) == recorded_txn(history) {
                 continue;
             }
-            let completed_ns =
-                if send.outcome == Outcome::Open { u64::MAX } else { send.completed_ns };
-            let open = held.find(send.invoked_ns..=completed_ns);
+            let completed_ns = if op.outcome == Outcome::Open { u64::MAX } else { op.completed_ns };
+            let open = held.find(op.invoked_ns..=completed_ns);
             let arrival_ns = open.map_or(0, |it| it.latest_ns).max(completed_ns);
             if arrival_ns.saturating_sub(previous_ns) / 1_000_000 >= expiry_ms {
                 offsets.insert(offset);

@@ -1,19 +1,14 @@
-//! Derives the permissions that faults, requests and configs grant. Those that remove data
-//! on purpose are in `removals.rs`.
+//! Derives the permissions that faults grant. Those to lose replicated records follow from each
+//! fault's [`Damage`] (`replica_losses.rs`).
 //!
-//! - `skew-timers`: a `clock` fault makes data appear older (`skew.rs`).
-//! - `shorten-replica`: after `power-off`, `replace-disk` unless the disk was kept, `corrupt`,
-//!   `reassign` or an unclean election, probes no longer prove what a replica once had.
-//! - `lose-committed`: `power-off`, `disk-full`, `disk-error`, a call that `io-error-at` failed,
-//!   `corrupt`, `spoof`, a scripted `replace-disk` and unclean elections excuse `hw-regression` and
-//!   `lso-regression` across epochs, and `truncation-below-hw`.
-//! - `restore-checkpoint`: until its heal, a fault that restarts the leader excuses those
-//!   regressions within an epoch, as they occur with `ZooKeeper`.
+//! - `skew-timers`: until 10 s after its heal, a `clock` fault makes data appear older (`skew.rs`).
+//! - `restore-checkpoint`: until its heal, a fault that restarts the leader excuses
+//!   `hw-regression` and `lso-regression` within an epoch, as they occur with `ZooKeeper`.
 //! - `exit`: `power-off`, `corrupt`, a failing or full disk, a `throw` that was reached, or a start
 //!   during 55 s of other faults excuse `node-crash`, `dead-thread` and `fatal-fault` of that node,
-//!   but no panic. It ends 60 s after a disk's heal, and 10 s after that of `throw`.
+//!   but no panic. It ends 60 s after the heal or the restart, and 10 s after the heal of `throw`.
 //! - `fill-disk`: under `disk-full` or `io-error-at`, a node's lack of disk space is not the
-//!   host's.
+//!   host's. It ends 60 s after the heal.
 //! - `corrupt` and `damage-response`: a corrupted replica, or an `impair` that corrupts packets
 //!   (until 10 s after its heal), excuses polls that fail on such bytes, but no altered record.
 //! - `lead-while-deposed`: until 10 s after its heal, a fault that can hide an election from a
@@ -23,18 +18,14 @@
 //! - `repeat-records`: a producer epoch bump allows one more copy of that producer's pending sends.
 //! - `reorder`: an epoch bump allows one producer's concurrent sends to be reordered. Without
 //!   idempotence, so do retries and any fault, until 10 s after its heal.
-//!
-//! `shorten-replica` and `lose-committed` end at convergence (`convergence.rs`) after `power-off`
-//! and `replace-disk`. That time differs by partition, so `until_ns` omits it. Their other causes
-//! do not end, because a damaged batch may be discarded at any later restart.
-
-use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::fault::{Fault, FaultOutcome, Faults};
-use history::{At, Effect, History};
+use history::{Effect, History};
 
-use super::permission::{Act, Permission, Scope, Size};
+use super::permission::{Act, Draft, Permission, Scope, Size};
+use super::replica_losses::{self, Damage};
 use super::{open_commits, removals};
+use crate::model::replicas::ReplicatedLog;
 
 /// How long after its heal a failing disk can still make a node stop. Kafka handles a failed log
 /// directory asynchronously, and then shuts down gracefully.
@@ -45,17 +36,18 @@ const REGISTRATION_TIMEOUT_NS: u64 = 55_000_000_000;
 /// How long after its heal a fault can still break connections and move leaders.
 const SETTLE_NS: u64 = 10_000_000_000;
 
-pub(super) fn all(history: &History) -> Vec<Permission> {
+pub(super) fn all(history: &History, logs: &[ReplicatedLog<'_>]) -> Vec<Permission> {
     let faults = history.faults();
-    let mut permissions = Vec::new();
+    let (mut permissions, mut damages) = (Vec::new(), Vec::new());
     for fault in faults.possible() {
         let grant = Grant { fault, faults };
         fault.effects.iter().for_each(|effect| grant.of_effect(*effect, &mut permissions));
+        damages.extend(grant.damages());
         permissions.push(grant.permit(Act::Reorder, Scope::All).until(grant.after_end(SETTLE_NS)));
     }
+    permissions.extend(replica_losses::permissions(history, logs, &damages));
     permissions.sort();
     permissions.dedup();
-    unclean_elections(history, &mut permissions);
     permissions.extend(removals::permissions(history));
     permissions.extend(open_commits::permissions(history));
     permissions
@@ -66,7 +58,7 @@ struct Grant<'a> {
     faults: &'a Faults,
 }
 
-impl Grant<'_> {
+impl<'a> Grant<'a> {
     fn of_effect(&self, effect: Effect, permissions: &mut Vec<Permission>) {
         let Self { fault, .. } = self;
         let on_nodes = |act| self.permit(act, self.nodes());
@@ -78,19 +70,19 @@ impl Grant<'_> {
             }
             Effect::ClockSkew => {
                 let size = fault.targets.offset_ms.map_or(Size::Unbounded, |ms| Size::Skew { ms });
-                permissions.push(Permission { size, ..on_nodes(Act::SkewTimers) });
+                let permission = on_nodes(Act::SkewTimers).until(self.after_end(SETTLE_NS));
+                permissions.push(Permission { size, ..permission });
             }
             Effect::DiskFull | Effect::DiskError => {
                 let Some(scope) = self.nodes_except(|node| self.was_only_delayed(node)) else {
                     return;
                 };
-                let permit = |act| self.permit(act, scope.clone());
-                // Recovery discards everything after a batch that was written only in part.
-                permissions.push(permit(Act::LoseCommitted));
-                permissions.push(permit(Act::Exit).until(self.after_end(EXIT_GRACE_NS)));
+                let permit =
+                    |act| self.permit(act, scope.clone()).until(self.after_end(EXIT_GRACE_NS));
+                permissions.push(permit(Act::Exit));
                 permissions.extend((effect == Effect::DiskFull).then(|| permit(Act::FillDisk)));
             }
-            Effect::LogDirFailure => {
+            Effect::LogDirFailure | Effect::UnsyncedDataLoss => {
                 permissions.push(on_nodes(Act::Exit).until(self.after_end(EXIT_GRACE_NS)));
             }
             Effect::IoException => {
@@ -100,30 +92,16 @@ impl Grant<'_> {
                 // The heal restarts the node, but its last log lines may be read later.
                 permissions.push(self.permit(Act::Exit, scope).until(self.after_end(SETTLE_NS)));
             }
-            Effect::UnsyncedDataLoss => {
-                let permit = |act| self.until_converged(on_nodes(act));
-                permissions.extend([permit(Act::LoseCommitted), on_nodes(Act::Exit)]);
-                permissions.push(self.when_running(permit(Act::ShortenReplica)));
-            }
-            Effect::DiskLoss => {
-                let Some(scope) = self.nodes_except(|node| self.kept_disk(node)) else { return };
-                let permit = |act| self.until_converged(self.permit(act, scope.clone()));
-                // No partition depends on the disk of a drained broker.
-                if fault.targets.drains != Some(true) {
-                    permissions.push(permit(Act::LoseCommitted));
-                }
-                permissions.push(self.when_running(permit(Act::ShortenReplica)));
-            }
             Effect::ReplicaCorruption => {
-                let acts = [Act::ShortenReplica, Act::LoseCommitted, Act::Corrupt];
-                permissions.extend(acts.map(|act| self.permit(act, self.partition())));
-                permissions.push(on_nodes(Act::Exit));
-            }
-            Effect::ForgedFetches => {
-                permissions.push(self.permit(Act::LoseCommitted, self.partition()));
-            }
-            Effect::Reassignment => {
-                permissions.push(self.permit(Act::ShortenReplica, self.partition()));
+                for Damage { node, partition, from_ns, done_ns, .. } in self.damages() {
+                    let scope = partition.zip(node).map_or(self.nodes(), |(partition, node)| {
+                        Scope::Replica { partition: partition.to_owned(), node: node.to_owned() }
+                    });
+                    permissions
+                        .push(self.permit(Act::Corrupt, scope).open("no event shows a repair"));
+                    let exit = on_nodes(Act::Exit).starting(from_ns);
+                    permissions.push(exit.until(done_ns.saturating_add(EXIT_GRACE_NS)));
+                }
             }
             Effect::Pause
             | Effect::ThreadPause
@@ -143,25 +121,84 @@ impl Grant<'_> {
     }
 
     /// Permits `act` from the fault's request on.
-    fn permit(&self, act: Act, scope: Scope) -> Permission {
-        let Fault { name, requested, .. } = self.fault;
-        Permission::new(act, format!("the {name} fault"), scope, Size::Unbounded)
-            .since(requested.index, requested.time_ns)
+    fn permit(&self, act: Act, scope: Scope) -> Draft {
+        Permission::of_fault(act, self.fault, scope)
     }
 
-    /// Limits a permission whose cause does all of its damage before the heal. A torn or corrupted
-    /// batch, in contrast, may be discarded at any later restart.
-    fn until_converged(&self, permission: Permission) -> Permission {
-        // Nobody verifies when a fault without an id ends.
-        Permission { healed_ns: self.fault.id.map(|_| self.fault.end().time_ns), ..permission }
+    /// Returns the occasions on which the fault may have left a replica without committed records.
+    fn damages(&self) -> Vec<Damage<'a>> {
+        let fault = self.fault;
+        let is_corruption = fault.has_any(&[Effect::ReplicaCorruption]);
+        // Recovery discards everything after a batch that is corrupt, or was written only in part.
+        let is_latent = is_corruption || fault.has_any(&[Effect::DiskFull, Effect::DiskError]);
+        let act = if fault.targets.drains == Some(true) {
+            Some(Act::RemoveReplica)
+        } else if is_latent || fault.has_any(&[Effect::UnsyncedDataLoss, Effect::DiskLoss]) {
+            Some(Act::ShortenReplica)
+        } else if fault.has_any(&[Effect::ForgedFetches]) {
+            None
+        } else {
+            return Vec::new();
+        };
+        // Nobody verifies when a fault without an id ends. A corruption is never healed.
+        let done = fault.id.map(|_| if is_corruption { fault.injected() } else { fault.end() });
+        let mut damages = Vec::new();
+        let nodes =
+            fault.nodes().iter().filter(|it| !self.kept_disk(it) && !self.was_only_delayed(it));
+        for node in
+            nodes.map(|node| Some(node.as_str())).chain(fault.nodes().is_empty().then_some(None))
+        {
+            let damage = Damage {
+                fault,
+                node,
+                act,
+                partition: fault.targets.key.as_deref(),
+                from_ns: fault.requested.time_ns,
+                running_ns: self.running_ns(),
+                done_ns: done.map_or(u64::MAX, |at| at.time_ns),
+                restarts: !is_latent && act.is_some(),
+            };
+            for (from_ns, done_ns) in self.restarts(node).into_iter().filter(|_| is_latent) {
+                damages.push(Damage {
+                    from_ns,
+                    running_ns: from_ns,
+                    done_ns,
+                    restarts: true,
+                    ..damage
+                });
+            }
+            damages.push(damage);
+        }
+        damages
+    }
+
+    /// Returns the intervals in which `node` restarted after the fault's request, up to the first
+    /// crash after its end. The recovery from that crash finds whatever damage remains.
+    fn restarts(&self, node: Option<&str>) -> Vec<(u64, u64)> {
+        const STOPPING: [Effect; 3] = [Effect::Crash, Effect::Shutdown, Effect::RollingRestart];
+        let Self { fault, faults } = self;
+        let stops =
+            faults.with_effects(&STOPPING).filter(|it| it.nodes().is_empty() || it.affects(node));
+        let scan = stops.clone().find(|it| {
+            it.requested > fault.end() && it.is_verified() && it.has_any(&[Effect::Crash])
+        });
+        let (from_ns, to_ns) =
+            (fault.requested.time_ns, scan.map_or(u64::MAX, |it| it.requested.time_ns));
+        // An exit is recorded only after the node was started again.
+        let exits =
+            faults.crashes.iter().filter(|it| node.is_none_or(|node| it.value.node == node));
+        let exits = exits.map(|exit| (exit.time_ns.saturating_sub(SETTLE_NS), exit.time_ns));
+        let mut heals = fault.heals.iter().flat_map(|heal| heal.evidence.values());
+        let own = heals
+            .any(|it| it.ended_by_itself == Some(true))
+            .then(|| (from_ns, fault.end().time_ns));
+        let all = stops.map(|it| (it.requested.time_ns, it.end().time_ns)).chain(exits).chain(own);
+        let during = all.filter(|(start_ns, end_ns)| from_ns <= *end_ns && *start_ns <= to_ns);
+        during.map(|(start_ns, end_ns)| (start_ns.max(from_ns), end_ns)).collect()
     }
 
     fn after_end(&self, delay_ns: u64) -> u64 {
         self.fault.end().time_ns.saturating_add(delay_ns)
-    }
-
-    fn partition(&self) -> Scope {
-        self.fault.targets.key.clone().map_or(Scope::All, Scope::Replicas)
     }
 
     fn nodes(&self) -> Scope {
@@ -196,22 +233,22 @@ impl Grant<'_> {
         evidence.any(|evidence| evidence.reached == Some(0))
     }
 
-    /// Postpones `permission` to the earliest time at which the fault's nodes may run again. Until
+    /// Returns the earliest time at which the fault's nodes may run again. Until
     /// then, what they lost cannot spread to other replicas.
-    fn when_running(&self, permission: Permission) -> Permission {
+    fn running_ns(&self) -> u64 {
         let Self { fault, faults } = self;
         // Unless a crash was confirmed on every node, some may have kept running after losing data.
         let confirmed = fault.injection.as_ref().filter(|report| {
             report.outcome == FaultOutcome::Installed && report.problems.is_empty()
         });
         let Some(crash) = confirmed.filter(|_| fault.has_any(&[Effect::Crash])) else {
-            return permission;
+            return fault.requested.time_ns;
         };
         // Any later action of the nemesis, and a rolling restart at any time, may start a node.
         let others = faults.possible().filter(|other| other.requested != fault.requested);
         let mut restarts = others.clone().filter(|it| it.has_any(&[Effect::RollingRestart]));
         if restarts.any(|restart| restart.overlaps(fault.requested.time_ns, crash.at.time_ns)) {
-            return permission;
+            return fault.requested.time_ns;
         }
         let heals = faults.possible().flat_map(|it| [it.heal_requested, Some(it.last())]).flatten();
         let actions = others.map(|other| other.requested).chain(heals);
@@ -221,7 +258,7 @@ impl Grant<'_> {
             .chain(boots.map(|step| (step.index, step.time_ns)))
             .filter(|(index, _)| *index > crash.at.index)
             .min();
-        Permission { from_ns: next.map_or(u64::MAX, |(_, time_ns)| time_ns), ..permission }
+        next.map_or(u64::MAX, |(_, time_ns)| time_ns)
     }
 
     /// Permits a restarted node to exit if other faults may have kept it from registering.
@@ -236,44 +273,8 @@ impl Grant<'_> {
         }
         let cause = "a start while other faults may have kept the controllers unreachable";
         (until_ns >= deadline_ns).then(|| {
-            let permission = Permission::new(Act::Exit, cause, self.nodes(), Size::Unbounded);
+            let permission = Permission::draft(Act::Exit, cause, self.nodes(), Size::Unbounded);
             permission.since(started.index, deadline_ns).until(deadline_ns + EXIT_GRACE_NS)
         })
-    }
-}
-
-/// Permits losses on each topic from the time at which unclean leader election was first enabled.
-/// Disabling it is ignored, because the time and effect of the last unclean election are unknown.
-fn unclean_elections(history: &History, permissions: &mut Vec<Permission>) {
-    const CAUSE: &str = "unclean.leader.election.enable=true";
-    let mut first: BTreeMap<&str, Option<&At<_>>> = BTreeMap::new();
-    for event in &history.promises {
-        for (topic, promise) in &event.value.topics {
-            let known = first.entry(topic).or_default();
-            *known = known.or(promise.unclean.then_some(event));
-        }
-    }
-    let permit = |act, cause, topic: &str| {
-        Permission::new(act, cause, Scope::Topic(topic.to_owned()), Size::Unbounded)
-    };
-    for (topic, event) in &first {
-        let Some(At { index, time_ns, .. }) = event else { continue };
-        let acts = [Act::ShortenReplica, Act::LoseCommitted];
-        permissions.extend(acts.map(|act| permit(act, CAUSE, topic).since(*index, *time_ns)));
-    }
-    let is_enabled_anywhere = first.values().any(Option::is_some)
-        || history.plan.as_ref().is_some_and(|plan| {
-            let configs = [&plan["topic_config"], &plan["cluster"]["system_config"]];
-            configs.iter().any(|configs| configs["unclean.leader.election.enable"] == "true")
-        });
-    let probed: BTreeSet<_> = history.probes.iter().map(|probe| probe.key).collect();
-    let probed = probed.into_iter().chain(history.disks.iter().map(|disk| disk.key));
-    let logged = history.node_logs.iter().filter_map(|event| event.value.partition.as_deref());
-    let partitions = probed.map(|key| history.probed.get(key)).chain(logged);
-    let topics: BTreeSet<&str> = partitions.map(super::topic_of).collect();
-    for topic in topics.into_iter().filter(|topic| !first.contains_key(topic)) {
-        let cause = "no recorded durability guarantee";
-        permissions.push(permit(Act::ShortenReplica, cause, topic));
-        permissions.extend(is_enabled_anywhere.then(|| permit(Act::LoseCommitted, CAUSE, topic)));
     }
 }

@@ -19,7 +19,7 @@ use crate::model::held_requests::{Api, HeldRequests, OpenRequest};
 
 fn permit(act: Act, scope: Scope, size: Size, open: OpenRequest<'_>) -> Arc<Permission> {
     let OpenRequest { fault, latest_ns, .. } = open;
-    let permission = Permission::new(act, format!("the {} fault", fault.name), scope, size);
+    let permission = Permission::draft(act, format!("the {} fault", fault.name), scope, size);
     Arc::new(permission.since(fault.injected().index, fault.requested.time_ns).until(latest_ns))
 }
 

@@ -10,26 +10,33 @@
 //!
 //! - A skipped fault grants nothing.
 //! - No permission starts before its cause was requested.
+//! - Each permission ends at an event, or states why it does not (`permission::Draft`).
 //! - A fault on nodes covers a partition only if one of them may hold a replica. If the history
 //!   does not show the replicas, every node may.
 
-mod convergence;
 mod grants;
 pub(crate) mod late_requests;
 mod open_commits;
+mod periods;
 mod permission;
 mod removals;
+mod replica_losses;
 mod report;
 mod skew;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use history::History;
 use history::internal::PartitionName;
 pub(crate) use history::internal::topic_of;
-use history::{Effect, History};
 
+use crate::model::replicas::ReplicatedLog;
+use crate::model::replicas::assignments::Nodes;
+
+pub(crate) use periods::Periods;
 pub(crate) use permission::{Act, Permission, Scope, Size};
 pub use report::UsedPermission;
 pub(crate) use report::{Waivers, merge_permissions};
@@ -38,58 +45,77 @@ pub(crate) use skew::{Skew, due_ns};
 /// What a checker needs a permission for.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Subject<'a> {
+    /// A partition, or any of its replicas.
     Partition(&'a str),
+    Replica {
+        partition: &'a str,
+        node: &'a str,
+    },
     Node(&'a str),
     Group(&'a str),
     /// Something that cannot be attributed to a partition or node. Every scope covers it.
     Cluster,
 }
 
+impl<'a> Subject<'a> {
+    const fn partition(self) -> Option<&'a str> {
+        match self {
+            Self::Partition(partition) | Self::Replica { partition, .. } => Some(partition),
+            Self::Node(_) | Self::Group(_) | Self::Cluster => None,
+        }
+    }
+}
+
 /// All permissions of a history.
 #[derive(Debug, Default)]
 pub(crate) struct Permissions<'a> {
-    /// Each list is sorted by start time.
+    /// The permissions that do not name replicas. Each list is sorted by start time.
     by_act: BTreeMap<Act, Vec<Arc<Permission>>>,
-    /// The nodes of each partition whose replicas are all known.
-    replicas: BTreeMap<&'a str, BTreeSet<&'a str>>,
-    /// When each partition converged after each [`Permission::healed_ns`], if it was seen to.
-    converged_ns: BTreeMap<&'a str, BTreeMap<u64, u64>>,
+    /// The others, by the brokers' name of their partition.
+    by_partition: BTreeMap<Act, BTreeMap<String, Vec<Arc<Permission>>>>,
+    /// The probed partitions, each with the nodes that may have held a replica if those are known.
+    probed: BTreeMap<&'a str, Option<Nodes<'a>>>,
 }
 
 impl<'a> Permissions<'a> {
-    pub(crate) fn new(history: &'a History) -> Self {
-        let mut by_act: BTreeMap<Act, Vec<Arc<Permission>>> = BTreeMap::new();
-        for permission in grants::all(history) {
-            by_act.entry(permission.act).or_default().push(Arc::new(permission));
+    pub(crate) fn new(history: &'a History, logs: &[ReplicatedLog<'a>]) -> Self {
+        let (mut permissions, mut all) = (Self::default(), grants::all(history, logs));
+        all.sort_by_key(|permission| permission.from_ns);
+        for permission in all {
+            let list = match &permission.scope {
+                Scope::Replicas(partition) | Scope::Replica { partition, .. } => {
+                    let lists = permissions.by_partition.entry(permission.act).or_default();
+                    lists.entry(partition.clone()).or_default()
+                }
+                _ => permissions.by_act.entry(permission.act).or_default(),
+            };
+            list.push(Arc::new(permission));
         }
-        for permissions in by_act.values_mut() {
-            permissions.sort_by_key(|permission| permission.from_ns);
+        for log in logs.iter().filter(|log| !log.probes.is_empty()) {
+            let nodes = log.assignments.during(0, u64::MAX).map(|replicas| replicas.nodes);
+            // The incarnations of a topic may have different replicas.
+            permissions.probed.entry(log.name).and_modify(|it| *it = None).or_insert(nodes);
         }
-        let heals = by_act.values().flatten().filter_map(|it| it.healed_ns).collect();
-        let replicas = replicas(history);
-        let converged_ns = convergence::times(history, &replicas, &heals);
-        Self { by_act, replicas, converged_ns }
+        permissions
     }
 
-    /// Returns the last time at which `permission` applies to `subject`.
-    pub(crate) fn end_ns(&self, permission: &Permission, subject: Subject<'_>) -> u64 {
-        let converged_ns = match (subject, permission.healed_ns) {
-            (Subject::Partition(key), Some(healed_ns)) => {
-                self.converged_ns.get(key).and_then(|times| times.get(&healed_ns))
-            }
-            _ => None,
-        };
-        converged_ns.map_or(permission.until_ns, |time_ns| permission.until_ns.min(*time_ns))
-    }
-
-    /// Iterates over the permissions for `act` that cover `subject`, earliest first.
-    pub(crate) fn all<'b>(
-        &'b self,
+    /// Iterates over the permissions for `act` that cover `subject`. Those of one partition come
+    /// earliest first.
+    pub(crate) fn all<'s>(
+        &'s self,
         act: Act,
-        subject: Subject<'b>,
-    ) -> impl Iterator<Item = &'b Arc<Permission>> {
-        let permissions = self.by_act.get(&act).into_iter().flatten();
-        permissions.filter(move |permission| self.covers(&permission.scope, subject))
+        subject: Subject<'_>,
+    ) -> impl Iterator<Item = &'s Arc<Permission>> {
+        let lists = self.by_partition.get(&act);
+        let own = lists.and_then(|lists| by_broker_name(lists, subject.partition()?));
+        let others = lists.filter(|_| matches!(subject, Subject::Cluster));
+        let lists = self
+            .by_act
+            .get(&act)
+            .into_iter()
+            .chain(own)
+            .chain(others.into_iter().flat_map(BTreeMap::values));
+        lists.flatten().filter(move |permission| self.covers(&permission.scope, subject))
     }
 
     /// Returns the earliest permission for `act` that covers `subject` at some time in `during_ns`.
@@ -99,11 +125,25 @@ impl<'a> Permissions<'a> {
         subject: Subject<'_>,
         during_ns: RangeInclusive<u64>,
     ) -> Option<&Arc<Permission>> {
-        let permissions = self.by_act.get(&act)?.iter();
-        let mut started = permissions.take_while(|it| it.from_ns <= *during_ns.end());
-        started.find(|it| {
-            *during_ns.start() <= self.end_ns(it, subject) && self.covers(&it.scope, subject)
+        self.any(&[act], subject, during_ns)
+    }
+
+    /// Like [`Self::find`], for the first of `acts` that is permitted.
+    pub(crate) fn any(
+        &self,
+        acts: &[Act],
+        subject: Subject<'_>,
+        during_ns: RangeInclusive<u64>,
+    ) -> Option<&Arc<Permission>> {
+        let (from_ns, to_ns) = during_ns.into_inner();
+        acts.iter().find_map(|act| {
+            self.all(*act, subject).find(|it| it.from_ns <= to_ns && from_ns <= it.until_ns)
         })
+    }
+
+    /// Returns the periods in which `subject` has no permission for any of `acts`.
+    pub(crate) fn periods(&self, acts: &[Act], subject: Subject<'_>) -> Periods<'_> {
+        Periods::new(acts.iter().flat_map(|act| self.all(*act, subject)))
     }
 
     /// Returns the earliest permission for `act` that covers `subject` at `time_ns`.
@@ -122,24 +162,41 @@ impl<'a> Permissions<'a> {
     }
 
     fn covers(&self, scope: &Scope, subject: Subject<'_>) -> bool {
+        let partition = subject.partition();
+        let names = |name: &str| partition.is_some_and(|it| it == name || is_recreated(it, name));
         match (scope, subject) {
             (Scope::All, _) | (_, Subject::Cluster) => true,
-            (Scope::Nodes(nodes), Subject::Node(node)) => nodes.iter().any(|it| it == node),
-            (Scope::Nodes(nodes), Subject::Partition(partition)) => self
-                .replicas
-                .get(partition)
-                .is_none_or(|replicas| nodes.iter().any(|node| replicas.contains(node.as_str()))),
-            (Scope::Topic(topic), Subject::Partition(partition)) => topic == topic_of(partition),
-            (Scope::Partition(name), Subject::Partition(partition)) => name == partition,
-            (Scope::Replicas(name), Subject::Partition(partition)) => {
-                name == partition || is_recreated(partition, name)
+            (Scope::Nodes(nodes), Subject::Node(node) | Subject::Replica { node, .. }) => {
+                nodes.iter().any(|it| it == node)
             }
+            (Scope::Nodes(nodes), Subject::Partition(partition)) => {
+                let replicas = self.probed.get(partition).and_then(Option::as_ref);
+                replicas.is_none_or(|replicas| {
+                    nodes.iter().any(|node| replicas.contains(node.as_str()))
+                })
+            }
+            (Scope::Topic(topic), _) => partition.is_some_and(|it| topic == topic_of(it)),
+            (Scope::Partition(name), _) => partition == Some(name),
+            (Scope::Replica { partition, node }, Subject::Replica { node: own, .. }) => {
+                node == own && names(partition)
+            }
+            (Scope::Replicas(partition) | Scope::Replica { partition, .. }, _) => names(partition),
+            (Scope::Unprobed(scope), _) => partition.is_some_and(|it| {
+                by_broker_name(&self.probed, it).is_none()
+                    && self.covers(scope, Subject::Partition(it))
+            }),
             (Scope::Group(name), Subject::Group(group)) => name == group,
-            (Scope::Topic(_) | Scope::Partition(_) | Scope::Replicas(_), Subject::Node(_))
-            | (Scope::Group(_), _)
-            | (_, Subject::Group(_)) => false,
+            (Scope::Group(_), _) | (_, Subject::Group(_)) => false,
         }
     }
+}
+
+/// Looks up a partition by its own name, or else by that of the topic that it recreates.
+fn by_broker_name<'m, K: Borrow<str> + Ord, V>(
+    map: &'m BTreeMap<K, V>,
+    name: &str,
+) -> Option<&'m V> {
+    map.get(name).or_else(|| map.get(&PartitionName::parse(name)?.original()?.to_string()))
 }
 
 /// Returns true if clients call `original` by `name`, such as `t.2-0` for `t-0`, because its topic
@@ -147,23 +204,4 @@ impl<'a> Permissions<'a> {
 fn is_recreated(name: &str, original: &str) -> bool {
     let name = PartitionName::parse(name).and_then(PartitionName::original);
     name.is_some() && name == PartitionName::parse(original)
-}
-
-/// Returns the nodes of each partition that was not reassigned, and for which the number of probed
-/// nodes equals the replication factor.
-fn replicas(history: &History) -> BTreeMap<&str, BTreeSet<&str>> {
-    let probed: BTreeSet<_> = history.probes.iter().map(|probe| (probe.key, probe.node)).collect();
-    let mut replicas: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
-    for (key, node) in probed {
-        replicas.entry(history.probed.get(key)).or_default().insert(history.probed.get(node));
-    }
-    for fault in history.faults().with_effects(&[Effect::Reassignment]) {
-        match &fault.targets.key {
-            Some(key) => drop(replicas.remove(key.as_str())),
-            None => replicas.clear(),
-        }
-    }
-    let factor = |key: &str| Some(history.promises.first()?.value.of(key)?.replicas);
-    replicas.retain(|key, nodes| factor(key) == Some(nodes.len()));
-    replicas
 }

@@ -42,8 +42,9 @@ pub(super) fn permissions(history: &History) -> Vec<Permission> {
         if last_sent_ns.get(&commit.of).is_none_or(|sent_ns| *sent_ns <= commit.ended_ns) {
             by_group.entry(commit.of.0).or_insert_with(|| {
                 let (cause, scope) = ("an indeterminate commit", Scope::Group(commit.of.0.into()));
-                Permission::new(Act::ApplyCommit, cause, scope, Size::Unbounded)
+                Permission::draft(Act::ApplyCommit, cause, scope, Size::Unbounded)
                     .since(commit.index, commit.sent_ns)
+                    .open("no later commit was acknowledged")
             });
         }
     }

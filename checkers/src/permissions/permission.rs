@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use history::internal::fault::Fault;
+
 /// Something that a correct cluster does only under certain conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Act {
@@ -15,6 +17,8 @@ pub(crate) enum Act {
     ExpireOffsets,
     /// Let one replica lose records that it had.
     ShortenReplica,
+    /// Delete one replica, or start it with an empty log.
+    RemoveReplica,
     /// Elect a leader that lacks committed records.
     LoseCommitted,
     /// Resume a leader epoch with the high watermark of the last checkpoint.
@@ -42,6 +46,10 @@ pub(crate) enum Act {
 }
 
 impl Act {
+    /// The acts after which a replica may lack committed records.
+    pub(crate) const LOSSES: [Self; 3] =
+        [Self::LoseCommitted, Self::ShortenReplica, Self::RemoveReplica];
+
     /// Returns the name used in `verdict.json`.
     pub(crate) const fn name(self) -> &'static str {
         match self {
@@ -50,6 +58,7 @@ impl Act {
             Self::DeleteTopic => "delete-topic",
             Self::ExpireOffsets => "expire-offsets",
             Self::ShortenReplica => "shorten-replica",
+            Self::RemoveReplica => "remove-replica",
             Self::LoseCommitted => "lose-committed",
             Self::RestoreCheckpoint => "restore-checkpoint",
             Self::Corrupt => "corrupt",
@@ -75,6 +84,13 @@ pub(crate) enum Scope {
     Partition(String),
     /// A partition, as brokers name it, in any incarnation of its topic.
     Replicas(String),
+    /// One replica of such a partition.
+    Replica {
+        partition: String,
+        node: String,
+    },
+    /// The partitions of another scope that have no probes.
+    Unprobed(Box<Self>),
     /// These nodes, and the partitions of which they hold a replica.
     Nodes(Vec<String>),
     /// A consumer group.
@@ -87,6 +103,8 @@ impl fmt::Display for Scope {
             Self::All => f.write_str("all partitions"),
             Self::Topic(topic) => write!(f, "topic {topic}"),
             Self::Partition(partition) | Self::Replicas(partition) => f.write_str(partition),
+            Self::Replica { partition, node } => write!(f, "{partition} on {node}"),
+            Self::Unprobed(scope) => scope.fmt(f),
             Self::Nodes(nodes) => f.write_str(&nodes.join(", ")),
             Self::Group(group) => write!(f, "group {group}"),
         }
@@ -148,34 +166,60 @@ pub(crate) struct Permission {
     pub(crate) evidence: Option<u64>,
     pub(crate) scope: Scope,
     pub(crate) size: Size,
-    /// If set, the permission ends for each partition once its replicas have converged after this
-    /// time (`convergence.rs`).
-    pub(crate) healed_ns: Option<u64>,
+    /// Why the permission does not end. Set exactly if `until_ns` is `u64::MAX`.
+    pub(crate) open_end: Option<&'static str>,
 }
 
 impl Permission {
-    /// Creates a permission that lasts for the whole run.
-    pub(crate) fn new(act: Act, cause: impl Into<String>, scope: Scope, size: Size) -> Self {
-        let cause = cause.into();
-        Self {
+    /// Starts a permission at the start of the run.
+    pub(crate) fn draft(act: Act, cause: impl Into<String>, scope: Scope, size: Size) -> Draft {
+        let (cause, until_ns) = (cause.into(), u64::MAX);
+        Draft(Self {
             from_ns: 0,
-            until_ns: u64::MAX,
+            until_ns,
             act,
             cause,
             evidence: None,
             scope,
             size,
-            healed_ns: None,
-        }
+            open_end: None,
+        })
     }
 
+    /// Starts a permission at the request of `fault`.
+    pub(super) fn of_fault(act: Act, Fault { name, requested, .. }: &Fault, scope: Scope) -> Draft {
+        Self::draft(act, format!("the {name} fault"), scope, Size::Unbounded)
+            .since(requested.index, requested.time_ns)
+    }
+}
+
+/// Becomes a [`Permission`] once its grant states an end, or the reason why it has none.
+#[derive(Clone, Debug)]
+pub(crate) struct Draft(Permission);
+
+impl Draft {
     /// Starts the permission at the event that records its cause.
     pub(crate) fn since(self, index: u64, from_ns: u64) -> Self {
-        Self { from_ns, evidence: Some(index), ..self }
+        Self(Permission { from_ns, evidence: Some(index), ..self.0 })
     }
 
-    pub(crate) fn until(self, until_ns: u64) -> Self {
-        Self { until_ns, ..self }
+    /// Postpones the start, and keeps the evidence.
+    pub(super) fn starting(self, from_ns: u64) -> Self {
+        Self(Permission { from_ns, ..self.0 })
+    }
+
+    pub(super) const fn start_ns(&self) -> u64 {
+        self.0.from_ns
+    }
+
+    /// Ends the permission at an event. `u64::MAX` stands for one that did not occur.
+    pub(crate) fn until(self, until_ns: u64) -> Permission {
+        let open_end = (until_ns == u64::MAX).then_some("its cause was not observed to end");
+        Permission { until_ns, open_end, ..self.0 }
+    }
+
+    pub(crate) fn open(self, reason: &'static str) -> Permission {
+        Permission { open_end: Some(reason), ..self.0 }
     }
 }
 

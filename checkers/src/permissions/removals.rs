@@ -28,10 +28,10 @@ pub(super) fn permissions(history: &History) -> Vec<Permission> {
         let topics = history.names.iter().map(topic_of).chain(configs.topics()).collect();
         permissions.extend(retention(run, &configs, &topics));
         permissions.extend(topics.iter().flat_map(|topic| compaction(history, &configs, topic)));
-        // This has no end, because the config cannot be changed while brokers run.
         permissions.extend(run.offsets_retention_ms.map(|ms| {
             let cause = "offsets.retention.minutes";
-            Permission::new(Act::ExpireOffsets, cause, Scope::All, Size::OlderThan { ms })
+            Permission::draft(Act::ExpireOffsets, cause, Scope::All, Size::OlderThan { ms })
+                .open("the config cannot be changed while brokers run")
         }));
     }
     deletions(history, &mut permissions);
@@ -91,31 +91,31 @@ fn compaction(history: &History, configs: &CleanupConfigs<'_>, topic: &str) -> V
 }
 
 fn during(period: Period, act: Act, cause: &str, scope: Scope, size: Size) -> Permission {
-    let mut permission = Permission::new(act, cause, scope, size);
+    let mut permission = Permission::draft(act, cause, scope, size);
     if let Some(at) = period.requested {
         permission = permission.since(at.index, at.time_ns);
     }
     permission.until(period.until_ns.unwrap_or(u64::MAX))
 }
 
-/// Permits what `DeleteRecords` and `DeleteTopics` requests remove. These have no end, because each
-/// names fixed offsets or one incarnation, and replicas may apply it at any later time.
+/// Permits what `DeleteRecords` and `DeleteTopics` requests remove.
 fn deletions(history: &History, permissions: &mut Vec<Permission>) {
     for At { index, value, .. } in &history.extra {
         if let ExtraValue::Deleted { partition, asked_ns, before } = value {
             let (scope, size) = (Scope::Partition(partition.clone()), Size::Below(*before));
-            let permission = Permission::new(Act::RemovePrefix, "DeleteRecords", scope, size);
-            permissions.push(permission.since(*index, *asked_ns));
+            let permission = Permission::draft(Act::RemovePrefix, "DeleteRecords", scope, size);
+            permissions.push(permission.since(*index, *asked_ns).open("it covers fixed offsets"));
         }
     }
     permissions.extend(history.deleted.iter().map(|partition| {
         let scope = Scope::Partition(partition.clone());
-        Permission::new(Act::DeleteTopic, "DeleteTopics", scope, Size::Unbounded)
+        Permission::draft(Act::DeleteTopic, "DeleteTopics", scope, Size::Unbounded)
+            .open("it covers one incarnation of the topic")
     }));
 }
 
 /// Permits retention and compaction on the topics of the log workload, which states the expiry time
-/// and the key of each record. These have no end, because it never alters those topics.
+/// and the key of each record.
 fn log_workload(history: &History) -> impl Iterator<Item = Permission> {
     let mut grants = BTreeSet::new();
     for event in &history.extra {
@@ -130,6 +130,7 @@ fn log_workload(history: &History) -> impl Iterator<Item = Permission> {
         }
     }
     grants.into_iter().map(|(partition, act, cause, size)| {
-        Permission::new(act, cause, Scope::Partition(partition.clone()), size)
+        Permission::draft(act, cause, Scope::Partition(partition.clone()), size)
+            .open("the workload never alters this config")
     })
 }

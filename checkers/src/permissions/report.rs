@@ -28,6 +28,9 @@ pub struct UsedPermission {
     pub from_ns: u64,
     /// `None` if the permission lasts until the end of the run.
     pub until_ns: Option<u64>,
+    /// Why `until_ns` is `None`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub open_end: Option<String>,
     /// How much it permits. `None` if the history gives no bound.
     pub size: Option<String>,
     /// The number of occurrences waived, by anomaly, or of observations that were left unchecked.
@@ -78,6 +81,7 @@ impl Waivers {
             scope: permission.scope.to_string(),
             from_ns: permission.from_ns,
             until_ns: Some(permission.until_ns).filter(|time_ns| *time_ns < u64::MAX),
+            open_end: permission.open_end.map(str::to_owned),
             size: (permission.size != Size::Unbounded).then(|| permission.size.to_string()),
             waived: waived.into_iter().map(|(what, count)| (what.to_owned(), count)).collect(),
         });

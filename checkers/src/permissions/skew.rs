@@ -2,7 +2,7 @@
 //!
 //! A clock that is behind when it stamps data, and one that is ahead when it expires that data, both
 //! make it appear older. The bound is therefore the largest backward offset plus the largest forward
-//! offset among the faults requested so far.
+//! offset among the faults that were active during the life of that data.
 
 use std::sync::Arc;
 
@@ -12,37 +12,39 @@ use super::permission::{Permission, Size};
 /// clock, while the history uses the monotonic clock.
 const TIMESTAMP_TOLERANCE_MS: u64 = 100;
 
-/// The clock faults that raised the bound, in order, each with the bound from then on in ms.
+/// The permissions of the clock faults, in order.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Skew(Vec<(Arc<Permission>, u64)>);
+pub(crate) struct Skew(Vec<Arc<Permission>>);
 
 impl Skew {
     pub(super) fn new<'a>(faults: impl Iterator<Item = &'a Arc<Permission>>) -> Self {
-        let (mut ahead_ms, mut behind_ms) = (0_u64, 0_u64);
-        let mut bounds: Vec<(Arc<Permission>, u64)> = Vec::new();
-        for fault in faults {
+        Self(faults.cloned().collect())
+    }
+
+    /// Iterates over the faults that raised the bound for data from `written_ns`, each with the
+    /// bound from then on in ms.
+    fn bounds(&self, written_ns: u64) -> impl Iterator<Item = (&Arc<Permission>, u64)> {
+        let (mut ahead_ms, mut behind_ms, mut known_ms) = (0_u64, 0_u64, None);
+        self.0.iter().filter(move |fault| written_ns <= fault.until_ns).filter_map(move |fault| {
             match fault.size {
                 Size::Skew { ms } if ms < 0 => behind_ms = behind_ms.max(ms.unsigned_abs()),
                 Size::Skew { ms } => ahead_ms = ahead_ms.max(ms.unsigned_abs()),
                 _ => ahead_ms = u64::MAX,
             }
             let total_ms = ahead_ms.saturating_add(behind_ms);
-            if bounds.last().is_none_or(|(_, known_ms)| *known_ms < total_ms) {
-                bounds.push((Arc::clone(fault), total_ms));
-            }
-        }
-        Self(bounds)
+            (known_ms.replace(total_ms) < Some(total_ms)).then_some((fault, total_ms))
+        })
     }
 
-    /// Returns the bound at `time_ns` in ms, with the fault that last raised it.
+    /// Returns the bound at `time_ns` for data of any age in ms, with the fault that last raised it.
     pub(crate) fn at(&self, time_ns: u64) -> Option<(&Arc<Permission>, u64)> {
-        let latest = self.0.iter().rfind(|(fault, _)| fault.from_ns <= time_ns);
-        latest.map(|(fault, ms)| (fault, *ms))
+        self.bounds(0).take_while(|(fault, _)| fault.from_ns <= time_ns).last()
     }
 
-    /// Returns the earliest time at which a broker may consider `due_ns` to have passed.
-    pub(crate) fn earliest(&self, due_ns: u64) -> u64 {
-        let times = self.0.iter().map(|(fault, ms)| {
+    /// Returns the earliest time at which a broker may consider `due_ns` to have passed, for data
+    /// from `written_ns`.
+    pub(crate) fn earliest(&self, written_ns: u64, due_ns: u64) -> u64 {
+        let times = self.bounds(written_ns).map(|(fault, ms)| {
             due_ns.saturating_sub(ms.saturating_mul(1_000_000)).max(fault.from_ns)
         });
         times.fold(due_ns, u64::min)
@@ -61,7 +63,9 @@ impl Skew {
         if due_ns <= time_ns {
             return Some(retention);
         }
-        self.at(time_ns).filter(|_| self.earliest(due_ns) <= time_ns).map(|(fault, _)| fault)
+        let (fault, _) =
+            self.bounds(written_ns).take_while(|(it, _)| it.from_ns <= time_ns).last()?;
+        (self.earliest(written_ns, due_ns) <= time_ns).then_some(fault)
     }
 }
 

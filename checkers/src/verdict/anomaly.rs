@@ -93,10 +93,9 @@ anomalies! {
         /// epoch there; or the high watermark after a recovery, or a disk, excludes committed
         /// records.
         HwRegression = "hw-regression",
-        /// A leader served records above its high watermark, advanced it while the ISR was below
-        /// `min.insync.replicas`, or advanced it past records that fewer than that many replicas
-        /// hold; or a follower served a batch of the current leader epoch that its leader had not
-        /// yet committed.
+        /// A record above its leader's high watermark was consumed, served, or acknowledged with
+        /// acks=all; or a leader advanced its high watermark while the ISR was below
+        /// `min.insync.replicas`, or past records that fewer than that many replicas hold.
         HwViolation = "hw-violation",
         /// One offset has several values.
         InconsistentOffsets = "inconsistent-offsets",
@@ -109,7 +108,8 @@ anomalies! {
         /// The sends of one operation have gaps. Always allowed.
         IntSendSkip = "int-send-skip",
         /// A replica in the ISR lacked committed records, was in the ELR too, or was excluded by a
-        /// scenario; or one partition epoch had two ISRs, or one leader epoch two leaders.
+        /// scenario; or one partition epoch had two ISRs, or one leader epoch two leaders; or a
+        /// leader was outside its own ISR.
         IsrInvalid = "isr-invalid",
         /// An acknowledged value is missing: a later read went past it, or it is outside the
         /// leader's log.

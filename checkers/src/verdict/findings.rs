@@ -10,6 +10,7 @@ use crate::verdict::check_report::{CheckReport, CheckStatus};
 use crate::verdict::class::Class;
 use crate::verdict::exhaustive::{self, example_limit};
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::guarantees::VisibilityEvidence;
 use crate::verdict::ledger::Ledger;
 use crate::verdict::{Anomaly, Example, Validity};
 
@@ -26,6 +27,7 @@ pub(crate) struct Findings {
     origins: BTreeSet<(Class, GapOrigin)>,
     pub(crate) checks: BTreeMap<String, CheckReport>,
     pub(crate) ledger: Ledger,
+    pub(crate) visibility: VisibilityEvidence,
     pub(crate) waivers: Waivers,
 }
 
@@ -234,6 +236,7 @@ impl Findings {
         self.origins.extend(other.origins);
         self.unknown.extend(other.unknown);
         self.ledger.append(other.ledger);
+        self.visibility.append(other.visibility);
         self.waivers.append(other.waivers);
         for (id, report) in other.checks {
             self.check(&id, report);

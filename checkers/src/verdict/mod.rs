@@ -8,6 +8,7 @@ pub(crate) mod event_times;
 pub(crate) mod exhaustive;
 pub(crate) mod findings;
 pub(crate) mod gaps;
+pub(crate) mod guarantees;
 pub(crate) mod headline;
 pub(crate) mod ledger;
 
@@ -23,6 +24,7 @@ use crate::stats::Stats;
 use crate::verdict::check_report::CheckReport;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::Gap;
+use crate::verdict::guarantees::{Durability, Visibility};
 use crate::verdict::ledger::Ledger;
 
 /// The maximum number of examples kept per anomaly.
@@ -101,6 +103,12 @@ pub const SHORTAGE: &str = "shortage";
 pub struct Verdict {
     /// The combined result of all checkers.
     pub valid: Validity,
+    /// Absent in verdicts stored by earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub durability: Option<Durability>,
+    /// Absent in verdicts stored by earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub visibility: Option<Visibility>,
     /// The final state of every acknowledged record. Absent in verdicts stored by earlier releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ledger: Option<Ledger>,

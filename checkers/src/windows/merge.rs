@@ -27,6 +27,7 @@ pub(super) fn add_inversion(total: &mut Verdict, mut part: Verdict, origins: &[u
     part.valid = part.checkers.values().map(|checker| checker.valid).max().unwrap_or_default();
     part.classes = [(AnomalyKind::RealtimeOrder.class(), part.valid)].into();
     part.ledger = None;
+    part.visibility = None;
     part.permissions.clear();
     part.checks.clear();
     add(total, part, origins);
@@ -78,6 +79,7 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
         known.examples.append(&mut anomaly.examples);
         known.examples.truncate(MAX_EXAMPLES);
     }
+    total.update_guarantees(part.visibility.unwrap_or_default().evidence);
 }
 
 fn origin(index: u64, origins: &[u64]) -> u64 {

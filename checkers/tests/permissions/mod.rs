@@ -1,5 +1,7 @@
 //! Tests the cause, scope, interval and size of each permission, and the verdict's list of them.
 
+mod replicas;
+
 use super::*;
 
 const DAY_MS: u64 = 86_400_000;
@@ -35,7 +37,7 @@ impl Script {
     fn probe(self, node: &str, epoch: i32, log: std::ops::Range<i64>) -> Self {
         let probe = json!({
             "node": node, "id": 1, "key": "t-0", "asked_ns": self.now_ns(), "leads": true,
-            "leader_epoch": epoch, "partition_epoch": -1, "isr": [], "log_start": log.start,
+            "leader_epoch": epoch, "partition_epoch": -1, "isr": [1], "log_start": log.start,
             "high_watermark": log.end, "log_end": log.end, "epochs": [],
         });
         self.observe("probe", probe)
@@ -83,6 +85,7 @@ fn verdict_lists_a_used_permission_with_its_limits() {
     let expected = json!([{
         "permits": "remove-prefix", "cause": "retention.ms=1000", "scope": "all partitions",
         "from_ns": 0, "until_ns": null, "size": "older than 1000 ms",
+        "open_end": "its cause was not observed to end",
         "waived": { "lost-write": 2, "poll-skip": 1 },
     }]);
     assert_eq!(json!(trimmed(retaining(1_000)).permissions), expected);
@@ -98,6 +101,16 @@ fn clock_fault_shortens_retention_only_by_its_skew() {
     assert_eq!(waivers(&trimmed(retaining(60_000).skew(-30_000).skew(30_000))), by_clock);
     let later = retaining(60_000).close().bounds(2..3, &[]).skew(59_000);
     assert_eq!(later.read(&[2]).verdict().valid, False);
+}
+
+#[test]
+fn clock_fault_does_not_age_records_written_after_its_end() {
+    let written_after = |seconds| {
+        let script =
+            Script::default().observe("run-config", json!({ "retention": { "ms": 60_000 } }));
+        trimmed(script.skew(59_000).idle(seconds).send(&[0, 1, 2])).ledger.unwrap().lost
+    };
+    assert_eq!([0, 11].map(written_after), [0, 2]);
 }
 
 #[test]
@@ -146,7 +159,7 @@ fn only_a_destructive_fault_on_a_replica_excuses_a_shorter_log() {
         waivers(&fault(script.probe("n1", 0, 0..9)).probe("n2", 1, 0..3).finish())
     };
     let erase = |outcome, problem: &str| {
-        let fields = json!({ "nodes": ["n2"], "drains": true, "problems": { "n2": problem } });
+        let fields = json!({ "nodes": ["n2"], "drains": false, "problems": { "n2": problem } });
         regress(&|script| script.inject("replace-disk", outcome, &fields)).0
     };
     let reassign =
@@ -158,7 +171,7 @@ fn only_a_destructive_fault_on_a_replica_excuses_a_shorter_log() {
     assert_eq!(regress(&|script| script.inject("power-off", "skipped", &json!({}))).0, False);
     assert_eq!(erase("indeterminate", "its disk was kept: it is in an ISR"), False);
     assert_eq!(erase("indeterminate", "the disk could not be formatted"), True);
-    assert_eq!(reassign("indeterminate", "t-0").0, True);
+    assert_eq!(reassign("indeterminate", "t-0").0, False, "it must not lose committed records");
     assert_eq!(reassign("indeterminate", "t-1").0, False);
     assert_eq!(reassign("skipped", "t-0").0, False);
 }
@@ -168,7 +181,7 @@ fn power_loss_excuses_nothing_that_happens_after_the_replicas_have_converged() {
     let replica = |script: Script, node: &str, epoch: i32, end: i64| {
         let probe = json!({
             "node": node, "id": 1, "key": "t-0", "asked_ns": script.now_ns(), "leads": node == "n1",
-            "leader_epoch": epoch, "partition_epoch": -1, "isr": [], "log_start": 0,
+            "leader_epoch": epoch, "partition_epoch": -1, "isr": [1], "log_start": 0,
             "high_watermark": end, "log_end": end, "epochs": [[0, 0], [epoch, 3]],
         });
         script.observe("probe", probe)
@@ -184,7 +197,7 @@ fn power_loss_excuses_nothing_that_happens_after_the_replicas_have_converged() {
         verdict.broken().map(str::to_owned).collect::<Vec<_>>()
     };
     assert_eq!(broken("power-off", 5), ["ack-under-replicated", "hw-regression"]);
-    assert_eq!(broken("power-off", 4), [""; 0], "the follower has nothing newer than the heal");
+    assert_eq!(broken("power-off", 3), [""; 0], "the follower has not caught up since the heal");
 }
 
 #[test]

@@ -60,6 +60,7 @@ pub fn kafka_events() -> Vec<LogPattern> {
             "] Follower {partition} {}starts at leader epoch {}high watermark {offset}",
             NodeEvent::Following,
         ),
+        ("[Partition {partition} {}Shrinking ISR{}(highWatermark: {offset}", NodeEvent::IsrShrink),
         ("[Partition {partition} {}Shrinking ISR", NodeEvent::IsrShrink),
         ("[Partition {partition} {}ISR updated to", NodeEvent::IsrExpansion),
         ("Log partition={partition}, {}Truncating to offset {offset}", NodeEvent::Truncation),

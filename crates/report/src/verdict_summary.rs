@@ -2,13 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use checkers::{ANOMALIES, ApplicationLedger, CheckStatus, TransactionLedger, Validity, Verdict};
+use checkers::{
+    ANOMALIES, ApplicationLedger, CheckStatus, Durability, TransactionLedger, Validity, Verdict,
+    Visibility,
+};
 
 use crate::permissions::permission_rows;
 
-/// Returns a label and a text for the ledger, for each anomaly class, and for the checks.
+/// Returns a label and a text for each guarantee, the ledger, each anomaly class, and the checks.
 pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
+    rows.extend(verdict.durability.as_ref().map(|it| ("durability", durability(it))));
+    rows.extend(verdict.visibility.as_ref().map(|it| ("visibility", visibility(it))));
     let application = verdict.ledger.as_ref().and_then(|ledger| ledger.application.as_ref());
     rows.extend(application.into_iter().flat_map(application_rows));
     rows.extend(verdict.client.clone().map(|client| ("client", client)));
@@ -66,6 +71,33 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
         rows.push(("not checked", skipped.join(", ")));
     }
     rows
+}
+
+fn durability(&Durability { valid, acknowledged, verified, lost, .. }: &Durability) -> String {
+    let counts = format!("{verified} of {acknowledged} acknowledged writes accounted for");
+    match valid {
+        Validity::True => format!("holds: {counts}"),
+        Validity::False => format!("violated: {lost} lost; {counts}"),
+        Validity::Unknown if acknowledged == 0 => {
+            "not observed: no write was acknowledged".to_owned()
+        }
+        Validity::Unknown => format!("inconclusive: {counts}"),
+    }
+}
+
+fn visibility(Visibility { valid, anomalies, reason, evidence, .. }: &Visibility) -> String {
+    let counts = format!(
+        "{} polls, {} acks and {} high watermarks checked",
+        evidence.polls, evidence.acknowledgements, evidence.high_watermarks
+    );
+    match valid {
+        Validity::True if evidence.log_ends == 0 => {
+            format!("holds: {counts}; replicas not observed")
+        }
+        Validity::True => format!("holds: {counts}"),
+        Validity::False => format!("violated ({}): {counts}", anomalies.join(", ")),
+        Validity::Unknown => format!("not observed: {}", reason.as_deref().unwrap_or_default()),
+    }
 }
 
 /// Accounts for every id of an application. Omits the states that no id has, except for the usual

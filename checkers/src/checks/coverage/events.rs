@@ -32,7 +32,7 @@ const fn use_of(kind: Kind) -> Use {
     match kind {
         Kind::Recovery | Kind::Wait => Use::Checked(&crate::checks::liveness::recovery::CHECKER),
         Kind::Probe => Use::Checked(&crate::checks::replication::replica_state::CHECKER),
-        Kind::Fetch => Use::Checked(&crate::checks::visibility::raw_fetch::CHECKER),
+        Kind::Fetch => Use::Checked(&crate::checks::protocol::raw_fetch::CHECKER),
         Kind::FollowerFetch => Use::Checked(&crate::checks::visibility::served_batches::CHECKER),
         Kind::SessionFetch => Use::Checked(&crate::checks::protocol::fetch_sessions::CHECKER),
         Kind::ReadReplica => Use::Checked(&crate::checks::protocol::read_replicas::CHECKER),
@@ -45,9 +45,7 @@ const fn use_of(kind: Kind) -> Use {
             Use::Checked(&crate::checks::groups::offset_commit::CHECKER)
         }
         Kind::CommittedUnread => Use::Checked(&crate::checks::liveness::readable_offsets::CHECKER),
-        Kind::Promise | Kind::Exempt => {
-            Use::Checked(&crate::checks::visibility::under_replicated::CHECKER)
-        }
+        Kind::Promise | Kind::Exempt => Use::Checked(&crate::checks::visibility::CHECKER),
         Kind::RunConfig
         | Kind::KeyedRecords
         | Kind::Retention

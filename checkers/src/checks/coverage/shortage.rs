@@ -7,6 +7,7 @@ use history::{At, History, Resource, ShortageValue};
 
 use crate::checks::checker::{Checker, overall};
 use crate::model::order::Orders;
+use crate::model::replicas::replicated_logs;
 use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::SHORTAGE;
 use crate::verdict::class::Class;
@@ -44,7 +45,7 @@ fn injected<'a>(
 /// Returns true if a node or the driver ran out of a resource without an injected fault.
 pub(crate) fn host_was_exhausted(history: &History) -> bool {
     !history.shortages.is_empty() && {
-        let permissions = Permissions::new(history);
+        let permissions = Permissions::new(history, &replicated_logs(history));
         history.shortages.iter().any(|shortage| injected(&permissions, shortage).is_none())
     }
 }

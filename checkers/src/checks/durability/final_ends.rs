@@ -1,8 +1,6 @@
 //! Checks that the state at the end of a run includes every committed record, even where the final
 //! reads, and hence the ledger, show nothing wrong:
 //!
-//! - the high watermark that a leader returns after each recovery and around the final reads
-//!   (`hw-regression`);
 //! - the end of each log on disk (`hw-regression`), and its start (`wrong-deletion`);
 //! - that every member of the final ISR has a log on disk (otherwise the verdict is unknown).
 
@@ -14,18 +12,13 @@ use history::{Capability, History, NameId, OnDisk, Probe};
 
 use crate::checks::checker::{Checker, gray_box, per_partition};
 use crate::model::order::{Orders, PartitionOrder, Record};
+use crate::model::replicas::topic_ids::TopicIds;
 use crate::model::survival::compaction::may_rewrite;
-use crate::model::topic_ids::TopicIds;
 use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
-
-pub(crate) const HIGH_WATERMARK: Checker = Checker {
-    is_gray_box: true,
-    ..per_partition("final-high-watermark", &[AnomalyKind::HwRegression], check_leader)
-};
 
 pub(crate) const LOG_START: Checker = Checker {
     is_gray_box: true,
@@ -40,51 +33,12 @@ pub(crate) const LOG_END: Checker =
     })
     .requiring(Capability::KafkaDiskFormat);
 
-/// Checks that `ListOffsets` returns a high watermark above every consumed offset. A new leader
-/// rejects the request until that holds (KIP-207).
-fn check_leader(order: &PartitionOrder<'_>, findings: &mut Findings) {
-    let subject = Subject::Partition(order.name());
-    for bounds in order.bounds.iter().filter(|bounds| bounds.value.unreachable.is_empty()) {
-        let (name, value) = (order.name(), &bounds.value);
-        let earlier = order.passes().iter().filter(|pass| pass.completed_ns < value.requested_ns);
-        let Some(pass) = earlier.max_by_key(|pass| pass.bound) else { continue };
-        let offset = order.offset(pass.bound);
-        // `lost_write` and `inconsistent_offsets` report a record that is no longer in the log, but
-        // not one that a retry wrote again.
-        let is_rewritten = || {
-            let mut later = order.passes().iter().filter(|it| it.completed_ns > bounds.time_ns);
-            later.any(|later| later.batch_of(order, pass.bound_value).is_some())
-        };
-        if offset < value.high_watermark
-            || order.has_conflict_at(offset)
-            || (value.log_end.is_some_and(|end| end <= offset) && !is_rewritten())
-        {
-            continue;
-        }
-        let since = order.writer_op(pass.bound_value).map_or(0, |send| send.invoked_ns);
-        if let Some(permission) =
-            order.permissions.find(Act::LoseCommitted, subject, since..=bounds.time_ns)
-        {
-            return findings.waive(permission, AnomalyKind::HwRegression);
-        }
-        return findings.add(AnomalyKind::HwRegression, Validity::False, || {
-            let poll = pass.batch_of(order, pass.bound_value).map(|batch| order.batch_op(batch).completed);
-            let text = format!(
-                "{name}: offset {offset} was consumed (index {}), but leader {} later returned high \
-                 watermark {} (index {}).",
-                poll.unwrap_or_default(), value.leader, value.high_watermark, bounds.index
-            );
-            Example::new(name, text).offsets([offset]).lines(poll).lines(u32::try_from(bounds.index))
-        });
-    }
-}
-
 /// Checks that each replica's disk reaches the highest high watermark that the replica reported.
 fn check_log_ends(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut highest: BTreeMap<(NameId, NameId), &Probe> = BTreeMap::new();
     for probe in &history.probes {
         let known = highest.entry((probe.key, probe.node)).or_insert(probe);
-        if probe.state.high_watermark > known.state.high_watermark {
+        if probe.state.high_watermark >= known.state.high_watermark {
             *known = probe;
         }
     }
@@ -153,10 +107,9 @@ fn loss<'a>(
     disk: &'a OnDisk,
     since_ns: u64,
 ) -> Option<&'a Arc<Permission>> {
-    let subject = Subject::Partition(&disk.value.key);
-    let acts = [Act::LoseCommitted, Act::ShortenReplica].into_iter();
-    let mut losses = acts.flat_map(|act| permissions.all(act, subject));
-    losses.find(|it| it.evidence < Some(disk.index) && since_ns <= permissions.end_ns(it, subject))
+    let subject = Subject::Replica { partition: &disk.value.key, node: &disk.value.node };
+    let mut losses = Act::LOSSES.into_iter().flat_map(|act| permissions.all(act, subject));
+    losses.find(|it| it.evidence < Some(disk.index) && since_ns <= it.until_ns)
 }
 
 /// Checks that a log was found for each ISR member of the partitions whose disks were read.

@@ -88,7 +88,8 @@ fn without_idempotence(
     if producer.value.retries && producer.value.max_in_flight > 1 {
         let cause = "retries without idempotence, with several requests in flight";
         let scope = Scope::Partition(order.name().to_owned());
-        return Some(Arc::new(Permission::new(Act::Reorder, cause, scope, Size::Pending)));
+        let draft = Permission::draft(Act::Reorder, cause, scope, Size::Pending);
+        return Some(Arc::new(draft.open("the config of a producer does not change")));
     }
     let in_flight = send.invoked_ns..=send.completed_ns;
     order.permissions.find(Act::Reorder, Subject::Partition(order.name()), in_flight).cloned()

@@ -7,8 +7,8 @@ use history::{BatchMark, Capability, Fetched, History, NameId, OnDisk, Stored};
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::model::order::Orders;
+use crate::model::replicas::topic_ids::TopicIds;
 use crate::model::survival::compaction::may_rewrite;
-use crate::model::topic_ids::TopicIds;
 use crate::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
@@ -53,7 +53,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         let (replicas, _) = keys.entry(replica.key).or_default();
         let partition = Subject::Partition(history.probed.get(replica.key));
         let deletion = || orders.permissions.all(Act::DeleteTopic, partition).next();
-        let change = orders.losses.on_disk(replica.key).or_else(deletion);
+        let own = Subject::Replica { partition: &replica.value.key, node: &replica.value.node };
+        let change = orders.permissions.any(&Act::LOSSES, own, 0..=u64::MAX).or_else(deletion);
         match change.filter(|_| is_left_behind(history, replica)) {
             Some(permission) => findings.waivers.add(permission, UNCOMPARED_DISKS, 1),
             None => replicas.push(replica),

@@ -2,22 +2,22 @@
 //! `missing-leader-epoch` (R21 to R23).
 //!
 //! A record below a replica's high watermark is committed, so every replica that commits its offset
-//! must have it in the same leader epoch. This holds for probes taken at any two times, until
-//! committed records may have been lost (`losses.rs`). The check compares offsets rather than cache
+//! must have it in the same leader epoch. This holds for probes taken at any two times, unless
+//! committed records may have been lost in between. The check compares offsets rather than cache
 //! entries, because an epoch without records may be in only some caches.
 //!
 //! Compacted partitions are not compared. A replica that copies a compacted log starts an epoch at
 //! its first remaining record, so its cache assigns the removed ones to an earlier epoch.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use history::{Capability, History, NameId, Probe};
+use history::{Capability, History, Probe};
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::model::order::Orders;
+use crate::model::replicas::COORDINATOR_TOPICS;
 use crate::model::survival::compaction::may_rewrite;
-use crate::model::topic_ids::attributable_probes;
-use crate::permissions::{Act, Subject};
+use crate::permissions::{Act, Subject, topic_of};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
@@ -45,22 +45,40 @@ pub(crate) const CHECKER: Checker = gray_box(
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     history.probes.iter().for_each(|probe| own_epoch(history, probe, findings));
-    // Group by topic id, because epochs and offsets restart in a recreated topic.
-    let mut by_partition: BTreeMap<(NameId, NameId), Vec<&Probe>> = BTreeMap::new();
-    let mut compactions = BTreeMap::new();
-    for probe in attributable_probes(history) {
-        let compaction = *compactions.entry(probe.key).or_insert_with(|| {
-            let key = history.probed.get(probe.key);
-            let permission = orders.permissions.all(Act::Compact, Subject::Partition(key)).next();
-            permission.filter(|_| may_rewrite(history, key))
-        });
-        match orders.losses.before(probe).or(compaction) {
-            Some(permission) => findings.waivers.add(permission, UNCOMPARED_PROBES, 1),
-            None => by_partition.entry((probe.key, probe.topic_id)).or_default().push(probe),
+    // Only for these topics does the history state whether they are compacted.
+    let declared = history.promises.iter().flat_map(|event| event.value.topics.keys());
+    let mut topics: BTreeSet<&str> =
+        declared.map(String::as_str).chain(history.names.iter().map(topic_of)).collect();
+    topics.retain(|topic| !COORDINATOR_TOPICS.contains(topic));
+    let permissions = &orders.permissions;
+    for log in orders.replicas.iter().filter(|log| topics.contains(topic_of(log.name))) {
+        let subject = Subject::Partition(log.name);
+        let compaction = permissions
+            .all(Act::Compact, subject)
+            .next()
+            .filter(|_| may_rewrite(history, log.name));
+        let periods = permissions.periods(&[Act::LoseCommitted], subject);
+        let mut by_period: BTreeMap<usize, Vec<(&Probe, i64)>> = BTreeMap::new();
+        // A damaged cache may stay wrong for the records that its replica had at that time.
+        let mut intact_from: BTreeMap<&str, i64> = BTreeMap::new();
+        for (node, probe) in log.probes_from(0) {
+            let replica = Subject::Replica { partition: log.name, node };
+            let damage = permissions.any(&Act::LOSSES, replica, probe.asked_ns..=probe.answered_ns);
+            let offset = intact_from.entry(node).or_default();
+            match damage
+                .or(compaction)
+                .map_or(periods.containing(probe.asked_ns, probe.answered_ns), Err)
+            {
+                Ok(period) => by_period.entry(period).or_default().push((probe, *offset)),
+                Err(permission) => {
+                    *offset = probe.state.log_end;
+                    findings.waivers.add(permission, UNCOMPARED_PROBES, 1);
+                }
+            }
         }
-    }
-    for ((key, _), probes) in by_partition {
-        disagreement(history, history.probed.get(key), &spans(&probes), findings);
+        for probes in by_period.values() {
+            disagreement(history, log.name, &spans(probes), findings);
+        }
     }
 }
 
@@ -85,12 +103,13 @@ fn own_epoch(history: &History, probe: &Probe, findings: &mut Findings) {
     });
 }
 
-fn spans<'a>(probes: &[&'a Probe]) -> BTreeMap<i32, Span<'a>> {
+/// Takes each probe with the lowest offset for which its cache is reliable.
+fn spans<'a>(probes: &[(&'a Probe, i64)]) -> BTreeMap<i32, Span<'a>> {
     let mut spans: BTreeMap<i32, Span<'a>> = BTreeMap::new();
-    for &probe in probes {
+    for &(probe, lowest) in probes {
         let ends = probe.epochs.iter().skip(1).map(|(_, start)| *start).chain([i64::MAX]);
         for ((epoch, start), end) in probe.epochs.iter().zip(ends) {
-            let first = (*start).max(probe.state.log_start);
+            let first = (*start).max(probe.state.log_start).max(lowest);
             let last = end.min(probe.state.high_watermark) - 1;
             if first > last {
                 continue;

@@ -54,9 +54,15 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
                 continue;
             }
             NodeEvent::HighWatermarkDecrease | NodeEvent::TruncationBelowHighWatermark => {
-                let subject = partition.as_deref().map_or(Subject::Cluster, Subject::Partition);
+                let subject = partition
+                    .as_deref()
+                    .map_or(Subject::Cluster, |partition| Subject::Replica { partition, node });
                 let written = logged.time_ns.saturating_sub(MAX_READ_DELAY_NS)..=logged.time_ns;
-                let permission = orders.permissions.find(Act::LoseCommitted, subject, written);
+                let permission = orders.permissions.any(
+                    &[Act::LoseCommitted, Act::ShortenReplica],
+                    subject,
+                    written,
+                );
                 (AnomalyKind::TruncationBelowHw, permission)
             }
             NodeEvent::ThreadDeath => {

@@ -21,6 +21,7 @@ use history::{Expiry, History};
 
 use super::observations::{Observations, Record, Stream};
 use crate::model::delivery::{Delivery, Visibility, delivery};
+use crate::model::replicas::replicated_logs;
 use crate::permissions::{Act, Permission, Permissions, Subject};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,7 +134,7 @@ impl<'a> Fates<'a> {
                 *fate = Fate::Unverified(Gap::Unidentified);
             }
         }
-        Some(Self { seen, of, permissions: Permissions::new(history) })
+        Some(Self { seen, of, permissions: Permissions::new(history, &replicated_logs(history)) })
     }
 
     /// Returns the ranges of every stream, and then those of the inputs that the cluster lost. The

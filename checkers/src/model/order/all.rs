@@ -11,10 +11,10 @@ use history::{At, Change, History, KeyLog, LogBoundsValue, NameId, OpId, Outcome
 use super::PartitionOrder;
 use super::values::PartitionValues;
 use crate::algorithms::parallel::{into_map_parallel, join, map_parallel};
-use crate::model::losses::Losses;
+use crate::model::replicas::{ReplicatedLog, replicated_logs};
 use crate::model::survival::horizon::Horizon;
 use crate::model::survival::removal::{Removal, Removals};
-use crate::permissions::Permissions;
+use crate::permissions::{Act, Permissions, Subject};
 
 /// The sends and polls of a partition, without its version order.
 pub(crate) struct Partition<'a> {
@@ -70,7 +70,7 @@ pub(crate) struct Orders<'a> {
     /// transactions.
     pub(crate) seen_txns: OpSet,
     pub(crate) permissions: Arc<Permissions<'a>>,
-    pub(crate) losses: Losses,
+    pub(crate) replicas: Vec<ReplicatedLog<'a>>,
     logs_rebalances: bool,
     kept: BTreeMap<&'a str, i64>,
     removals: Removals<'a>,
@@ -93,16 +93,16 @@ impl<'a> Orders<'a> {
         let mut setups = history.setups.values().flatten();
         let (horizon, has_multi_sends) =
             join(|| Horizon::new(history), || history.operations.iter().any(|op| op.sends > 1));
-        let permissions = Arc::new(Permissions::new(history));
-        let losses = Losses::new(history, &permissions);
+        let replicas = replicated_logs(history);
+        let permissions = Arc::new(Permissions::new(history, &replicas));
         let mut orders = Self {
             partitions,
             transactional: Vec::new(),
             seen_txns: OpSet::default(),
             logs_rebalances: setups.any(|setup| matches!(setup.change, Change::Rebalance { .. })),
-            kept: losses.kept(history),
+            kept: kept(history, &permissions),
             permissions,
-            losses,
+            replicas,
             removals: Removals::new(history),
             bounds,
             horizon,
@@ -180,4 +180,20 @@ impl<'a> Orders<'a> {
     pub(crate) fn first(&self) -> PartitionOrder<'a> {
         self.build(&self.partitions[0])
     }
+}
+
+/// Returns, for each partition, the offset from which no replica has deleted records by retention.
+/// Log start offsets only increase, so this is the highest one on disk after the run. Omits
+/// partitions that may have lost records, or have an unread replica.
+fn kept<'a>(history: &'a History, permissions: &Permissions<'_>) -> BTreeMap<&'a str, i64> {
+    let mut starts: BTreeMap<&str, Vec<i64>> = BTreeMap::new();
+    for disk in &history.disks {
+        starts.entry(&disk.value.key).or_default().push(disk.value.log_start);
+    }
+    starts.retain(|key, starts| {
+        let promise = history.promises.first().and_then(|event| event.value.of(key));
+        promise.is_some_and(|promise| promise.replicas == starts.len())
+            && permissions.any(&Act::LOSSES, Subject::Partition(key), 0..=u64::MAX).is_none()
+    });
+    starts.into_iter().filter_map(|(key, starts)| Some((key, starts.into_iter().max()?))).collect()
 }

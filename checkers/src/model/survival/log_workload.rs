@@ -105,7 +105,8 @@ fn acknowledged(events: &[&At<ExtraValue>], removal: &Removal) -> Vec<Written> {
             time_ns: *time_ns,
             resent: *resent,
             newest_ms: record.time_ms,
-            expires_ns: expires_ns.map(|due_ns| removal.skew.earliest(due_ns)),
+            // The event does not have the time of the request.
+            expires_ns: expires_ns.map(|due_ns| removal.skew.earliest(0, due_ns)),
             compactable_ns: None,
             replacement: None,
         }));

@@ -210,7 +210,8 @@ impl<'a> Removals<'a> {
         removal.bound = self.prefix_bound(partition, permissions);
         for permission in permissions.all(Act::Compact, Subject::Partition(partition)) {
             let Size::Superseded { tombstone_ms } = permission.size else { continue };
-            let expires_ns = |sent_ns| removal.skew.earliest(due_ns(sent_ns, tombstone_ms));
+            let expires_ns =
+                |sent_ns| removal.skew.earliest(sent_ns, due_ns(sent_ns, tombstone_ms));
             let sends = compactable(self.history, partition, log, permission.until_ns, expires_ns);
             for (send, from_ns) in sends {
                 let from_ns = from_ns.max(permission.from_ns);
@@ -237,7 +238,9 @@ impl<'a> Removals<'a> {
             (from_ns.saturating_sub(PROBE_DELAY_NS), to_ns.saturating_add(PROBE_DELAY_NS))
         };
         let blind = if probed.is_some() {
-            let losses = permissions.all(Act::ShortenReplica, Subject::Partition(partition));
+            let losses = Act::LOSSES
+                .into_iter()
+                .flat_map(|act| permissions.all(act, Subject::Partition(partition)));
             losses.map(|loss| around(loss.from_ns, loss.from_ns)).collect()
         } else {
             let faults = self.history.faults().possible();

@@ -169,7 +169,7 @@ impl Inference {
             self.choose("controllers", [(others, "fault targets without replicas")], 0);
         let used = used.iter().filter_map(|name| placement.get(name));
         let observed = used.filter_map(|nodes| count(nodes.len())).max();
-        let stated = history.promises.first().and_then(|at| at.value.topics.values().next());
+        let stated = stated_guarantee(history);
         let stated = stated.and_then(|topic| count(topic.replicas));
         let candidates = [(stated, "recorded configs"), (observed, source)]
             .map(|(factor, source)| (factor.filter(|factor| *factor <= brokers), source));
@@ -206,7 +206,7 @@ impl Inference {
         let mut topics = self.plan.queue.topics.clone();
         let affected = diagnosis.partition.as_deref().map(topic_of);
         topics.extend(affected.map(str::to_owned));
-        let stated = history.promises.first().and_then(|at| at.value.topics.values().next());
+        let stated = stated_guarantee(history);
         let mut probes = history.probes.iter();
         let sampled = probes
             .find(|probe| history.names.find(history.probed.get(probe.key)).is_some())
@@ -338,6 +338,14 @@ fn concurrent_consumers(history: &History) -> usize {
         half.iter().filter(|op| Some(op.function) == poll).map(|op| op.process).collect()
     });
     first.intersection(&second).count()
+}
+
+/// Returns the initial guarantee of the workload's topics.
+fn stated_guarantee(history: &History) -> Option<&history::TopicPromise> {
+    let mut topics = history.promises.first()?.value.topics.iter();
+    topics
+        .find(|(topic, _)| !checkers::internal::COORDINATOR_TOPICS.contains(&topic.as_str()))
+        .map(|(_, promise)| promise)
 }
 
 #[cfg(test)]

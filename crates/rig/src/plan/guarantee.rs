@@ -1,5 +1,8 @@
 //! Derives the durability guarantee of acknowledged writes from a run's configs.
 
+use std::collections::BTreeMap;
+
+use checkers::internal::COORDINATOR_TOPICS;
 use cluster::Cluster;
 use history::{Key, PromiseValue, TopicPromise};
 
@@ -8,11 +11,10 @@ use crate::plan::Plan;
 const MIN_ISR: &str = "min.insync.replicas";
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
-/// Returns the initial guarantee, or `None` if the producers do not use `acks=all` or an existing
-/// cluster does not reveal its configs.
+/// Returns the initial guarantees, or `None` if an existing cluster does not reveal its configs.
+/// They bind the high watermark whatever the producers' `acks`.
 pub fn promise(plan: &Plan, cluster: &Cluster) -> Option<PromiseValue> {
-    let is_unknown = cluster.is_external() && !plan.topic_config.contains_key(MIN_ISR);
-    if is_unknown || !plan.queue.producer.waits_for_all() {
+    if cluster.is_external() && !plan.topic_config.contains_key(MIN_ISR) {
         return None;
     }
     let settings = cluster.settings();
@@ -27,7 +29,30 @@ pub fn promise(plan: &Plan, cluster: &Cluster) -> Option<PromiseValue> {
     }
     let of_app = plan.cluster.app.iter().flat_map(|app| &app.topics);
     let topics = plan.queue.topics.iter().chain(of_app);
-    Some(PromiseValue { topics: topics.map(|topic| (topic.clone(), promise)).collect() })
+    let internal = of_coordinators(broker).filter(|_| !cluster.is_external());
+    Some(PromiseValue {
+        topics: topics.map(|topic| (topic.clone(), promise)).chain(internal).collect(),
+    })
+}
+
+/// Returns the guarantees of the internal topics whose replication factor is in `broker`.
+fn of_coordinators(
+    broker: &BTreeMap<String, String>,
+) -> impl Iterator<Item = (String, TopicPromise)> {
+    let [offsets, transactions] = COORDINATOR_TOPICS;
+    let topics = [
+        (offsets, "offsets.topic.replication.factor", MIN_ISR),
+        (transactions, "transaction.state.log.replication.factor", "transaction.state.log.min.isr"),
+    ];
+    topics.into_iter().filter_map(|(topic, factor, min_isr)| {
+        let unclean = broker.get(UNCLEAN).is_some_and(|value| value == "true");
+        let promise =
+            TopicPromise { replicas: broker.get(factor)?.parse().ok()?, min_isr: 1, unclean };
+        Some((
+            topic.to_owned(),
+            with_setting(promise, MIN_ISR, broker.get(min_isr).map_or("1", String::as_str))?,
+        ))
+    })
 }
 
 /// Returns the guarantee for the topic of partition `key` after config `name` is set to `value`, or
@@ -59,6 +84,20 @@ fn with_setting(promise: TopicPromise, name: &str, value: &str) -> Option<TopicP
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn internal_topics_have_the_guarantees_of_their_own_configs() {
+        let broker = [
+            ("offsets.topic.replication.factor", "2"),
+            (MIN_ISR, "3"),
+            ("transaction.state.log.replication.factor", "3"),
+            ("transaction.state.log.min.isr", "1"),
+        ];
+        let broker = broker.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+        let found: Vec<_> =
+            of_coordinators(&broker).map(|(_, it)| (it.replicas, it.min_isr)).collect();
+        assert_eq!(found, [(2, 2), (3, 1)]);
+    }
 
     #[test]
     fn topic_config_change_updates_the_guarantee() {

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use checkers::internal::COORDINATOR_TOPICS;
 use cluster::deadline::Stopwatch;
 use cluster::probe::internal::{FetchSession, LeadershipProbe, read_replicas};
 use cluster::probe::{ProbeError, RawConsumer, Replica, replicas, replicas_by_protocol};
@@ -249,7 +250,11 @@ impl Observer {
 
     async fn probe(&mut self, recorder: &dyn Record) {
         let asked_ns = recorder.now_ns();
-        match self.method.read_replicas(&self.node, &self.keys).await {
+        // One partition selects its whole topic.
+        let internal = COORDINATOR_TOPICS.iter().filter(|_| self.own.is_some());
+        let keys: Vec<Key> =
+            self.keys.iter().cloned().chain(internal.map(|topic| Key::new(topic, 0))).collect();
+        match self.method.read_replicas(&self.node, &keys).await {
             Ok(found) => {
                 for replica in found.into_iter().filter(|it| !self.is_reassigned(it)) {
                     recorder.record(seen(&self.node, asked_ns, replica));

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use history::{History, NameId, Operation, Probe, TopicPromise};
+use history::{History, NameId, Probe, TopicPromise};
 
 /// The `min.insync.replicas` values of one partition over time.
 #[derive(Debug)]
@@ -48,12 +48,6 @@ impl MinIsr {
         self.replicas
     }
 
-    /// Returns the lowest value configured before event `index`.
-    pub(crate) fn min_before(&self, index: u64) -> usize {
-        let count = self.changes.partition_point(|(count, _)| *count < index).max(1);
-        self.changes[..count].iter().map(|(_, value)| *value).min().unwrap_or(0)
-    }
-
     /// Returns the lowest value that a node may have applied between two of its probes, or `None`
     /// if the config was never changed.
     pub(crate) fn min_between(&self, first: &Probe, second: &Probe) -> Option<usize> {
@@ -64,12 +58,11 @@ impl MinIsr {
         requested.map(|(_, value)| *value).min()
     }
 
-    /// Returns the lowest value that may have been in effect when `op` was acknowledged.
-    pub(crate) fn min_during(&self, op: &Operation) -> usize {
-        let count =
-            self.changes.partition_point(|(index, _)| *index < u64::from(op.completed)).max(1);
+    /// Returns the lowest value that may have been in effect from `since_ns` until event `until`.
+    pub(crate) fn min_since(&self, since_ns: u64, until: u64) -> usize {
+        let count = self.changes.partition_point(|(index, _)| *index < until).max(1);
         let observed = self.observed.values().map(|of_node| {
-            let before = of_node.partition_point(|(time_ns, _)| *time_ns <= op.invoked_ns);
+            let before = of_node.partition_point(|(time_ns, _)| *time_ns <= since_ns);
             before.checked_sub(1).map_or(0, |last| of_node[last].1)
         });
         // Rule out older values only if every replica reported its value. One that did not may be

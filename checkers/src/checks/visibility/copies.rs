@@ -1,0 +1,149 @@
+//! Checks that committed records were on at least `min.insync.replicas` replicas (R19). Reports
+//! `ack-under-replicated` for an acknowledgement, and `hw-violation` for any other claim.
+//!
+//! Before Kafka 3.7, the high watermark also advanced with a smaller ISR (KAFKA-15583). Claims other
+//! than acknowledgements are therefore checked only if every probe comes from a broker that reports
+//! eligible leader replicas (KIP-966), which depend on that fix, or partition epochs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::Probe;
+
+use super::{Partition, describe};
+use crate::model::replicas::min_isr::MinIsr;
+use crate::model::timeline::{Claim, Source};
+use crate::verdict::Validity;
+use crate::verdict::anomaly::AnomalyKind::{AckUnderReplicated, HwViolation};
+use crate::verdict::findings::Findings;
+
+/// The evidence that too few replicas had a record.
+struct Shortfall<'a> {
+    lacking: Vec<(&'a str, &'a Probe)>,
+    required: usize,
+    replicas: usize,
+}
+
+pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
+    findings.visibility.log_ends += partition.log_ends.count() as u64;
+    let Some(min_isr) = &partition.min_isr else { return };
+    check_small_isr(partition, min_isr, findings);
+    let mut states = partition.timeline.log.probes.iter().map(|probe| &probe.state);
+    let is_strict = states.all(|state| state.elr.is_some() || state.partition_epoch >= 0);
+    let (mut reported_epochs, mut reported_end) = (BTreeSet::new(), 0);
+    for claim in &partition.timeline.claims {
+        let Some(Shortfall { lacking, required, replicas }) = shortfall(partition, min_isr, claim)
+        else {
+            continue;
+        };
+        let nodes = lacking.iter().map(|(node, _)| *node).collect::<Vec<_>>().join(" and ");
+        let events = lacking.iter().map(|(_, probe)| probe.index).chain([claim.index]);
+        let offset = claim.last();
+        if let Source::Acknowledgement { op, value } = claim.source {
+            findings.add(AckUnderReplicated, Validity::False, || {
+                let text = format!(
+                    "value {value} at offset {offset} was acknowledged but later missing from \
+                     {nodes}; acks=all requires {required} of {replicas} replicas"
+                );
+                partition
+                    .example(&text, events)
+                    .offsets([offset])
+                    .values([value])
+                    .lines([op.invoked])
+            });
+        } else if is_strict && claim.end > reported_end && reported_epochs.insert(claim.epoch) {
+            findings.add(HwViolation, Validity::False, || {
+                let text = format!(
+                    "{}, but {nodes} later reported a lower log end offset; committed records must \
+                     be on {required} of {replicas} replicas",
+                    describe(claim)
+                );
+                partition.example(&text, events).offsets([offset])
+            });
+        }
+        reported_end = reported_end.max(claim.end);
+    }
+}
+
+fn shortfall<'a>(
+    partition: &Partition<'a>,
+    min_isr: &MinIsr,
+    claim: &Claim<'_>,
+) -> Option<Shortfall<'a>> {
+    let mut lacking: Vec<_> =
+        partition.log_ends.lacking(claim.end, (claim.since_ns, claim.time_ns)).collect();
+    lacking.first()?;
+    let since_ns = uncommitted_ns(partition, claim);
+    let (mut required, mut replicas) =
+        (min_isr.min_since(since_ns, claim.index), min_isr.replicas());
+    let assignments = &partition.timeline.log.assignments;
+    match assignments.during(since_ns, claim.time_ns) {
+        Some(assigned) => {
+            lacking.retain(|(node, _)| assigned.nodes.contains(node));
+            (required, replicas) = (required.min(assigned.min_count), assigned.nodes.len());
+        }
+        None if assignments.has_moved(claim.time_ns) => return None,
+        None => {}
+    }
+    (lacking.len() + required > replicas).then_some(Shortfall { lacking, required, replicas })
+}
+
+/// Returns a time at which the claim's last offset was not committed yet. Earlier configs and
+/// replica sets do not apply to it.
+fn uncommitted_ns(partition: &Partition<'_>, claim: &Claim<'_>) -> u64 {
+    let timeline = &partition.timeline;
+    let sample = match claim.source {
+        Source::Acknowledgement { .. } | Source::Poll { .. } => return claim.since_ns,
+        Source::Response => return 0,
+        Source::Replica(sample) => sample,
+    };
+    let start = timeline.log.leadership.terms.get(&sample.epoch).and_then(|term| term.start);
+    let samples = timeline.terms.get(&(sample.epoch, sample.node));
+    let Some(samples) = samples.filter(|_| start.is_some_and(|(start, _)| start < claim.end))
+    else {
+        return 0;
+    };
+    let lower = &samples[..samples.partition_point(|it| it.high_watermark < claim.end)];
+    lower.last().map_or(0, |last| last.requested_ns.min(claim.since_ns))
+}
+
+/// Checks that the high watermark does not advance while the ISR is smaller than
+/// `min.insync.replicas`. The ISR cannot have changed between two probes with the same partition
+/// epoch.
+fn check_small_isr(partition: &Partition<'_>, configured: &MinIsr, findings: &mut Findings) {
+    let log = partition.timeline.log;
+    let mut first = BTreeMap::new();
+    for (node, probe) in
+        log.probes_from(0).filter(|(_, it)| it.leads && it.state.partition_epoch >= 0)
+    {
+        let state = &probe.state;
+        // Use the value that the leader reports. Without one, the check does not apply.
+        let min_isr = state.min_insync_replicas.unwrap_or(0).min(configured.replicas());
+        if state.isr.len() >= min_isr {
+            continue;
+        }
+        let term = (node, state.leader_epoch, state.partition_epoch, min_isr);
+        let before: &Probe = first.entry(term).or_insert(probe);
+        let (low, high) = (before.state.high_watermark, state.high_watermark);
+        if before.answered_ns > probe.asked_ns || high <= low {
+            continue;
+        }
+        first.insert(term, probe);
+        // Probes can be far apart, and the config may have been lowered and restored in between. A
+        // smaller replication factor lowers it too.
+        let assigned = log.assignments.during(before.asked_ns, probe.answered_ns);
+        let unknown = log.assignments.has_moved(probe.answered_ns).then_some(1);
+        let lowest =
+            [configured.min_between(before, probe), assigned.map(|it| it.min_count).or(unknown)];
+        if lowest.into_iter().flatten().any(|lowest| lowest <= state.isr.len()) {
+            continue;
+        }
+        findings.add(HwViolation, Validity::False, || {
+            let text = format!(
+                "the high watermark of {node} advanced from {low} to {high} with ISR {:?} and \
+                 min.insync.replicas={min_isr}",
+                state.isr
+            );
+            partition.example(&text, [before.index, probe.index])
+        });
+    }
+}

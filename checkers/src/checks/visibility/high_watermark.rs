@@ -1,0 +1,206 @@
+//! Checks claims against the high watermarks that leaders reported later.
+//!
+//! A leader's high watermark never decreases within its epoch (R18), so a later sample bounds all
+//! that the leader had committed. A lower sample is correct in two cases, and the claim is then
+//! compared with the next one:
+//!
+//! - The leader may be deposed: a later epoch can have committed the offset.
+//! - The leader is new, and inherited the offset with an outdated high watermark. It must reject
+//!   `ListOffsets` until it has caught up (KIP-207), so this excuses only probes and fetches.
+//!
+//! The first sample that confirms a claim is a claim itself, so one comparison suffices.
+
+use std::collections::BTreeSet;
+
+use super::{Partition, describe};
+use crate::model::replicas::{Response, Sample};
+use crate::model::timeline::{Claim, Source, requested_from};
+use crate::permissions::{Act, Subject};
+use crate::verdict::Validity;
+use crate::verdict::anomaly::AnomalyKind::{self, HwRegression, HwViolation};
+use crate::verdict::class::Class;
+use crate::verdict::findings::Findings;
+
+const FOLLOWER_CHECK: &str = "followers.serve-committed";
+/// The number of inconclusive samples after which a claim is left uncompared, to keep time linear.
+const MAX_SAMPLES: usize = 256;
+
+enum Comparison {
+    Confirmed,
+    Contradicted(AnomalyKind),
+    /// Contradicted in a way that another rule reports.
+    ReportedElsewhere,
+}
+
+pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
+    let timeline = &partition.timeline;
+    for samples in timeline.terms.values() {
+        check_monotonic(partition, samples, findings);
+        check_served(partition, samples, findings);
+    }
+    let periodic = timeline.leaders.iter().filter(|it| !matches!(it.response, Response::Bounds(_)));
+    findings.visibility.leader_samples += periodic.count() as u64;
+    let mut reported = BTreeSet::new();
+    // A poll is the most direct evidence, so examples prefer it.
+    let mut claims: Vec<_> = timeline.claims.iter().collect();
+    claims.sort_by_key(|claim| !matches!(claim.source, Source::Poll { .. }));
+    for claim in claims {
+        let mut later = requested_from(&timeline.leaders, claim.time_ns).iter().take(MAX_SAMPLES);
+        let result = later.find_map(|sample| Some((*sample, compare(partition, claim, sample)?)));
+        let evidence = &mut findings.visibility;
+        *match claim.source {
+            _ if result.is_none() => &mut evidence.uncompared,
+            Source::Poll { .. } => &mut evidence.polls,
+            Source::Acknowledgement { .. } => &mut evidence.acknowledgements,
+            Source::Replica(_) | Source::Response => &mut evidence.high_watermarks,
+        } += claim.count;
+        match result {
+            Some((_, Comparison::Confirmed)) if is_follower_fetch(claim) => {
+                findings.passed(FOLLOWER_CHECK, Class::Safety);
+            }
+            Some((sample, Comparison::Contradicted(anomaly))) => {
+                report(partition, (claim, sample), anomaly, &mut reported, findings);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Returns `None` if `sample` neither confirms nor contradicts the earlier `claim`.
+fn compare(
+    partition: &Partition<'_>,
+    claim: &Claim<'_>,
+    sample: &Sample<'_>,
+) -> Option<Comparison> {
+    if claim.end <= sample.high_watermark {
+        return Some(Comparison::Confirmed);
+    }
+    let epoch = claim.epoch.filter(|epoch| *epoch <= sample.epoch)?;
+    // Some systems let any broker serve a partition, without changing its epoch.
+    let term = partition.timeline.log.leadership.terms.get(&sample.epoch);
+    let term = term.filter(|term| term.leaders.len() == 1)?;
+    let is_new = term.start.is_some_and(|(start, _)| start < claim.end);
+    let is_missing = sample.log_end().is_some_and(|log_end| log_end < claim.end);
+    let is_own = epoch == sample.epoch && matches!(claim.source, Source::Replica(it) if it.leads);
+    if is_own
+        || (is_new && epoch < sample.epoch)
+        || (is_missing && partition.is_left_to_ledger(claim, sample.received_ns))
+    {
+        Some(Comparison::ReportedElsewhere)
+    } else if is_missing || matches!(sample.response, Response::Bounds(_)) {
+        Some(Comparison::Contradicted(HwRegression))
+    } else if is_new {
+        Some(Comparison::Contradicted(HwViolation))
+    } else {
+        matches!(sample.response, Response::LatestOffset)
+            .then_some(Comparison::Contradicted(HwRegression))
+    }
+}
+
+/// Reports one contradicted claim for each epoch and high watermark, unless it is permitted.
+fn report(
+    partition: &Partition<'_>,
+    (claim, sample): (&Claim<'_>, &Sample<'_>),
+    anomaly: AnomalyKind,
+    reported: &mut BTreeSet<(i32, i64, bool)>,
+    findings: &mut Findings,
+) {
+    let Sample { node, epoch, high_watermark, index, received_ns, .. } = *sample;
+    let Partition { permissions, timeline, .. } = partition;
+    // A follower keeps a high watermark that its leader forgot in an earlier restart.
+    let first = timeline.terms.get(&(epoch, node)).and_then(|samples| samples.first());
+    let first = first.filter(|_| matches!(claim.source, Source::Replica(_)));
+    let since_ns = first.map_or(claim.since_ns, |first| first.requested_ns.min(claim.since_ns));
+    let permission = permissions
+        .find(Act::LoseCommitted, partition.subject(), claim.since_ns..=received_ns)
+        .or_else(|| {
+            let restart = permissions.find(
+                Act::RestoreCheckpoint,
+                Subject::Node(node),
+                since_ns..=received_ns,
+            );
+            restart.filter(|_| sample.log_end().is_none_or(|log_end| claim.end <= log_end))
+        });
+    if !reported.insert((epoch, high_watermark, permission.is_some())) {
+        return;
+    }
+    let example = || {
+        let text = format!(
+            "{}, but leader {node} later returned high watermark {high_watermark} (index {index})",
+            describe(claim)
+        );
+        partition.example(&text, [claim.index, index]).offsets([claim.last()])
+    };
+    match permission {
+        Some(permission) => findings.waive(permission, anomaly),
+        None if is_follower_fetch(claim) => {
+            findings.failed(FOLLOWER_CHECK, Class::Safety, anomaly, example);
+        }
+        None => findings.add(anomaly, Validity::False, example),
+    }
+}
+
+const fn is_follower_fetch(claim: &Claim<'_>) -> bool {
+    matches!(
+        claim.source,
+        Source::Replica(Sample { leads: false, response: Response::Fetch(_), .. })
+    )
+}
+
+/// Checks that the high watermark of one leader and epoch never decreases, unless the node restarts.
+/// Without KRaft, a leader can resume its epoch from an older checkpoint.
+fn check_monotonic(partition: &Partition<'_>, samples: &[&Sample<'_>], findings: &mut Findings) {
+    let mut received = samples.to_vec();
+    received.sort_by_key(|sample| sample.received_ns);
+    let mut received = received.into_iter().peekable();
+    let mut highest: Option<&Sample<'_>> = None;
+    for sample in samples {
+        let precedes =
+            |it: &&Sample<'_>| it.received_ns <= sample.requested_ns && it.index < sample.index;
+        while let Some(earlier) = received.next_if(precedes) {
+            highest =
+                highest.filter(|it| it.high_watermark >= earlier.high_watermark).or(Some(earlier));
+        }
+        let Some(before) = highest.take_if(|it| it.high_watermark > sample.high_watermark) else {
+            continue;
+        };
+        let (node, between) =
+            (Subject::Node(sample.node), before.requested_ns..=sample.received_ns);
+        if let Some(restart) = partition.permissions.find(Act::RestoreCheckpoint, node, between) {
+            findings.waive(restart, HwRegression);
+            continue;
+        }
+        findings.add(HwRegression, Validity::False, || {
+            let text = format!(
+                "the high watermark of {}, leader in epoch {}, decreased from {} to {}",
+                sample.node, sample.epoch, before.high_watermark, sample.high_watermark
+            );
+            partition.example(&text, [before.index, sample.index])
+        });
+    }
+}
+
+/// Checks the records and the last stable offset in each Fetch response of one leader and epoch.
+/// Kafka reads its high watermark before the records, so only the next sample bounds them.
+fn check_served(partition: &Partition<'_>, samples: &[&Sample<'_>], findings: &mut Findings) {
+    for sample in samples {
+        let Response::Fetch(fetch) = sample.response else { continue };
+        let mut later = requested_from(samples, sample.received_ns).iter();
+        let Some(next) = later.find(|next| next.index > sample.index) else { continue };
+        let bound = sample.high_watermark.max(next.high_watermark);
+        let what = match fetch.batches.iter().find(|batch| batch.last >= bound) {
+            Some(batch) => format!("served offsets {} to {} with", batch.first, batch.last),
+            None if fetch.last_stable > bound => {
+                format!("reported last stable offset {} above", fetch.last_stable)
+            }
+            None => continue,
+        };
+        findings.add(HwViolation, Validity::False, || {
+            let text = format!(
+                "{} {what} high watermark {} ({} in its next response)",
+                sample.node, sample.high_watermark, next.high_watermark
+            );
+            partition.example(&text, [sample.index, next.index])
+        });
+    }
+}

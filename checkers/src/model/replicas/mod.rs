@@ -1,0 +1,210 @@
+//! What the brokers reported about each partition: high watermarks, log ends, leaders and replicas.
+//!
+//! A broker reads its state at some point between a request and its response, so two samples are
+//! ordered only if they do not overlap. Offsets and epochs restart in a recreated topic, so each
+//! incarnation has its own [`ReplicatedLog`].
+
+pub(crate) mod assignments;
+mod convergence;
+pub(crate) mod leadership;
+pub(crate) mod min_isr;
+pub(crate) mod topic_ids;
+
+use std::collections::BTreeMap;
+
+use history::internal::PartitionName;
+use history::{At, Capability, FetchValue, Fetched, History, LogBoundsValue, NameId, Probe};
+
+use assignments::Assignments;
+use leadership::Leadership;
+use topic_ids::{TopicIds, attributable_probes};
+
+/// The topics in which the group and transaction coordinators keep their state.
+pub const COORDINATOR_TOPICS: [&str; 2] = ["__consumer_offsets", "__transaction_state"];
+
+/// The response that a [`Sample`] comes from.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Response<'a> {
+    Probe(&'a Probe),
+    Fetch(&'a FetchValue),
+    /// `ListOffsets`, while the workload runs.
+    LatestOffset,
+    /// `ListOffsets`, after a recovery or around the final reads.
+    Bounds(&'a LogBoundsValue),
+}
+
+/// The high watermark of one replica in one leader epoch.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sample<'a> {
+    pub(crate) index: u64,
+    pub(crate) node: &'a str,
+    pub(crate) epoch: i32,
+    pub(crate) leads: bool,
+    pub(crate) requested_ns: u64,
+    pub(crate) received_ns: u64,
+    pub(crate) high_watermark: i64,
+    pub(crate) response: Response<'a>,
+}
+
+impl<'a> Sample<'a> {
+    fn of_probe(history: &'a History, probe: &'a Probe) -> Self {
+        Self {
+            index: probe.index,
+            node: history.probed.get(probe.node),
+            epoch: probe.state.leader_epoch,
+            leads: probe.leads,
+            requested_ns: probe.asked_ns,
+            received_ns: probe.answered_ns,
+            high_watermark: probe.state.high_watermark,
+            response: Response::Probe(probe),
+        }
+    }
+
+    fn of_fetch(Fetched { index, answered_ns, value, .. }: &'a Fetched, leads: bool) -> Self {
+        Self {
+            index: *index,
+            node: &value.node,
+            epoch: value.leader_epoch,
+            leads,
+            requested_ns: value.asked_ns,
+            received_ns: *answered_ns,
+            high_watermark: value.high_watermark,
+            response: Response::Fetch(value),
+        }
+    }
+
+    fn of_lso(At { index, time_ns, value }: &'a At<history::LsoValue>) -> Self {
+        Self {
+            index: *index,
+            node: &value.node,
+            epoch: value.leader_epoch,
+            leads: true,
+            requested_ns: value.requested_ns,
+            received_ns: *time_ns,
+            high_watermark: value.high_watermark,
+            response: Response::LatestOffset,
+        }
+    }
+
+    fn of_bounds(At { index, time_ns, value }: &'a At<LogBoundsValue>) -> Self {
+        Self {
+            index: *index,
+            node: &value.leader,
+            epoch: value.leader_epoch,
+            leads: true,
+            requested_ns: value.requested_ns,
+            received_ns: *time_ns,
+            high_watermark: value.high_watermark,
+            response: Response::Bounds(value),
+        }
+    }
+
+    pub(crate) const fn log_end(&self) -> Option<i64> {
+        match self.response {
+            Response::Probe(probe) => Some(probe.state.log_end),
+            Response::Bounds(bounds) => bounds.log_end,
+            Response::Fetch(_) | Response::LatestOffset => None,
+        }
+    }
+}
+
+/// One incarnation of a partition.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicatedLog<'a> {
+    /// The partition, as brokers name it.
+    pub(crate) name: &'a str,
+    /// The name under which client operations used this incarnation, if it is known.
+    pub(crate) client_name: Option<&'a str>,
+    /// True if a later incarnation was observed.
+    pub(crate) is_replaced: bool,
+    /// In history order.
+    pub(crate) samples: Vec<Sample<'a>>,
+    /// In history order.
+    pub(crate) probes: Vec<&'a Probe>,
+    pub(crate) leadership: Leadership<'a>,
+    pub(crate) assignments: Assignments<'a>,
+}
+
+/// Returns the logs of all partitions that have a sample, sorted by name.
+pub(crate) fn replicated_logs(history: &History) -> Vec<ReplicatedLog<'_>> {
+    let topic_ids = TopicIds::new(history);
+    let mut metadata: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for event in &history.assignments {
+        metadata.entry(&event.value.partition).or_default().push(event);
+    }
+    let logs = samples(history, &topic_ids).into_iter().map(|((name, id), mut log)| {
+        log.name = name;
+        log.samples.sort_by_key(|sample| sample.index);
+        match id {
+            None => log.client_name = Some(name),
+            Some(_) => {
+                log.is_replaced =
+                    history.probed.find(name).and_then(|it| topic_ids.newest(it)) != id;
+            }
+        }
+        // An `assignment` event does not name its incarnation.
+        let metadata =
+            metadata.get(name).filter(|_| id.is_none() && !history.deleted.contains(name));
+        let metadata = metadata.map_or(&[][..], Vec::as_slice);
+        log.assignments = Assignments::new(history, &log, metadata);
+        log.leadership = Leadership::new(history, &log, metadata);
+        log
+    });
+    logs.collect()
+}
+
+/// A partition, with its topic id if the topic may have had several.
+type Incarnation<'a> = (&'a str, Option<NameId>);
+
+/// Groups the samples by incarnation, and omits those that could belong to several.
+fn samples<'a>(
+    history: &'a History,
+    topic_ids: &TopicIds<'_>,
+) -> BTreeMap<Incarnation<'a>, ReplicatedLog<'a>> {
+    let incarnation = |name: &'a str, sample: &Sample<'_>| {
+        let Some(key) = history.probed.find(name).filter(|key| !topic_ids.has_single_id(*key))
+        else {
+            return (!history.deleted.contains(name)).then_some((name, None));
+        };
+        let (node, during_ns) = (sample.node, (sample.requested_ns, sample.received_ns));
+        Some((name, Some(topic_ids.between(key, history.probed.find(node)?, during_ns)?)))
+    };
+    let mut logs: BTreeMap<Incarnation<'a>, ReplicatedLog<'a>> = BTreeMap::new();
+    for probe in attributable_probes(history).filter(|_| has_replica_probes(history)) {
+        let id = Some(probe.topic_id).filter(|_| !topic_ids.has_single_id(probe.key));
+        let log = logs.entry((history.probed.get(probe.key), id)).or_default();
+        log.probes.push(probe);
+        log.samples.push(Sample::of_probe(history, probe));
+    }
+    let fetches = [(&history.fetches, true), (&history.follower_fetches, false)].into_iter();
+    let fetches = fetches.flat_map(|(fetches, leads)| {
+        fetches.iter().map(move |it| (it.value.key.as_str(), Sample::of_fetch(it, leads)))
+    });
+    let lookups = history.transactions.lso_samples.iter();
+    let lookups = lookups.map(|it| (it.value.partition.as_str(), Sample::of_lso(it)));
+    for (name, sample) in fetches.chain(lookups) {
+        if let Some(incarnation) = incarnation(name, &sample) {
+            logs.entry(incarnation).or_default().samples.push(sample);
+        }
+    }
+    // These events use the clients' names, and so relate them to topic ids.
+    let mut bounds: BTreeMap<&str, Vec<Sample<'_>>> = BTreeMap::new();
+    for event in &history.log_bounds {
+        bounds.entry(&event.value.partition).or_default().push(Sample::of_bounds(event));
+    }
+    for (name, samples) in bounds {
+        let original = PartitionName::parse(name).and_then(PartitionName::original);
+        let original = original.and_then(|original| history.deleted.get(&original.to_string()));
+        let original = original.filter(|_| !history.deleted.contains(name));
+        let probed = samples.iter().rev().find_map(|sample| incarnation(original?, sample));
+        let log = logs.entry(probed.unwrap_or((name, None))).or_default();
+        log.client_name = Some(name);
+        log.samples.extend(samples);
+    }
+    logs
+}
+
+/// Returns false if the system does not replicate as Kafka does.
+fn has_replica_probes(history: &History) -> bool {
+    history.system.as_ref().is_none_or(|it| it.capabilities.contains(&Capability::ReplicaProbes))
+}

@@ -1,0 +1,269 @@
+//! The timeline of a partition: every claim that an offset is committed, and the leaders' samples
+//! against which the claims are checked.
+//!
+//! Committed offsets form a prefix, so a claim implies all lower ones. Between two samples, the
+//! timeline keeps only the highest client claim of each kind, with the number that it stands for.
+//! Its size therefore depends on the number of samples, not on the number of records.
+
+use std::collections::BTreeMap;
+
+use history::{At, ExtraValue, History, KeyLog, Operation, Outcome};
+use rustc_hash::FxHashMap;
+
+use super::order::recorded_txn;
+use super::replicas::{ReplicatedLog, Response, Sample};
+
+/// The observation that implies a [`Claim`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Source<'a> {
+    /// A send with acks=all was acknowledged.
+    Acknowledgement {
+        op: &'a Operation,
+        value: i64,
+    },
+    Poll {
+        value: i64,
+    },
+    /// A replica reported its high watermark, or served a batch to the observer.
+    Replica(&'a Sample<'a>),
+    /// A response without a leader epoch, to the `log` workload or to a fetch session.
+    Response,
+}
+
+/// Evidence that all offsets below `end` were committed by `time_ns`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Claim<'a> {
+    pub(crate) end: i64,
+    pub(crate) index: u64,
+    /// The earliest time at which a broker can have made the claim. A consumer buffers records, so
+    /// for a poll this is when its last record was sent.
+    pub(crate) since_ns: u64,
+    pub(crate) time_ns: u64,
+    /// The latest leader epoch in which the offsets can have been committed, if it is known.
+    pub(crate) epoch: Option<i32>,
+    pub(crate) source: Source<'a>,
+    /// The number of claims that this one stands for.
+    pub(crate) count: u64,
+}
+
+impl<'a> Claim<'a> {
+    const fn new(
+        end: i64,
+        index: u64,
+        (since_ns, time_ns): (u64, u64),
+        source: Source<'a>,
+    ) -> Self {
+        Self { end, index, since_ns, time_ns, epoch: None, source, count: 1 }
+    }
+
+    fn of_sample(sample: &'a Sample<'a>) -> Self {
+        let served = match sample.response {
+            Response::Fetch(fetch) => {
+                fetch.batches.last().map(|batch| batch.last.saturating_add(1))
+            }
+            _ => None,
+        };
+        let end = sample.high_watermark.max(served.unwrap_or(0));
+        let during_ns = (sample.requested_ns, sample.received_ns);
+        let epoch = Some(sample.epoch).filter(|epoch| *epoch >= 0);
+        Self { epoch, ..Self::new(end, sample.index, during_ns, Source::Replica(sample)) }
+    }
+
+    /// Returns the highest offset that is claimed to be committed.
+    pub(crate) const fn last(&self) -> i64 {
+        self.end.saturating_sub(1)
+    }
+}
+
+pub(crate) struct Timeline<'a> {
+    pub(crate) log: &'a ReplicatedLog<'a>,
+    /// The sends and polls.
+    pub(crate) operations: Option<&'a KeyLog>,
+    /// The claims of replicas, and then those of each other source. Each part is in history order.
+    pub(crate) claims: Vec<Claim<'a>>,
+    /// The samples of leaders, by request time.
+    pub(crate) leaders: Vec<&'a Sample<'a>>,
+    /// The same, for each leader epoch and node.
+    pub(crate) terms: BTreeMap<(i32, &'a str), Vec<&'a Sample<'a>>>,
+}
+
+/// Builds timelines. Holds the events that the history does not group by partition.
+pub(crate) struct Timelines<'a> {
+    history: &'a History,
+    responses: BTreeMap<&'a str, Vec<Claim<'a>>>,
+    /// Inclusive ranges of the values that were not sent with acks=all. They are sorted, and each
+    /// end is the highest so far.
+    exempt: BTreeMap<&'a str, Vec<(i64, i64)>>,
+}
+
+impl<'a> Timelines<'a> {
+    pub(crate) fn new(history: &'a History) -> Self {
+        let mut exempt: BTreeMap<&str, Vec<(i64, i64)>> = BTreeMap::new();
+        for range in &history.exempt {
+            exempt.entry(&range.key).or_default().push((range.first, range.last));
+        }
+        for ranges in exempt.values_mut() {
+            prepare_ranges(ranges);
+        }
+        Self { history, responses: responses(history), exempt }
+    }
+
+    pub(crate) fn of(&self, log: &'a ReplicatedLog<'a>) -> Timeline<'a> {
+        let history = self.history;
+        let mut samples: Vec<&Sample<'_>> = log.samples.iter().collect();
+        samples.sort_by_key(|sample| sample.requested_ns);
+        let mut claims: Vec<_> = log.samples.iter().map(Claim::of_sample).collect();
+        let id = log.client_name.and_then(|name| history.names.find(name)).map(|id| id as usize);
+        let operations = id.and_then(|id| history.logs.get(id));
+        if let Some((operations, name)) = operations.zip(log.client_name) {
+            claims.extend(highest(self.acknowledgements(name, operations), &samples));
+            let uncommitted = id.and_then(|id| history.transactions.uncommitted_polls.get(id));
+            let logs = [operations].into_iter().chain(uncommitted);
+            let mut polls: Vec<_> =
+                logs.flat_map(|it| highest(polls(history, it), &samples)).collect();
+            set_send_times(history, operations, &mut polls);
+            claims.append(&mut polls);
+        }
+        claims.extend(
+            log.client_name.and_then(|name| self.responses.get(name)).into_iter().flatten(),
+        );
+        claims.retain(|claim| claim.end > 0);
+        for claim in &mut claims {
+            claim.epoch = claim.epoch.or_else(|| log.leadership.latest_at(claim.time_ns));
+        }
+        samples.retain(|sample| sample.leads && sample.epoch >= 0);
+        let mut terms: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for sample in &samples {
+            terms.entry((sample.epoch, sample.node)).or_default().push(*sample);
+        }
+        Timeline { log, operations, claims, leaders: samples, terms }
+    }
+
+    fn acknowledgements(&self, name: &str, log: &'a KeyLog) -> impl Iterator<Item = Claim<'a>> {
+        let history = self.history;
+        // Releases that recorded no `run-config` recorded a `promise` only with acks=all.
+        let config = history.run_config.as_ref().filter(|config| !config.acks.is_empty());
+        let is_default = config.map_or(!history.promises.is_empty(), |config| config.acks == "all");
+        let txn = recorded_txn(history);
+        let exempt = self.exempt.get(name).map_or(&[][..], Vec::as_slice);
+        log.sends.iter().filter_map(move |sent| {
+            let (op, value) = (history.op(sent.op), sent.value);
+            let started = exempt.partition_point(|(first, _)| *first <= value);
+            let is_exempt = exempt[..started].last().is_some_and(|(_, last)| value <= *last);
+            let waited = (is_default && !is_exempt) || Some(op.function) == txn;
+            let end =
+                sent.offset().filter(|_| waited && op.outcome == Outcome::Ok)?.saturating_add(1);
+            let source = Source::Acknowledgement { op, value };
+            Some(Claim::new(end, op.completed.into(), (op.invoked_ns, op.completed_ns), source))
+        })
+    }
+}
+
+fn polls<'a>(history: &'a History, log: &'a KeyLog) -> impl Iterator<Item = Claim<'a>> {
+    log.batches.iter().filter_map(|batch| {
+        let op = Some(history.op(batch.op)).filter(|op| op.outcome == Outcome::Ok)?;
+        let last = log.id_ranges(batch).last()?.end.checked_sub(1)?;
+        let &(offset, value) = log.records.get(last as usize)?;
+        let (end, source) = (offset.saturating_add(1), Source::Poll { value });
+        Some(Claim::new(end, op.completed.into(), (0, op.completed_ns), source))
+    })
+}
+
+fn set_send_times(history: &History, log: &KeyLog, polls: &mut [Claim<'_>]) {
+    let value_of = |claim: &Claim<'_>| match claim.source {
+        Source::Poll { value } => Some(value),
+        _ => None,
+    };
+    let mut sends: FxHashMap<_, _> =
+        polls.iter().filter_map(value_of).map(|it| (it, None)).collect();
+    for sent in &log.sends {
+        if let Some(op) = sends.get_mut(&sent.value) {
+            op.get_or_insert(sent.op);
+        }
+    }
+    for poll in polls {
+        let send = value_of(poll).and_then(|value| sends[&value]);
+        poll.since_ns = send.map_or(0, |op| history.op(op).invoked_ns.min(poll.time_ns));
+    }
+}
+
+fn responses(history: &History) -> BTreeMap<&str, Vec<Claim<'_>>> {
+    let mut claims: BTreeMap<&str, Vec<Claim<'_>>> = BTreeMap::new();
+    for At { index, time_ns, value } in &history.extra {
+        let (partition, end, since_ns) = match value {
+            ExtraValue::Wrote { partition, records, .. } => {
+                (partition, records.last().map_or(0, |last| last.offset.saturating_add(1)), 0)
+            }
+            ExtraValue::Read { partition, asked_ns, high_watermark: end, .. }
+            | ExtraValue::End { partition, asked_ns, end } => (partition, *end, *asked_ns),
+            _ => continue,
+        };
+        let claim = Claim::new(end, *index, (since_ns, *time_ns), Source::Response);
+        claims.entry(partition).or_default().push(claim);
+    }
+    for At { index, time_ns, value } in &history.session_fetches {
+        for (partition, read) in &value.partitions {
+            // Otherwise the plain Fetch implies it.
+            if read.session.high_watermark > read.plain.high_watermark {
+                // A session omits unchanged partitions, so the value may be of any age.
+                let claim = Claim::new(
+                    read.session.high_watermark,
+                    *index,
+                    (0, *time_ns),
+                    Source::Response,
+                );
+                claims.entry(partition).or_default().push(claim);
+            }
+        }
+    }
+    claims.retain(|partition, _| !history.deleted.contains(*partition));
+    claims
+}
+
+/// Keeps the highest of the claims between each two of `samples`. Both are in order of time.
+fn highest<'a>(claims: impl Iterator<Item = Claim<'a>>, samples: &[&Sample<'_>]) -> Vec<Claim<'a>> {
+    let mut kept: Vec<Claim<'_>> = Vec::new();
+    let mut next_ns = 0;
+    for claim in claims {
+        match kept.last_mut().filter(|_| claim.time_ns <= next_ns) {
+            Some(known) if claim.end < known.end => known.count += 1,
+            Some(known) => *known = Claim { count: known.count + 1, ..claim },
+            None => {
+                let next = requested_from(samples, claim.time_ns).first();
+                next_ns = next.map_or(u64::MAX, |sample| sample.requested_ns);
+                kept.push(claim);
+            }
+        }
+    }
+    kept
+}
+
+/// Returns those of `samples` that were requested at `time_ns` or later.
+pub(crate) fn requested_from<'s, 'a>(
+    samples: &'s [&'a Sample<'a>],
+    time_ns: u64,
+) -> &'s [&'a Sample<'a>] {
+    &samples[samples.partition_point(|sample| sample.requested_ns < time_ns)..]
+}
+
+/// Sorts the ranges and replaces each end with the running maximum, to allow binary search.
+fn prepare_ranges(ranges: &mut [(i64, i64)]) {
+    ranges.sort_unstable();
+    let mut greatest = i64::MIN;
+    for (_, last) in ranges {
+        greatest = greatest.max(*last);
+        *last = greatest;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::prepare_ranges;
+
+    #[test]
+    fn nested_exempt_range_inherits_end_of_enclosing_range() {
+        let mut exempt = vec![(5, 6), (0, 10), (20, 21)];
+        prepare_ranges(&mut exempt);
+        assert_eq!(exempt, [(0, 10), (5, 10), (20, 21)]);
+    }
+}

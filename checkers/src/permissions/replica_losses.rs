@@ -1,0 +1,280 @@
+//! Grants the permissions to lose replicated records.
+//!
+//! A fault damages one replica, and the others must make up for it. Only an election can turn that
+//! damage into a loss of the partition.
+//!
+//! | permission | scope | from | until |
+//! |---|---|---|---|
+//! | `shorten-replica` | a replica | a fault that damages it ([`Damage`]) | it has caught up |
+//! | `remove-replica` | a replica | a reassignment that adds or removes it, or the replacement of its drained disk | it has caught up |
+//! | `lose-committed` | a partition | the election of a damaged replica, or an unclean election | all replicas have converged |
+//!
+//! An election counts unless the samples rule it out. A partition without probes shows neither
+//! elections nor convergence, so it has `lose-committed` from the fault or the config on.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::internal::fault::{Fault, Moment};
+use history::{Effect, History, Probe};
+
+use super::permission::{Act, Draft, Permission, Scope, Size};
+use super::topic_of;
+use crate::model::replicas::leadership::Term;
+use crate::model::replicas::{COORDINATOR_TOPICS, ReplicatedLog};
+
+const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
+const UNPROBED: &str = "no probe shows the partition's elections or its recovery";
+
+/// An occasion on which replicas may have come to lack committed records.
+pub(super) struct Damage<'a> {
+    pub(super) fault: &'a Fault,
+    /// `None` for any node.
+    pub(super) node: Option<&'a str>,
+    /// `None` for all partitions of the node.
+    pub(super) partition: Option<&'a str>,
+    /// What the replica itself may do. `None` if it loses nothing that it had.
+    pub(super) act: Option<Act>,
+    pub(super) from_ns: u64,
+    /// The earliest time at which the damaged replica may run.
+    pub(super) running_ns: u64,
+    /// The time by which all damage is done.
+    pub(super) done_ns: u64,
+    /// True if the node is known to restart with the damage.
+    pub(super) restarts: bool,
+}
+
+impl Damage<'_> {
+    /// Returns false if the controller knows of the loss, and so must not elect the replica.
+    fn can_spread(&self) -> bool {
+        self.act != Some(Act::RemoveReplica)
+    }
+}
+
+pub(super) fn permissions(
+    history: &History,
+    logs: &[ReplicatedLog<'_>],
+    damages: &[Damage<'_>],
+) -> Vec<Permission> {
+    let configs = Configs::new(history);
+    let mut permissions = without_probes(&configs, damages);
+    for log in logs.iter().filter(|log| !log.probes.is_empty()) {
+        let mut grants = Grants {
+            log,
+            is_interrupted: history.closing.is_empty(),
+            permissions: &mut permissions,
+        };
+        let probed: BTreeSet<&str> = log.probes_from(0).map(|(node, _)| node).collect();
+        let assigned = log.assignments.during(0, u64::MAX).map(|replicas| replicas.nodes);
+        let nodes = assigned.as_ref().map_or(probed.clone(), |assigned| assigned | &probed);
+        for damage in damages.iter().filter(|it| it.partition.is_none_or(|name| name == log.name)) {
+            match damage.node {
+                Some(node) if assigned.is_some() && !nodes.contains(node) => {}
+                Some(node) => grants.damage(damage, node),
+                None => nodes.iter().for_each(|node| grants.damage(damage, node)),
+            }
+        }
+        for moved in &log.assignments.moves {
+            for node in nodes.iter().filter(|node| moved.involves(node)) {
+                let draft =
+                    Permission::of_fault(Act::RemoveReplica, moved.fault, grants.replica(node));
+                let end_ns = moved.completed_ns.and_then(|time_ns| log.caught_up_ns(node, time_ns));
+                grants.add(draft.starting(moved.requested.time_ns), end_ns);
+            }
+        }
+        if let Some(draft) = configs.unclean_election(log.name) {
+            grants.unclean_elections(&draft);
+        }
+        if !configs.is_recorded(topic_of(log.name)) {
+            let (cause, scope) =
+                ("a workload's own reassignments", Scope::Replicas(log.name.into()));
+            let draft = Permission::draft(Act::RemoveReplica, cause, scope, Size::Unbounded);
+            permissions.push(draft.open("the history does not record them"));
+        }
+    }
+    permissions
+}
+
+fn without_probes(configs: &Configs<'_>, damages: &[Damage<'_>]) -> Vec<Permission> {
+    let unprobed = |scope| Scope::Unprobed(Box::new(scope));
+    let mut drafts = Vec::new();
+    for damage in damages {
+        let nodes = damage.node.map_or(Scope::All, |node| Scope::Nodes(vec![node.to_owned()]));
+        let scope = damage.partition.map_or(nodes, |name| Scope::Replicas(name.to_owned()));
+        let act = if damage.can_spread() { Act::LoseCommitted } else { Act::RemoveReplica };
+        drafts.push(Permission::of_fault(act, damage.fault, unprobed(scope)));
+    }
+    for fault in configs.history.faults().with_effects(&[Effect::Reassignment]) {
+        let scope = fault.targets.key.clone().map_or(Scope::All, Scope::Replicas);
+        drafts.push(Permission::of_fault(Act::RemoveReplica, fault, unprobed(scope)));
+    }
+    let history = configs.history;
+    let logged = history.node_logs.iter().filter_map(|event| event.value.partition.as_deref());
+    let stored = history.disks.iter().map(|disk| disk.value.key.as_str());
+    let topics = logged.chain(stored).map(topic_of).chain(configs.unclean.keys().copied());
+    for topic in topics.collect::<BTreeSet<_>>() {
+        drafts.extend(configs.enabled(topic, unprobed(Scope::Topic(topic.to_owned()))));
+    }
+    drafts.into_iter().map(|draft| draft.open(UNPROBED)).collect()
+}
+
+/// What the history states about unclean leader elections.
+struct Configs<'a> {
+    history: &'a History,
+    /// The topics with a recorded guarantee, and when each first enabled such elections. Disabling
+    /// them is ignored, because no event shows when the controller applies that.
+    unclean: BTreeMap<&'a str, Option<Moment>>,
+    is_enabled_anywhere: bool,
+    client_topics: BTreeSet<&'a str>,
+}
+
+impl<'a> Configs<'a> {
+    fn new(history: &'a History) -> Self {
+        let mut unclean: BTreeMap<&str, Option<Moment>> = BTreeMap::new();
+        for event in &history.promises {
+            let at = Moment { index: event.index, time_ns: event.time_ns };
+            for (topic, promise) in &event.value.topics {
+                let first = unclean.entry(topic).or_default();
+                *first = first.or(promise.unclean.then_some(at));
+            }
+        }
+        let is_enabled_anywhere = unclean.values().any(Option::is_some)
+            || history.plan.as_ref().is_some_and(|plan| {
+                let configs = [&plan["topic_config"], &plan["cluster"]["system_config"]];
+                configs.iter().any(|configs| configs[UNCLEAN_CONFIG] == "true")
+            });
+        let client_topics = history.names.iter().map(topic_of).collect();
+        Self { history, unclean, is_enabled_anywhere, client_topics }
+    }
+
+    /// Returns false for a topic that a workload may reassign and reconfigure without an event.
+    fn is_recorded(&self, topic: &str) -> bool {
+        self.unclean.contains_key(topic)
+            || self.client_topics.contains(topic)
+            || COORDINATOR_TOPICS.contains(&topic)
+    }
+
+    /// Returns the permission of a topic for which the run enabled unclean elections.
+    fn enabled(&self, topic: &str, scope: Scope) -> Option<Draft> {
+        let cause = format!("{UNCLEAN_CONFIG}=true");
+        let draft = Permission::draft(Act::LoseCommitted, cause, scope, Size::Unbounded);
+        match self.unclean.get(topic) {
+            Some(first) => first.map(|at| draft.since(at.index, at.time_ns)),
+            None => self.is_enabled_anywhere.then_some(draft),
+        }
+    }
+
+    /// Returns the permission that an unclean election grants, unless the config rules one out.
+    fn unclean_election(&self, partition: &str) -> Option<Draft> {
+        let (topic, scope) = (topic_of(partition), Scope::Replicas(partition.to_owned()));
+        let is_unknown = self.unclean.is_empty() || !self.is_recorded(topic);
+        self.enabled(topic, scope.clone()).or_else(|| {
+            let cause = format!("an election with an unknown {UNCLEAN_CONFIG}");
+            is_unknown.then(|| Permission::draft(Act::LoseCommitted, cause, scope, Size::Unbounded))
+        })
+    }
+}
+
+/// Adds the permissions of one probed partition.
+struct Grants<'a> {
+    log: &'a ReplicatedLog<'a>,
+    /// True if an election may have followed the last sample.
+    is_interrupted: bool,
+    permissions: &'a mut Vec<Permission>,
+}
+
+impl<'a> Grants<'a> {
+    fn replica(&self, node: &str) -> Scope {
+        Scope::Replica { partition: self.log.name.to_owned(), node: node.to_owned() }
+    }
+
+    /// Adds a permission that lasts until `end_ns`, or else as long as this incarnation of the topic.
+    /// Returns its end.
+    fn add(&mut self, draft: Draft, end_ns: Option<u64>) -> u64 {
+        let last = self.log.samples.last().filter(|_| self.log.is_replaced);
+        let until_ns = end_ns.or(last.map(|sample| sample.received_ns)).unwrap_or(u64::MAX);
+        self.permissions.extend(Some(draft.until(until_ns)).filter(|it| it.from_ns <= until_ns));
+        until_ns
+    }
+
+    /// Iterates over the epochs whose leader may have been elected at `from_ns` or later.
+    fn elections(&self, from_ns: u64) -> impl Iterator<Item = (i32, &'a Term<'a>)> + use<'a> {
+        let (terms, is_interrupted) = (self.log.leadership.terms.range(1..), self.is_interrupted);
+        let later =
+            terms.filter(move |(_, term)| term.seen_ns.map_or(is_interrupted, |ns| ns >= from_ns));
+        later.map(|(epoch, term)| (*epoch, term))
+    }
+
+    fn damage(&mut self, damage: &Damage<'_>, node: &str) {
+        let Damage { fault, running_ns, done_ns, .. } = *damage;
+        let (log, end_ns) = (self.log, self.log.caught_up_ns(node, done_ns));
+        if let Some(act) = damage.act {
+            self.add(
+                Permission::of_fault(act, fault, self.replica(node)).starting(damage.from_ns),
+                end_ns,
+            );
+        }
+        if !damage.can_spread() || running_ns == u64::MAX {
+            return;
+        }
+        let until_ns = end_ns.unwrap_or(u64::MAX);
+        let draft =
+            Permission::of_fault(Act::LoseCommitted, fault, Scope::Replicas(log.name.to_owned()));
+        let elected = self.elections(running_ns).filter(|(_, term)| term.may_be_led_by(node));
+        let elected =
+            elected.map(|(epoch, term)| (epoch, log.leadership.before(node, epoch), term.seen_ns));
+        // An election after the replica has caught up loses nothing.
+        let caught_up_in = log
+            .probes_from(done_ns)
+            .find(|(it, probe)| *it == node && probe.answered_ns >= until_ns);
+        let last_epoch = caught_up_in.map_or(i32::MAX, |(_, probe)| probe.state.leader_epoch);
+        let resumed = self.resumed(damage, node, until_ns);
+        let resumed =
+            resumed.map(|probe| (probe.state.leader_epoch, running_ns, Some(probe.asked_ns)));
+        for (epoch, from_ns, seen_ns) in
+            elected.take_while(|(epoch, ..)| *epoch <= last_epoch).chain(resumed)
+        {
+            let end_ns = seen_ns.and_then(|seen_ns| log.converged_ns(epoch, seen_ns));
+            self.add(draft.clone().starting(from_ns.max(running_ns)), end_ns);
+        }
+    }
+
+    /// Returns the last probe in which the damaged replica leads an epoch from before the damage.
+    /// Without KRaft, a leader that restarts within its session keeps its epoch.
+    fn resumed(&self, damage: &Damage<'_>, node: &str, until_ns: u64) -> Option<&'a Probe> {
+        let terms = &self.log.leadership.terms;
+        let probes = self
+            .log
+            .probes_from(damage.running_ns)
+            .take_while(|(_, it)| it.answered_ns <= until_ns);
+        let resumed = probes.filter(|(probed, probe)| {
+            let seen_ns = terms.get(&probe.state.leader_epoch).and_then(|term| term.seen_ns);
+            let is_old = probe.state.leader_epoch == 0 || seen_ns < Some(damage.running_ns);
+            damage.restarts && *probed == node && probe.leads && is_old
+        });
+        resumed.last().map(|(_, probe)| probe)
+    }
+
+    fn unclean_elections(&mut self, draft: &Draft) {
+        let log = self.log;
+        let atomic = log.probes.iter().filter(|probe| probe.state.partition_epoch >= 0);
+        let states: BTreeMap<i32, _> =
+            atomic.clone().map(|it| (it.state.partition_epoch, &it.state)).collect();
+        // The election was clean if the partition's preceding state has the new leader in its ISR.
+        let clean = atomic.filter(|probe| {
+            let before = states.get(&(probe.state.partition_epoch - 1)).filter(|_| probe.leads);
+            before.is_some_and(|it| {
+                it.leader_epoch < probe.state.leader_epoch && it.isr.contains(&probe.id)
+            })
+        });
+        let clean: BTreeSet<i32> = clean.map(|probe| probe.state.leader_epoch).collect();
+        for (epoch, term) in self.elections(draft.start_ns()) {
+            let previous = log.leadership.terms.get(&(epoch - 1));
+            let keeps_leader =
+                previous.is_some_and(|it| !it.leaders.is_empty() && it.leaders == term.leaders);
+            if !keeps_leader && !clean.contains(&epoch) {
+                let end_ns = term.seen_ns.and_then(|seen_ns| log.converged_ns(epoch, seen_ns));
+                self.add(draft.clone().starting(term.not_before_ns.max(draft.start_ns())), end_ns);
+            }
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The results for the two guarantees that every run tests, each with its amount of evidence.
+//!
+//! They state what the history shows, so `--allow` does not change them.
+
+use serde::{Deserialize, Serialize};
+
+use super::anomaly::AnomalyKind as Kind;
+use super::class::Class;
+use super::{Validity, Verdict};
+use crate::checks::VISIBILITY;
+
+/// Whether every acknowledged record survived.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Durability {
+    /// Unknown if no record was acknowledged, or if one is unverified.
+    pub valid: Validity,
+    /// The records whose write was acknowledged.
+    pub acknowledged: u64,
+    /// Those that were read back or removed on purpose.
+    pub verified: u64,
+    /// Those that the history proves to be missing.
+    pub lost: u64,
+}
+
+/// Whether only committed records were exposed, and stayed committed.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Visibility {
+    /// Unknown if visibility could not be observed. That alone does not change the verdict.
+    pub valid: Validity,
+    /// The anomalies that violate the guarantee.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub anomalies: Vec<String>,
+    /// Why the result is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    pub evidence: VisibilityEvidence,
+}
+
+/// Counts of the claims that an offset is committed, and of the samples that tested them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct VisibilityEvidence {
+    /// The polls that were compared with a later high watermark, once for each partition.
+    pub polls: u64,
+    /// The same for acknowledgements with acks=all.
+    pub acknowledgements: u64,
+    /// The same for the high watermarks in brokers' responses.
+    pub high_watermarks: u64,
+    /// The claims that no later high watermark confirmed or contradicted.
+    pub uncompared: u64,
+    /// The leaders' high watermarks that were sampled periodically.
+    pub leader_samples: u64,
+    /// The replicas' log end offsets that were sampled while they had no permission to lose records.
+    pub log_ends: u64,
+}
+
+impl VisibilityEvidence {
+    /// Returns the number of claims that were compared with a later high watermark.
+    pub const fn compared(&self) -> u64 {
+        self.polls + self.acknowledgements + self.high_watermarks
+    }
+
+    pub(crate) const fn append(&mut self, other: Self) {
+        self.polls += other.polls;
+        self.acknowledgements += other.acknowledgements;
+        self.high_watermarks += other.high_watermarks;
+        self.uncompared += other.uncompared;
+        self.leader_samples += other.leader_samples;
+        self.log_ends += other.log_ends;
+    }
+}
+
+impl Verdict {
+    /// Derives both results from the ledger and the anomalies, after adding `evidence`.
+    pub(crate) fn update_guarantees(&mut self, mut evidence: VisibilityEvidence) {
+        evidence.append(self.visibility.take().unwrap_or_default().evidence);
+        self.visibility = Some(self.visibility_from(evidence));
+        self.durability = self.ledger.as_ref().map(|ledger| {
+            let lost = ledger.lost + ledger.application.as_ref().map_or(0, |it| it.lost_by_cluster);
+            let valid = match (lost, ledger.unverified, ledger.acknowledged) {
+                (1.., ..) => Validity::False,
+                (_, 1.., _) | (.., 0) => Validity::Unknown,
+                _ => Validity::True,
+            };
+            let (acknowledged, verified) = (ledger.acknowledged, ledger.read_back + ledger.removed);
+            Durability { valid, acknowledged, verified, lost }
+        });
+    }
+
+    fn visibility_from(&self, evidence: VisibilityEvidence) -> Visibility {
+        let checker = self.checkers.get(VISIBILITY).cloned().unwrap_or_default();
+        let is_violated = |name: &&str| {
+            let is_accepted =
+                self.allowed.contains(*name) || self.allowed.contains(Class::Safety.name());
+            self.anomalies
+                .get(*name)
+                .is_some_and(|found| is_accepted || found.valid == Validity::False)
+        };
+        let others = [Kind::HwRegression, Kind::ReadUncommittedHw, Kind::TruncationBelowHw];
+        let mut anomalies = checker.anomalies;
+        anomalies.extend(others.map(Kind::name).into_iter().filter(is_violated).map(str::to_owned));
+        anomalies.sort();
+        anomalies.dedup();
+        let missing = if evidence.leader_samples == 0 {
+            Some("the history has no periodic samples of high watermarks")
+        } else {
+            (evidence.compared() == 0).then_some("no high watermark was sampled after a commit")
+        };
+        let reason = checker.reasons.into_iter().next().or(missing.map(str::to_owned));
+        let (valid, reason) = match reason {
+            _ if !anomalies.is_empty() => (Validity::False, None),
+            None => (Validity::True, None),
+            reason => (Validity::Unknown, reason),
+        };
+        Visibility { valid, anomalies, reason, evidence }
+    }
+}
