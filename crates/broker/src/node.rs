@@ -60,14 +60,23 @@ pub fn run(
     Box::pin(run_until(config, stop))
 }
 
+#[cfg(feature = "seeded-bugs")]
+fn enable_seeded_bugs(config: &Config) {
+    use replication::seeded::{Bug, internal};
+    let in_file = config.in_file.get("seeded.bugs").into_iter().flat_map(|list| list.split(','));
+    let unreleased = in_file.map(str::trim).filter(|name| Bug::named(name).is_none());
+    let names = unreleased.chain(config.seeded_bugs.iter().map(|bug| -> &str { bug.name() }));
+    for bug in names.filter_map(internal::Bug::named) {
+        bug.switch_on();
+        warn!(bug = bug.name(), "seeded bug enabled");
+    }
+}
+
 async fn run_until(config: Config, stop: BoxFuture<'static, ()>) -> Result<(), NodeError> {
     blocking::node_started();
     let config = Arc::new(config);
     #[cfg(feature = "seeded-bugs")]
-    for bug in &config.seeded_bugs {
-        bug.switch_on();
-        warn!(bug = bug.name(), "seeded bug enabled");
-    }
+    enable_seeded_bugs(&config);
     if !config.without_effect.is_empty() {
         warn!(
             settings = config.without_effect.join(", "),

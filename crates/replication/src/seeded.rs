@@ -3,60 +3,12 @@
 //! The bugs themselves are defined in `crates/seeded-bugs` and exist only in builds with the
 //! `seeded-bugs` feature.
 
+mod compat;
+#[doc(hidden)]
+pub mod internal;
 #[cfg(feature = "seeded-bugs")]
 mod switch;
 
+pub use compat::Bug;
 #[cfg(feature = "seeded-bugs")]
 pub use switch::OnHere;
-
-macro_rules! bugs {
-    ($($variant:ident $name:literal $description:literal)*) => {
-        /// A seeded bug.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        #[allow(clippy::doc_markdown, reason = "the descriptions are plain text")]
-        pub enum Bug {
-            $(#[doc = $description] $variant,)*
-        }
-
-        const NAMES: &[&str] = &[$($name),*];
-
-        impl Bug {
-            /// All seeded bugs, in declaration order.
-            pub const ALL: [Self; NAMES.len()] = [$(Self::$variant),*];
-        }
-    };
-}
-
-include!(concat!(env!("OUT_DIR"), "/bugs.rs"));
-
-impl Bug {
-    /// Returns the name used on command lines and in reports.
-    pub const fn name(self) -> &'static str {
-        NAMES[self as usize]
-    }
-
-    /// Looks up a bug by name.
-    pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|bug| bug.name() == name)
-    }
-
-    /// Returns false: this build has no seeded bugs.
-    #[cfg(not(feature = "seeded-bugs"))]
-    pub const fn is_on(self) -> bool {
-        false
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn bugs_have_unique_names_and_are_off_by_default() {
-        for bug in Bug::ALL {
-            assert_eq!(Bug::named(bug.name()), Some(bug));
-            assert!(!bug.is_on());
-        }
-        assert_eq!(Bug::named("r99-none"), None);
-    }
-}

@@ -388,12 +388,14 @@ fn seeded_bugs(reader: &mut Reader) -> Vec<replication::seeded::Bug> {
     if !cfg!(feature = "seeded-bugs") {
         return Vec::new();
     }
-    let named = |name: &str| replication::seeded::Bug::named(name.trim());
-    reader.or_none("seeded.bugs", |text| {
+    let named = |name: &str| replication::seeded::internal::Bug::named(name.trim());
+    let bugs: Vec<_> = reader.or_none("seeded.bugs", |text| {
         text.split(',')
             .map(|name| named(name).ok_or("a comma-separated list of seeded bug names"))
             .collect()
-    })
+    });
+    // The node reads the other names from `in_file`.
+    bugs.iter().filter_map(|bug| replication::seeded::Bug::named(bug.name())).collect()
 }
 
 fn roles(text: &str) -> Result<Roles, &'static str> {

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::Bug;
+use super::internal::Bug;
 
 /// Process-wide switches, indexed like [`Bug::ALL`].
 static ON: [AtomicBool; Bug::ALL.len()] = [const { AtomicBool::new(false) }; Bug::ALL.len()];
