@@ -109,6 +109,11 @@ impl Incident {
                 | Kind::ReadUncommittedHw,
                 Truncated | ElectedOutOfSync,
             ) => overlaps || self.is_concurrent(example),
+            // The epoch caches from before and after the truncation conflict. A divergence on disk
+            // names no offsets, and outlasts the incident.
+            (Kind::ReplicaDivergence, Truncated | ElectedOutOfSync) => {
+                !example.offsets.is_empty() && self.is_concurrent(example)
+            }
             // These name no offsets, but cite the disk with the hole, which is the last evidence.
             (Kind::MisnumberedBatch | Kind::ReadUncommittedHw | Kind::ReplicaDivergence, Hole) => {
                 example.ops.contains(&diagnosis.last_event())

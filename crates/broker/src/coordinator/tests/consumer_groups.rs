@@ -92,7 +92,7 @@ async fn g7_commit_with_an_earlier_epoch_is_accepted_until_the_partition_is_rele
     send(&coordinator, 0).await;
     let stale = ResponseError::StaleMemberEpoch.code();
     for (epoch, topics, code) in [(1, &["t", "unknown"][..], 0), (2, &[], stale)] {
-        let topics = topics.iter().map(|name| TopicName(text(*name))).collect();
+        let topics = topics.iter().map(|name| TopicName(text(name))).collect();
         let request = heartbeat(epoch)
             .with_subscribed_topic_names(Some(topics))
             .with_topic_partitions(Some(Vec::new()));
