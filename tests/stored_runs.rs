@@ -52,9 +52,12 @@ fn stdout_of(arguments: &[&str], path: &Path, code: i32) -> String {
 
 #[test]
 fn stored_runs_keep_their_verdicts() {
-    for (commit, name, code) in
-        [("b35f487", "run", 0), ("c959a88d", "steps", 0), ("c959a88d", "loss", 1)]
-    {
+    for (commit, name, code) in [
+        ("b35f487", "run", 0),
+        ("c959a88d", "steps", 0),
+        ("c959a88d", "loss", 1),
+        ("97214b01", "spoof", 1),
+    ] {
         let directory = stored_by(commit);
         let run = directory.path().join(name);
         let mut then = read_json(&run.join("verdict.json"));

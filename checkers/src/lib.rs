@@ -84,6 +84,7 @@ pub mod internal {
     pub use crate::checks::reader_of;
     pub use crate::model::replicas::COORDINATOR_TOPICS;
     pub use crate::verdict::anomaly::definition_of;
+    pub use crate::verdict::ledger::counted;
 
     pub mod diagnosis {
         pub use crate::diagnosis::*;

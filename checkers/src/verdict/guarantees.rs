@@ -104,7 +104,7 @@ impl Verdict {
         anomalies.sort();
         anomalies.dedup();
         let missing = if evidence.leader_samples == 0 {
-            Some("the history has no periodic samples of high watermarks")
+            Some("the history has no probes of leaders (--probe-interval)")
         } else {
             (evidence.compared() == 0).then_some("no high watermark was sampled after a commit")
         };

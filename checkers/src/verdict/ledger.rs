@@ -102,6 +102,6 @@ impl Ledger {
 }
 
 /// Formats `count` with `noun` in the singular or the plural.
-pub(crate) fn counted(count: u64, noun: &str) -> String {
+pub fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use checkers::internal::counted;
 use checkers::{
     ANOMALIES, ApplicationLedger, CheckStatus, Durability, TransactionLedger, Validity, Verdict,
     Visibility,
@@ -86,10 +87,13 @@ fn durability(&Durability { valid, acknowledged, verified, lost, .. }: &Durabili
 }
 
 fn visibility(Visibility { valid, anomalies, reason, evidence, .. }: &Visibility) -> String {
-    let counts = format!(
-        "{} polls, {} acks and {} high watermarks checked",
-        evidence.polls, evidence.acknowledgements, evidence.high_watermarks
-    );
+    let counts = [
+        (evidence.polls, "read"),
+        (evidence.acknowledgements, "ack"),
+        (evidence.high_watermarks, "high watermark"),
+    ];
+    let [reads, acks, watermarks] = counts.map(|(count, noun)| counted(count, noun));
+    let counts = format!("{reads}, {acks} and {watermarks} checked");
     match valid {
         Validity::True if evidence.log_ends == 0 => {
             format!("holds: {counts}; replicas not observed")

@@ -158,7 +158,8 @@ const DISKS: &[Row] = &[
     (
         &["corrupt t-0 on F by flip-bit"],
         "corrupts a replica on a stopped node; also `truncate 20` (bytes), `empty-segment` (the \
-         last rolled one), `empty-epochs`, `stale-epochs 1` (drops the newest epoch) and `set-hw 5`",
+         last rolled one; only crash recovery checks it), `empty-epochs`, \
+         `stale-epochs 1` (drops the newest epoch) and `set-hw 5`",
     ),
     (&["sync all"], "flushes all written data to disk"),
 ];

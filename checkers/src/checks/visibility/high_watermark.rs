@@ -126,7 +126,8 @@ fn report(
     }
     let example = || {
         let text = format!(
-            "{}, but leader {node} later returned high watermark {high_watermark} (index {index})",
+            "{}, but leader {node} later returned high watermark {high_watermark} (index {index}), \
+             which excludes that offset",
             describe(claim)
         );
         partition.example(&text, [claim.index, index]).offsets([claim.last()])

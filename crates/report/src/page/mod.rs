@@ -76,6 +76,8 @@ struct Data<'a> {
     overview: &'a Option<Screen>,
     findings: Vec<Finding<'a>>,
     summary: Vec<(&'static str, String)>,
+    /// The results that color rows of `summary`, by label.
+    guarantees: BTreeMap<&'static str, Option<String>>,
     checks: &'a BTreeMap<String, CheckReport>,
     facts: &'a [(String, String)],
     started_at: &'a Option<String>,
@@ -174,6 +176,11 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         overview: &header.overview,
         findings: findings.collect(),
         summary: summary_rows(verdict),
+        guarantees: [
+            ("durability", verdict.durability.as_ref().map(|it| it.valid.to_string())),
+            ("visibility", verdict.visibility.as_ref().map(|it| it.valid.to_string())),
+        ]
+        .into(),
         checks: &verdict.checks,
         facts: &header.facts,
         started_at: &header.started_at,

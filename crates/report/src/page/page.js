@@ -562,7 +562,7 @@ function head(parent) {
     element("p", { class: "verdict " + run.valid }, VERDICTS[run.valid] + ": " + run.headline),
     ...brokerOverview(),
     ...findings(),
-    element("dl", { class: "summary" }, ...run.summary.flatMap(([label, text]) => [element("dt", {}, label), element("dd", {}, text)])),
+    element("dl", { class: "summary" }, ...run.summary.flatMap(([label, text]) => [element("dt", {}, label), element("dd", { class: run.guarantees[label] ?? "" }, text)])),
     element("ul", { class: "facts" }, ...facts.map(([name, value]) => element("li", {}, name + " ", element("b", {}, value)))),
     element("p", { class: "small" }, element("code", {}, run.command)),
   );
