@@ -14,27 +14,10 @@ use std::ops::RangeInclusive;
 
 use super::case::Case;
 use super::finding::Diagnosis;
-use super::loss_causes;
+use super::loss_causes::{self, Mechanism};
 use super::probes::recreated_name;
 use crate::Example;
 use crate::verdict::anomaly::AnomalyKind as Kind;
-
-/// The way in which lost records disappeared.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Mechanism {
-    /// They are in the log, but consumers skip them.
-    Skipped,
-    /// The log start offset passed them.
-    Deleted,
-    /// One replica lacks them but has later offsets.
-    Hole,
-    /// They were replaced before the high watermark passed them.
-    Uncommitted,
-    /// A leader lacked them although they were committed, or the mechanism is unknown.
-    Truncated,
-    /// As `Truncated`, by a leader from outside the ISR.
-    ElectedOutOfSync,
-}
 
 /// A diagnosed loss and its extent.
 pub(super) struct Incident {

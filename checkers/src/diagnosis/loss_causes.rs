@@ -13,10 +13,26 @@ use super::failover::Failover;
 use super::faults::{Fault, STOPPING, broker_id, reassignments};
 use super::finding::{Basis, Conclusion, node_list};
 use super::holes::kept_by_recovery;
-use super::incident::Mechanism;
 use super::logged_causes::undated_segment;
 use super::probes::recreated_name;
 use super::transactions::hidden_records;
+
+/// The way in which lost records disappeared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mechanism {
+    /// They are in the log, but consumers skip them.
+    Skipped,
+    /// The log start offset passed them.
+    Deleted,
+    /// One replica lacks them but has later offsets.
+    Hole,
+    /// They were replaced before the high watermark passed them.
+    Uncommitted,
+    /// A leader lacked them although they were committed, or the mechanism is unknown.
+    Truncated,
+    /// As `Truncated`, by a leader from outside the ISR.
+    ElectedOutOfSync,
+}
 
 type Rule = fn(&Case) -> Option<Conclusion>;
 

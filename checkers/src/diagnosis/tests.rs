@@ -662,6 +662,16 @@ fn visibility_anomaly_shares_the_cause_only_of_a_committed_loss_in_the_same_inci
 }
 
 #[test]
+fn committed_loss_explains_conflicting_epoch_caches_but_no_divergence_on_disk() {
+    let loss = incident(start("all", false).commit(&[1, 2]));
+    for (offsets, is_explained) in [(vec![1, 2], true), (vec![], false)] {
+        let example =
+            Example { key: Some("t-0".into()), offsets, ops: vec![8, 99], ..Example::default() };
+        assert_eq!(loss.explains("replica-divergence", &example), is_explained);
+    }
+}
+
+#[test]
 fn reassignment_does_not_explain_an_elr_member_that_had_rejoined_the_isr() {
     for (isr, cause) in
         [(&[1][..], "elr.reassigned-replica-elected"), (&[1, 2], "elr.member-lacked-records")]

@@ -1,7 +1,7 @@
 //! Decides which unknown results are findings, and checks the runs that ended without a verdict.
 //!
 //! Passing runs may outvote an unknown one only if the host or the test explains it. Every other
-//! gap becomes an [`ANOMALY`] finding, which needs confirmation like any finding that rests on a
+//! gap becomes an [`INCONCLUSIVE`] finding, which needs confirmation like any finding that rests on a
 //! timeout.
 //!
 //! A stopped run lacks its final evidence whatever the cluster did. It keeps its anomalies, but
@@ -13,10 +13,7 @@ use rig::internal::run::store::RunDir;
 use rig::internal::scenario::Expectation;
 use tracing::warn;
 
-use super::record::{Assessment, Finding, Outcome, RunRecord};
-
-/// The name of a finding that consists in missing evidence. Its check is the source of the gap.
-pub(super) const ANOMALY: &str = "inconclusive";
+use super::record::{Assessment, Finding, INCONCLUSIVE, Outcome, RunRecord};
 
 /// The sources of the gaps of a run without a verdict, and their keys in [`Assessment::reasons`].
 pub(super) const UNAVAILABLE: &str = "unavailable";
@@ -70,7 +67,7 @@ impl RunRecord {
             .iter()
             .filter(|(_, _, origin)| !matches!(origin, GapOrigin::Host | GapOrigin::Test));
         findings.extend(open.map(|(source, class, _)| Finding {
-            anomaly: ANOMALY.to_owned(),
+            anomaly: INCONCLUSIVE.to_owned(),
             check: Some(source.clone()),
             signature: None,
             class: *class,

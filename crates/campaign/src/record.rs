@@ -11,7 +11,9 @@ use rig::internal::plan::ClusterPlan;
 use serde::{Deserialize, Serialize};
 
 use super::crash::is_crash_id;
-use super::inconclusive;
+
+/// The name of a finding that consists in missing evidence. Its check is the source of the gap.
+pub(super) const INCONCLUSIVE: &str = "inconclusive";
 
 /// The subdirectory of a job's directory that holds its rerun.
 pub(super) const RERUN_DIR: &str = "rerun";
@@ -124,7 +126,7 @@ impl Finding {
 
     /// Returns true if the finding is missing evidence, which leaves its class unknown.
     pub(crate) fn is_gap(&self) -> bool {
-        self.anomaly == inconclusive::ANOMALY
+        self.anomaly == INCONCLUSIVE
     }
 
     /// Returns the directory that holds the evidence, given the job's directory.

@@ -286,7 +286,7 @@ impl Batch<'_> {
         if let Some(run_dir) = run_dir
             && let Some(verdict) = run_dir.read_verdict()?
         {
-            result.outcome = compare_run(&result.expected, &verdict, run_dir);
+            result.outcome = compare_run(&result.expected, &verdict, &run_dir.history());
             let is_expected = result.outcome == Outcome::AsExpected;
             if is_expected && !self.plans[index].keep_data {
                 run_dir.remove_data();

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::path::Path;
 
 use checkers::internal::diagnosis::{Violation, violations};
 use checkers::{Validity, Verdict};
@@ -9,7 +10,6 @@ use history::History;
 use serde::Serialize;
 
 use super::file::Expectation;
-use crate::run::store::RunDir;
 
 /// The result of running a scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -28,14 +28,14 @@ pub enum Outcome {
 const UNMET_STEP: &str = "the condition of step ";
 const INCOMPLETE: &str = "the scenario is incomplete";
 
-/// Compares a run with the expectation: its verdict, and then the cause of every violation.
-pub fn compare_run(expected: &Expectation, verdict: &Verdict, run: &RunDir) -> Outcome {
+/// Compares a run with the expectation: its verdict, and then the cause of every violation in the
+/// history at `path`.
+pub fn compare_run(expected: &Expectation, verdict: &Verdict, path: &Path) -> Outcome {
     let outcome = compare(expected, verdict);
     if outcome != Outcome::AsExpected || verdict.valid == Validity::True {
         return outcome;
     }
-    let path = run.history();
-    match File::open(&path).map_err(Into::into).and_then(History::read) {
+    match File::open(path).map_err(Into::into).and_then(History::read) {
         Ok(history) => compare_causes(expected, &violations(&history, verdict, |_, _| None)),
         Err(error) => Outcome::Unknown(format!("cannot read {}: {error}", path.display())),
     }
