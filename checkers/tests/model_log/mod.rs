@@ -48,8 +48,8 @@ struct Model<'a> {
     /// Records that the live consumer has fetched but not yet returned.
     prefetched: Vec<Record>,
     position: usize,
-    /// The offset after the highest one that was consumed.
-    consumed_end: usize,
+    /// The offset after the highest one that was consumed, acknowledged or reported as committed.
+    committed_end: usize,
 }
 
 pub(crate) fn generate(rng: &mut ChaCha8Rng) -> Case {
@@ -67,7 +67,7 @@ pub(crate) fn generate(rng: &mut ChaCha8Rng) -> Case {
         acknowledged: BTreeSet::new(),
         prefetched: Vec::new(),
         position: 0,
-        consumed_end: 0,
+        committed_end: 0,
     };
     let retention_ms = retention_ticks.map(|ticks| ticks * TICK_MS);
     model.observe("run-config", &json!({"acks": "all", "retention": {"ms": retention_ms}}));
@@ -131,6 +131,7 @@ impl Model<'_> {
         self.case.is_conclusive &= offset.is_some();
         self.case.lacks_an_offset |= offset.is_none();
         self.acknowledged.insert(value);
+        self.committed_end = self.committed_end.max(self.log_end);
         self.case.acknowledged_at.push(self.now());
         self.record(value, "ok", "send", &json!([["send", PARTITION, [offset, value]]]));
     }
@@ -143,8 +144,8 @@ impl Model<'_> {
 
     fn poll(&mut self, process: usize, records: &[Record]) {
         let pairs: Vec<_> = records.iter().map(|record| (record.offset, record.value)).collect();
-        self.consumed_end =
-            records.iter().fold(self.consumed_end, |end, it| end.max(it.offset + 1));
+        self.committed_end =
+            records.iter().fold(self.committed_end, |end, it| end.max(it.offset + 1));
         let polled = if pairs.is_empty() { json!({}) } else { json!({ PARTITION: pairs }) };
         self.record(process, "invoke", "poll", &json!([["poll"]]));
         self.record(process, "ok", "poll", &json!([["poll", polled]]));
@@ -234,12 +235,18 @@ impl Model<'_> {
             _ => (self.log_end, &[]),
         };
         self.case.is_conclusive &= unreachable.is_empty();
-        // The high watermark may lag, but not behind the consumers (KIP-207).
-        let lowest = self.consumed_end.clamp(self.log_start, log_end);
+        // The high watermark may lag, but not behind what clients know to be committed (KIP-207).
+        let lowest = self.committed_end.clamp(self.log_start, log_end);
+        let (leader, epoch, high_watermark) = if unreachable.is_empty() {
+            self.committed_end = self.rng.random_range(lowest..=log_end);
+            ("n2", 1, self.committed_end)
+        } else {
+            ("n1", 0, self.log_start)
+        };
         let bounds = json!({
-            "partition": PARTITION, "requested_ns": self.now_ns(), "leader": "n1",
-            "leader_epoch": 1, "unreachable": unreachable, "log_start": self.log_start,
-            "high_watermark": self.rng.random_range(lowest..=log_end), "log_end": log_end,
+            "partition": PARTITION, "requested_ns": self.now_ns(), "leader": leader,
+            "leader_epoch": epoch, "unreachable": unreachable, "log_start": self.log_start,
+            "high_watermark": high_watermark, "log_end": log_end,
         });
         self.observe("log-bounds", &bounds);
     }
