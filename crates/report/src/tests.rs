@@ -84,5 +84,6 @@ fn explain_shows_the_commit_and_the_kill_that_lost_an_application_record() {
     }
     assert!(report(Some("10")).contains("Its output is at out-0@0."));
     let rows = summary_rows(&verdict);
-    assert_eq!(rows[0], ("application", "3 ids: 1 delivered once, 0 repeated, 2 lost".to_owned()));
+    assert_eq!([rows[0].0, rows[1].0], ["durability", "visibility"]);
+    assert_eq!(rows[2], ("application", "3 ids: 1 delivered once, 0 repeated, 2 lost".to_owned()));
 }
