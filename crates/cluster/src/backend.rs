@@ -11,11 +11,11 @@ use tokio::net::TcpSocket;
 use crate::auxiliary::launch::AuxiliaryLaunch;
 pub use crate::backend_error::BackendError;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CallSeen};
-use crate::local_nodes::LocalNodes;
+use crate::host::local_nodes::LocalNodes;
+use crate::host::packets::{Dropped, Packets};
 use crate::netlink;
 use crate::network::{Endpoint, Impairer, Impairment};
 use crate::node::{Launch, NodeName, NodeSpec};
-use crate::packets::{Dropped, Packets};
 
 /// Interval at which SIGTERM is resent to a node that has not exited.
 const SIGTERM_INTERVAL: Duration = Duration::from_secs(2);

@@ -21,17 +21,17 @@ use wire::security::{HIDDEN, is_secret};
 use crate::auxiliary::node::{AuxiliaryNode, AuxiliarySpec, SERVICE_PREFIX};
 use crate::auxiliary::nodes::AuxiliaryNodes;
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
-use crate::corruption::Corruption;
+use crate::config::node_secrets;
 use crate::deadline::{hard_limit, watch_process};
-use crate::disk::{DiskFault, Disks};
 use crate::external::unmanaged::Unmanaged;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
-use crate::log_excerpt::excerpt;
 use crate::network::Network;
 use crate::node::{CLIENT_PORT, NodeName, NodeSpec, OBSERVER_PORT, Role};
-use crate::node_secrets;
+use crate::node_logs::log_excerpt::excerpt;
 use crate::probe::{self, RecoveryReport, RecoveryWait, Replication, View};
 use crate::relay::{ClientRules, Proxies, ProxyRule, Rule, Stopped, Traffic};
+use crate::storage::corruption::Corruption;
+use crate::storage::disk::{DiskFault, Disks};
 use crate::system::{System, SystemError};
 
 /// Timeout for a killed process to exit. Tearing down a large address space takes time.

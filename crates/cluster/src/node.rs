@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::advertised;
+use crate::network::advertised;
 pub use crate::node_name::NodeName;
 
 /// A node's `process.roles`.

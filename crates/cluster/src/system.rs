@@ -7,8 +7,8 @@ use history::{Capability, LogPattern, SystemValue};
 use thiserror::Error;
 
 use crate::backend::BackendError;
-use crate::log_patterns;
 use crate::node::{Launch, NodeName, NodeSpec};
+use crate::node_logs::log_patterns;
 
 /// User options for a cluster's configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -3,50 +3,54 @@
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use crate::admin::{
+use crate::clients::admin::{
     ANSWER, AnswerValue, DELETED, DeletedValue, PRODUCER_ID, ProducerIdValue, REASSIGNMENT,
     ReassignmentValue, TOPIC, TopicValue, USER, UserValue,
 };
-use crate::application::{APPLICATION, ApplicationValue};
-use crate::broker::{BROKER_EVENT, BrokerEvent};
-use crate::cleanup_config::CleanupValue;
-use crate::client::{CLIENT, ClientValue};
-use crate::commits::{
+use crate::clients::application::{APPLICATION, ApplicationValue};
+use crate::clients::client::{CLIENT, ClientValue};
+use crate::clients::commits::{
     COMMIT, COMMITTED, COMMITTED_UNREAD, CONSUMER_GROUP, CommitValue, CommittedUnreadValue,
     CommittedValue, ConsumerGroupValue,
 };
-use crate::conformance::{AttemptValue, CONFORMANCE};
-use crate::consumer_fetch::{READ_REPLICA, ReadReplicaValue, SESSION_FETCH, SessionFetchValue};
-use crate::event::{Draft, Process};
-use crate::fetched::{FETCH, FOLLOWER_FETCH, FetchValue};
-use crate::group_member::{MEMBER, MemberValue};
-use crate::isr_change::{ISR_CHANGE, IsrChangeValue};
-use crate::keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
-use crate::leadership::{ASSIGNMENT, AssignmentValue, DEPOSED_LEADER, DeposedLeaderValue};
-use crate::log_workload::{EXTRA, ExtraValue};
-use crate::node_log::{NODE_LOG, NodeLogValue};
-use crate::observation::{OBSERVATION, Observation};
-use crate::on_disk::{DISK, DiskValue, LOG, LogValue, UNREAD, UnreadValue};
-use crate::probe::{PROBE, ProbeValue};
-use crate::producer::{PRODUCER, ProducerValue};
-use crate::promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue};
-use crate::read_back::{CLOSING, ClosingValue, LOG_BOUNDS, LogBoundsValue};
-use crate::record_check::{RECORD_CHECK, RecordCheckValue};
-use crate::recovery::{INTERRUPTED, RECOVERY, RecoveryValue};
-use crate::run_config::{PLAN, RETENTION, RUN_CONFIG, RetentionValue, RunConfigValue};
-use crate::sequence::{SEQUENCE_REFUSED, SequenceRefusedValue};
-use crate::shortage::{BUSY, BusyValue, SHORTAGE, ShortageValue};
-use crate::slo::{SLO, SloLimit};
-use crate::source::{
-    Origin, SOURCE, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SourceInfo, SourceValue,
-};
-use crate::system::{SYSTEM, SystemValue};
-use crate::transactions::{
+use crate::clients::conformance::{AttemptValue, CONFORMANCE};
+use crate::clients::group_member::{MEMBER, MemberValue};
+use crate::clients::keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
+use crate::clients::log_workload::{EXTRA, ExtraValue};
+use crate::clients::producer::{PRODUCER, ProducerValue};
+use crate::clients::read_back::{CLOSING, ClosingValue, LOG_BOUNDS, LogBoundsValue};
+use crate::clients::record_check::{RECORD_CHECK, RecordCheckValue};
+use crate::clients::sequence::{SEQUENCE_REFUSED, SequenceRefusedValue};
+use crate::clients::transactions::{
     ISOLATION, IsolationValue, LSO, LSO_WAIT, LsoValue, LsoWaitValue, TXN_CLOSING, TXN_END,
     TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD, TxnClosingValue, TxnEndValue, TxnInitValue,
     TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
 };
-use crate::wait::{STARVED, StarvedValue, WAIT, WaitValue};
+use crate::event::{Draft, Process};
+use crate::imported::broker::{BROKER_EVENT, BrokerEvent};
+use crate::imported::source::{
+    Origin, SOURCE, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SourceInfo, SourceValue,
+};
+use crate::observation::{OBSERVATION, Observation};
+use crate::replicas::consumer_fetch::{
+    READ_REPLICA, ReadReplicaValue, SESSION_FETCH, SessionFetchValue,
+};
+use crate::replicas::fetched::{FETCH, FOLLOWER_FETCH, FetchValue};
+use crate::replicas::isr_change::{ISR_CHANGE, IsrChangeValue};
+use crate::replicas::leadership::{
+    ASSIGNMENT, AssignmentValue, DEPOSED_LEADER, DeposedLeaderValue,
+};
+use crate::replicas::node_log::{NODE_LOG, NodeLogValue};
+use crate::replicas::on_disk::{DISK, DiskValue, LOG, LogValue, UNREAD, UnreadValue};
+use crate::replicas::probe::{PROBE, ProbeValue};
+use crate::replicas::recovery::{INTERRUPTED, RECOVERY, RecoveryValue};
+use crate::run::cleanup_config::CleanupValue;
+use crate::run::promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue};
+use crate::run::run_config::{PLAN, RETENTION, RUN_CONFIG, RetentionValue, RunConfigValue};
+use crate::run::shortage::{BUSY, BusyValue, SHORTAGE, ShortageValue};
+use crate::run::slo::{SLO, SloLimit};
+use crate::run::system::{SYSTEM, SystemValue};
+use crate::run::wait::{STARVED, StarvedValue, WAIT, WaitValue};
 
 /// The prefix of the names of events for user-defined checkers.
 pub(crate) const CUSTOM_PREFIX: &str = "custom.";

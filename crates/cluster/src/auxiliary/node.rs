@@ -9,10 +9,10 @@ use std::{env, fmt};
 
 use super::definition::{CommandLine, NodeDefinition};
 use super::launch::AuxiliaryLaunch;
-use crate::log_excerpt::excerpt;
+use crate::config::node_secrets;
 use crate::node::NodeName;
-use crate::node_secrets;
-use crate::placeholders::Syntax;
+use crate::node_logs::log_excerpt::excerpt;
+use crate::text::placeholders::Syntax;
 
 /// Appended to a line of a log that its process did not finish.
 pub const INCOMPLETE_LINE: &str = " [incomplete line]";

@@ -22,8 +22,8 @@ use super::one_off;
 use super::startup::Startup;
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
 use crate::deadline::{hard_limit, watch_process};
+use crate::host::proc_stat::pids_in_namespace_of;
 use crate::node::NodeName;
-use crate::proc_stat::pids_in_namespace_of;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The delay before a restart doubles with each exit, between these limits.

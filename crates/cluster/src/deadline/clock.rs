@@ -8,7 +8,7 @@ use std::{process, thread};
 use tracing::warn;
 
 use super::scheduler::Sample;
-use crate::proc_stat::start_ticks;
+use crate::host::proc_stat::start_ticks;
 
 const TICK: Duration = Duration::from_millis(100);
 /// The most that the clock advances between two ticks. The cap excludes stalls that scheduler

@@ -22,7 +22,7 @@ use super::image_build::{
 };
 use super::labels::RECIPE;
 use crate::backend::BackendError;
-use crate::programs;
+use crate::host::programs;
 
 pub const BASE_TAG: &str = "highwater-base:bookworm";
 /// Environment variable that overrides the parent image. The value `debootstrap` avoids registries.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 
-use crate::proc_stat::start_ticks;
+use crate::host::proc_stat::start_ticks;
 
 /// Label on every container and network that the rig creates.
 pub(super) const MARK: &str = "highwater";

@@ -15,7 +15,7 @@ use nix::unistd::geteuid;
 use super::container;
 use super::engine::Engine;
 use crate::backend::BackendError;
-use crate::netns::on_own_thread;
+use crate::host::netns::on_own_thread;
 use crate::node::{NodeName, NodeSpec};
 
 /// Flags from `linux/mount.h`.

@@ -27,12 +27,12 @@ use crate::auxiliary::launch::AuxiliaryLaunch;
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
 use crate::deadline::hard_limit;
 use crate::file_calls::Watched;
-use crate::local_nodes::{LocalNodes, blocking};
+use crate::host::local_nodes::{LocalNodes, blocking};
+use crate::host::netns::NetworkNamespace;
+use crate::host::packets::Dropped;
 use crate::namespaces::processes::{self, Processes};
-use crate::netns::NetworkNamespace;
 use crate::node::{Launch, NodeName, NodeSpec};
 use crate::node_name::as_members;
-use crate::packets::Dropped;
 
 /// Timeout for each step of a started container's entrypoint.
 const ENTRYPOINT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -9,8 +9,8 @@ use async_trait::async_trait;
 use history::{Capability, LogPattern};
 
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
+use crate::host::packets::Dropped;
 use crate::node::{Launch, NodeName, NodeSpec};
-use crate::packets::Dropped;
 use crate::system::{ClockSource, System, SystemError};
 
 /// A system that is known only by the capabilities that probing it has shown.

@@ -18,7 +18,7 @@ use tracing::debug;
 use super::stopped::{BlockedCall, next};
 use super::torn::{Synced, tear};
 use super::{AtCall, AwaitedCalls, CallMet, CallSeen, FileCall, Side, kind_of};
-use crate::proc_stat::{is_stopped, is_thread_stopped};
+use crate::host::proc_stat::{is_stopped, is_thread_stopped};
 use crate::trace::{self, Traced};
 
 /// Maximum wait for a call, such as an fsync on a slow disk, to complete before a crash that is

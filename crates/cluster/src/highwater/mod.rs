@@ -5,10 +5,10 @@ use std::path::PathBuf;
 
 use history::{Capability, LogPattern};
 
+use crate::config::server_properties::{self, config_file};
 use crate::kafka::FAULT_FRIENDLY;
-use crate::log_patterns;
 use crate::node::{Launch, NodeSpec};
-use crate::server_properties::{self, config_file};
+use crate::node_logs::log_patterns;
 use crate::system::{ClockSource, System, SystemError, SystemOptions};
 
 /// Enables the replication invariant assertions. Brokers inherit it from the driver.

@@ -18,8 +18,8 @@ use sha2::{Digest as _, Sha256};
 
 use super::bounded;
 use super::jvm::{HEAP, JVM, LOG_CONFIG};
+use crate::host::netns::NetworkNamespace;
 use crate::netlink;
-use crate::netns::NetworkNamespace;
 
 /// Startup timeout. A single broker starts in 2 to 4 s on an idle host.
 const START_TIMEOUT: Duration = Duration::from_secs(90);

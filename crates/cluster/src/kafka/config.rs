@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::config::server_properties;
 use crate::kafka::defaults::FAULT_FRIENDLY;
 use crate::node::NodeSpec;
-use crate::server_properties;
 use crate::system::SystemOptions;
 
 const ADVERTISED: &str = "advertised.listeners";
@@ -38,8 +38,8 @@ mod tests {
     use std::net::Ipv4Addr;
 
     use super::*;
+    use crate::config::server_properties::properties;
     use crate::node::{NodeName, Role};
-    use crate::server_properties::properties;
 
     fn nodes(roles: &[Role]) -> Vec<NodeSpec> {
         roles

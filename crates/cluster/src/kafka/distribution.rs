@@ -8,8 +8,8 @@ use super::cache;
 use super::cache::Missing;
 use super::error::DistributionError;
 use super::java::find_java;
+use crate::host::programs::is_executable;
 use crate::namespaces::sandbox;
-use crate::programs::is_executable;
 
 /// Classifiers of the jars that Kafka's build produces beside the broker's.
 const CLASSIFIERS: [&str; 6] = ["test", "tests", "fixtures", "sources", "javadoc", "scaladoc"];

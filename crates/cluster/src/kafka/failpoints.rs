@@ -23,7 +23,7 @@ use crate::backend::{BackendError, Status};
 use crate::cluster::Cluster;
 use crate::deadline::Deadline;
 use crate::node::{NodeName, NodeSpec};
-use crate::suggestions::most_similar;
+use crate::text::suggestions::most_similar;
 
 /// Timeout for the agent to respond, which includes the start of its JVM.
 const AGENT_TIMEOUT: Duration = Duration::from_secs(30);

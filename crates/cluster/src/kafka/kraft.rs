@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use history::{Capability, LogPattern};
 
 use crate::backend::BackendError;
+use crate::config::server_properties::{self, config_file};
 use crate::kafka::agent::FailpointAgent;
 use crate::kafka::config::settings;
 use crate::kafka::distribution::Distribution;
 use crate::kafka::jvm::{HEAP, JVM, LOG_CONFIG, LOG4J1_CONFIG, STOCK};
-use crate::log_patterns;
 use crate::node::{Launch, NodeSpec};
-use crate::server_properties::{self, config_file};
+use crate::node_logs::log_patterns;
 use crate::system::{ClockSource, System, SystemError, SystemOptions};
 
 /// The in-repo broker's config for eligible leader replicas (KIP-966). The rig accepts it for Kafka

@@ -14,12 +14,12 @@ use super::process::{NodeProcess, run_to_end};
 use super::processes::{Processes, run_auxiliary};
 use crate::auxiliary::launch::AuxiliaryLaunch;
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
-use crate::local_nodes::{LocalNodes, NODE_LINK, blocking};
+use crate::host::local_nodes::{LocalNodes, NODE_LINK, blocking};
+use crate::host::netns::NetworkNamespace;
+use crate::host::packets::Dropped;
 use crate::netlink;
-use crate::netns::NetworkNamespace;
 use crate::node::{Launch, NodeName, NodeSpec};
 use crate::node_name::as_members;
-use crate::packets::Dropped;
 
 /// The private subnet, which exists only inside the sandbox.
 const SUBNET: [u8; 3] = [10, 117, 0];

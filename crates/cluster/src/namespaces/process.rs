@@ -18,9 +18,9 @@ use super::isolation;
 use crate::auxiliary::launch::AuxiliaryLaunch;
 use crate::backend::Output;
 use crate::file_calls::{FileCallWatcher, Watched, install_seccomp_filter};
-use crate::netns::NetworkNamespace;
+use crate::host::netns::NetworkNamespace;
+use crate::host::proc_stat::{is_stopped, pids_in_namespace_of};
 use crate::node::{Launch, NodeSpec};
-use crate::proc_stat::{is_stopped, pids_in_namespace_of};
 
 /// A spawned process, which may have exited. It is pid 1 of its namespace, so its descendants die
 /// with it.

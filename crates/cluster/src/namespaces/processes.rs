@@ -13,9 +13,9 @@ use tokio::time::{sleep, timeout};
 use super::process::NodeProcess;
 use crate::auxiliary::launch::AuxiliaryLaunch;
 use crate::backend::{BackendError, Signal, Status};
-use crate::local_nodes::{LocalNodes, blocking};
+use crate::host::local_nodes::{LocalNodes, blocking};
+use crate::host::proc_stat::is_stopped;
 use crate::node::NodeName;
-use crate::proc_stat::is_stopped;
 
 /// Timeout for SIGSTOP or SIGCONT, which take effect at the next return to user space.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(5);

@@ -23,9 +23,9 @@ use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::{Pid, getegid, geteuid};
 
 use crate::backend::BackendError;
+use crate::host::packets::Dropped;
+use crate::host::proc_stat::start_ticks;
 use crate::netlink;
-use crate::packets::Dropped;
-use crate::proc_stat::start_ticks;
 
 /// Environment variable that marks the inner process. Its value is the outer pid, for display.
 const MARK: &str = "HIGHWATER_SANDBOX";

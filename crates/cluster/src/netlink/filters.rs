@@ -11,7 +11,7 @@ use nix::sys::socket::SockProtocol;
 
 use super::message::{Attribute, Message, netfilter};
 use super::socket::execute;
-use crate::packets::{Dropped, Packets, Port, Protocol};
+use crate::host::packets::{Dropped, Packets, Port, Protocol};
 
 const NF_TABLES: u16 = 10;
 const BATCH_BEGIN: u16 = 16;

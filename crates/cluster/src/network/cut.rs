@@ -7,8 +7,8 @@ use std::net::Ipv4Addr;
 use history::internal::fault::{Link, LinkEnd};
 use serde::{Deserialize, Serialize};
 
+use crate::host::packets::{Dropped, Packets, Port, Protocol};
 use crate::node::{BROKER_PORT, CLIENT_PORT, CONTROLLER_PORT, NodeName, RELAY_DISTANCE, Role};
-use crate::packets::{Dropped, Packets, Port, Protocol};
 
 /// An end of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

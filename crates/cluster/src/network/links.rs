@@ -15,8 +15,8 @@ use super::impair::{self, Done, Impairer, Impairment, Measured};
 use super::link_probe::{Seen, measure};
 use super::speed;
 use crate::backend::{Backend, BackendError};
+use crate::host::packets::Dropped;
 use crate::node::NodeName;
-use crate::packets::Dropped;
 
 /// Timeout for an open link to pass verification on a busy host.
 const HEAL_TIMEOUT: Duration = Duration::from_secs(3);

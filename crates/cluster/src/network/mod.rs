@@ -1,6 +1,7 @@
 //! Injects and verifies network faults between nodes and clients: partitions, impairments and rate
 //! limits.
 
+pub(crate) mod advertised;
 mod cut;
 mod impair;
 mod link_probe;

@@ -11,8 +11,8 @@ use tokio::time::sleep;
 use super::offsets::{LogOffset, offsets};
 use super::view::{View, cluster_view};
 use crate::deadline::Deadline;
-use crate::log_excerpt::excerpt;
 use crate::node::{NodeName, NodeSpec};
+use crate::node_logs::log_excerpt::excerpt;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 

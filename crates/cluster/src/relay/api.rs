@@ -6,7 +6,7 @@ use std::str::FromStr;
 use kafka_protocol::messages::ApiKey;
 
 use crate::node::CONTROLLER_PORT;
-use crate::suggestions::nearest;
+use crate::text::suggestions::nearest;
 
 /// The API key of the in-repo broker's metadata quorum, which is outside Kafka's range.
 const HIGHWATER_QUORUM: i16 = 0x7000;

@@ -19,10 +19,10 @@ use super::link::Link;
 use super::message_rule::MessageRule;
 use super::step::{StepKind, StepValue};
 use super::value::{CrashedValue, FaultOutcome, FaultPhase, FaultTargets, FaultValue};
-use crate::application::Declaration;
-use crate::commits::At;
-use crate::effect::Effect;
-use crate::note::Note;
+use crate::clients::application::Declaration;
+use crate::clients::commits::At;
+use crate::fault::effect::Effect;
+use crate::model::note::Note;
 
 /// The position of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

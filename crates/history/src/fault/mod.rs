@@ -4,6 +4,7 @@
 //! every fact that a checker needs has a field of its own, which `legacy.rs` derives for the
 //! histories of earlier releases.
 
+pub(crate) mod effect;
 mod event;
 mod evidence;
 mod interval;

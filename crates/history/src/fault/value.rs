@@ -8,7 +8,7 @@ use serde_json::{Value as Json, json};
 
 use super::link::Link;
 use super::message_rule::MessageRule;
-use crate::effect::Effect;
+use crate::fault::effect::Effect;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]

@@ -4,8 +4,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::expiry::Expiry;
-use crate::sequence::SequenceRefusedValue;
+use crate::clients::sequence::SequenceRefusedValue;
+use crate::run::expiry::Expiry;
 
 /// A condition that still did not hold in an attempt started after the deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,18 +6,18 @@ use super::line::LineError;
 use super::observed::{self, OfProcess};
 use super::processes::{Invocation, InvokedOp, Phase, Processes, State};
 use super::records::Records;
-use crate::client_error::ClientError;
-use crate::commits::At;
-use crate::error::ReadError;
+use crate::clients::client_error::ClientError;
+use crate::clients::commits::At;
+use crate::clients::transactions::{IsolationLevel, TxnEndValue};
 use crate::event::{Kind, Pair, Process};
 use crate::fault::Moment;
-use crate::names::NameId;
-use crate::note::Note;
-use crate::observer::ObserverEvent;
-use crate::operations::{
+use crate::model::names::NameId;
+use crate::model::note::Note;
+use crate::model::operations::{
     Change, History, KeyLog, NEVER, OpId, Operation, Outcome, Sent, Setup, TxnEnd,
 };
-use crate::transactions::{IsolationLevel, TxnEndValue};
+use crate::observer::ObserverEvent;
+use crate::read::error::ReadError;
 
 type Checked = Result<(), LineError>;
 

@@ -4,11 +4,11 @@ use memchr::memchr;
 
 use super::fast;
 use super::line::LineError;
+use crate::clients::transactions::TxnEndValue;
 use crate::event::{Event, Kind, MicroOp, Pair, Process, Value};
-use crate::names::{NameId, Names};
+use crate::model::names::{NameId, Names};
+use crate::model::operations::Sent;
 use crate::observer::ObserverEvent;
-use crate::operations::Sent;
-use crate::transactions::TxnEndValue;
 
 /// An index range in a column.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -3,8 +3,8 @@
 use std::io::{BufRead as _, BufReader, Read};
 
 use super::saved::decoded;
-use crate::error::ReadError;
 use crate::event::Event;
+use crate::read::error::ReadError;
 
 impl Event {
     /// Reads all events of a plain or compressed history. Ignores a truncated last line.

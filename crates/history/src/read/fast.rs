@@ -7,10 +7,10 @@
 use super::chunk::{Chunk, RawEvent, RawOp, RawValue, Span};
 use super::samples;
 use super::scanner::Scanner;
+use crate::clients::transactions::{TXN_END, TxnEndValue};
 use crate::event::{Kind, Process};
-use crate::names::NameId;
-use crate::operations::Sent;
-use crate::transactions::{TXN_END, TxnEndValue};
+use crate::model::names::NameId;
+use crate::model::operations::Sent;
 
 /// Parses one line, given without its newline.
 pub(crate) fn parse(line: &[u8], chunk: &mut Chunk) -> Option<RawEvent> {

@@ -7,6 +7,7 @@
 mod assemble;
 mod chunk;
 mod column;
+pub(crate) mod error;
 mod events;
 mod fast;
 mod line;
@@ -28,8 +29,8 @@ use std::sync::mpsc;
 use memchr::memrchr;
 use rayon::{ThreadBuilder, ThreadPool, ThreadPoolBuilder};
 
-use crate::error::ReadError;
-use crate::operations::History;
+use crate::model::operations::History;
+use crate::read::error::ReadError;
 use assemble::Assembly;
 use chunk::Chunk;
 pub use line::LineError;

@@ -3,16 +3,16 @@
 use serde_json::Value as Json;
 
 use super::line::LineError;
-use crate::commits::At;
+use crate::clients::commits::At;
+use crate::clients::transactions::{IsolationValue, TxnEndValue, TxnOffsetsValue};
 use crate::fault::Moment;
-use crate::fetched::{FetchValue, Fetched};
-use crate::names::Names;
-use crate::note::Note;
+use crate::model::names::Names;
+use crate::model::note::Note;
+use crate::model::operations::History;
 use crate::observer::{CUSTOM_PREFIX, ObserverEvent, ObserverKind, UnknownEvents};
-use crate::on_disk::{OnDisk, Stored, Unread};
-use crate::operations::History;
-use crate::probe::{Probe, ProbeValue};
-use crate::transactions::{IsolationValue, TxnEndValue, TxnOffsetsValue};
+use crate::replicas::fetched::{FetchValue, Fetched};
+use crate::replicas::on_disk::{OnDisk, Stored, Unread};
+use crate::replicas::probe::{Probe, ProbeValue};
 
 /// An event that describes a client process or its operation in flight.
 pub(super) enum OfProcess {

@@ -2,10 +2,10 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::commits::At;
-use crate::names::NameId;
-use crate::operations::TxnEnd;
-use crate::transactions::TxnOffsetsValue;
+use crate::clients::commits::At;
+use crate::clients::transactions::TxnOffsetsValue;
+use crate::model::names::NameId;
+use crate::model::operations::TxnEnd;
 
 /// Process numbers below this index a vector. Larger ones use a hash map.
 const SMALL: u64 = 1 << 20;

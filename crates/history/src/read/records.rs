@@ -6,7 +6,7 @@ use rustc_hash::FxHashMap;
 
 use super::column;
 use crate::event::Pair;
-use crate::operations::{Batch, KeyLog, OpId, RecordId, Run};
+use crate::model::operations::{Batch, KeyLog, OpId, RecordId, Run};
 
 /// Maps the records of one partition to their ids.
 #[derive(Debug, Default)]

@@ -1,10 +1,10 @@
 //! The observer events that make up much of a history. Parser threads deserialize them directly,
 //! without building a JSON tree.
 
-use crate::fetched::FETCH;
 use crate::observer::ObserverEvent;
-use crate::on_disk::LOG;
-use crate::probe::PROBE;
+use crate::replicas::fetched::FETCH;
+use crate::replicas::on_disk::LOG;
+use crate::replicas::probe::PROBE;
 
 /// Deserializes the value of an event named `function`. Returns `None` if the event is not a
 /// sample or the value is malformed.

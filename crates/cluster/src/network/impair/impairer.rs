@@ -19,9 +19,9 @@ use serde::Serialize;
 
 use super::impairment::{Decision, Impairment, LinkModel};
 use super::nfqueue::{Packet, Queue};
+use crate::host::netns::NetworkNamespace;
+use crate::host::packets::Packets;
 use crate::netlink::{Direction, queue_packets, remove_queueing};
-use crate::netns::NetworkNamespace;
-use crate::packets::Packets;
 
 /// Firewall mark that keeps duplicated packets from being queued again.
 const DUPLICATE_MARK: u32 = 0x4857;

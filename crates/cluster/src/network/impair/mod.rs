@@ -18,8 +18,8 @@ pub use measure::Measured;
 use super::cut::{Cut, Endpoint, of_clients};
 use super::link_probe::{self, ProbeSocket};
 use crate::backend::{Backend, BackendError};
+use crate::host::packets::{Packets, Port};
 use crate::node::{CLIENT_PORT, NodeName};
-use crate::packets::{Packets, Port};
 
 const MAX_MEASUREMENTS: usize = 3;
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::fetched::BatchMark;
+use crate::replicas::fetched::BatchMark;
 
 /// Event name (`f`) of a [`BrokerEvent`].
 pub const BROKER_EVENT: &str = "broker-event";

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::wait::Timing;
+use crate::run::wait::Timing;
 
 /// Event name (`f`) recorded once, before the clients of a transactional workload start.
 pub const TXN_WORKLOAD: &str = "txn-workload";

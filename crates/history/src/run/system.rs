@@ -5,8 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::node_log::NodeEvent;
-use crate::shortage::Resource;
+use crate::replicas::node_log::NodeEvent;
+use crate::run::shortage::Resource;
 
 /// Event name (`f`) recorded once, before the workload starts.
 pub const SYSTEM: &str = "system";

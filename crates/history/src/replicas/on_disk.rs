@@ -3,8 +3,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::fetched::BatchMark;
-use crate::names::NameId;
+use crate::model::names::NameId;
+use crate::replicas::fetched::BatchMark;
 
 /// Event name (`f`) of a [`DiskValue`].
 pub const DISK: &str = "disk";

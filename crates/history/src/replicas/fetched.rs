@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::names::NameId;
+use crate::model::names::NameId;
 
 /// Event name (`f`) for one fetch of one partition.
 pub const FETCH: &str = "fetch";

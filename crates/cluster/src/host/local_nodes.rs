@@ -24,11 +24,11 @@ use crate::backend_error::BackendError;
 use crate::deadline::Deadline;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, FileCallWatcher};
 use crate::highwater::ADMIN_PORT;
+use crate::host::netns::NetworkNamespace;
+use crate::host::packets::Packets;
 use crate::netlink::{self, Direction};
-use crate::netns::NetworkNamespace;
 use crate::network::{Endpoint, Impairer, Impairment};
 use crate::node::{NodeName, OBSERVER_PORT};
-use crate::packets::Packets;
 
 /// Name of a node's only non-loopback interface.
 pub(crate) const NODE_LINK: &str = "eth0";

@@ -10,7 +10,7 @@ use history::Key;
 use serde_json::{Value, json};
 
 use crate::node::NodeSpec;
-use crate::on_disk::{EPOCHS, HIGH_WATERMARKS, segments};
+use crate::storage::on_disk::{EPOCHS, HIGH_WATERMARKS, segments};
 use crate::{BackendError, Cluster, NodeName};
 
 /// A way to corrupt a replica.

@@ -11,8 +11,8 @@ use std::path::Path;
 use history::{LogMeaning, LogPattern, Resource, ShortageValue};
 
 use crate::cluster::Cluster;
-use crate::log_patterns;
 use crate::node::NodeName;
+use crate::node_logs::log_patterns;
 
 /// Maximum length in characters of a log excerpt, which ends with the matched message.
 const MAX_EXCERPT_CHARS: usize = 160;

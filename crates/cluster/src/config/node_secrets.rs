@@ -61,8 +61,8 @@ fn rewrite(dir: &Path, change: &dyn Fn(&str) -> String) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::server_properties;
     use crate::node::NodeName;
-    use crate::server_properties;
 
     #[test]
     fn credentials_are_masked_in_configs_and_logs() {

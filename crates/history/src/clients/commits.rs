@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::wait::Timing;
+use crate::run::wait::Timing;
 
 /// Event name (`f`) recorded when an offset commit is sent, and again when it completes.
 pub const COMMIT: &str = "commit";

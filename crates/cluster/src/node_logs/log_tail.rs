@@ -111,7 +111,7 @@ mod tests {
     use std::io::Write as _;
 
     use super::*;
-    use crate::log_patterns::kafka_events;
+    use crate::node_logs::log_patterns::kafka_events;
 
     #[test]
     fn complete_lines_with_known_messages_become_events() {

@@ -7,46 +7,48 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
-use crate::admin::{AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue};
-use crate::application::{ApplicationValue, Declaration};
-use crate::broker::BrokerEvent;
-use crate::cleanup_config::CleanupValue;
-use crate::client::ClientValue;
-use crate::client_error::ClientError;
-use crate::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
-use crate::conformance::AttemptValue;
-use crate::consumer_fetch::{ReadReplicaValue, SessionFetchValue};
-use crate::event::Pair;
-use crate::fault::{FaultCache, Faults, Moment};
-use crate::fetched::Fetched;
-use crate::group_member::MemberValue;
-use crate::isr_change::IsrChangeValue;
-use crate::keyed_records::KeyedRecordsValue;
-use crate::leadership::{AssignmentValue, DeposedLeaderValue};
-use crate::log_workload::ExtraValue;
-use crate::names::{NameId, Names};
-use crate::node_log::NodeLogValue;
-use crate::note::Note;
-use crate::observation::Observation;
-use crate::observer::UnknownEvents;
-use crate::on_disk::{OnDisk, Stored, Unread};
-use crate::probe::Probe;
-use crate::producer::ProducerValue;
-use crate::promise::{ExemptValue, PromiseValue};
-use crate::read_back::{ClosingValue, LogBoundsValue};
-use crate::record_check::RecordCheckValue;
-use crate::recovery::RecoveryValue;
-use crate::run_config::{RetentionValue, RunConfigValue};
-use crate::sequence::SequenceRefusedValue;
-use crate::shortage::{BusyValue, ShortageValue};
-use crate::slo::SloLimit;
-use crate::source::Provenance;
-use crate::system::SystemValue;
-use crate::transactions::{
+use crate::clients::admin::{
+    AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue,
+};
+use crate::clients::application::{ApplicationValue, Declaration};
+use crate::clients::client::ClientValue;
+use crate::clients::client_error::ClientError;
+use crate::clients::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
+use crate::clients::conformance::AttemptValue;
+use crate::clients::group_member::MemberValue;
+use crate::clients::keyed_records::KeyedRecordsValue;
+use crate::clients::log_workload::ExtraValue;
+use crate::clients::producer::ProducerValue;
+use crate::clients::read_back::{ClosingValue, LogBoundsValue};
+use crate::clients::record_check::RecordCheckValue;
+use crate::clients::sequence::SequenceRefusedValue;
+use crate::clients::transactions::{
     LsoValue, LsoWaitValue, TxnClosingValue, TxnInitValue, TxnLogValue, TxnOffsetsValue,
     TxnWorkloadValue,
 };
-use crate::wait::{StarvedValue, WaitValue};
+use crate::event::Pair;
+use crate::fault::{FaultCache, Faults, Moment};
+use crate::imported::broker::BrokerEvent;
+use crate::imported::source::Provenance;
+use crate::model::names::{NameId, Names};
+use crate::model::note::Note;
+use crate::observation::Observation;
+use crate::observer::UnknownEvents;
+use crate::replicas::consumer_fetch::{ReadReplicaValue, SessionFetchValue};
+use crate::replicas::fetched::Fetched;
+use crate::replicas::isr_change::IsrChangeValue;
+use crate::replicas::leadership::{AssignmentValue, DeposedLeaderValue};
+use crate::replicas::node_log::NodeLogValue;
+use crate::replicas::on_disk::{OnDisk, Stored, Unread};
+use crate::replicas::probe::Probe;
+use crate::replicas::recovery::RecoveryValue;
+use crate::run::cleanup_config::CleanupValue;
+use crate::run::promise::{ExemptValue, PromiseValue};
+use crate::run::run_config::{RetentionValue, RunConfigValue};
+use crate::run::shortage::{BusyValue, ShortageValue};
+use crate::run::slo::SloLimit;
+use crate::run::system::SystemValue;
+use crate::run::wait::{StarvedValue, WaitValue};
 
 /// The id of an operation. Ids follow completion order. Operations that never completed come last,
 /// in invocation order.

@@ -13,7 +13,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::wait::Timing;
+use crate::run::wait::Timing;
 
 pub(crate) const APPLICATION: &str = "application";
 

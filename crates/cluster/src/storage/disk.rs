@@ -19,10 +19,10 @@ use nix::sched::{CloneFlags, unshare};
 use nix::unistd::geteuid;
 
 use crate::backend::BackendError;
+use crate::host::programs;
 use crate::namespaces::sandbox;
 use crate::node::{NodeName, NodeSpec};
-use crate::programs;
-use crate::slow_image::SlowImage;
+use crate::storage::slow_image::SlowImage;
 
 /// Size of a disk image. The file is sparse.
 const IMAGE_BYTES: u64 = 1 << 30;

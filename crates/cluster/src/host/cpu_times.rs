@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use crate::proc_stat::user_ticks;
+use crate::host::proc_stat::user_ticks;
 
 /// Cumulative CPU times since boot, in clock ticks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

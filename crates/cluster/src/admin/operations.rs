@@ -11,8 +11,8 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{BrokerId, UnregisterBrokerRequest};
 use wire::{TopicPartition, WireError, requests, versions};
 
+use crate::admin::not_done::NotDone;
 use crate::node::{NodeName, NodeSpec};
-use crate::not_done::NotDone;
 use crate::probe::client::send;
 use crate::probe::retries::{Retries, should_retry_write};
 use crate::probe::{Placement, broker_ids, round_robin};

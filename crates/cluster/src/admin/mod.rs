@@ -1,0 +1,4 @@
+//! Admin operations on a running cluster.
+
+pub(crate) mod not_done;
+pub(crate) mod operations;

@@ -1,0 +1,4 @@
+//! Clients that misbehave on purpose.
+
+pub(crate) mod impostor;
+pub(crate) mod stalled_clients;

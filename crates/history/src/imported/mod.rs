@@ -1,0 +1,4 @@
+//! Events that only imported histories have.
+
+pub mod broker;
+pub mod source;

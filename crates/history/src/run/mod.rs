@@ -1,0 +1,10 @@
+//! Events about the run itself: its configuration, guarantees, waits and host.
+
+pub(crate) mod cleanup_config;
+pub(crate) mod expiry;
+pub(crate) mod promise;
+pub(crate) mod run_config;
+pub(crate) mod shortage;
+pub(crate) mod slo;
+pub(crate) mod system;
+pub mod wait;
