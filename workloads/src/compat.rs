@@ -3,60 +3,9 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-use tokio::sync::Mutex;
-
-use crate::admin::scram_users::ScriptedUsers;
 use crate::client_set::ClientSet;
-use crate::codec::Codec;
-use crate::plan::ProducerPlan;
-use crate::registry::{EXTRA_TOPICS, select, with_queue};
-use crate::{ClientError, ClusterControl, Context, QueueClients, QueueSummary, Stop, Workload};
-
-/// The config in [`ProducerPlan::extra`] that stores a codec that [`Compression`] lacks.
-const CODEC_CONFIG: &str = "compression.type";
-
-/// The compression codec for record batches. For zstd, set `compression.type` in
-/// [`ProducerPlan::extra`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Compression {
-    #[default]
-    None,
-    Gzip,
-    Snappy,
-    Lz4,
-}
-
-/// Stores `codec` in `plan`, whose fields and their types are frozen.
-pub fn set_codec(plan: &mut ProducerPlan, codec: Codec) {
-    plan.extra.remove(CODEC_CONFIG);
-    plan.compression = match codec {
-        Codec::None => Compression::None,
-        Codec::Gzip => Compression::Gzip,
-        Codec::Snappy => Compression::Snappy,
-        Codec::Lz4 => Compression::Lz4,
-        Codec::Zstd => {
-            plan.extra.insert(CODEC_CONFIG.to_owned(), codec.as_str().to_owned());
-            Compression::None
-        }
-    };
-}
-
-/// Removes and returns the codec that [`set_codec`] stored. Only the user's configs stay in `extra`.
-pub fn take_codec(plan: &mut ProducerPlan) -> Codec {
-    let is_zstd = plan.extra.get(CODEC_CONFIG).is_some_and(|name| name == Codec::Zstd.as_str());
-    match std::mem::take(&mut plan.compression) {
-        Compression::None if is_zstd => {
-            plan.extra.remove(CODEC_CONFIG);
-            Codec::Zstd
-        }
-        Compression::None => Codec::None,
-        Compression::Gzip => Codec::Gzip,
-        Compression::Snappy => Codec::Snappy,
-        Compression::Lz4 => Codec::Lz4,
-    }
-}
+use crate::registry::with_queue;
+use crate::{ClientError, ClusterControl, QueueClients, QueueSummary, Stop, Workload};
 
 /// A workload, as listed by `highwater workloads`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,25 +29,6 @@ pub const WORKLOADS: &[WorkloadInfo] = &[WorkloadInfo {
               rate while consumers read them back by assign and in groups.",
     unavailable: None,
 }];
-
-/// The clients of a program that runs its phases through [`QueueClients`]. Highwater's runs own
-/// their [`ClientSet`] and leave this one unused.
-pub(crate) struct Hosted {
-    clients: ClientSet,
-    users: Mutex<ScriptedUsers>,
-}
-
-impl Hosted {
-    pub(crate) fn new(context: &Context) -> Self {
-        let others = select(if context.plan.extra_topics { &EXTRA_TOPICS } else { &[] });
-        let users = Mutex::new(ScriptedUsers::new(context));
-        Self { clients: ClientSet::new(with_queue(&others)), users }
-    }
-
-    pub(crate) fn groups(&self) -> impl Iterator<Item = String> {
-        self.clients.groups()
-    }
-}
 
 impl QueueClients {
     /// Sets the workloads that [`run`](Self::run) adds to `queue`. Their topics must exist.

@@ -38,7 +38,7 @@ mod workload;
 pub use admin::recreated_topic::REMADE;
 pub use async_trait::async_trait;
 #[allow(deprecated, reason = "kept for compatibility")]
-pub use compat::{Compression, WORKLOADS, WorkloadInfo};
+pub use compat::{WORKLOADS, WorkloadInfo};
 pub use conformance::{differences, record};
 pub use context::Context;
 pub use driver::external::{ClientDriver, StartError};
@@ -49,7 +49,9 @@ pub use log::topics::{
     COMPACTED, EXPIRES_AFTER_MS, EXPIRING, LEDGER, LEDGER_PARTITIONS, compacts_expiring,
     keeps_deletions,
 };
-pub use plan::{Acks, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan};
+pub use plan::{
+    Acks, Compression, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan,
+};
 pub use queue::clients::QueueClients;
 pub use queue::closing::{ClosingWrite, ClosingWrites};
 pub use queue::committed::SilentGroups;
@@ -73,8 +75,7 @@ pub mod internal {
         MAX_ID_BYTES, Output, RecordPart,
     };
     pub use crate::client_set::ClientSet;
-    pub use crate::codec::Codec;
-    pub use crate::compat::{set_codec, take_codec};
+    pub use crate::codec::{Codec, set_codec, take_codec};
     pub use crate::records::batch::values_in;
     pub use crate::records::stamp::MAX_STAMP_BYTES;
     pub use crate::records::verifier::RecordVerifier;

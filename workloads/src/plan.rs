@@ -8,8 +8,6 @@ use serde::{Deserialize, Serialize, Serializer};
 use thiserror::Error;
 use wire::security::is_secret;
 
-pub use crate::compat::Compression;
-
 /// The topics, clients, rate and client configs of the `queue` workload.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -86,6 +84,18 @@ impl Acks {
             Self::All => "all",
         }
     }
+}
+
+/// The compression codec for record batches. For zstd, set `compression.type` in
+/// [`ProducerPlan::extra`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Compression {
+    #[default]
+    None,
+    Gzip,
+    Snappy,
+    Lz4,
 }
 
 /// Producer configuration. The defaults avoid loss and duplicates.

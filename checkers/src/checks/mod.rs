@@ -9,6 +9,7 @@ mod client_logs;
 mod coverage;
 pub(crate) mod custom;
 mod durability;
+mod former_checkers;
 mod groups;
 mod legacy;
 mod liveness;
@@ -223,7 +224,7 @@ impl Suite<'_> {
         let evidence = all.visibility;
         verdict.anomalies = all.into_anomalies();
         verdict.update_guarantees(evidence);
-        crate::compat::add_former_checkers(&mut verdict, history);
+        former_checkers::add_former_checkers(&mut verdict, history);
         verdict
     }
 }

@@ -8,7 +8,6 @@ use history::{DeletedValue, Key, Record};
 
 use crate::QueuePlan;
 use crate::background_close::BackgroundClose;
-use crate::compat::Hosted;
 use crate::context::Context;
 use crate::driver::external::ClientDriver;
 use crate::driver::librdkafka::Librdkafka;
@@ -16,6 +15,7 @@ use crate::journal::Journal;
 use crate::live::LiveStats;
 use crate::partitions::PartitionTable;
 use crate::protocol::produce::now_ms;
+use crate::queue::hosted::Hosted;
 use crate::records::codec::Codec;
 use crate::records::verifier::RecordVerifier;
 use crate::records::writer::Variety;

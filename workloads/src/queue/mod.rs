@@ -5,6 +5,7 @@ pub(crate) mod closing;
 pub(crate) mod committed;
 pub(crate) mod consumer;
 pub(crate) mod final_reads;
+pub(crate) mod hosted;
 pub(crate) mod in_flight;
 pub(crate) mod pace;
 pub(crate) mod pipelined;

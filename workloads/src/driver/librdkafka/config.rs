@@ -1,6 +1,6 @@
 //! Converts plans to librdkafka configs.
 
-use crate::compat::take_codec;
+use crate::codec::take_codec;
 use crate::{ConsumerPlan, Isolation, ProducerPlan};
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
