@@ -10,48 +10,64 @@ use crate::faults as f;
 use crate::partition::PartitionKind;
 use crate::spec::{FaultSpec, Victims};
 
-/// All faults, in display order.
-pub(crate) static CATALOG: &[&FaultSpec] = &[
-    &f::kill::FAULT,
-    &f::stop::FAULT,
-    &f::pause::FAULT,
-    &f::partition::FAULT,
-    &f::slow::FAULT,
-    &f::power_off::FAULT,
-    &f::disk_full::FAULT,
-    &f::disk_error::FAULT,
-    &f::slow_disk::FAULT,
-    &f::impair::FAULT,
-    &f::intercept::FAULT,
-    &f::restart::FAULT,
-    &f::reassign::FAULT,
-    &f::topics::FAULT,
-    &f::clock::FAULT,
-    &f::crash_at::FAULT,
-    &f::io_error_at::FAULT,
-    &f::replace_disk::FAULT,
-    &f::corrupt::FAULT,
-    &f::spoof::FAULT,
-    &f::intercept_clients::FAULT,
-    &f::reconfigure::FAULT,
-    &f::log_dir_error::FAULT,
-    &f::upgrade::FAULT,
-    &f::upgrade::FINALIZE,
-    &f::add_partitions::FAULT,
-    &f::failpoint::HOLD,
-    &f::failpoint::HALT,
-    &f::failpoint::THROW,
-    &f::stall_clients::FAULT,
-];
+/// Defines `CATALOG`, and a constant of [`FaultKind`] for each entry.
+macro_rules! catalog {
+    ($($kind:ident = $spec:path,)*) => {
+        /// All faults, in display order.
+        pub(crate) static CATALOG: &[&FaultSpec] = &[$(&$spec),*];
+
+        #[allow(non_camel_case_types, clippy::upper_case_acronyms, reason = "names of constants")]
+        enum Position {
+            $($kind),*
+        }
+
+        impl FaultKind {
+            $(#[doc(hidden)] pub const $kind: Self = Self(Position::$kind as usize);)*
+        }
+    };
+}
+
+catalog! {
+    KILL = f::kill::FAULT,
+    STOP = f::stop::FAULT,
+    PAUSE = f::pause::FAULT,
+    PARTITION = f::partition::FAULT,
+    SLOW = f::slow::FAULT,
+    POWER_OFF = f::power_off::FAULT,
+    DISK_FULL = f::disk_full::FAULT,
+    DISK_ERROR = f::disk_error::FAULT,
+    SLOW_DISK = f::slow_disk::FAULT,
+    IMPAIR = f::impair::FAULT,
+    INTERCEPT = f::intercept::FAULT,
+    RESTART = f::restart::FAULT,
+    REASSIGN = f::reassign::FAULT,
+    TOPICS = f::topics::FAULT,
+    CLOCK = f::clock::FAULT,
+    CRASH_AT = f::crash_at::FAULT,
+    IO_ERROR_AT = f::io_error_at::FAULT,
+    REPLACE_DISK = f::replace_disk::FAULT,
+    CORRUPT = f::corrupt::FAULT,
+    SPOOF = f::spoof::FAULT,
+    INTERCEPT_CLIENTS = f::intercept_clients::FAULT,
+    RECONFIGURE = f::reconfigure::FAULT,
+    LOG_DIR_ERROR = f::log_dir_error::FAULT,
+    UPGRADE = f::upgrade::FAULT,
+    FINALIZE_UPGRADE = f::upgrade::FINALIZE,
+    ADD_PARTITIONS = f::add_partitions::FAULT,
+    HOLD_THREAD = f::failpoint::HOLD,
+    HALT = f::failpoint::HALT,
+    THROW = f::failpoint::THROW,
+    STALL_CLIENTS = f::stall_clients::FAULT,
+}
 
 /// The faults that need only a node's process and network, and so can target an auxiliary node.
-static FOR_AUXILIARY_NODES: [&FaultSpec; 6] = [
-    &f::kill::FAULT,
-    &f::stop::FAULT,
-    &f::pause::FAULT,
-    &f::partition::FAULT,
-    &f::slow::FAULT,
-    &f::impair::FAULT,
+const FOR_AUXILIARY_NODES: [FaultKind; 6] = [
+    FaultKind::KILL,
+    FaultKind::STOP,
+    FaultKind::PAUSE,
+    FaultKind::PARTITION,
+    FaultKind::SLOW,
+    FaultKind::IMPAIR,
 ];
 
 /// Returns the user-facing name of the fault that histories and plans call `name`.

@@ -37,6 +37,7 @@ mod script;
 mod selector;
 mod situation;
 mod spec;
+mod steps;
 mod supervisor;
 mod synonyms;
 mod target;

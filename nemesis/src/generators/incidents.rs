@@ -16,6 +16,7 @@ mod outages;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cluster::relay::{ErrorCode, Message};
 use history::Key;
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -35,7 +36,7 @@ use crate::partition::PartitionKind::{
 use crate::program::condition::Condition::{
     self, Commits, Intercepted, IsrHas, IsrLacks, LeaderIsNot,
 };
-use crate::program::step::{Action, Start, Step};
+use crate::program::step::{Action, Program, Start, Step};
 use crate::selector::Selector::{self, Controllers};
 
 /// The properties of a run that determine which incidents can be generated.
@@ -93,12 +94,12 @@ impl IncidentConfig {
         self.spare_controllers == u32::MAX
     }
 
-    fn has(&self, fault: &str) -> bool {
-        self.faults.iter().any(|known| known.spec().name == fault)
+    fn has(&self, fault: FaultKind) -> bool {
+        self.faults.contains(&fault)
     }
 
     fn allows_shape(&self, shape: PartitionKind) -> bool {
-        self.has("partition") && (self.shapes.is_empty() || self.shapes.contains(&shape))
+        self.has(FaultKind::PARTITION) && (self.shapes.is_empty() || self.shapes.contains(&shape))
     }
 
     /// Returns true if faults may affect nodes that have no replica of the incident's partition.
@@ -108,8 +109,17 @@ impl IncidentConfig {
 }
 
 /// The faults that incidents can inject.
-pub const INCIDENT_FAULTS: [&str; 9] =
-    ["kill", "stop", "pause", "power-off", "partition", "slow", "impair", "intercept", "reassign"];
+pub const INCIDENT_FAULTS: [FaultKind; 9] = [
+    FaultKind::KILL,
+    FaultKind::STOP,
+    FaultKind::PAUSE,
+    FaultKind::POWER_OFF,
+    FaultKind::PARTITION,
+    FaultKind::SLOW,
+    FaultKind::IMPAIR,
+    FaultKind::INTERCEPT,
+    FaultKind::REASSIGN,
+];
 /// Names of a partition's followers.
 const FOLLOWERS: [&str; 4] = ["F", "G", "H", "I"];
 /// Names of successive leaders.
@@ -122,7 +132,7 @@ const RAISE_MIN_ISR_PROBABILITY: f64 = 0.3;
 const MAX_LAG_MS: u64 = 2_000;
 
 /// Generates `count` incidents, whose steps may fail without ending the run.
-pub fn incidents(config: &IncidentConfig, count: u64, rng: &mut ChaCha8Rng) -> Vec<Step> {
+pub fn incidents(config: &IncidentConfig, count: u64, rng: &mut ChaCha8Rng) -> Program {
     let mut steps = Vec::new();
     let mut config = config.clone();
     let mut due = config.warm_up;
@@ -157,7 +167,7 @@ pub fn incidents(config: &IncidentConfig, count: u64, rng: &mut ChaCha8Rng) -> V
         }
         steps.append(&mut incident);
     }
-    steps
+    Program { steps }
 }
 
 /// Keeps writes paused from the first fault of `incident` until shortly after its last heal.
@@ -202,7 +212,7 @@ impl Incident<'_> {
         if let Some(follower) = self.followers.first().copied() {
             // With fewer than three nodes, losing one may break the controller quorum.
             let has_quorum = self.config.replicas >= 3;
-            let can_intercept = self.config.has("intercept");
+            let can_intercept = self.config.has(FaultKind::INTERCEPT);
             match self.rng.random_range(0..39) {
                 _ if self.config.allows_slow_follower() && self.rng.random_bool(0.4) => {
                     self.slow_follower_stays_in_sync(follower);
@@ -217,7 +227,9 @@ impl Incident<'_> {
                 13 if self.config.allows_any_node() => self.all_die(),
                 14 if has_quorum => self.leader_fails(),
                 15 if has_quorum && self.config.allows_any_node() => self.controller_fails(),
-                29..=30 if can_intercept && self.config.has("kill") => self.returns_with_tail(),
+                29..=30 if can_intercept && self.config.has(FaultKind::KILL) => {
+                    self.returns_with_tail()
+                }
                 31..=32 if can_intercept && self.config.retries_fetch_within_lag() => {
                     self.in_sync_follower_gets_no_responses(follower);
                 }
@@ -227,7 +239,7 @@ impl Incident<'_> {
                 18..=19 if has_quorum && self.config.spare_controllers >= 2 => {
                     self.two_fail(follower);
                 }
-                34..=35 if self.config.has("stop") && self.config.has("kill") => {
+                34..=35 if self.config.has(FaultKind::STOP) && self.config.has(FaultKind::KILL) => {
                     self.dies_while_stopping(follower);
                 }
                 36..=38 if has_quorum && self.config.allows_reassignment() => {
@@ -337,8 +349,8 @@ impl Incident<'_> {
             self.bind_leader("N");
             let one = self.followers.choose(self.rng).copied().unwrap_or("L");
             self.inject_one_of([
-                responses("Fetch", "N", one).hold(),
-                responses("Fetch", "N", one).hold_after_one(),
+                responses(Message::FETCH, "N", one).hold(),
+                responses(Message::FETCH, "N", one).hold_after_one(),
             ]);
         }
         self.attempt(undo.action);
@@ -353,11 +365,11 @@ impl Incident<'_> {
             block(LeaderFromFollowers, leader, one),
             block(IsolateOne, one, (leader, followers)),
             block(OneWay, leader, followers),
-            responses("Fetch", leader, one).hold(),
-            responses("Fetch", leader, followers).hold_after_one(),
-            requests("Fetch", one, leader).hold(),
+            responses(Message::FETCH, leader, one).hold(),
+            responses(Message::FETCH, leader, followers).hold_after_one(),
+            requests(Message::FETCH, one, leader).hold(),
             // The follower keeps stale metadata that names an earlier leader.
-            responses("any", Controllers, one).hold(),
+            responses(Message::ANY, Controllers, one).hold(),
         ];
         if self.rng.random_bool(0.8) && self.inject_one_of(tail) {
             self.wait(500);
@@ -538,10 +550,10 @@ impl Incident<'_> {
         if self.config.lag_ms <= MAX_LAG_MS {
             candidates.extend([
                 block(BrokerOnly, nodes, "L"),
-                requests("Fetch", nodes, "L").hold(),
-                responses("Fetch", "L", nodes).hold(),
+                requests(Message::FETCH, nodes, "L").hold(),
+                responses(Message::FETCH, "L", nodes).hold(),
             ]);
-            let rate = ["20kbit", "60kbit"].choose(self.rng).copied().unwrap_or("20kbit");
+            let rate = [20, 60].choose(self.rng).copied().unwrap_or(20);
             of_nodes = vec![
                 block(LeaderFromFollowers, nodes, "L"),
                 block(OneWay, nodes, "L"),
@@ -562,13 +574,13 @@ impl Incident<'_> {
             held(isr_responses()),
             held(isr_requests()),
             // The leader gets no metadata updates and continues with stale state.
-            held(responses("any", Controllers, "L")),
-            responses("any", Controllers, "L").hold(),
-            held(responses("Fetch", "L", follower)),
+            held(responses(Message::ANY, Controllers, "L")),
+            responses(Message::ANY, Controllers, "L").hold(),
+            held(responses(Message::FETCH, "L", follower)),
             isr_responses().drop(),
             isr_requests().drop(),
-            isr_requests().reject("INELIGIBLE_REPLICA"),
-            isr_requests().reject("INELIGIBLE_REPLICA"),
+            isr_requests().reject(ErrorCode::INELIGIBLE_REPLICA),
+            isr_requests().reject(ErrorCode::INELIGIBLE_REPLICA),
             block(LeaderFromControllers, "L", Controllers),
         ]
     }
@@ -579,11 +591,9 @@ mod tests {
     use rand::SeedableRng as _;
 
     use super::*;
-    use crate::program::step::Program;
 
     fn text(config: &IncidentConfig, count: u64, seed: u64) -> String {
-        let steps = incidents(config, count, &mut ChaCha8Rng::seed_from_u64(seed));
-        Program { steps }.to_string()
+        incidents(config, count, &mut ChaCha8Rng::seed_from_u64(seed)).to_string()
     }
 
     fn config(replicas: u32) -> IncidentConfig {
@@ -615,7 +625,7 @@ mod tests {
                 lag_ms: [700, 3_000][usize::from(seed % 3 == 0)],
                 ..config(replicas)
             };
-            let steps = incidents(&config, 5, &mut ChaCha8Rng::seed_from_u64(seed));
+            let steps = incidents(&config, 5, &mut ChaCha8Rng::seed_from_u64(seed)).steps;
             assert!(steps.len() >= 10);
             assert_eq!(text(&config, 5, seed).parse(), Ok(Program { steps }));
         }
@@ -623,12 +633,12 @@ mod tests {
 
     #[test]
     fn incidents_inject_exactly_the_listed_faults() {
-        let steps = incidents(&config(3), 2_000, &mut ChaCha8Rng::seed_from_u64(1));
-        let names = steps.iter().filter_map(|step| match step.action {
-            Action::Reassign(..) => Some("reassign"),
-            _ => Some(step.fault()?.spec().name),
+        let steps = incidents(&config(3), 2_000, &mut ChaCha8Rng::seed_from_u64(1)).steps;
+        let faults = steps.iter().filter_map(|step| match step.action {
+            Action::Reassign(..) => Some(FaultKind::REASSIGN),
+            _ => step.fault(),
         });
-        assert_eq!(names.collect::<BTreeSet<_>>(), INCIDENT_FAULTS.into());
+        assert_eq!(faults.collect::<BTreeSet<_>>(), INCIDENT_FAULTS.into());
     }
 
     #[test]
@@ -648,7 +658,7 @@ mod tests {
     #[test]
     fn every_second_incident_has_no_writes_from_its_first_fault_until_after_its_heals() {
         let config = IncidentConfig { pauses_writes: true, ..config(3) };
-        let steps = incidents(&config, 100, &mut ChaCha8Rng::seed_from_u64(1));
+        let steps = incidents(&config, 100, &mut ChaCha8Rng::seed_from_u64(1)).steps;
         let incidents = steps.split(|step| step.action == Action::HealAll);
         for incident in incidents.skip(1).step_by(2) {
             let first = incident.iter().position(|step| step.fault().is_some()).unwrap();

@@ -29,6 +29,14 @@ const REFUSALS: [Refusal; 6] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message(Api);
 
+#[doc(hidden)]
+impl Message {
+    pub const ANY: Self = Self(Api::Any);
+    pub const FETCH: Self = Self(Api::Key(ApiKey::Fetch));
+    pub const ALTER_PARTITION: Self = Self(Api::Key(ApiKey::AlterPartition));
+    pub const BROKER_HEARTBEAT: Self = Self(Api::Key(ApiKey::BrokerHeartbeat));
+}
+
 impl Message {
     /// Returns the wildcard and the APIs that every cluster uses.
     pub fn all() -> impl Iterator<Item = Self> {

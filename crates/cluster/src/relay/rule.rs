@@ -32,6 +32,12 @@ impl fmt::Display for Side {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErrorCode(pub(super) ResponseError);
 
+#[doc(hidden)]
+impl ErrorCode {
+    pub const INELIGIBLE_REPLICA: Self = Self(ResponseError::IneligibleReplica);
+    pub const INVALID_UPDATE_VERSION: Self = Self(ResponseError::InvalidUpdateVersion);
+}
+
 impl fmt::Display for ErrorCode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&error_name(self.0))

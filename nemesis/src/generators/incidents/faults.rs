@@ -1,8 +1,11 @@
 //! Building blocks of incidents: sets of nodes, and the faults that an incident may choose.
 
+use cluster::network::{Impairment, Plane};
+use cluster::relay::{ClientAction, ErrorCode, Message, Side};
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
+use crate::catalog::FaultKind;
 use crate::fault_step::FaultStep;
 use crate::partition::PartitionKind::{
     self, BrokerOnly, ClientsFromLeader, ControllerOnly, IsolateOne, LeaderFromControllers,
@@ -10,6 +13,8 @@ use crate::partition::PartitionKind::{
 };
 use crate::program::step::Action;
 use crate::selector::Selector::{self, Clients, Controllers};
+use crate::steps::NodeFault::{self, Kill, Pause, PowerOff, Stop};
+use crate::steps::{self, ImpairArgs, InterceptArgs, PartitionArgs};
 
 /// The shapes of the network partitions of incidents.
 pub const INCIDENT_SHAPES: [PartitionKind; 7] = [
@@ -75,12 +80,12 @@ pub(super) struct Candidate {
 }
 
 impl Candidate {
-    fn new(verb: &'static str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Self {
-        Self { step: FaultStep::new(verb, who, words), shape: None, away: Vec::new() }
+    const fn new(step: FaultStep) -> Self {
+        Self { step, shape: None, away: Vec::new() }
     }
 
-    pub(super) fn is(&self, fault: &str) -> bool {
-        self.step.kind().spec().name == fault
+    pub(super) fn is(&self, fault: FaultKind) -> bool {
+        self.step.kind() == fault
     }
 
     /// Declares that the fault only takes out the followers `away`.
@@ -98,82 +103,90 @@ impl Candidate {
     }
 }
 
-pub(super) fn on(verb: &'static str, nodes: impl Nodes) -> Candidate {
-    Candidate::new(verb, vec![nodes.selectors()], &[])
+pub(super) fn on(fault: NodeFault, nodes: impl Nodes) -> Candidate {
+    Candidate::new(fault.on(nodes.selectors()))
 }
 
 /// Returns the faults that take down `nodes`.
 pub(super) fn down(nodes: impl Nodes, away: &[&'static str]) -> [Candidate; 4] {
-    ["kill", "pause", "stop", "power-off"].map(|verb| on(verb, &nodes).taking_out(away))
+    [Kill, Pause, Stop, PowerOff].map(|fault| on(fault, &nodes).taking_out(away))
 }
 
 /// Returns the faults that take down `nodes` without a controlled shutdown.
 pub(super) fn down_at_once(nodes: impl Nodes) -> [Candidate; 3] {
-    ["kill", "pause", "power-off"].map(|verb| on(verb, &nodes))
+    [Kill, Pause, PowerOff].map(|fault| on(fault, &nodes))
 }
 
 /// Returns a network partition. Its shape decides the direction and the listener.
 pub(super) fn block(shape: PartitionKind, from: impl Nodes, to: impl Nodes) -> Candidate {
-    let (verb, listener): (_, &[_]) = match shape {
-        OneWay => ("partition-one-way", &[]),
-        BrokerOnly => ("partition", &[("LISTENER", "brokers")]),
-        ControllerOnly | LeaderFromControllers => ("partition", &[("LISTENER", "controllers")]),
-        _ => ("partition", &[]),
+    let listener = match shape {
+        BrokerOnly => Some(Plane::Brokers),
+        ControllerOnly | LeaderFromControllers => Some(Plane::Controllers),
+        _ => None,
     };
-    let ends = vec![from.selectors(), to.selectors()];
-    Candidate { shape: Some(shape), ..Candidate::new(verb, ends, listener) }
+    let args = PartitionArgs { is_one_way: shape == OneWay, listener };
+    let step = steps::partition(from.selectors(), to.selectors(), args);
+    Candidate { shape: Some(shape), ..Candidate::new(step) }
 }
 
-pub(super) fn throttle(nodes: impl Nodes, rate: &str) -> Candidate {
-    Candidate::new("throttle", vec![nodes.selectors()], &[("RATE", rate)])
+pub(super) fn throttle(nodes: impl Nodes, kbit_per_s: u32) -> Candidate {
+    Candidate::new(steps::throttle(nodes.selectors(), kbit_per_s))
 }
 
 pub(super) fn delay(from: impl Nodes, to: impl Nodes, delay_ms: u64) -> Candidate {
-    let ends = vec![from.selectors(), to.selectors()];
-    Candidate::new("impair", ends, &[("HOW", &format!("delay = {delay_ms}ms"))])
+    let delay_ms = u32::try_from(delay_ms).unwrap_or(u32::MAX);
+    let impairment = Impairment { delay_ms, ..Impairment::default() };
+    let args = ImpairArgs { is_one_way: false, impairment };
+    Candidate::new(steps::impair(from.selectors(), to.selectors(), args))
 }
 
 /// The requests or responses of one API between some nodes.
 pub(super) struct Messages {
-    words: [(&'static str, &'static str); 2],
-    ends: Vec<Vec<Selector>>,
+    side: Side,
+    api: Message,
+    from: Vec<Selector>,
+    to: Vec<Selector>,
 }
 
-pub(super) fn requests(api: &'static str, from: impl Nodes, to: impl Nodes) -> Messages {
-    let words = [("SIDE", "requests"), ("MESSAGE", api)];
-    Messages { words, ends: vec![from.selectors(), to.selectors()] }
+pub(super) fn requests(api: Message, from: impl Nodes, to: impl Nodes) -> Messages {
+    Messages { side: Side::Requests, api, from: from.selectors(), to: to.selectors() }
 }
 
-pub(super) fn responses(api: &'static str, from: impl Nodes, to: impl Nodes) -> Messages {
-    Messages { words: [("SIDE", "responses"), ("MESSAGE", api)], ..requests(api, from, to) }
+pub(super) fn responses(api: Message, from: impl Nodes, to: impl Nodes) -> Messages {
+    Messages { side: Side::Answers, ..requests(api, from, to) }
 }
 
 impl Messages {
+    fn intercept(self, action: ClientAction, skip: u64) -> Candidate {
+        let args = InterceptArgs { action, side: self.side, message: self.api, skip, limit: None };
+        Candidate::new(steps::intercept(self.from, self.to, args))
+    }
+
     pub(super) fn hold(self) -> Candidate {
-        Candidate::new("hold", self.ends, &self.words)
+        self.intercept(ClientAction::Hold, 0)
     }
 
     /// Holds all messages except the first.
     pub(super) fn hold_after_one(self) -> Candidate {
-        Candidate::new("hold", self.ends, &[self.words[0], self.words[1], ("N", "1")])
+        self.intercept(ClientAction::Hold, 1)
     }
 
     pub(super) fn drop(self) -> Candidate {
-        Candidate::new("drop", self.ends, &self.words)
+        self.intercept(ClientAction::Drop, 0)
     }
 
-    pub(super) fn reject(self, error: &str) -> Candidate {
-        Candidate::new("reject", self.ends, &[self.words[1], ("ERROR", error)])
+    pub(super) fn reject(self, error: ErrorCode) -> Candidate {
+        self.intercept(ClientAction::Reject(error), 0)
     }
 }
 
 /// Returns the leader's requests to change an ISR.
 pub(super) fn isr_requests() -> Messages {
-    requests("AlterPartition", "L", Controllers)
+    requests(Message::ALTER_PARTITION, "L", Controllers)
 }
 
 pub(super) fn isr_responses() -> Messages {
-    responses("AlterPartition", Controllers, "L")
+    responses(Message::ALTER_PARTITION, Controllers, "L")
 }
 
 /// Returns candidates for an incident's final fault, which hits the leader, a follower or the
@@ -199,7 +212,7 @@ pub(super) fn final_faults(
                 block(LeaderFromFollowers, "L", first),
                 block(LeaderFromFollowers, "L", followers),
                 block(IsolateOne, "L", (followers, Controllers)),
-                responses("Fetch", "L", followers).hold(),
+                responses(Message::FETCH, "L", followers).hold(),
             ],
             false,
         ),

@@ -1,6 +1,7 @@
 //! Incidents about ISR membership: high-latency followers, premature expansion, and delayed or lost
 //! `AlterPartition` requests.
 
+use cluster::relay::{ErrorCode, Message};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 
@@ -8,12 +9,14 @@ use super::faults::{
     Candidate, Heal, Nodes as _, block, delay, down, isr_requests, isr_responses, on, responses,
 };
 use super::{Incident, IncidentConfig, MAX_LAG_MS, set_min_isr, sleep};
+use crate::catalog::FaultKind;
 use crate::partition::PartitionKind::{BrokerOnly, ControllerOnly, LeaderFromFollowers};
 use crate::program::condition::Condition::{
     Alive, Commits, Fenced, Intercepted, IsrHas, IsrIs, IsrLacks, LeaderIsNot,
 };
 use crate::program::step::Action;
 use crate::selector::Selector::{self, Controllers};
+use crate::steps::NodeFault::{Kill, PowerOff, Stop};
 
 /// Values of `replica.lag.time.max.ms` that suit the high-latency follower incident: several fetch
 /// round trips long, yet short enough for a brief run.
@@ -35,7 +38,9 @@ const SAMPLING_MS: u64 = 900;
 impl IncidentConfig {
     /// Returns true if the run allows adding latency to a follower that stays in sync.
     pub(super) fn allows_slow_follower(&self) -> bool {
-        SLOW_FOLLOWER_LAG_MS.contains(&self.lag_ms) && self.fetches_whole && self.has("impair")
+        SLOW_FOLLOWER_LAG_MS.contains(&self.lag_ms)
+            && self.fetches_whole
+            && self.has(FaultKind::IMPAIR)
     }
 
     /// Returns true if a follower that gets no response retries its fetch within the lag limit.
@@ -96,7 +101,7 @@ impl Incident<'_> {
             // request would time out before fencing, only a controlled shutdown is fast enough.
             let is_patient = self.config.controller_timeout_ms > self.config.session_ms + FENCED_MS;
             let down = down(follower, &[follower]).into_iter();
-            self.inject_one_of(down.filter(|one| is_patient || one.is("stop")));
+            self.inject_one_of(down.filter(|one| is_patient || one.is(FaultKind::STOP)));
             self.try_await(self.of(IsrLacks, follower), 2_000);
             self.undo_one();
             self.wait(100);
@@ -121,9 +126,9 @@ impl Incident<'_> {
         // lagging.
         self.push(Action::Writes(false));
         self.inject_one_of([block(BrokerOnly, follower, "L")]);
-        let ways = ["power-off", "stop", "kill"].into_iter().filter(|it| self.config.has(it));
-        if let Some(verb) = ways.collect::<Vec<_>>().choose(self.rng) {
-            let fault = on(verb, follower);
+        let ways = [PowerOff, Stop, Kill].into_iter().filter(|it| self.config.has(it.kind()));
+        if let Some(way) = ways.collect::<Vec<_>>().choose(self.rng) {
+            let fault = on(*way, follower);
             self.attempt(fault.action());
             self.try_await(Fenced(follower.selectors()), self.config.session_ms + FENCED_MS);
             self.attempt(fault.heal().action);
@@ -139,7 +144,7 @@ impl Incident<'_> {
         let Some(comes_back) = self.leaves(follower) else { return };
         let tail_ms = self.rng.random_range(TAIL_MS);
         self.push(sleep(tail_ms));
-        self.intercept_after(&responses("Fetch", "L", follower).hold(), comes_back);
+        self.intercept_after(&responses(Message::FETCH, "L", follower).hold(), comes_back);
         self.kill_leader_if_follower_joins(follower, "L");
     }
 
@@ -158,8 +163,8 @@ impl Incident<'_> {
     fn kill_leader_if_follower_joins(&mut self, follower: &str, leader: &str) {
         self.try_await(self.of(IsrHas, follower), 500);
         self.then(sleep(SAMPLING_MS));
-        if self.config.has("kill") {
-            let kill = on("kill", leader);
+        if self.config.has(FaultKind::KILL) {
+            let kill = on(Kill, leader);
             self.then_attempt(kill.action());
             self.then_await(self.of(LeaderIsNot, leader), 3_000);
             self.undo.push(kill.heal());
@@ -169,7 +174,10 @@ impl Incident<'_> {
     /// Holds Fetch responses to a follower that keeps retrying. It must leave the ISR so that
     /// pending writes can commit (R6).
     pub(super) fn in_sync_follower_gets_no_responses(&mut self, follower: &'static str) {
-        if self.inject_one_of([responses("Fetch", "L", follower).hold().taking_out(&[follower])]) {
+        if self.inject_one_of([responses(Message::FETCH, "L", follower)
+            .hold()
+            .taking_out(&[follower])])
+        {
             self.push(sleep(SAMPLING_MS));
             self.expect_progress(2 * self.config.lag_ms);
         }
@@ -181,14 +189,14 @@ impl Incident<'_> {
     pub(super) fn returns_with_tail(&mut self) {
         self.inject_one_of([block(BrokerOnly, "L", Selector::Followers(self.partition.clone()))]);
         self.wait(500);
-        self.inject(&on("kill", "L"));
+        self.inject(&on(Kill, "L"));
         self.try_await(self.of(LeaderIsNot, "L"), 3_000);
         self.bind_leader("N");
         // Producers retry unacknowledged records, so the new leader's log soon reaches the same
         // length.
         self.wait(300);
         self.push(Action::Writes(false));
-        let hold = responses("Fetch", "N", "L").hold();
+        let hold = responses(Message::FETCH, "N", "L").hold();
         self.inject_one_of([hold.clone()]);
         while self.undo.len() > 1 {
             self.undo_one();
@@ -202,8 +210,10 @@ impl Incident<'_> {
     pub(super) fn isr_change_is_lost(&mut self, follower: &'static str) {
         let Some(comes_back) = self.leaves(follower) else { return };
         let (rule, is_rejected) = match self.rng.random_range(0..6) {
-            0 | 1 => (isr_requests().reject("INELIGIBLE_REPLICA"), true),
-            2 if self.config.has("kill") => return self.isr_change_is_rejected(comes_back),
+            0 | 1 => (isr_requests().reject(ErrorCode::INELIGIBLE_REPLICA), true),
+            2 if self.config.has(FaultKind::KILL) => {
+                return self.isr_change_is_rejected(comes_back);
+            }
             // Drop the request, because a held one would still arrive and succeed.
             _ => (isr_requests().drop(), false),
         };
@@ -212,11 +222,11 @@ impl Incident<'_> {
         if is_rejected {
             self.wait(500);
         } else if self.rng.random_bool(0.5)
-            && self.config.has("kill")
+            && self.config.has(FaultKind::KILL)
             && self.config.allows_any_node()
         {
             self.bind(&["C"], Selector::Controller);
-            self.inject(&on("kill", "C"));
+            self.inject(&on(Kill, "C"));
             self.wait(300);
         } else {
             self.push(sleep(self.config.controller_timeout_ms + 300));
@@ -226,10 +236,10 @@ impl Incident<'_> {
     /// Rejects `AlterPartition` as stale. The leader must not retry until it has newer metadata
     /// (R14). Killing it then forces a metadata change.
     fn isr_change_is_rejected(&mut self, comes_back: Heal) {
-        self.intercept_after(&isr_requests().reject("INVALID_UPDATE_VERSION"), comes_back);
+        self.intercept_after(&isr_requests().reject(ErrorCode::INVALID_UPDATE_VERSION), comes_back);
         self.wait(600);
         self.undo_one();
-        self.inject(&on("kill", "L"));
+        self.inject(&on(Kill, "L"));
     }
 
     /// Shrinks the ISR to the leader while writes are pending. The shrink alone must advance the

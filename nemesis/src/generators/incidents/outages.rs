@@ -1,13 +1,16 @@
 //! Incidents about node outages: long downtime, whole-cluster failure and failover.
 
+use cluster::relay::Message;
 use rand::RngExt as _;
 
 use super::faults::{Candidate, Nodes as _, block, down, down_at_once, on, responses};
 use super::{Incident, IncidentConfig, sleep};
+use crate::catalog::FaultKind;
 use crate::partition::PartitionKind::BrokerOnly;
 use crate::program::condition::Condition::{Alive, IsrHas, IsrIs, LeaderIs, LeaderIsNot};
 use crate::program::step::{Action, Step};
 use crate::selector::Selector::{self, Controllers, Followers, Leader};
+use crate::steps::NodeFault::{BeginStop, Kill};
 
 /// Downtime long enough for segments to be rolled, compacted and deleted.
 const LONG_MS: std::ops::RangeInclusive<u64> = 2_000..=4_500;
@@ -23,8 +26,8 @@ impl IncidentConfig {
     /// Returns true if the run allows killing a leader during a reassignment.
     pub(super) fn allows_reassignment(&self) -> bool {
         self.outsiders > 0
-            && self.has("reassign")
-            && self.has("kill")
+            && self.has(FaultKind::REASSIGN)
+            && self.has(FaultKind::KILL)
             && self.allows_shape(BrokerOnly)
             && self.allows_any_node()
     }
@@ -63,7 +66,7 @@ impl Incident<'_> {
         self.wait(1_500);
         self.inject_one_of(down_at_once(Selector::All));
         let fault = self.steps.last().and_then(Step::fault);
-        let is_paused = fault.is_some_and(|fault| fault.spec().name == "pause");
+        let is_paused = fault == Some(FaultKind::PAUSE);
         let session_ms = self.config.session_ms;
         self.wait(if is_paused { session_ms + 500 } else { 300 });
     }
@@ -124,7 +127,7 @@ impl Incident<'_> {
         }
         self.try_await(self.of(LeaderIs, second), 3_000);
         self.then(sleep(250));
-        self.attempt(on("kill", "L").heal().action);
+        self.attempt(on(Kill, "L").heal().action);
         self.try_await(Alive("L".selectors()), 3_000);
         self.push(Action::Writes(false));
         self.inject_one_of(down(second, &[]).into_iter().take(1));
@@ -136,11 +139,11 @@ impl Incident<'_> {
     pub(super) fn dies_while_stopping(&mut self, follower: &'static str) {
         // Hold heartbeat responses to prolong the shutdown, which otherwise completes within
         // milliseconds.
-        let hold = responses("BrokerHeartbeat", Controllers, follower).hold();
+        let hold = responses(Message::BROKER_HEARTBEAT, Controllers, follower).hold();
         let is_heard = !self.inject_one_of([hold]);
-        self.attempt(on("begin-stop", follower).action());
+        self.attempt(on(BeginStop, follower).action());
         self.wait(if is_heard { 20 } else { 600 });
-        self.inject(&on("kill", follower).taking_out(&[follower]));
+        self.inject(&on(Kill, follower).taking_out(&[follower]));
         while !self.undo.is_empty() {
             self.undo_one();
         }
@@ -155,7 +158,7 @@ impl Incident<'_> {
         let names: Vec<&str> = OUTSIDERS.into_iter().take(self.config.outsiders as usize).collect();
         let Some(new) = names.first() else { return };
         let replicas = (("L", first), (others.to_vec(), new)).selectors();
-        let (blocked, kill) = (block(BrokerOnly, new, ("L", &self.followers)), on("kill", "L"));
+        let (blocked, kill) = (block(BrokerOnly, new, ("L", &self.followers)), on(Kill, "L"));
         self.undo.extend([blocked.heal(), kill.heal()]);
         self.bind(&names, Selector::Outsiders(self.partition.clone()));
         self.then_attempt(blocked.action());
