@@ -64,6 +64,7 @@ pub use target::TargetError;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::catalog::display_name;
+    pub use crate::generators::incidents::steered::{Focus, STEERED_FAULTS, SteeredConfig, steered_incidents};
     pub use crate::generators::incidents::{
         INCIDENT_FAULTS, INCIDENT_SHAPES, IncidentConfig, incidents,
     };

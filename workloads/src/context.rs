@@ -27,6 +27,8 @@ pub struct Context {
     /// The queue's topics may be compacted.
     pub(crate) is_compacted: bool,
     pub(crate) variety: Option<Variety>,
+    /// The relative send rate of each partition. Empty if all have the same.
+    pub(crate) traffic: Arc<[u32]>,
     pub(crate) verifier: Arc<RecordVerifier>,
     pub(crate) bootstrap: Arc<str>,
     pub(crate) journal: Arc<Journal>,

@@ -73,7 +73,7 @@ pub use wire::security;
 /// Items that only Highwater's own crates use.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::admin::operations::unregister_broker;
+    pub use crate::admin::operations::{elect_preferred_leaders_of, unregister_broker};
     pub use crate::auxiliary::definition::{
         AuxiliaryPlan, CommandLine, MAX_INSTANCES, NodeDefinition, Ready,
     };

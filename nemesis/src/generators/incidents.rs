@@ -12,6 +12,7 @@
 mod faults;
 mod isr;
 mod outages;
+pub(crate) mod steered;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -596,7 +597,7 @@ mod tests {
         incidents(config, count, &mut ChaCha8Rng::seed_from_u64(seed)).to_string()
     }
 
-    fn config(replicas: u32) -> IncidentConfig {
+    pub(super) fn config(replicas: u32) -> IncidentConfig {
         IncidentConfig {
             keys: vec![Key::new("t", 0), Key::new("t", 1)],
             replicas,

@@ -115,6 +115,9 @@ impl Display for Action {
             Self::User(name, exists) => {
                 write!(f, "{} user {name}", word(*exists, "create", "delete"))
             }
+            Self::Aim(aims) => write!(f, "aim {}", list(aims)),
+            Self::Probe => f.write_str("probe"),
+            Self::ElectAll => f.write_str("elect all"),
             Self::Elect(key) => write!(f, "elect {key}"),
             Self::Configure(key, name, value) => write!(f, "configure {key} with {name}={value}"),
             Self::DeleteRecords(key, offset) => write!(f, "delete-records {key} before {offset}"),

@@ -2,8 +2,9 @@
 //!
 //! The stages of a program run one after the other, and the tracks of a stage concurrently on one
 //! task. Each track is a queue: it waits for the start of its first step, executes that step,
-//! records it and continues. Only timed steps leave that order:
+//! records it and continues. These steps leave that order:
 //!
+//! - The blocks that `aim` steps start are reordered (`steering.rs`).
 //! - A step whose trigger fires overtakes the timed steps before it.
 //! - An optional `inject` that had no effect, for example because its targets were down, returns to
 //!   the queue one second later, unless its heal is due by then.
@@ -31,6 +32,7 @@ use cluster::probe::await_brokers;
 use futures_util::future::join_all;
 use history::NodeEvent;
 use history::internal::fault::{FaultEvent, FaultPhase, StepResult, StepValue};
+use history::internal::situation::Situation;
 use serde_json::{Value as Json, json};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::RecvError;
@@ -39,6 +41,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
 use super::scope::Scope;
+use super::steering::Steering;
 use super::step::{Action, DEFAULT_TIMEOUT, LOGGER, Program, Start, Step, Track, UpgradeStep};
 use super::step_error::StepError;
 use super::upgrade::{RemainingUpgrade, ensure};
@@ -79,6 +82,11 @@ pub trait Workload {
     /// and stands still at `due` until then.
     async fn await_progress(&self, _due: Duration) -> Instant {
         Instant::now()
+    }
+
+    /// Returns the situations that the history shows so far.
+    fn reached(&self) -> BTreeSet<Situation> {
+        BTreeSet::new()
     }
 
     /// Called after each completed step.
@@ -193,7 +201,13 @@ impl<'a> Interpreter<'a> {
             track.into_iter().map(|(number, step)| Queued { number, step, due: step.time() });
         let mut queue: VecDeque<Queued<'_>> = queued.collect();
         let mut held = true;
-        while let Some(first) = queue.front() {
+        let mut steering = Steering::default();
+        loop {
+            if queue.front().is_some_and(|first| first.step.aims().is_some()) {
+                let block = steering.choose(queue.iter().map(|it| it.step), &self.workload.reached());
+                queue.make_contiguous()[..block.end].rotate_left(block.start);
+            }
+            let Some(first) = queue.front() else { break };
             if first.step.follows && !held {
                 queue.pop_front();
                 continue;
@@ -325,6 +339,15 @@ impl<'a> Interpreter<'a> {
         }
     }
 
+    /// Logs the progress of a step. Generated steps are too many to show by default.
+    fn announce(&self, message: std::fmt::Arguments<'_>) {
+        if self.mode == Mode::Incidents {
+            debug!(target: "scenario", "{message}");
+        } else {
+            info!(target: "scenario", "{message}");
+        }
+    }
+
     /// Records the start of a step, or its `end`.
     fn note(&self, queued: &Queued<'_>, end: Option<Result<StepOutput, String>>) {
         let Queued { number, step, .. } = *queued;
@@ -340,12 +363,12 @@ impl<'a> Interpreter<'a> {
         let phase = Some(if end.is_some() { FaultPhase::Done } else { FaultPhase::Started });
         let (result, found, unmet) = match end {
             None => {
-                info!(target: "scenario", "step {number}: {step}");
+                self.announce(format_args!("step {number}: {step}"));
                 (None, Json::Null, None)
             }
             Some(Ok(StepOutput::Satisfied(found))) => (Some(StepResult::Satisfied), found, None),
             Some(Ok(StepOutput::Unsatisfied(reason))) => {
-                info!(target: "scenario", "step {number} was not satisfied: {reason}");
+                self.announce(format_args!("step {number} was not satisfied: {reason}"));
                 (Some(StepResult::Unsatisfied), json!({ "not": reason }), None)
             }
             Some(Err(reason)) => {
@@ -386,6 +409,10 @@ impl<'a> Interpreter<'a> {
         let (runner, scope) = (self.runner, &self.scope);
         match &step.action {
             Action::End => self.end(),
+            Action::Aim(aims) => {
+                let names: Vec<_> = aims.iter().map(|aim| aim.name()).collect();
+                info!(target: "nemesis", "aiming at: {}", names.join(", "));
+            }
             Action::Wait(time) => sleep(*time).await,
             Action::AwaitProgress(due) => self.origin.set(self.workload.await_progress(*due).await),
             Action::Let(names, who) => {

@@ -29,6 +29,7 @@ pub(crate) mod interpreter;
 pub(crate) mod parse;
 pub(crate) mod reference;
 pub(crate) mod scope;
+mod steering;
 pub(crate) mod step;
 pub(crate) mod step_error;
 #[cfg(test)]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, no_such};
+use history::internal::situation::Situation;
 use history::NodeEvent;
 use serde::Deserialize as _;
 
@@ -110,7 +111,7 @@ impl FromStr for Step {
         match step.action {
             Action::FaultStep(_) | Action::Inject(_) => Ok(step),
             _ if id.is_some() => Err("`as N` applies only to steps that inject a fault".into()),
-            Action::Track | Action::Join if step != step.action.clone().into() => {
+            Action::Track | Action::Join | Action::Aim(_) if step != step.action.clone().into() => {
                 Err(format!("`{}` takes no prefix", step.action))
             }
             _ => Ok(step),
@@ -153,6 +154,14 @@ fn events(words: &[&str]) -> Result<Vec<NodeEvent>, String> {
         })
     };
     words.split(|word| *word == ",").map(event).collect()
+}
+
+fn situations(words: &[&str]) -> Result<Vec<Situation>, String> {
+    let situation = |words: &[&str]| {
+        let (name, known) = (words.join(" "), Situation::ALL.iter().map(|it| it.name()));
+        Situation::named(&name).ok_or_else(|| no_such("situation", &name, known))
+    };
+    words.split(|word| *word == ",").map(situation).collect()
 }
 
 /// Parses a fault's ID. Larger IDs are reserved for the faults that the rig adds.
@@ -295,6 +304,9 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["delete", "user", name] => Action::User((*name).to_owned(), false),
         ["delete", topic] => Action::Delete((*topic).to_owned()),
         ["create", topic] => Action::Create((*topic).to_owned()),
+        ["aim", rest @ ..] => Action::Aim(situations(rest)?),
+        ["probe"] => Action::Probe,
+        ["elect", "all"] => Action::ElectAll,
         ["elect", key] => Action::Elect(key_of(key)?),
         ["configure", key, "with", name, "=", value @ ..] if !value.is_empty() => {
             Action::Configure(key_of(key)?, (*name).to_owned(), value.concat())
@@ -322,7 +334,9 @@ fn count_of(word: &str) -> Result<usize, String> {
 }
 
 /// Step keywords other than the fault and heal verbs.
-const VERBS: [&str; 32] = [
+const VERBS: [&str; 34] = [
+    "aim",
+    "probe",
     "track",
     "join",
     "end",

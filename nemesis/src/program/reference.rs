@@ -251,7 +251,7 @@ const ADMIN: &[Row] = &[
         &["reassign t-0 to L,F,N", "cancel reassign t-0"],
         "reassigns the partition to these replicas, or cancels a reassignment in progress",
     ),
-    (&["elect t-0"], "runs a preferred leader election"),
+    (&["elect t-0", "elect all"], "runs a preferred leader election"),
     (&["add-partitions 2 to t"], "adds partitions, which other steps cannot name"),
     (&["configure t-0 with unclean.leader.election.enable=true"], "changes a topic config"),
     (
@@ -332,6 +332,7 @@ const WAITING: &[Row] = &[
         &["expect recovery within 20s"],
         "reports an anomaly unless the cluster recovers fully; unknown while a fault is active",
     ),
+    (&["probe"], "records the state of every replica that responds promptly"),
     (&["sleep 300ms"], "waits for this long"),
 ];
 
@@ -340,6 +341,11 @@ const SCHEDULES: &[Row] = &[
         &["track", "join", "end"],
         "starts a sequence of steps that runs beside the neighboring tracks; waits for all \
          tracks; ends the steps of all tracks",
+    ),
+    (
+        &["aim deposed-leader, uncommitted-tail"],
+        "starts a block that lasts until the next `aim` of its track. Blocks whose situations the \
+         run has not reached go first, so they must not depend on each other",
     ),
     (
         &["await progress", "await progress at 4s"],

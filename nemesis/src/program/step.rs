@@ -5,6 +5,7 @@ use std::time::Duration;
 use cluster::NodeName;
 use cluster::probe::CoordinatorKind;
 use history::internal::fault::StepKind;
+use history::internal::situation::Situation;
 use history::{Key, NodeEvent};
 
 use super::condition::Condition;
@@ -155,6 +156,11 @@ impl Step {
         start.into_iter().chain(action)
     }
 
+    /// Returns the situations of an `aim` step.
+    pub fn aims(&self) -> Option<&[Situation]> {
+        if let Action::Aim(aims) = &self.action { Some(aims) } else { None }
+    }
+
     /// Returns true for `expect` steps.
     pub const fn is_expectation(&self) -> bool {
         matches!(
@@ -213,6 +219,8 @@ pub enum Action {
     Join,
     /// Ends the program. Steps that are running in other tracks are completed.
     End,
+    /// Starts a block of steps that tries to reach these situations. See `steering.rs`.
+    Aim(Vec<Situation>),
     /// Binds one name to all selected nodes, or several names to one node each.
     Let(Vec<String>, Vec<Selector>),
     /// Binds a name to the coordinator of this group or transactional ID.
@@ -261,6 +269,10 @@ pub enum Action {
     User(String, bool),
     /// Runs a preferred leader election.
     Elect(Key),
+    /// Runs a preferred leader election for every partition of the run.
+    ElectAll,
+    /// Records the state of every replica.
+    Probe,
     /// Sets a config (name, value) on the partition's topic.
     Configure(Key, String, String),
     /// Deletes the records before this offset.

@@ -111,16 +111,17 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
     if own.cluster.system.is_some() {
         print_notice("--system has no effect in a comparison; use --systems");
     }
-    let patch = |system: &str| {
+    let patch = |own: &PlanPatch, system: &str| {
         let mut patch = own.clone();
         patch.cluster.system = Some(system.to_owned());
         patch
     };
     // Reject invalid flags before starting any run.
-    let plans = args.systems.iter().map(|system| resolve(&[&patch(system)]));
+    let plans = args.systems.iter().map(|system| resolve(&[&patch(&own, system)]));
     let plans = plans.collect::<Result<Vec<_>, _>>()?;
     let plan = plans.first().ok_or_else(|| Failure::usage("--systems: name at least one"))?;
     args.test.patch.warn_of_unused(plan);
+    let own = own.common_to(&plans);
     can_store_in(&args.test.results)?;
     let dir = RunDir::create_beside(
         &args.test.results,
@@ -148,7 +149,7 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
                     break 'seeds;
                 }
                 let folder = dir.path().join(format!("{name}-{seed}"));
-                let job = Job::test(&patch(&column.name), seed, folder, timeout);
+                let job = Job::test(&patch(&own, &column.name), seed, folder, timeout);
                 let record = run_one(&job, &interrupts).await?;
                 let failure = format!("{}: {}", column.name, record.last_line);
                 if record.outcome == Outcome::Unavailable {

@@ -56,6 +56,7 @@ impl QueueClients {
             is_compacted: false,
             bootstrap: bootstrap.into(),
             variety: None,
+            traffic: Arc::default(),
             verifier: Arc::new(RecordVerifier::new(codec, Arc::clone(&journal))),
             journal,
             partitions: Arc::new(PartitionTable::new(&keys)),
@@ -104,6 +105,12 @@ impl QueueClients {
     pub fn vary_records(&self, seed: u64, max_value_bytes: u32) {
         let mut context = self.context.write().unwrap_or_else(PoisonError::into_inner);
         context.variety = Some(Variety::new(seed, max_value_bytes, context.plan.send_rate_per_s()));
+    }
+
+    /// Sets the relative send rate of each partition, in the order of [`QueuePlan::keys`].
+    #[doc(hidden)]
+    pub fn set_traffic(&self, weights: &[u32]) {
+        self.context.write().unwrap_or_else(PoisonError::into_inner).traffic = weights.into();
     }
 
     /// Returns the verifier of these clients' records.

@@ -4,6 +4,7 @@
 use std::iter;
 
 use rand::RngExt;
+use rand::distr::weighted::WeightedIndex;
 use rand::seq::SliceRandom;
 
 use crate::plan::QueuePlan;
@@ -67,6 +68,7 @@ pub struct SendSchedule {
     times: Poisson,
     producer_rng: Stream,
     key_rng: Stream,
+    weights: Option<WeightedIndex<u32>>,
     producers: usize,
     next_value: Vec<i64>,
     limit_ns: u64,
@@ -79,10 +81,16 @@ impl SendSchedule {
             times: Poisson::new(stream(seed, "queue/send/time"), plan.send_rate_per_s()),
             producer_rng: stream(seed, "queue/send/producer"),
             key_rng: stream(seed, "queue/send/key"),
+            weights: None,
             producers: plan.producers as usize,
             next_value: vec![0; plan.keys().len()],
             limit_ns: plan.time_limit_ms.saturating_mul(NS_PER_MS),
         }
+    }
+
+    /// Chooses partitions in proportion to `weights`, unless there are none.
+    pub(crate) fn weighted(self, weights: &[u32]) -> Self {
+        Self { weights: WeightedIndex::new(weights.iter().take(self.next_value.len())).ok(), ..self }
     }
 }
 
@@ -92,7 +100,10 @@ impl Iterator for SendSchedule {
     fn next(&mut self) -> Option<PlannedSend> {
         let time_ns = self.times.next().filter(|t| *t < self.limit_ns)?;
         let producer = self.producer_rng.random_range(0..self.producers);
-        let key = self.key_rng.random_range(0..self.next_value.len());
+        let key = match &self.weights {
+            Some(weights) => self.key_rng.sample(weights),
+            None => self.key_rng.random_range(0..self.next_value.len()),
+        };
         let value = self.next_value[key];
         self.next_value[key] += 1;
         Some(PlannedSend { time_ns, producer, key, value })
@@ -313,6 +324,14 @@ mod tests {
             };
             prop_assert_eq!(before, SendSchedule::new(&other, seed).collect::<Vec<_>>());
         }
+    }
+
+    #[test]
+    fn sends_follow_the_weights_of_their_partitions() {
+        let schedule = || SendSchedule::new(&QueuePlan::default(), 1);
+        let count = |key| schedule().weighted(&[9, 1]).take(1_000).filter(|it| it.key == key).count();
+        assert!((850..950).contains(&count(0)) && count(0) + count(1) == 1_000);
+        assert!(schedule().weighted(&[]).eq(schedule()));
     }
 
     #[test]

@@ -92,7 +92,7 @@ impl QueueRun {
             on_thread("queue-start", move || start_clients(&starting))?.joined().await??;
         let start_ns = context.journal.now_ns();
         let sending = on_thread("queue-sender", {
-            let (schedule, stop) = (SendSchedule::new(plan, seed), stop.clone());
+            let (schedule, stop) = (SendSchedule::new(plan, seed).weighted(&context.traffic), stop.clone());
             let values = context.values.clone();
             // Later runs allocate new values, because the first run already used those in the
             // schedule.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use history::internal::fault::FaultPhase;
+use history::internal::fault::{FaultPhase, StepValue};
 use history::{History, Key, Probe};
 use nemesis::internal::{Action, Condition, Program, Step};
 use rig::internal::plan::Plan;
@@ -38,7 +38,9 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
     let program = plan.program().ok().filter(|_| plan.scenario.is_some() || plan.has_incidents());
     let mut unsupported = BTreeSet::new();
     let steps = if let Some(Program { mut steps }) = program {
-        if let Some(last) = executed.max_by_key(|step| step.number) {
+        if plan.is_steered() {
+            steps = executed_blocks(&steps, executed);
+        } else if let Some(last) = executed.max_by_key(|step| step.number) {
             // Search from the step's number on, because older releases numbered incidents lower.
             let first = last.number.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
             let action = last.step.parse::<Step>().ok().map(|step| step.action);
@@ -65,6 +67,16 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
         return from_faults(history, partition, plan.replication_factor);
     }
     Recorded { program: Program { steps }, unsupported }
+}
+
+/// Returns the steps before the first `aim`, and then the blocks that were started, in that order.
+/// Without their `aim` steps, a replay cannot reorder them.
+fn executed_blocks<'a>(steps: &[Step], executed: impl Iterator<Item = &'a StepValue>) -> Vec<Step> {
+    let started = executed.filter(|step| step.phase == Some(FaultPhase::Started));
+    let numbers = started.filter_map(|step| usize::try_from(step.number?).ok());
+    let is_aim = |number: &usize| steps.get(number.wrapping_sub(1)).and_then(Step::aims).is_some();
+    let block = |start: usize| steps[start..].iter().take_while(|step| step.aims().is_none());
+    std::iter::once(0).chain(numbers.filter(is_aim)).flat_map(block).cloned().collect()
 }
 
 fn from_faults(history: &History, partition: &Key, replicas: u32) -> Recorded {

@@ -102,6 +102,17 @@ pub async fn elect_preferred_leaders(nodes: &[NodeSpec], timeout: Duration) -> R
     until_accepted(nodes, timeout, |node| elect(node, None)).await
 }
 
+/// Like [`elect_preferred_leaders`], for only these partitions.
+pub async fn elect_preferred_leaders_of(
+    nodes: &[NodeSpec],
+    partitions: &[Key],
+    timeout: Duration,
+) -> Result<(), NotDone> {
+    let partitions = partitions.iter().filter_map(Key::split);
+    let partitions: Vec<_> = partitions.map(|(topic, index)| (topic.to_owned(), index)).collect();
+    until_accepted(nodes, timeout, |node| elect(node, Some(&partitions))).await
+}
+
 /// Sets or deletes a dynamic config of `broker`, or the default of all brokers if it is `None`.
 ///
 /// # Errors

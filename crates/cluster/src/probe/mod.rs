@@ -62,4 +62,5 @@ pub mod internal {
     pub use super::leadership::LeadershipProbe;
     pub use super::log_scan::scan_log;
     pub use super::read_replicas::read_replicas;
+    pub use super::topics::create_assigned_topics;
 }

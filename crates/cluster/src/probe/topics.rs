@@ -60,7 +60,26 @@ pub async fn create_topics_with(
     placement: Placement,
     timeout: Duration,
 ) -> Result<(), NotDone> {
-    let request = request(topics, placement, &broker_ids(nodes));
+    create(nodes, request(topics, placement, &broker_ids(nodes)), timeout).await
+}
+
+/// Like [`create_topics`], with the replicas of each partition of each topic.
+pub async fn create_assigned_topics(
+    nodes: &[NodeSpec],
+    topics: &[TopicSpec],
+    assignments: &[Vec<Vec<crate::NodeName>>],
+    timeout: Duration,
+) -> Result<(), NotDone> {
+    let topics = topics.iter().zip(assignments).map(|(topic, partitions)| {
+        let ids = partitions.iter().map(|it| it.iter().map(|node| node.id().cast_signed()).collect());
+        let configs: Vec<_> = topic.config.iter().collect();
+        requests::new_assigned_topic(&topic.name, &ids.collect::<Vec<Vec<i32>>>())
+            .with_configs(requests::topic_configs(&configs))
+    });
+    create(nodes, requests::create_topics(topics.collect(), TIMEOUT_MS), timeout).await
+}
+
+async fn create(nodes: &[NodeSpec], request: CreateTopicsRequest, timeout: Duration) -> Result<(), NotDone> {
     let mut retries = Retries::new(nodes, timeout);
     while let Some(node) = retries.next_controller().await {
         match send(node, versions::CREATE_TOPICS, &request, ATTEMPT_TIMEOUT).await {

@@ -32,6 +32,7 @@ pub struct Message(Api);
 #[doc(hidden)]
 impl Message {
     pub const ANY: Self = Self(Api::Any);
+    pub const QUORUM: Self = Self(Api::Quorum);
     pub const FETCH: Self = Self(Api::Key(ApiKey::Fetch));
     pub const ALTER_PARTITION: Self = Self(Api::Key(ApiKey::AlterPartition));
     pub const BROKER_HEARTBEAT: Self = Self(Api::Key(ApiKey::BrokerHeartbeat));

@@ -35,6 +35,7 @@ pub struct ErrorCode(pub(super) ResponseError);
 #[doc(hidden)]
 impl ErrorCode {
     pub const INELIGIBLE_REPLICA: Self = Self(ResponseError::IneligibleReplica);
+    pub const FENCED_LEADER_EPOCH: Self = Self(ResponseError::FencedLeaderEpoch);
     pub const INVALID_UPDATE_VERSION: Self = Self(ResponseError::InvalidUpdateVersion);
 }
 

@@ -13,6 +13,7 @@ pub(crate) mod final_steps;
 pub mod flag;
 mod groups;
 pub mod guarantee;
+mod layout;
 pub mod patch;
 mod portable;
 pub mod preflight;
@@ -20,6 +21,7 @@ pub mod probing;
 pub mod run_config;
 pub mod secrets;
 pub(crate) mod slo;
+mod steered;
 pub(crate) mod swarm;
 pub mod system;
 pub mod text;
@@ -74,6 +76,9 @@ pub struct ClusterPlan {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub fixed_placement: bool,
+    /// Give the partitions different replica orders and traffic.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) varied_partitions: bool,
     /// Path of an unpacked Kafka distribution.
     pub kafka_home: Option<PathBuf>,
     /// Kafka container image for the Docker backend.
@@ -120,6 +125,7 @@ pub struct ClusterPlan {
 /// The complete description of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
+#[allow(clippy::struct_excessive_bools, reason = "independent options, stored by name")]
 pub struct Plan {
     /// Name under which the run is stored.
     pub name: String,
@@ -147,6 +153,12 @@ pub struct Plan {
     /// Pause the workload's writes across every second scheduled fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) pause_writes: bool,
+    /// Aim the incidents at the situations that the run has not reached.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) steered: bool,
+    /// Pace steered incidents for JVMs on any system, so that runs are comparable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) slow_nodes: bool,
     /// The time between the earliest starts of two incidents. Incidents do not use the interval in
     /// `nemesis`, because by default each starts when the previous one ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -312,6 +324,7 @@ impl Default for ClusterPlan {
             stock_timeouts: false,
             stock_jvm: false,
             fixed_placement: false,
+            varied_partitions: false,
             kafka_home: None,
             kafka_image: None,
             node_log: None,
@@ -329,8 +342,8 @@ impl Default for ClusterPlan {
 }
 
 impl Default for Plan {
-    /// The plan of `highwater test` without flags, with a random seed. Every option takes its
-    /// default from here.
+    /// The plan of `highwater test --nemesis kill,pause,partition`, with a random seed. Every option
+    /// takes its default from here, except in a run that sets no fault option.
     fn default() -> Self {
         let producer = ProducerPlan { delivery_timeout_ms: 3_000, ..ProducerPlan::default() };
         Self {
@@ -354,6 +367,8 @@ impl Default for Plan {
             },
             triggers: Vec::new(),
             pause_writes: false,
+            steered: false,
+            slow_nodes: false,
             incident_interval_ms: None,
             time_limit_ms: 60_000,
             warm_up_ms: 0,

@@ -45,6 +45,7 @@ impl Plan {
             stock_timeouts: original.stock_timeouts,
             stock_jvm: original.stock_jvm,
             fixed_placement: original.fixed_placement,
+            varied_partitions: original.varied_partitions,
             node_needs: original.node_needs,
             client_proxies: original.client_proxies,
             failpoints: original.failpoints,

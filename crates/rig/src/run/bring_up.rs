@@ -119,7 +119,7 @@ pub async fn bring_up(
     cluster.start_all().await.map_err(|error| Failure::unavailable(error.to_string()))?;
     tokio::select! {
         biased;
-        ready = await_ready(&cluster, cluster.keys(), topics, plan.placement(), limit) => ready?,
+        ready = await_ready(&cluster, cluster.keys(), topics, plan, limit) => ready?,
         // Fail fast if a node exits.
         died = cluster.first_exit() => return Err(Failure::unavailable(died)),
     }
@@ -214,14 +214,14 @@ pub(super) async fn replace_topics(
 ) -> Result<(), Failure> {
     cluster.replace_keys(partitions_of(topics));
     let limit = Duration::from_millis(plan.ready_limit_ms);
-    await_ready(cluster, cluster.keys(), topics, plan.placement(), limit).await
+    await_ready(cluster, cluster.keys(), topics, plan, limit).await
 }
 
 async fn await_ready(
     cluster: &Cluster,
     keys: &[Key],
     topics: &[TopicSpec],
-    placement: probe::Placement,
+    plan: &ClusterPlan,
     limit: Duration,
 ) -> Result<(), Failure> {
     // Give each startup stage the full timeout, because completing a stage shows that the cluster
@@ -231,7 +231,10 @@ async fn await_ready(
     checked.map_err(|error| Failure::unavailable(error.to_string()))?;
     probe::await_brokers(nodes, limit).await.map_err(Failure::unavailable)?;
     if !topics.is_empty() {
-        probe::create_topics_with(nodes, topics, placement, limit).await?;
+        match plan.assignments(topics) {
+            Some(all) => probe::internal::create_assigned_topics(nodes, topics, &all, limit).await?,
+            None => probe::create_topics_with(nodes, topics, plan.placement(), limit).await?,
+        }
         cluster.await_partitions(keys, limit).await.map_err(Failure::unavailable)?;
         if cluster.system().capabilities().contains(&Capability::ReplicaProbes) {
             probe::await_open_replicas(nodes, keys, limit).await.map_err(Failure::unavailable)?;

@@ -10,6 +10,7 @@ pub mod client_driver;
 mod compatibility;
 mod disks;
 pub mod extensions;
+mod feedback;
 mod hidden_losses;
 pub mod hooks;
 mod host;

@@ -283,7 +283,14 @@ impl Observer {
         });
         let probes = async {
             loop {
-                let requested = async { self.rounds.as_mut()?.recv().await.ok() };
+                let requested = async {
+                    // Requests that arrived during a slow probe replace each other.
+                    let rounds = self.rounds.as_mut()?;
+                    match rounds.recv().await {
+                        Err(broadcast::error::RecvError::Lagged(_)) => rounds.recv().await.ok(),
+                        request => request.ok(),
+                    }
+                };
                 let request = tokio::select! {
                     () = sleep(self.probing.next(self.rng.random())) => None,
                     Some(request) = requested => Some(request),

@@ -3,6 +3,7 @@
 //! Events get their index and timestamp under one lock, in arrival order. A dedicated thread writes
 //! them in batches within a second, so a killed driver still leaves a readable history.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
 use std::path::Path;
@@ -10,6 +11,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use checkers::internal::SituationTracker;
+use history::internal::situation::Situation;
 use history::{Draft, Event, MicroOp, Process, Record, Value};
 
 /// Interval between batch writes. Waking the writer for each event would cost more than the write.
@@ -31,6 +34,8 @@ struct Queue {
     state: Mutex<State>,
     closed: Condvar,
     drained: Condvar,
+    /// Follows the written events, if the run steers by them.
+    situations: Mutex<Option<SituationTracker>>,
 }
 
 struct State {
@@ -43,6 +48,10 @@ struct State {
 impl Queue {
     fn lock(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn situations(&self) -> MutexGuard<'_, Option<SituationTracker>> {
+        self.situations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Stops accepting events and wakes the writer.
@@ -75,6 +84,7 @@ impl Recorder {
             state: Mutex::new(state),
             closed: Condvar::new(),
             drained: Condvar::new(),
+            situations: Mutex::default(),
         });
         let trouble = Arc::new(OnceLock::new());
         let (source, told) = (Arc::clone(&queue), Arc::clone(&trouble));
@@ -90,6 +100,16 @@ impl Recorder {
             }
         })?;
         Ok(Self { begun: Instant::now(), queue, writer: Mutex::new(Some(writer)), trouble })
+    }
+
+    /// Recognizes situations in the events from now on.
+    pub(crate) fn track_situations(&self) {
+        self.queue.situations().get_or_insert_default();
+    }
+
+    /// Returns the situations in the events that have been tracked and written.
+    pub(crate) fn reached(&self) -> BTreeSet<Situation> {
+        self.queue.situations().as_ref().map(SituationTracker::reached).unwrap_or_default()
     }
 
     /// Returns the write error, such as a full disk, if events are being lost.
@@ -169,6 +189,11 @@ impl Files {
         let mut more = true;
         while more {
             more = queue.next(&mut events);
+            if let Some(tracker) = &mut *queue.situations() {
+                for event in &events {
+                    tracker.observe(event);
+                }
+            }
             for event in events.drain(..) {
                 self.write(&event)?;
             }

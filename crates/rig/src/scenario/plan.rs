@@ -241,6 +241,7 @@ impl Plan {
         self.incident_interval_ms = None;
         self.triggers.clear();
         self.pause_writes = false;
+        (self.steered, self.slow_nodes) = (false, false);
         if let Some(upgrade) = &mut self.cluster.upgrade {
             upgrade.rolls_back = false;
         }

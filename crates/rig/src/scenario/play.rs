@@ -1,13 +1,13 @@
 //! Executes the steps of a program that need clients or checkers.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
 use cluster::probe::{Placement, TopicSpec};
-use futures_util::future::LocalBoxFuture;
+use history::internal::situation::Situation;
 use history::{Key, PromiseValue, Record};
 use nemesis::NemesisRunner;
 use nemesis::internal::{
@@ -16,7 +16,7 @@ use nemesis::internal::{
 use serde_json::json;
 use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinHandle, JoinSet};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 use workloads::internal::{ClientSet, ScriptedUsers};
 use workloads::{
@@ -36,8 +36,21 @@ mod operations;
 /// Timeout of a `read` step.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An implementation of [`Workload::await_progress`].
-type ProgressWait<'a> = &'a dyn Fn(Duration) -> LocalBoxFuture<'a, Instant>;
+/// Timeout of a `probe` step. A paused node never responds.
+const PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The parts of a run that watch the clients and the cluster.
+#[async_trait(?Send)]
+pub(crate) trait Observers {
+    /// See [`Workload::await_progress`].
+    async fn await_progress(&self, due: Duration) -> Instant;
+
+    /// Records the state of every replica.
+    async fn probe(&self);
+
+    /// See [`Workload::reached`].
+    fn reached(&self) -> BTreeSet<Situation>;
+}
 
 /// The clients' side of a program.
 pub(crate) struct Player<'a> {
@@ -68,7 +81,7 @@ pub(crate) struct Player<'a> {
     load_ended: watch::Sender<bool>,
     /// The fatal error of a load.
     failure: RefCell<Option<Failure>>,
-    progress: ProgressWait<'a>,
+    observers: &'a dyn Observers,
 }
 
 /// The background workload.
@@ -92,7 +105,7 @@ impl<'a> Player<'a> {
         (clients, workloads, load_limit): (&'a QueueClients, &'a Arc<ClientSet>, Duration),
         recorder: Arc<dyn Record>,
         promise: Option<PromiseValue>,
-        progress: ProgressWait<'a>,
+        observers: &'a dyn Observers,
     ) -> Self {
         Self {
             cluster,
@@ -114,7 +127,7 @@ impl<'a> Player<'a> {
             load_limit,
             load_ended: watch::Sender::new(false),
             failure: RefCell::default(),
-            progress,
+            observers,
         }
     }
 
@@ -239,6 +252,8 @@ impl Workload for Player<'_> {
             Action::ExpectFor(it, time) => return self.expect_for(step, scope, it, *time).await,
             Action::ExpectRecovery(limit) => return Ok(self.expect_recovery(*limit).await),
             Action::ExpectRejected(it) => return self.expect_rejected(step, scope, it).await,
+            Action::Probe => _ = timeout(PROBE_TIMEOUT, self.observers.probe()).await,
+            Action::ElectAll => self.elect_all().await?,
             Action::Delete(topic) => self.delete(topic).await?,
             Action::Create(topic) => self.create(topic).await?,
             Action::Unregister(who) => self.unregister(scope.in_order(who).await?).await?,
@@ -255,7 +270,11 @@ impl Workload for Player<'_> {
     }
 
     async fn await_progress(&self, due: Duration) -> Instant {
-        (self.progress)(due).await
+        self.observers.await_progress(due).await
+    }
+
+    fn reached(&self) -> BTreeSet<Situation> {
+        self.observers.reached()
     }
 
     fn step_ended(&self) {

@@ -1,5 +1,7 @@
 //! Building blocks of incidents: sets of nodes, and the faults that an incident may choose.
 
+use std::time::Duration;
+
 use cluster::network::{Impairment, Plane};
 use cluster::relay::{ClientAction, ErrorCode, Message, Side};
 use rand::RngExt as _;
@@ -168,7 +170,15 @@ impl Messages {
 
     /// Holds all messages except the first.
     pub(super) fn hold_after_one(self) -> Candidate {
-        self.intercept(ClientAction::Hold, 1)
+        self.hold_after(1)
+    }
+
+    pub(super) fn hold_after(self, count: u64) -> Candidate {
+        self.intercept(ClientAction::Hold, count)
+    }
+
+    pub(super) fn delay(self, time: Duration) -> Candidate {
+        self.intercept(ClientAction::Delay(time), 0)
     }
 
     pub(super) fn drop(self) -> Candidate {

@@ -119,6 +119,7 @@ impl ClusterOptions {
         set(&mut plan.controllers, self.controllers.as_ref());
         set(&mut plan.stock_timeouts, self.stock_timeouts.as_ref());
         set(&mut plan.stock_jvm, self.stock_jvm.as_ref());
+        set(&mut plan.varied_partitions, self.varied_partitions.as_ref());
         set(&mut plan.fixed_placement, self.fixed_placement.as_ref());
         plan.kafka_image = self.kafka_image.clone().or(plan.kafka_image.take());
         if let Some(filter) = &self.node_log {
@@ -247,6 +248,8 @@ impl NemesisOptions {
         set_ms(&mut plan.recovery_limit_ms, "--recovery-limit", self.recovery_limit, millis)?;
         set(&mut plan.triggers, self.nemesis_trigger.as_ref());
         set(&mut plan.pause_writes, self.pause_writes.as_ref());
+        plan.steered = self.steered.unwrap_or(plan.steered && !self.chooses_faults());
+        set(&mut plan.slow_nodes, self.slow_nodes.as_ref());
         set(&mut plan.slos, self.slo.as_ref());
         let steps = &mut plan.last_steps;
         set(&mut steps.final_restart, self.final_restart.as_ref());

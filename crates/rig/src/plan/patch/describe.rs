@@ -95,6 +95,7 @@ fn cluster(plan: &ClusterPlan) -> ClusterOptions {
         rollback: Some(upgrade.is_some_and(|upgrade| upgrade.rolls_back)),
         ready_limit: Some(Duration::from_millis(plan.ready_limit_ms)),
         fixed_placement: Some(plan.fixed_placement),
+        varied_partitions: Some(plan.varied_partitions),
     }
 }
 
@@ -139,6 +140,8 @@ fn nemesis(plan: &Plan) -> NemesisOptions {
         recovery_limit: Some(Duration::from_millis(plan.recovery_limit_ms)),
         slo: Some(plan.slos.clone()),
         left_out: Some(left_out.collect()),
+        steered: Some(plan.steered),
+        slow_nodes: Some(plan.slow_nodes),
     }
 }
 

@@ -11,12 +11,14 @@
 //! Invariants:
 //!
 //! - An option has one name, which is both its flag and its key in a scenario's `[options]`.
-//! - Defaults are only in [`Plan::default`]. Help texts read them from there.
+//! - Defaults are in [`Plan::default`], and help texts read them from there. `default_run.rs` has
+//!   those that differ for a run without fault options.
 //! - Patches are merged before any is applied, so an option that depends on another, as
 //!   `--nemesis all` does on the cluster, sees its final value whichever source set it.
 //! - Resolving [`PlanPatch::of`] a plan gives that plan again.
 
 mod apply;
+mod default_run;
 mod describe;
 pub mod options;
 #[cfg(test)]
@@ -90,7 +92,7 @@ pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
     if has_app {
         patch.workload.rate.get_or_insert(QUEUE_RATE_PER_S);
     }
-    let mut plan = patch.draft()?;
+    let mut plan = patch.draft_default_run()?;
     if patch.run.name.is_none() {
         let subject = if has_app { "app".to_owned() } else { plan.workload.replace(',', "-") };
         plan.name = format!("{}-{subject}", plan.cluster.system);
@@ -121,6 +123,9 @@ impl PlanPatch {
         if later.nemesis.nemesis.is_some() || later.nemesis.nemesis_script.is_some() {
             (self.nemesis.nemesis, self.nemesis.nemesis_script) = (None, None);
             self.nemesis.left_out = None;
+        }
+        if later.nemesis.chooses_faults() {
+            self.nemesis.steered = None;
         }
         self.cluster.merge(&later.cluster);
         self.workload.merge(&later.workload);

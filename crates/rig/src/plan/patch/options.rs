@@ -40,7 +40,7 @@ options! {
         brokers: u32,
         /// Number of dedicated controllers.
         ///
-        /// With 0, the first brokers also act as controllers.
+        /// With 0, the first brokers also act as controllers. A steered run defaults to 1.
         #[arg(long, value_name = "N")]
         controllers: u32,
         /// Override a config on every node (repeatable).
@@ -110,6 +110,9 @@ options! {
         /// Assign replicas round-robin.
         #[arg(skip)]
         fixed_placement: bool,
+        /// Give the partitions different replica orders and traffic.
+        #[arg(skip)]
+        varied_partitions: bool,
     }
 }
 
@@ -145,6 +148,8 @@ options! {
         #[arg(long, value_delimiter = ',', value_name = "NAMES")]
         topics: Vec<String>,
         /// Partitions per topic.
+        ///
+        /// A steered run defaults to six per broker, over all topics.
         #[arg(long, value_name = "N")]
         partitions: u32,
         /// Replicas per partition.
@@ -160,7 +165,7 @@ options! {
         /// Number of producers.
         ///
         /// Each sends on behalf of many logical processes. Defaults to one per 200 partitions, with
-        /// a minimum of 2 and a maximum of 8.
+        /// a minimum of 2 and a maximum of 8. A steered run defaults to 6.
         #[arg(long, value_name = "N")]
         producers: u32,
         /// Number of additional pipelined producers.
@@ -226,7 +231,7 @@ options! {
         /// Timeout for a send.
         ///
         /// A send that gets no response in this time is recorded as indeterminate (`info`). On an
-        /// existing cluster, the default is 30s.
+        /// existing cluster, the default is 30s, and in a steered run 15s.
         #[arg(long, value_name = "TIME", value_parser = duration)]
         delivery_timeout: Duration,
         /// Minimum record value size in bytes.
@@ -283,7 +288,9 @@ options! {
         /// Faults to inject.
         ///
         /// Takes a comma-separated list to rotate through, none, or all (every fault available on
-        /// this host). See `highwater nemeses`.
+        /// this host). See `highwater nemeses`. A run that sets no faults, targets or fault timing
+        /// is steered instead, if it can be: its faults aim at the situations in which replication
+        /// is at risk.
         #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
         nemesis: Vec<String>,
         /// Time between the starts of two faults.
@@ -352,6 +359,12 @@ options! {
         /// The faults that `all` omitted, as `FAULT=REASON`.
         #[arg(skip)]
         left_out: Vec<Config>,
+        /// Aim the incidents at the situations that the run has not reached.
+        #[arg(skip)]
+        steered: bool,
+        /// Pace steered incidents for JVMs on any system.
+        #[arg(skip)]
+        slow_nodes: bool,
     }
 }
 
@@ -406,7 +419,7 @@ options! {
         /// Interval between replica state probes.
         ///
         /// The replica state checkers depend on these probes. Use 0s to disable them. Defaults to
-        /// 1s, or 500ms in scenarios.
+        /// 1s, or 500ms in scenarios and steered runs.
         #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "Run")]
         probe_interval: Duration,
         /// Maximum random variation of the probe interval.

@@ -124,6 +124,7 @@ fn shapes_ignore_targets(program: &Program) -> bool {
 fn conflict(name: &str, plan: &Plan) -> Option<Unused> {
     let reason = match name {
         _ if plan.scenario.is_some() && is_replaced_by_steps(name) => "with steps",
+        "steered" if !plan.is_steered() => "with these faults or on this cluster",
         "rollback" if plan.cluster.upgrade.is_none() => "without --upgrade-to",
         _ if ROTATION_OPTIONS.contains(&name) && !plan.nemesis.script.is_empty() => {
             "with --nemesis-script"

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cluster::internal::unregister_broker;
+use cluster::internal::{elect_preferred_leaders_of, unregister_broker};
 use cluster::probe::{TopicSpec, create_topics_with, delete_topic};
 use cluster::{NodeName, NotDone, Operation};
 use history::internal::fault::{FaultEvent, FaultTargets, FaultValue};
@@ -65,6 +65,11 @@ impl Player<'_> {
             self.recorder.record(ObserverEvent::Extra(deleted).into());
         }
         Ok(done)
+    }
+
+    pub(super) async fn elect_all(&self) -> Result<(), StepError> {
+        let (nodes, keys) = (self.cluster.nodes(), self.cluster.keys());
+        elect_preferred_leaders_of(nodes, keys, OPERATION_TIMEOUT).await.map_err(StepError::because)
     }
 
     pub(super) async fn unregister(&self, brokers: Vec<NodeName>) -> Result<(), StepError> {

@@ -1,0 +1,132 @@
+//! The defaults of a run that sets no fault option. They lie beneath all other patches, and apply only
+//! if the result can be steered. Any other run keeps the timed rotation of [`Plan::default`].
+
+use std::time::Duration;
+
+use nemesis::Rhythm;
+use nemesis::internal::STEERED_FAULTS;
+
+use super::options::NemesisOptions;
+use super::{Plan, PlanPatch};
+use crate::process::exit::Failure;
+
+/// A producer has one request in flight per broker, so a stalled leader gets records for only as many
+/// partitions as there are producers.
+const PRODUCERS: u32 = 6;
+/// Longer than an incident stalls a partition, so that sends are retried instead of abandoned.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
+const PROBE_INTERVAL: Duration = Duration::from_millis(500);
+
+impl NemesisOptions {
+    /// Returns true if an option chooses the faults, their targets or their timing.
+    pub(super) fn chooses_faults(&self) -> bool {
+        self.nemesis.is_some()
+            || self.nemesis_script.is_some()
+            || self.nemesis_rhythm.is_some()
+            || self.nemesis_interval.is_some()
+            || self.nemesis_trigger.is_some()
+            || self.target.is_some()
+            || self.network_partition.is_some()
+            || self.pause_writes == Some(true)
+    }
+}
+
+impl PlanPatch {
+    /// Like [`Self::draft`], with the defaults of a steered run where they apply.
+    pub(super) fn draft_default_run(&self) -> Result<Plan, Failure> {
+        let plain = self.draft()?;
+        let has_controllers = plain.cluster.system.definition().topology().has_controllers;
+        if self.nemesis.chooses_faults() || self.run.swarm == Some(true) || !has_controllers {
+            return Ok(plain);
+        }
+        let partitions = plain.cluster.full_layout().div_ceil(plain.queue.topics.len().max(1));
+        let mut defaults = Self::default();
+        defaults.cluster.controllers = Some(1);
+        defaults.cluster.varied_partitions = Some(true);
+        defaults.workload.partitions = u32::try_from(partitions).ok();
+        defaults.workload.producers = Some(PRODUCERS);
+        defaults.producer.delivery_timeout = Some(DELIVERY_TIMEOUT);
+        defaults.nemesis.nemesis = Some(STEERED_FAULTS.map(|fault| fault.to_string()).into());
+        defaults.nemesis.nemesis_rhythm = Some(Rhythm::Incidents);
+        defaults.nemesis.steered = Some(true);
+        defaults.probing.probe_interval = Some(PROBE_INTERVAL);
+        let mut plan = defaults.then(self).draft()?;
+        if !plan.is_steered() {
+            return Ok(plain);
+        }
+        plan.add_steering_configs();
+        Ok(plan)
+    }
+
+    /// Returns this patch with the options that give the systems of its `plans` the same faults and
+    /// timeouts, which are those of the least capable one.
+    #[must_use]
+    pub fn common_to(mut self, plans: &[Plan]) -> Self {
+        if plans.iter().all(Plan::is_steered) {
+            self.nemesis.slow_nodes = Some(!plans.iter().all(Plan::has_fast_nodes));
+        } else {
+            self.nemesis.steered = Some(false);
+        }
+        self
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::resolve;
+    use super::super::tests::{patch, plan};
+    use super::*;
+
+    #[test]
+    fn run_is_steered_unless_it_chooses_faults_or_lacks_a_prerequisite() {
+        for flags in ["", "--system kafka", "--brokers 5", "--acks 1", "--time-limit 2s"] {
+            assert!(plan(flags).unwrap().is_steered(), "{flags}");
+        }
+        for flags in [
+            "--nemesis kill",
+            "--nemesis-rhythm incidents",
+            "--nemesis-interval 5s",
+            "--target n1",
+            "--pause-writes",
+            "--brokers 1",
+            "--controllers 0",
+            "--replication-factor 2",
+            "--partitions 500",
+            "--probe-interval 0s",
+            "--slo gap~<~1s",
+            "--upgrade-to highwater",
+        ] {
+            let patch = patch(&format!("--seed 1 {flags}"));
+            assert_eq!(patch.draft_default_run().unwrap(), patch.draft().unwrap(), "{flags}");
+        }
+    }
+
+    #[test]
+    fn steered_plan_survives_its_patch_and_yields_to_a_fault_option() {
+        let steered = plan("").unwrap();
+        assert_eq!(resolve(&[&PlanPatch::of(&steered)]).unwrap(), steered);
+        assert!(patch("--acks 1").apply(steered.clone()).unwrap().is_steered());
+        assert!(!patch("--nemesis-interval 9s").apply(steered).unwrap().is_steered());
+    }
+
+    #[test]
+    fn session_is_not_shortened_below_a_given_heartbeat_interval() {
+        let has_session = |flags| {
+            plan(flags).unwrap().cluster.system_config.contains_key("broker.session.timeout.ms")
+        };
+        assert!(has_session(""));
+        assert!(!has_session("--system-config broker.heartbeat.interval.ms=2000"));
+        assert!(!has_session("--stock-timeouts"));
+    }
+
+    #[test]
+    fn compared_systems_get_the_same_steps_and_configs() {
+        let plans = |own: &PlanPatch| {
+            ["", "--system kafka"].map(|system| resolve(&[own, &patch(system)]).unwrap())
+        };
+        let own = patch("--seed 1");
+        let [first, second] = plans(&own.clone().common_to(&plans(&own)));
+        assert_eq!(first.program().unwrap(), second.program().unwrap());
+        assert_eq!(first.cluster.system_config, second.cluster.system_config);
+    }
+}

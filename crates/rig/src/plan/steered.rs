@@ -1,0 +1,119 @@
+//! Decides whether a plan can have steered incidents, and derives the configs that they need.
+
+use std::time::Duration;
+
+use history::Capability;
+use nemesis::Needs;
+use nemesis::internal::{STEERED_FAULTS, SteeredConfig};
+
+use super::Plan;
+use super::fault_schedule::FETCH_SIZE_CONFIGS;
+
+/// A config with its value for fast nodes, and for those that can pause for a second.
+type Timeout = (&'static str, &'static str, &'static str);
+
+/// A session ends well before a stalled follower leaves the ISR, so that it can be elected. A held
+/// `AlterPartition` request does not time out.
+const TIMEOUTS: [(&[Timeout], &[&str]); 3] = [
+    (
+        &[
+            ("broker.session.timeout.ms", "1500", "3000"),
+            ("broker.heartbeat.interval.ms", "200", "500"),
+        ],
+        &[],
+    ),
+    (&[("replica.lag.time.max.ms", "2500", "5000")], &["replica.fetch.wait.max.ms"]),
+    (&[("controller.socket.timeout.ms", "15000", "30000")], &[]),
+];
+/// More partitions make frequent probes and elections too slow for short timeouts.
+const MAX_PARTITIONS: usize = 200;
+/// The highest rates that a follower is expected to gain on, on any host.
+const MAX_LIGHT_SENDS_PER_S: f64 = 2_000.0;
+const MAX_LIGHT_BYTES_PER_S: f64 = 250_000.0;
+const FETCH_BYTES: &str = "replica.fetch.max.bytes";
+/// A Fetch response holds the writes of this period, so that catching up takes several.
+const FETCH_PERIOD: Duration = Duration::from_millis(750);
+/// A follower whose responses have this delay still fetches three times as fast as clients write.
+const FETCH_DELAY: Duration = Duration::from_millis(250);
+const MIN_FETCH_BYTES: f64 = 1_024.0;
+
+impl Plan {
+    /// Returns true if the run's faults are steered incidents.
+    #[doc(hidden)]
+    pub fn is_steered(&self) -> bool {
+        self.steered && self.has_incidents() && self.supports_steering()
+    }
+
+    fn supports_steering(&self) -> bool {
+        let cluster = &self.cluster;
+        // Messages to a controller on the same node cannot be intercepted.
+        let has_topology = cluster.controllers > 0
+            && cluster.varied_partitions
+            && (3..=cluster.brokers).contains(&self.replication_factor)
+            && cluster.features.zones.is_none()
+            && self.queue.topics.len().saturating_mul(self.queue.partitions_per_topic as usize)
+                <= MAX_PARTITIONS;
+        let is_observable =
+            cluster.system.supports(Capability::ReplicaProbes) && self.probing.interval_ms > 0;
+        let has_faults = cluster.system.definition().lacks(Needs::Relays).is_none()
+            && STEERED_FAULTS.iter().all(|fault| self.nemesis.faults.contains(fault));
+        // Each of these needs periods without faults.
+        let needs_calm = cluster.app.is_some() || cluster.upgrade.is_some() || !self.slos.is_empty();
+        has_topology && is_observable && has_faults && !needs_calm
+    }
+
+    pub(super) fn has_fast_nodes(&self) -> bool {
+        self.cluster.system.tuning().tolerates_short_timeouts && !self.slow_nodes
+    }
+
+    /// Adds the broker configs of a steered run. Configs that constrain each other are left alone if
+    /// the user has set one of them.
+    pub(super) fn add_steering_configs(&mut self) {
+        let is_fast = self.has_fast_nodes();
+        for (timeouts, related) in TIMEOUTS {
+            let mut names = timeouts.iter().map(|it| it.0).chain(related.iter().copied());
+            let cluster = &mut self.cluster;
+            if !cluster.stock_timeouts && names.all(|it| !cluster.system_config.contains_key(it)) {
+                for (name, fast, slow) in timeouts {
+                    cluster.add_default_config(name, if is_fast { fast } else { slow });
+                }
+            }
+        }
+        if let Some(bytes) = self.fetch_bytes() {
+            self.cluster.add_default_config(FETCH_BYTES, &bytes.to_string());
+        }
+    }
+
+    /// Returns what a busy partition receives in [`FETCH_PERIOD`], if the load is light and even.
+    fn fetch_bytes(&self) -> Option<f64> {
+        let (rate, bytes) = (self.queue.send_rate_per_s(), self.record_bytes());
+        let is_light = rate <= MAX_LIGHT_SENDS_PER_S && rate * bytes <= MAX_LIGHT_BYTES_PER_S;
+        let is_even = self.workloads().is_empty()
+            && self.queue.pipelined_producers == 0
+            && self.vary_records.is_none();
+        let records = (self.busy_rate_per_s() * FETCH_PERIOD.as_secs_f64()).ceil();
+        (is_light && is_even).then(|| (records * bytes).max(MIN_FETCH_BYTES))
+    }
+
+    pub(super) fn steered_config(&self) -> SteeredConfig {
+        let number = |name: &str| self.config_override(name)?.trim().parse::<f64>().ok();
+        let is_at_least = |name: &str, min: f64| number(name).is_none_or(|value| value >= min);
+        // A read also ends with its segment, so other limits must be far higher.
+        let has_room = self.fetch_bytes().is_some_and(|bytes| {
+            let min = |name| if name == FETCH_BYTES { bytes } else { 50.0 * bytes };
+            FETCH_SIZE_CONFIGS.into_iter().all(|name| is_at_least(name, min(name)))
+        });
+        let has_time = ["segment.ms", "replica.lag.time.max.ms", "replica.socket.timeout.ms"]
+            .into_iter()
+            .all(|name| is_at_least(name, 2_000.0));
+        let fetches_promptly = ["replica.fetch.min.bytes", "replica.fetch.backoff.ms"]
+            .into_iter()
+            .all(|name| number(name).is_none());
+        let is_tolerable = has_room && has_time && fetches_promptly && !self.cluster.stock_timeouts;
+        SteeredConfig {
+            focuses: self.focuses(),
+            has_fast_nodes: self.has_fast_nodes(),
+            tolerable_delay: is_tolerable.then_some(FETCH_DELAY),
+        }
+    }
+}

@@ -1,0 +1,278 @@
+//! Incidents that aim at the situations in which replication is at risk.
+//!
+//! Each incident builds a dangerous state, probes it, and then injects the fault that would turn a
+//! broken rule into a loss. It starts with an `aim` step, by which the interpreter chooses the next
+//! incident during the run (`program/steering.rs`). A round has every incident once.
+//!
+//! The roles come from one busy partition: `L` leads it, `F` is next in the replica order, and `G`
+//! holds the other replicas. Faults affect whole nodes and links, so the other partitions meet the
+//! same incident with other roles and other traffic.
+//!
+//! Most states are built by intercepting messages, which starts and ends at once. A network
+//! partition leaves TCP in backoff, and a JVM needs seconds to restart.
+//!
+//! Invariants:
+//!
+//! - No fault damages a disk, moves a replica or changes a config. The checkers therefore permit no
+//!   loss, and the verdict is about the user's configuration.
+//! - A correct cluster recovers if the run ends after any step.
+//! - An expectation follows, in a chain of `then` steps, the waits that observe its preconditions.
+
+mod elections;
+mod membership;
+#[cfg(test)]
+mod tests;
+
+use std::time::Duration;
+
+use cluster::NodeName;
+use cluster::relay::Message;
+use history::Key;
+use history::internal::situation::Situation;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+use rand_chacha::ChaCha8Rng;
+
+use super::faults::{Candidate, Messages, Nodes, on, requests, responses};
+use super::{Incident, IncidentConfig, sleep};
+use crate::catalog::FaultKind;
+use crate::program::condition::Condition::{self, Alive, Fenced, Intercepted, IsrHas, LeaderIs};
+use crate::program::step::{Acks, Action, Program, Step};
+use crate::selector::Selector::{self, Controllers};
+use crate::steps::NodeFault::{Kill, Pause};
+
+/// The faults that steered incidents inject.
+pub const STEERED_FAULTS: [FaultKind; 5] = [
+    FaultKind::KILL,
+    FaultKind::STOP,
+    FaultKind::PAUSE,
+    FaultKind::PARTITION,
+    FaultKind::INTERCEPT,
+];
+/// Time in which a busy partition receives several records.
+const WRITES_MS: u64 = 250;
+/// Time in which a follower or a producer retries a failed request.
+const RETRY_MS: u64 = 450;
+/// Time allowed for a change that waits for no timeout.
+const REACTION_MS: u64 = 3_000;
+/// Time allowed for a node to start and catch up.
+const RESTART_MS: u64 = 30_000;
+/// Largest `replica.lag.time.max.ms` whose expiry is worth waiting for.
+const MAX_AWAITED_LAG_MS: u64 = 10_000;
+
+/// A busy partition that gives an incident its roles.
+#[derive(Clone, Debug)]
+pub struct Focus {
+    pub partition: Key,
+    /// At least three replicas, in the order of election.
+    pub replicas: Vec<NodeName>,
+    /// A partition with the same leader, and the followers in reverse order.
+    pub mirror: Option<Key>,
+    /// An idle partition with the same replicas, to which steps may write.
+    pub idle: Option<Key>,
+}
+
+/// The properties of a run that only steered incidents depend on.
+#[derive(Clone, Debug)]
+pub struct SteeredConfig {
+    pub focuses: Vec<Focus>,
+    /// True if nodes restart within a second and never pause by themselves for that long.
+    pub has_fast_nodes: bool,
+    /// A delay of Fetch responses with which a follower still gains on the workload, if one is known.
+    pub tolerable_delay: Option<Duration>,
+}
+
+/// A kind of incident.
+#[derive(Clone, Copy)]
+struct Recipe {
+    aims: &'static [Situation],
+    /// True if it tests nothing unless `replica.lag.time.max.ms` expires.
+    needs_short_lag: bool,
+    build: fn(&mut Steered<'_>),
+}
+
+/// Generates `rounds` rounds of incidents.
+pub fn steered_incidents(
+    config: &IncidentConfig,
+    steered: &SteeredConfig,
+    rounds: u64,
+    rng: &mut ChaCha8Rng,
+) -> Program {
+    let mut recipes = [elections::RECIPES, membership::RECIPES].concat();
+    recipes.retain(|recipe| !recipe.needs_short_lag || config.lag_ms <= MAX_AWAITED_LAG_MS);
+    let (mut steps, mut last_id) = (Vec::new(), 0);
+    if !config.warm_up.is_zero() {
+        steps.push(Action::Wait(config.warm_up).into());
+    }
+    for _ in 0..rounds {
+        recipes.shuffle(rng);
+        for recipe in &recipes {
+            let Some(focus) = steered.focuses.choose(rng) else { break };
+            let (partition, followers) = (&focus.partition, vec!["F", "G"]);
+            let base = Incident { config, partition, followers, rng, steps, undo: Vec::new() };
+            let mut incident = Steered { base, config: steered, focus, last_id };
+            incident.begin(recipe.aims);
+            (recipe.build)(&mut incident);
+            incident.recover();
+            (steps, last_id) = (incident.base.steps, incident.last_id);
+        }
+    }
+    Program { steps }
+}
+
+/// Returns the Fetch responses of `leaders` to `followers`.
+fn replication(leaders: impl Nodes, followers: impl Nodes) -> Messages {
+    responses(Message::FETCH, leaders, followers)
+}
+
+/// Returns the fault that gets brokers fenced while they keep running and receiving metadata.
+fn lost_heartbeats(brokers: impl Nodes) -> Candidate {
+    requests(Message::BROKER_HEARTBEAT, brokers, Controllers).drop()
+}
+
+/// An injected fault. It is healed by its ID, because successive rules for a link share a label.
+struct Injected {
+    id: u64,
+    label: String,
+}
+
+/// A builder for the steps of one steered incident.
+struct Steered<'a> {
+    base: Incident<'a>,
+    config: &'a SteeredConfig,
+    focus: &'a Focus,
+    last_id: u64,
+}
+
+impl Steered<'_> {
+    /// Binds the roles, and gives every broker its partitions back.
+    fn begin(&mut self, aims: &[Situation]) {
+        self.base.push(Action::Aim(aims.to_vec()));
+        let mut replicas = self.focus.replicas.iter().copied().map(Selector::Node);
+        for (name, count) in [("L", 1), ("F", 1), ("G", usize::MAX)] {
+            let nodes = replicas.by_ref().take(count).collect();
+            self.base.push(Action::Let(vec![name.to_owned()], nodes));
+        }
+        self.elect_preferred_leaders();
+    }
+
+    fn elect_preferred_leaders(&mut self) {
+        self.base.attempt(Action::ElectAll);
+        self.until(LeaderIs, "L");
+    }
+
+    /// Heals all faults and expects recovery. Writes pause for that, since they could mask a stuck
+    /// state, but not while a node is still starting.
+    fn recover(&mut self) {
+        let limit = Duration::from_millis(self.base.config.recovery_limit_ms);
+        self.base.push(Action::HealAll);
+        self.base.try_await(Alive(vec!["L", "F", "G"].selectors()), RESTART_MS);
+        self.base.push(Action::Writes(false));
+        self.base.push(Action::ExpectRecovery(limit));
+        self.base.push(Action::Writes(true));
+    }
+
+    fn inject(&mut self, fault: &Candidate) -> Injected {
+        self.add_fault(fault, false)
+    }
+
+    /// Injects `fault` only if the previous step succeeded.
+    fn then_inject(&mut self, fault: &Candidate) -> Injected {
+        self.add_fault(fault, true)
+    }
+
+    fn add_fault(&mut self, fault: &Candidate, follows: bool) -> Injected {
+        self.last_id += 1;
+        self.base.steps.push(Step { id: Some(self.last_id), follows, ..fault.action().may_fail() });
+        Injected { id: self.last_id, label: fault.step.label().to_owned() }
+    }
+
+    fn heal(&mut self, fault: &Injected) {
+        self.base.attempt(Action::Heal(fault.id));
+    }
+
+    fn sleep(&mut self, ms: u64) {
+        self.base.push(sleep(ms));
+    }
+
+    /// Probes twice, because a leader's ISR is known only for the time between two samples.
+    fn probe(&mut self) {
+        self.base.push(Action::Probe);
+        self.base.push(Action::Probe);
+    }
+
+    /// Waits for a condition on the partition, for as long as fencing can take.
+    fn until(&mut self, condition: fn(Key, Vec<Selector>) -> Condition, nodes: impl Nodes) {
+        self.base.try_await(self.base.of(condition, nodes), self.fencing_ms());
+    }
+
+    fn until_intercepted(&mut self, rule: &Injected) {
+        self.base.try_await(Intercepted(rule.label.clone()), REACTION_MS);
+    }
+
+    const fn fencing_ms(&self) -> u64 {
+        self.base.config.session_ms.saturating_add(REACTION_MS)
+    }
+
+    /// Injects `fault`, and waits until it has got `brokers` fenced.
+    fn fence_by(&mut self, fault: &Candidate, brokers: impl Nodes) -> Injected {
+        let injected = self.inject(fault);
+        self.base.then_await(Fenced(brokers.selectors()), self.fencing_ms());
+        injected
+    }
+
+    fn fence(&mut self, broker: &str) -> Injected {
+        self.fence_by(&lost_heartbeats(broker), broker)
+    }
+
+    /// Kills brokers, or pauses them if a restart would take longer than the incident.
+    fn take_down(&mut self, brokers: impl Nodes) -> Injected {
+        let fault = if self.config.has_fast_nodes { Kill } else { Pause };
+        self.fence_by(&on(fault, &brokers), &brokers)
+    }
+
+    /// Heals `fault`, and waits until `broker` is unfenced.
+    fn bring_back(&mut self, fault: &Injected, broker: &str) {
+        self.heal(fault);
+        self.base.try_await(Alive(broker.selectors()), RESTART_MS);
+    }
+
+    /// Keeps metadata from a broker, whether the system pulls or pushes it.
+    fn hold_metadata(&mut self, broker: &str) -> [Injected; 2] {
+        let pulled = responses(Message::QUORUM, Controllers, broker);
+        let pushed = requests(Message::QUORUM, Controllers, broker);
+        [pulled, pushed].map(|messages| self.inject(&messages.hold()))
+    }
+
+    /// Writes to the idle partition for up to `limit_ms`. Unlike the workload's producers, this one
+    /// is not waiting for another partition, and it retries exactly this record on the next leader.
+    fn write(&mut self, limit_ms: u64) {
+        let Some(key) = self.focus.idle.clone() else { return self.sleep(WRITES_MS) };
+        let (acks, limit) = (Acks::All, Duration::from_millis(limit_ms));
+        let send = Action::Send { count: 1, key, acks, limit, must: false, record_key: None };
+        self.base.attempt(send);
+    }
+
+    /// Gives the producers time to find the leaders.
+    fn settle(&mut self) {
+        self.write(REACTION_MS);
+        self.sleep(WRITES_MS);
+    }
+
+    /// Leaves `follower` with committed records above its high watermark. It receives the response
+    /// that `stall` holds and one with the records since then, but not the one that commits them.
+    fn commit_unnoticed(&mut self, stall: &Injected, follower: &str) {
+        self.sleep(WRITES_MS);
+        let next = self.inject(&replication("L", follower).hold_after(2));
+        self.heal(stall);
+        self.until_intercepted(&next);
+        self.probe();
+    }
+
+    /// Expects `L` to commit its log without `F`, if the previous step succeeded.
+    fn then_expect_commit_without_f(&mut self, limit_ms: u64) {
+        if self.base.config.min_isr < self.base.config.replicas {
+            self.base.then_await(self.base.of(IsrHas, ("L", "G")), REACTION_MS);
+            self.base.then_expect(Condition::Commits(self.focus.partition.clone()), limit_ms);
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Steered incidents about elections, leader epochs and truncation.
+
+use cluster::relay::ErrorCode;
+use history::internal::situation::Situation as S;
+
+use super::super::faults::{block, isr_requests, on};
+use super::{
+    MAX_AWAITED_LAG_MS, REACTION_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, replication,
+};
+use crate::partition::PartitionKind::BrokerOnly;
+use crate::program::condition::Condition::{Intercepted, IsrHas, LeaderIsNot};
+use crate::selector::Selector;
+use crate::steps::NodeFault::{Kill, Pause};
+
+pub(super) const RECIPES: &[Recipe] = &[
+    Recipe {
+        aims: &[
+            S::ElectedWithStaleHighWatermark,
+            S::BelowMinIsr,
+            S::OnlyOutOfSyncAlive,
+            S::FollowerCatchingUp,
+        ],
+        needs_short_lag: false,
+        build: replicas_fail_in_turn,
+    },
+    Recipe {
+        aims: &[S::DeposedLeader, S::UncommittedTail, S::DivergentReplica],
+        needs_short_lag: false,
+        build: deposed_leader_returns,
+    },
+    Recipe {
+        aims: &[S::RepeatedFailover, S::RetryOnNewLeader],
+        needs_short_lag: false,
+        build: two_leaders_fail,
+    },
+    Recipe { aims: &[S::EmptyEpoch], needs_short_lag: false, build: follower_misses_elections },
+    Recipe {
+        aims: &[S::ControllerFailover, S::ElectedAfterRestart],
+        needs_short_lag: false,
+        build: controller_fails_with_leader,
+    },
+];
+
+/// `F` misses committed records, and `G` is elected before it knows that they are committed. Alone,
+/// `G` must commit nothing (R19), report no latest offset (R34) and not admit `F` (R4, R5). When it
+/// fails too, `F` must not be elected (R29, R30).
+fn replicas_fail_in_turn(it: &mut Steered<'_>) {
+    let fenced = it.fence("F");
+    it.sleep(WRITES_MS);
+    let stall = it.inject(&replication("L", "G").hold());
+    it.inject(&replication(("L", "G"), "F").drop());
+    it.commit_unnoticed(&stall, "G");
+    it.inject(&replication("G", "L").hold());
+    it.fence("L");
+    it.probe();
+    it.bring_back(&fenced, "F");
+    it.sleep(RETRY_MS);
+    it.probe();
+    it.take_down("G");
+    it.sleep(WRITES_MS);
+    it.probe();
+}
+
+/// `L` keeps its clients, but loses its followers and does not learn of its successor. It must commit
+/// nothing, although it tries to shrink the ISR (R10, R14, R34). It then returns one Fetch response
+/// at a time, so that it is probed before and after it truncates (R7, R23, R25, R33).
+fn deposed_leader_returns(it: &mut Steered<'_>) {
+    it.settle();
+    let metadata = it.hold_metadata("L");
+    let partition = it.inject(&block(BrokerOnly, "L", ("F", "G")));
+    it.write(WRITES_MS);
+    let fenced = it.fence("L");
+    let lag_ms = it.base.config.lag_ms;
+    if lag_ms <= MAX_AWAITED_LAG_MS {
+        // The controller would respond the same, but only retries of injected errors are counted.
+        let reject = it.then_inject(&isr_requests().reject(ErrorCode::FENCED_LEADER_EPOCH));
+        it.base.then_await(Intercepted(reject.label.clone()), 2 * lag_ms);
+        it.sleep(WRITES_MS);
+        it.heal(&reject);
+    }
+    it.probe();
+    let unanswered = it.inject(&replication("F", "L").drop());
+    for fault in metadata.iter().chain([&partition]) {
+        it.heal(fault);
+    }
+    it.bring_back(&fenced, "L");
+    it.until_intercepted(&unanswered);
+    it.sleep(RETRY_MS);
+    it.probe();
+    let truncated = it.inject(&replication("F", "L").hold_after(1));
+    it.heal(&unanswered);
+    it.until_intercepted(&truncated);
+    it.probe();
+}
+
+/// `F` has committed records above its high watermark, and must keep them under a leader that it
+/// cannot fetch from (R24). Only `G` has the last records of `L`. `F` writes others at their offsets
+/// and fails too, so it returns with an epoch that `G` never had (R21 to R23).
+fn two_leaders_fail(it: &mut Steered<'_>) {
+    it.settle();
+    let stall = it.inject(&replication("L", "F").hold());
+    it.commit_unnoticed(&stall, "F");
+    it.write(WRITES_MS);
+    it.inject(&replication(("F", "G"), ("F", "G")).hold());
+    if it.config.has_fast_nodes {
+        it.take_down("L");
+    } else {
+        // Producers would wait for a paused leader instead of retrying.
+        it.inject(&replication(("F", "G"), "L").hold());
+        it.fence("L");
+    }
+    it.sleep(2 * RETRY_MS);
+    it.probe();
+    it.fence_by(&on(Pause, "F"), "F");
+}
+
+/// Leadership moves away from `L` and back while `G` receives no metadata. Its fetches have an old
+/// epoch, and must resume with the new one (R31, R32).
+fn follower_misses_elections(it: &mut Steered<'_>) {
+    it.hold_metadata("G");
+    let fenced = it.fence("L");
+    it.heal(&fenced);
+    it.until(IsrHas, "L");
+    it.elect_preferred_leaders();
+    it.sleep(RETRY_MS);
+    it.probe();
+}
+
+/// The next controller never hears from `L`, but must fence it (R27). `L` is elected again as soon
+/// as it has recovered its log and its producers' state.
+fn controller_fails_with_leader(it: &mut Steered<'_>) {
+    it.base.bind(&["C"], Selector::Controller);
+    let controller = it.then_inject(&on(Kill, "C"));
+    let leader = it.inject(&on(Kill, "L"));
+    it.heal(&controller);
+    it.base.then_await(it.base.of(IsrHas, ("F", "G")), REACTION_MS);
+    let limit_ms = it.fencing_ms().saturating_add(RESTART_MS);
+    it.base.then_expect(it.base.of(LeaderIsNot, "L"), limit_ms);
+    it.bring_back(&leader, "L");
+    it.until(IsrHas, "L");
+    it.elect_preferred_leaders();
+    it.probe();
+}

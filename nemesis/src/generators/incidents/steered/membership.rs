@@ -1,0 +1,147 @@
+//! Steered incidents about followers that leave and join the ISR.
+
+use cluster::relay::{ErrorCode, Message};
+use history::internal::situation::Situation as S;
+use rand::RngExt as _;
+
+use super::super::faults::{Nodes as _, isr_requests, isr_responses, on, requests};
+use super::super::sleep;
+use super::{
+    MAX_AWAITED_LAG_MS, REACTION_MS, RETRY_MS, Recipe, Steered, WRITES_MS, lost_heartbeats,
+    replication,
+};
+use crate::program::condition::Condition::{Alive, IsrHas, IsrLacks, LeaderIs};
+use crate::selector::Selector::Controllers;
+use crate::steps::NodeFault::{Kill, Pause, Stop};
+
+/// Time allowed for a fast node to commit records that wait for no timeout.
+const FAST_COMMIT_MS: u64 = 1_500;
+/// Time allowed for an unfenced follower to catch up and join the ISR.
+const JOIN_MS: u64 = 10_000;
+
+pub(super) const RECIPES: &[Recipe] = &[
+    Recipe {
+        aims: &[S::LaggingFollower, S::ElectedAfterJoining, S::SimultaneousFailures],
+        needs_short_lag: true,
+        build: lagging_follower_is_elected,
+    },
+    Recipe {
+        aims: &[S::FencedFollower, S::IsrChangeRejected, S::ControlledShutdown],
+        needs_short_lag: false,
+        build: fenced_follower_returns,
+    },
+    Recipe {
+        aims: &[S::IsrChangePending, S::IsrChangeLate],
+        needs_short_lag: false,
+        build: follower_stalls_while_joining,
+    },
+    Recipe {
+        aims: &[S::IsrChangeLate],
+        needs_short_lag: false,
+        build: follower_restarts_while_joining,
+    },
+];
+
+/// `F` keeps fetching without progress. It must leave the ISR (R6, R13) and stay out (R1, R5). Over a
+/// slow link, it must then catch up (R20) and join (R8, R17). All other replicas fail at once, and it
+/// must be elected even where it is last in the order (R27).
+fn lagging_follower_is_elected(it: &mut Steered<'_>) {
+    let shrink_ms = 2 * it.base.config.lag_ms;
+    let unanswered = it.inject(&replication("L", "F").drop());
+    it.base.try_await(it.base.of(IsrLacks, "F"), shrink_ms);
+    it.sleep(RETRY_MS);
+    it.probe();
+    it.then_expect_commit_without_f(shrink_ms + REACTION_MS);
+    let delay = it.config.tolerable_delay;
+    let slow = delay.map(|delay| it.inject(&replication("L", "F").delay(delay)));
+    it.heal(&unanswered);
+    expect_join(it);
+    if let Some(slow) = slow {
+        it.heal(&slow);
+    }
+    let last = it.focus.mirror.as_ref().unwrap_or(&it.focus.partition).clone();
+    let is_in_sync = IsrHas(last.clone(), "F".selectors());
+    it.base.try_await(is_in_sync.clone(), REACTION_MS);
+    it.take_down(("L", "G"));
+    it.base.then_await(is_in_sync, RETRY_MS);
+    it.base.then_expect(LeaderIs(last, "F".selectors()), JOIN_MS);
+}
+
+/// `F` is fenced while it is caught up, and then stalls. `L` must not wait for it (R2, R17), nor
+/// lower its high watermark once `F` is unfenced (R18). The ISR expansion is lost and then rejected,
+/// and must still succeed (R15, R16). `L` then hands over to `F` in a controlled shutdown (R28).
+fn fenced_follower_returns(it: &mut Steered<'_>) {
+    let fenced = it.fence("F");
+    it.base.then_await(it.base.of(IsrLacks, "F"), REACTION_MS);
+    let stall = it.then_inject(&replication("L", "F").hold());
+    it.base.then(sleep(WRITES_MS));
+    let is_fast = it.config.has_fast_nodes && it.config.tolerable_delay.is_some();
+    it.then_expect_commit_without_f(if is_fast { FAST_COMMIT_MS } else { JOIN_MS });
+    it.probe();
+    let lost = it.inject(&isr_requests().drop());
+    it.bring_back(&fenced, "F");
+    it.probe();
+    it.heal(&stall);
+    it.until_intercepted(&lost);
+    it.sleep(WRITES_MS);
+    let rejected = it.inject(&isr_requests().reject(ErrorCode::INELIGIBLE_REPLICA));
+    it.heal(&lost);
+    it.until_intercepted(&rejected);
+    it.heal(&rejected);
+    expect_join(it);
+    it.inject(&on(Stop, "L"));
+}
+
+/// `F` stalls while its ISR expansions are pending. `L` must keep waiting for it (R9), because it is
+/// elected once the request arrives. The request of `G` arrives after that, and is stale (R35).
+fn follower_stalls_while_joining(it: &mut Steered<'_>) {
+    let fenced = it.fence("F");
+    let pending = it.inject(&isr_requests().hold());
+    let late = it.inject(&requests(Message::ALTER_PARTITION, "G", Controllers).hold());
+    it.bring_back(&fenced, "F");
+    it.until_intercepted(&pending);
+    it.inject(&replication("L", "F").hold());
+    // Until its lag expires, the leader would wait for the follower in any case (R17).
+    let lag_ms = Some(it.base.config.lag_ms).filter(|ms| *ms <= MAX_AWAITED_LAG_MS);
+    it.sleep(lag_ms.unwrap_or(0) + RETRY_MS + WRITES_MS);
+    it.heal(&pending);
+    it.probe();
+    // The next request would remove the follower again.
+    it.inject(&isr_requests().hold());
+    it.probe();
+    // A restart would give the controller another reason to reject the late request.
+    let fault = if it.base.rng.random_bool(0.3) { on(Pause, "L") } else { lost_heartbeats("L") };
+    let failed = it.fence_by(&fault, "L");
+    it.bring_back(&failed, "L");
+    it.heal(&late);
+}
+
+/// `F` crashes during its ISR expansions. `L` gets its response after `F` has left again (R12). The
+/// request of `G` arrives after the restart, with an old broker epoch (R3, R36).
+fn follower_restarts_while_joining(it: &mut Steered<'_>) {
+    let fenced = it.fence("F");
+    // Unlike the first request, a retry has all of the leader's partitions.
+    let lost = it.inject(&isr_requests().drop());
+    let response = it.inject(&isr_responses().hold());
+    let request = it.inject(&requests(Message::ALTER_PARTITION, "G", Controllers).hold());
+    it.bring_back(&fenced, "F");
+    it.until_intercepted(&lost);
+    it.heal(&lost);
+    it.until_intercepted(&response);
+    let killed = it.fence_by(&on(Kill, "F"), "F");
+    it.until(IsrLacks, "F");
+    it.heal(&response);
+    it.bring_back(&killed, "F");
+    it.heal(&request);
+}
+
+/// Expects `F` to join the ISR. Under a load that it may be unable to gain on, only waits for that.
+fn expect_join(it: &mut Steered<'_>) {
+    let limit_ms = JOIN_MS + it.base.config.lag_ms.min(MAX_AWAITED_LAG_MS);
+    it.base.then_await(Alive("F".selectors()), REACTION_MS);
+    if it.config.tolerable_delay.is_some() {
+        it.base.then_expect(it.base.of(IsrHas, "F"), limit_ms);
+    } else {
+        it.base.then_await(it.base.of(IsrHas, "F"), limit_ms);
+    }
+}
