@@ -45,7 +45,7 @@ const COMMAND_LINES: &[Case] = &[
     ),
     ("no_brokers", "test --brokers 0", 64, &["--brokers 0", "from 1"]),
     ("time_not_a_time", "test --time-limit soon", 64, &["--time-limit"]),
-    ("time_too_short_for_faults", "test --time-limit 1s", 64, &["no fault fits"]),
+    ("time_too_short_for_faults", "test --nemesis kill --time-limit 1s", 64, &["no fault fits"]),
     ("setting_without_value", "test --system-config acks", 64, &["KEY=VALUE"]),
     ("idempotence_without_acks", "test --acks 1 --idempotence true", 64, &["acks=all"]),
     (

@@ -118,6 +118,7 @@ fn whole_runs() -> Vec<Trial> {
         on("in_docker_is_valid_and_recheck_agrees", image, |system| {
             runs::valid_and_recheck_agrees(system, "docker");
         });
+        on("default_run_exposes_an_unsafe_config", host, runs::default_run_exposes_an_unsafe_config);
         on("separate_controllers", host, runs::separate_controllers);
         on(
             "an_unclean_election_loses_acknowledged_writes",

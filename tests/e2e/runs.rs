@@ -210,7 +210,7 @@ pub(crate) fn works_without_root(system: &str) -> Ran {
     }
     let test = ["test", "--system", system, "--rate", "300", "--seed", "6", "--results", "runs"];
     let output =
-        unprivileged(&[&test[..], &["--time-limit", "12s", "--nemesis-interval", "5s"]].concat());
+        unprivileged(&[&test[..], &["--time-limit", "12s"]].concat());
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     ().into()
 }
@@ -228,6 +228,21 @@ fn copy_world_readable(from: &Path, to: &Path) {
             fs::set_permissions(&to, Permissions::from_mode(0o666)).expect("it can be opened");
         }
     }
+}
+
+/// The first incident of a run without fault options exposes unclean elections.
+pub(crate) fn default_run_exposes_an_unsafe_config(system: &str) {
+    let results = TestDir::new();
+    let flags = [
+        if system == "highwater" { "--time-limit=15s" } else { "--time-limit=40s" },
+        "--topic-config=unclean.leader.election.enable=true",
+        "--topic-config=min.insync.replicas=1",
+    ];
+    let (code, output) = Running::start(system, results.path(), &flags).wait();
+    assert_eq!(code, Some(1), "{output}");
+    let verdict = json(results.path(), "verdict.json");
+    assert!(verdict["ledger"]["lost"].as_u64() > Some(0), "{verdict}");
+    assert_eq!(verdict["situations"]["only-out-of-sync-alive"]["reached"], true, "{verdict}");
 }
 
 /// A run with two brokers and a dedicated controller is valid.

@@ -21,6 +21,10 @@ fn built_in_suite_expands_to_valid_cells() {
     assert!(cells.iter().any(|cell| cell.name() == "kafka extra power"));
     assert!(!cells.iter().any(|cell| cell.name() == "kafka groups power"));
     assert!(cells.iter().filter(|cell| cell.kind == Kind::Scenario).count() > 80);
+    for cell in cells.iter().filter(|cell| cell.kind == Kind::Test) {
+        let plan = resolve(&[&cell.flags.as_ref().unwrap().patch]).unwrap();
+        assert_eq!(plan.is_steered(), cell.name().ends_with(" steered"), "{}", cell.name());
+    }
     let info = |name: &str| &cells.iter().find(|cell| cell.name() == name).unwrap().info;
     for name in ["kafka drawn", "highwater power", "highwater scenario disk-full"] {
         assert!(info(name).optional, "{name}");

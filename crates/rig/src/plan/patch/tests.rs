@@ -83,7 +83,7 @@ fn invalid_flags_are_rejected_with_a_hint() {
     assert!(rejection("--target n9").contains("it has n1 to n3"));
     assert!(rejection("--network-partition majorities-ring").contains("at least 5 nodes"));
     assert!(rejection("--nemesis kill --network-partition halves").contains("not in --nemesis"));
-    assert!(rejection("--time-limit 5s").contains("no fault fits"));
+    assert!(rejection("--nemesis kill --time-limit 5s").contains("no fault fits"));
     assert!(rejection("--time-limit 0s").contains("at least 1ms"));
     assert!(rejection("--topic-config retnetion.ms=5").contains("`retention.ms`?"));
     assert!(rejection("--producer-config linger.msx=5").contains("linger.msx=5: librdkafka"));
@@ -136,8 +136,8 @@ fn compression_flag_replaces_any_codec() {
 }
 
 #[test]
-fn default_plan_equals_the_default_flags() {
-    assert_eq!(Plan { seed: 1, ..Plan::default() }.resolve().unwrap(), plan("--seed 1").unwrap());
+fn default_plan_is_the_timed_rotation() {
+    assert_eq!(Plan { seed: 1, ..Plan::default() }.resolve().unwrap(), plan("--seed 1 --nemesis kill,pause,partition").unwrap());
 }
 
 #[test]
