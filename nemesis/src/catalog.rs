@@ -94,6 +94,13 @@ impl FaultKind {
         CATALOG[self.0]
     }
 
+    /// Returns the scheduled fault whose only step has this verb, if its name is another word.
+    pub(crate) fn by_verb(verb: &str) -> Option<Self> {
+        Self::scheduled().find(|fault| {
+            matches!(fault.spec().steps, [only] if only.verb() == verb) && !fault.is_named(verb)
+        })
+    }
+
     fn is_named(self, text: &str) -> bool {
         self.spec().name == text || display_name(self.spec().name) == text
     }
@@ -101,33 +108,26 @@ impl FaultKind {
     /// Returns true if the fault changes the workload's topics for good, so `all` omits it.
     #[doc(hidden)]
     pub fn changes_topics(self) -> bool {
-        self.spec().name == f::add_partitions::FAULT.name
+        self == Self::ADD_PARTITIONS
     }
 
     /// Returns true if the fault needs proxies between clients and brokers.
     pub fn intercepts_clients(self) -> bool {
-        self.spec().name == f::intercept_clients::FAULT.name
+        self == Self::INTERCEPT_CLIENTS
     }
 
     /// Returns true if the fault acts at a method, for which the nodes must load an agent.
     #[doc(hidden)]
     pub fn is_failpoint(self) -> bool {
-        self.spec().steps.iter().any(|form| form.pattern.contains(" of METHOD"))
+        matches!(self, Self::HOLD_THREAD | Self::HALT | Self::THROW)
     }
 
     /// Checks that the fault, with this shape, can target an instance or a service.
     pub(crate) fn check_auxiliary(self, shape: Option<PartitionKind>) -> Result<(), String> {
-        let (what, known) = match shape {
-            Some(shape) => (
-                shape.to_string(),
-                PartitionKind::FOR_AUXILIARY_NODES.map(|it| it.to_string()).into(),
-            ),
-            None => (self.to_string(), Vec::from(FOR_AUXILIARY_NODES.map(|it| it.name.to_owned()))),
-        };
-        if known.contains(&what) {
-            return Ok(());
+        match shape {
+            Some(shape) => check_among(&shape, &PartitionKind::FOR_AUXILIARY_NODES),
+            None => check_among(&self, &FOR_AUXILIARY_NODES),
         }
-        Err(format!("`{what}` cannot target an instance or a service; use {}", known.join(", ")))
     }
 
     pub fn has_effect(self, effect: history::Effect) -> bool {
@@ -140,6 +140,14 @@ impl FaultKind {
     }
 }
 
+fn check_among<T: PartialEq + fmt::Display>(what: &T, fitting: &[T]) -> Result<(), String> {
+    if fitting.contains(what) {
+        return Ok(());
+    }
+    let fitting = fitting.iter().map(T::to_string).collect::<Vec<_>>().join(", ");
+    Err(format!("`{what}` cannot target an instance or a service; use {fitting}"))
+}
+
 impl fmt::Display for FaultKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(display_name(self.spec().name))
@@ -150,7 +158,8 @@ impl FromStr for FaultKind {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        Self::scheduled().find(|fault| fault.spec().name == text).ok_or_else(|| {
+        let named = Self::scheduled().find(|fault| fault.spec().name == text);
+        named.or_else(|| Self::by_verb(text)).ok_or_else(|| {
             if let Some(fault) = Self::all().find(|fault| fault.is_named(text)) {
                 let step = fault.spec().steps.first().map_or("", |form| form.pattern);
                 return format!("`{text}` cannot be scheduled randomly; use the step `{step}`");
@@ -203,6 +212,15 @@ mod tests {
             assert!(!spec.effects.is_empty(), "{} declares no effects", spec.name);
             let implied = history::Effect::implied_by(spec.name);
             assert!(implied.is_none_or(|implied| implied == spec.effects), "{}", spec.name);
+        }
+    }
+
+    #[test]
+    fn fault_with_one_step_is_also_named_by_its_verb() {
+        assert_eq!("throttle".parse(), Ok(FaultKind::SLOW));
+        assert_eq!("fill-disk".parse(), Ok(FaultKind::DISK_FULL));
+        for verb in ["hold", "begin-stop", "partition-one-way"] {
+            assert!(verb.parse::<FaultKind>().is_err(), "{verb}");
         }
     }
 

@@ -3,7 +3,7 @@
 //! These types cannot gain fields or variants, so they are converted to those of a program at the
 //! boundary.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -18,11 +18,15 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast::{self, Receiver};
 use tokio::sync::watch;
 
-use crate::generators::timed::timed_track;
+use crate::generators::rhythm::{Rhythm, Rotation, rotation_track};
+use crate::generators::timed::with_trigger;
+use crate::outcome::millis;
 use crate::program::interpreter::{Interpreter, Mode, StepOutput, Workload};
 use crate::program::scope::Scope;
 use crate::program::step::{self, Action, Injection, Program, Trigger};
 use crate::program::step_error::StepError;
+use crate::script::{ScriptError, script_track};
+use crate::spec::Needs;
 use crate::target::{LocatedTarget, NodeTarget, coordinator_topic};
 use crate::{FaultKind, FaultStep, HealStep, NemesisRunner, PartitionKind, Situation, TargetError};
 
@@ -50,7 +54,7 @@ pub enum Target {
     Nodes(BTreeSet<NodeName>),
 }
 
-/// Stands for the target `zone`. No topic has this name.
+/// Stands for the target `zone`, for which [`Target`] has no variant. No topic has this name.
 const ZONE: &str = "@zone";
 
 impl Target {
@@ -252,6 +256,116 @@ impl From<&Step> for step::Step {
     }
 }
 
+/// Converts a schedule to a track. Steps with the same time run in the order of their IDs.
+fn to_track(schedule: &[Step]) -> Program {
+    let mut schedule: Vec<&Step> = schedule.iter().collect();
+    schedule.sort_by_key(|step| (step.at_ms, step.id));
+    Program { steps: schedule.into_iter().map(step::Step::from).collect() }
+}
+
+/// Converts the timed faults and heals of `track` to a schedule. A step without an ID gets its
+/// number.
+pub fn to_schedule(track: Program) -> Vec<Step> {
+    let steps = track.steps.into_iter().zip(1..).filter_map(|(step, number)| {
+        let (at_ms, id) = (millis(step.time()?), step.id.unwrap_or(number));
+        let (id, action) = match step.action {
+            Action::Inject(injection) => (id, StepAction::Inject(injection.into())),
+            Action::FaultStep(fault) => (id, StepAction::FaultStep(fault)),
+            Action::Heal(id) => (id, StepAction::Heal),
+            Action::HealStep(heal) => (id, StepAction::HealStep(heal)),
+            _ => return None,
+        };
+        Some(Step { at_ms, id, action })
+    });
+    steps.collect()
+}
+
+/// The fault configuration of a run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NemesisPlan {
+    /// Faults to rotate through. If empty, none are generated.
+    pub faults: Vec<FaultKind>,
+    /// Faults omitted from `all` because they are unavailable, each with the reason.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub left_out: BTreeMap<FaultKind, String>,
+    /// Targets to choose from. Empty means [`Target::USUAL`].
+    pub targets: Vec<Target>,
+    /// Network partition shapes to choose from. Empty means all that fit the cluster.
+    pub partitions: Vec<PartitionKind>,
+    /// Time between the starts of consecutive faults.
+    pub interval_ms: u64,
+    #[serde(default)]
+    pub rhythm: Rhythm,
+    /// Scripted steps that replace the rotation. See [`crate::parse_script`].
+    pub script: Vec<Step>,
+}
+
+impl NemesisPlan {
+    /// Returns true if the rotation or the script includes `fault`.
+    pub fn uses(&self, fault: FaultKind) -> bool {
+        let in_script = |step: &Step| match &step.action {
+            StepAction::Inject(inject) => inject.fault == fault,
+            StepAction::FaultStep(fault_step) => fault_step.kind() == fault,
+            StepAction::Heal | StepAction::HealStep(_) => false,
+        };
+        self.faults.contains(&fault) || self.script.iter().any(in_script)
+    }
+
+    /// Returns the plan's faults that require a special cluster capability, each with that
+    /// capability.
+    pub fn needs(&self) -> impl Iterator<Item = (FaultKind, Needs)> {
+        let needed = FaultKind::all().filter(|fault| self.uses(*fault));
+        let by_steps = self.script.iter().filter_map(|step| match &step.action {
+            StepAction::FaultStep(fault_step) => Some(fault_step),
+            _ => None,
+        });
+        needed
+            .map(|fault| (fault, fault.spec().needs))
+            .chain(by_steps.flat_map(|step| step.needs().map(|needs| (step.kind(), needs))))
+            .filter(|(_, needs)| *needs != Needs::Nothing)
+    }
+
+    /// Returns the configuration of the generated faults.
+    #[doc(hidden)]
+    pub fn rotation(&self) -> Rotation {
+        Rotation {
+            faults: self.faults.clone(),
+            targets: self.targets.iter().map(NodeTarget::from).collect(),
+            shapes: self.partitions.clone(),
+            interval_ms: self.interval_ms,
+            rhythm: self.rhythm,
+        }
+    }
+
+    /// Returns the script as a track, which is empty if there is none.
+    #[doc(hidden)]
+    pub fn script_track(&self) -> Program {
+        to_track(&self.script)
+    }
+}
+
+/// Returns the plan's script, or generates the time-ordered schedule for a run of `time_limit_ms` on
+/// `nodes` nodes. All generated faults are healed by the time limit.
+pub fn schedule(
+    plan: &NemesisPlan,
+    nodes: usize,
+    time_limit_ms: u64,
+    rng: &mut impl Rng,
+) -> Vec<Step> {
+    if !plan.script.is_empty() {
+        return plan.script.clone();
+    }
+    to_schedule(rotation_track(&plan.rotation(), nodes, time_limit_ms, rng))
+}
+
+/// Parses a script.
+///
+/// # Errors
+/// Reports the first step that is invalid or out of time order.
+pub fn parse_script(text: &str) -> Result<Vec<Step>, ScriptError> {
+    script_track(text).map(to_schedule)
+}
+
 /// The events that trigger the faults of a schedule.
 #[derive(Debug)]
 pub struct Triggers {
@@ -270,7 +384,8 @@ impl NemesisRunner {
     /// Lets logged events start scheduled faults early. With `targets_node`, such a fault targets
     /// the node that logged the event.
     pub fn set_triggers(&mut self, triggers: Triggers, targets_node: bool) {
-        self.triggers = Some((triggers, targets_node));
+        let trigger = Trigger { events: Vec::new(), lead: triggers.lead };
+        self.triggers = Some((triggers.events, trigger, targets_node));
     }
 
     /// Executes `steps`, timed from now, until all are done or `stop_signal` is true. Call
@@ -280,13 +395,12 @@ impl NemesisRunner {
     /// heal is due.
     pub async fn run(&mut self, steps: &[Step], mut stop_signal: watch::Receiver<bool>) {
         let (_, no_events) = broadcast::channel(1);
-        let (events, trigger, targets_node) = match &self.triggers {
-            Some((Triggers { events, lead }, targets_node)) => {
-                (events, Some(Trigger { events: Vec::new(), lead: *lead }), *targets_node)
+        let (events, program) = match &self.triggers {
+            Some((events, trigger, targets_node)) => {
+                (events, with_trigger(to_track(steps), trigger, *targets_node))
             }
-            None => (&no_events, None, false),
+            None => (&no_events, to_track(steps)),
         };
-        let program = Program { steps: timed_track(steps, trigger.as_ref(), targets_node) };
         let stopped = async { drop(stop_signal.wait_for(|stopped| *stopped).await) };
         let interpreter = Interpreter::new(self, &NoWorkload, events, Mode::Schedule, 0);
         drop(interpreter.run(&program, stopped).await);
@@ -326,3 +440,34 @@ pub type Who = crate::Selector;
 
 #[deprecated(note = "use `FaultKind::all`")]
 pub static CATALOG: &[&crate::FaultSpec] = crate::catalog::CATALOG;
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng as _;
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+
+    /// The serialized names must not change, because stored plans use them.
+    #[test]
+    fn scenario_steps_serialize_as_strike_and_undo() {
+        for json in [r#"{"strike":"kill n1"}"#, r#"{"undo":"start n1"}"#] {
+            let action: StepAction = serde_json::from_str(json).unwrap();
+            assert_eq!(serde_json::to_string(&action).unwrap(), json);
+        }
+    }
+
+    #[test]
+    fn generated_track_survives_conversion_to_a_schedule() {
+        let rotation = Rotation {
+            faults: FaultKind::scheduled().collect(),
+            targets: vec![NodeTarget::Zone, NodeTarget::Coordinator(CoordinatorKind::Group)],
+            interval_ms: 1_000,
+            ..Rotation::default()
+        };
+        let track = rotation_track(&rotation, 3, 60_000, &mut ChaCha8Rng::seed_from_u64(1));
+        assert!(track.injections().any(|it| it.target == Some(NodeTarget::Zone)));
+        assert_eq!(to_track(&to_schedule(track.clone())), track);
+        assert_eq!(NodeTarget::USUAL.map(Target::from), Target::USUAL);
+    }
+}

@@ -1,17 +1,18 @@
 //! Parsing of scenario steps that inject or heal faults.
 
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use history::{Effect, Key};
+use history::Key;
 use serde::{Deserialize, Serialize};
 
+use crate::args::{BuildResult, Resolved, SharedArgs, Targets};
 use crate::catalog::FaultKind;
-use crate::fault::Fault;
-use crate::faults::intercept::check_error_is_plausible;
-use crate::faults::intercept_clients::check_error_is_transient;
-use crate::form::{Arguments, StepContext, StepForm};
-use crate::selector::{MIXED_NODES, Names, Selector, endpoints, fault_nodes};
+use crate::form::StepForm;
+use crate::selector::{
+    MIXED_NODES, Names, Selector, check_selectors, endpoints, fault_nodes, list,
+};
 use crate::situation::Situation;
 use crate::spec::{HealedBy, Needs};
 use crate::synonyms::canonical_step;
@@ -26,15 +27,17 @@ pub(crate) fn compact(text: &str) -> String {
     text.replace(" , ", ",").replace(" = ", "=")
 }
 
-/// Finds the fault and the index of its step form. Steps that intercept clients share their verbs
-/// with other faults.
-fn find_form(verb: &str, names_clients: bool, names_side: bool) -> Option<(FaultKind, usize)> {
-    let forms = FaultKind::all().filter_map(|fault| {
-        Some((fault, fault.spec().steps.iter().position(|form| form.verb() == verb)?))
-    });
-    forms.min_by_key(|(fault, form)| {
-        let takes_side = fault.spec().steps[*form].pattern.contains(" SIDE ");
-        (fault.intercepts_clients() != names_clients, takes_side != names_side)
+/// Finds the fault and the form of a tokenized step. Three faults share verbs such as `delay`, so
+/// the following words decide between them.
+fn find_form(step: &[&str]) -> Option<(FaultKind, &'static StepForm)> {
+    let (verb, rest) = step.split_first()?;
+    let preferred = match rest {
+        _ if rest.contains(&"clients") => FaultKind::INTERCEPT_CLIENTS,
+        ["requests" | "responses", ..] => FaultKind::INTERCEPT,
+        _ => FaultKind::IO_ERROR_AT,
+    };
+    [preferred].into_iter().chain(FaultKind::all()).find_map(|fault| {
+        Some((fault, fault.spec().steps.iter().find(|form| form.verb() == *verb)?))
     })
 }
 
@@ -62,53 +65,52 @@ fn parse<T>(
 }
 
 /// A step that injects a fault, such as `throttle L to 30kbit`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct FaultStep {
     fault: FaultKind,
-    /// Index into the fault's step forms.
-    form: usize,
-    args: Arguments,
+    args: SharedArgs,
+    /// The nodes, or the two ends of the links.
+    who: Vec<Vec<Selector>>,
+    /// The partition of `args`, copied because [`Self::key`] is `const`.
+    key: Option<Key>,
+    /// The step as its author spelled it. Later steps refer to it by that spelling.
     text: String,
 }
 
+/// The text determines every other field.
+impl PartialEq for FaultStep {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for FaultStep {}
+
 impl FaultStep {
-    /// Builds the step `verb` from the values of its pattern's placeholders, in their order.
-    ///
-    /// # Panics
-    /// Panics if no fault declares `verb`, which is a constant of the caller.
-    #[doc(hidden)]
-    pub fn new(verb: &'static str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Self {
-        let step = Self::build(verb, who, words);
-        step.unwrap_or_else(|| unreachable!("no fault declares the step `{verb}`"))
+    pub(crate) fn new(
+        fault: FaultKind,
+        args: SharedArgs,
+        who: Vec<Vec<Selector>>,
+        tokens: &[&str],
+    ) -> Self {
+        Self { fault, key: args.key().cloned(), args, who, text: tokens.join(" ") }
     }
 
-    /// Like [`Self::new`], for values from a stored history. Returns `None` unless they form a step
-    /// that the parser accepts.
+    /// Checks that the arguments and selectors fit each other, as those of a parsed step do.
     #[doc(hidden)]
-    pub fn checked(verb: &str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Option<Self> {
-        let text = Self::build(verb, who, words)?.text;
-        Self::try_from(text)
-            .ok()
-            .filter(|it| !it.text.contains(|c: char| c.is_control() || c == '#'))
+    pub fn validated(self) -> Result<Self, String> {
+        self.who().try_for_each(|who| check_selectors(who, self.args.accepts_clients()))?;
+        check_auxiliary(self.fault, &self.who)?;
+        self.args.check(&self.who)?;
+        Ok(self)
     }
 
-    fn build(verb: &str, who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Option<Self> {
-        let names_clients = who.iter().flatten().any(|it| *it == Selector::Clients);
-        let names_side = words.iter().any(|(placeholder, _)| *placeholder == "SIDE");
-        let (fault, form) = find_form(verb, names_clients, names_side)?;
-        let args = Arguments::new(who, words);
-        Some(Self { fault, form, text: fault.spec().steps[form].text(&args), args })
-    }
-
-    /// Replaces each selector with the result of `replace`.
+    /// Returns the step's arguments, if its fault takes this type.
     #[doc(hidden)]
-    #[must_use]
-    pub fn map_selectors(mut self, replace: impl Fn(&Selector) -> Selector) -> Self {
-        for selector in self.args.who.iter_mut().flatten() {
-            *selector = replace(selector);
-        }
-        Self { text: self.fault.spec().steps[self.form].text(&self.args), ..self }
+    pub fn args<T: Any>(&self) -> Option<&T> {
+        let args: &dyn Any = &*self.args;
+        args.downcast_ref()
     }
 
     /// Returns the step that heals this one's fault, if there is one.
@@ -116,9 +118,8 @@ impl FaultStep {
     pub fn heal(&self) -> Option<HealStep> {
         let spec = self.fault.spec();
         let (what, arguments) = if spec.healed_by == HealedBy::Nodes {
-            let nodes = self.args.who.first()?;
-            let names: Vec<String> = nodes.iter().map(Selector::to_string).collect();
-            (HealTarget::Nodes(nodes.clone()), names.join(" , "))
+            let nodes = self.who.first()?;
+            (HealTarget::Nodes(nodes.clone()), list(nodes))
         } else {
             (HealTarget::Label(self.label().to_owned()), self.label().to_owned())
         };
@@ -131,15 +132,10 @@ impl FaultStep {
     /// Describes the invalid argument or the expected syntax.
     pub fn read(step: &[&str]) -> Option<Result<Self, String>> {
         let step = &canonical_step(step);
-        let names_side = matches!(step.get(1), Some(&("requests" | "responses")));
-        let (fault, index) = find_form(step.first()?, step.contains(&"clients"), names_side)?;
-        let form = &fault.spec().steps[index];
-        let args = form.args(step).unwrap_or_else(|| Err(format!("expected `{}`", form.pattern)));
-        Some(args.and_then(|args| {
-            check_auxiliary(fault, &args.who)?;
-            drop((form.read)(&args)?);
-            Ok(Self { fault, form: index, args, text: step.join(" ") })
-        }))
+        let (fault, form) = find_form(step)?;
+        let matches =
+            form.args(step).unwrap_or_else(|| Err(format!("expected `{}`", form.pattern)));
+        Some(matches.and_then(|it| Self::new(fault, (form.read)(&it)?, it.who, step).validated()))
     }
 
     /// Returns the verbs that start a fault step.
@@ -154,13 +150,7 @@ impl FaultStep {
     /// # Errors
     /// Fails if the step could make a correct cluster appear to violate its guarantees.
     pub fn check_for_verdict(&self) -> Result<(), String> {
-        if self.fault.intercepts_clients() {
-            check_error_is_transient(&self.args)
-        } else if self.fault.spec().needs == Needs::Relays {
-            check_error_is_plausible(&self.args)
-        } else {
-            Ok(())
-        }
+        self.args.check_for_verdict()
     }
 
     pub const fn kind(&self) -> FaultKind {
@@ -169,10 +159,8 @@ impl FaultStep {
 
     /// Returns the cluster capabilities that the step requires.
     pub fn needs(&self) -> impl Iterator<Item = Needs> + use<> {
-        let spec = self.fault.spec();
-        // A step with the optional `CALL of FILE` clause also needs file system call interception.
-        let at_a_call = spec.steps[self.form].names_a_call() && !self.args.words.is_empty();
-        [Some(spec.needs), at_a_call.then_some(Needs::FileCalls)].into_iter().flatten()
+        let file_calls = self.args.needs_file_calls().then_some(Needs::FileCalls);
+        [self.fault.spec().needs].into_iter().chain(file_calls)
     }
 
     /// Returns the label by which later steps refer to this one: its text without the verb and any
@@ -187,18 +175,12 @@ impl FaultStep {
 
     /// Returns the selectors of each `NODES` or `ENDS` placeholder, in order.
     pub fn who(&self) -> impl Iterator<Item = &[Selector]> {
-        self.args.who.iter().map(Vec::as_slice)
+        self.who.iter().map(Vec::as_slice)
     }
 
     /// Returns the partition that the step names, if any.
     pub const fn key(&self) -> Option<&Key> {
-        self.args.key.as_ref()
-    }
-
-    /// Returns the name of the broker config that the step sets, if any.
-    pub(crate) fn config_name(&self) -> Option<&str> {
-        let sets_config = self.fault.spec().effects.contains(&Effect::BrokerConfigChange);
-        self.args.named("NAME").filter(|_| sets_config)
+        self.key.as_ref()
     }
 
     /// Builds the fault, resolving its selectors against the current cluster state.
@@ -208,12 +190,10 @@ impl FaultStep {
         seed: u64,
         situation: &Situation,
         names: &Names,
-    ) -> Result<Box<dyn Fault>, String> {
-        let form = &self.fault.spec().steps[self.form];
-        let ends = self.args.who.iter().map(|who| endpoints(who, situation, names));
-        let ends = ends.collect::<Result<_, _>>()?;
-        let make = (form.read)(&self.args)?;
-        make(&StepContext { id, seed, ends, key: self.args.key.clone(), situation })
+    ) -> BuildResult {
+        let ends = self.who().map(|who| endpoints(who, situation, names));
+        let targets = Targets::Ends(ends.collect::<Result<_, _>>()?);
+        self.args.build(&Resolved { id, seed, targets, situation })
     }
 }
 

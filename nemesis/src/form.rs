@@ -4,41 +4,25 @@
 //! or clients) take comma-separated selectors, and `KEY` takes a partition. The fault parses all
 //! other placeholders itself. Brackets mark an optional clause: `fill-disk NODES [but SIZE]`.
 
-use std::collections::BTreeSet;
 use std::fmt;
 
-use cluster::NodeName;
-use cluster::network::{Cut, Endpoint};
 use history::Key;
 
-use crate::fault::Fault;
+use crate::args::SharedArgs;
 use crate::selector::{Selector, ends, fault_nodes, key_of};
-use crate::situation::Situation;
 
 /// The syntax and parser of one fault step.
 pub struct StepForm {
     /// Literals and placeholders, starting with the verb.
     pub pattern: &'static str,
-    /// Parses the fault-specific arguments and returns the fault's constructor.
-    pub(crate) read: fn(&Arguments) -> Result<Constructor, String>,
+    /// Converts the matched words to the fault's typed arguments.
+    pub(crate) read: fn(&Matches) -> Result<SharedArgs, String>,
 }
 
-/// A constructor that builds a fault once its targets are resolved.
-pub(crate) type Constructor =
-    Box<dyn FnOnce(&StepContext<'_>) -> Result<Box<dyn Fault>, String> + Send>;
-
-/// Wraps an infallible constructor in a [`Constructor`].
-#[expect(clippy::unnecessary_wraps, reason = "matches the return type of `StepForm::read`")]
-pub(crate) fn constructor<F: Fault + 'static>(
-    new: impl FnOnce(&StepContext<'_>) -> F + Send + 'static,
-) -> Result<Constructor, String> {
-    Ok(Box::new(move |step| Ok(Box::new(new(step)))))
-}
-
-/// The arguments matched by a pattern's placeholders, in order.
+/// The words matched by a pattern's placeholders, in order. They exist only during parsing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Arguments {
-    /// Arguments for `NODES` and `ENDS`.
+pub(crate) struct Matches {
+    /// Matches for `NODES` and `ENDS`.
     pub(crate) who: Vec<Vec<Selector>>,
     /// Argument for `KEY`.
     pub(crate) key: Option<Key>,
@@ -48,12 +32,10 @@ pub(crate) struct Arguments {
     placeholders: Vec<String>,
 }
 
-impl Arguments {
-    /// Creates arguments from selectors and from pairs of a placeholder and its value.
-    pub(crate) fn new(who: Vec<Vec<Selector>>, words: &[(&str, &str)]) -> Self {
-        let (placeholders, words) =
-            words.iter().map(|(name, word)| ((*name).to_owned(), (*word).to_owned())).unzip();
-        Self { who, key: None, words, placeholders }
+impl Matches {
+    /// Returns the argument for a `KEY` outside an optional clause.
+    pub(crate) fn required_key(&self) -> Result<Key, String> {
+        self.key.clone().ok_or_else(|| "the step names no partition".to_owned())
     }
 
     /// Returns the fault-specific argument for `placeholder`, unless its clause was omitted.
@@ -67,94 +49,22 @@ impl Arguments {
     }
 }
 
-/// A step's resolved targets and the other inputs needed to build its fault.
-pub(crate) struct StepContext<'a> {
-    /// The fault's id.
-    pub(crate) id: u64,
-    /// Seed for the fault's random choices.
-    pub(crate) seed: u64,
-    /// Resolved `NODES` and `ENDS` arguments, in order.
-    pub(crate) ends: Vec<BTreeSet<Endpoint>>,
-    /// The `KEY` argument.
-    pub(crate) key: Option<Key>,
-    pub(crate) situation: &'a Situation,
-}
-
-impl StepContext<'_> {
-    /// Returns the nodes of the first `NODES` or `ENDS` argument.
-    pub(crate) fn nodes(&self) -> BTreeSet<NodeName> {
-        self.nodes_at(0)
-    }
-
-    /// Returns the nodes of the `NODES` or `ENDS` argument at `index`.
-    pub(crate) fn nodes_at(&self, index: usize) -> BTreeSet<NodeName> {
-        let node = |end: &Endpoint| match end {
-            Endpoint::Node(node) => Some(*node),
-            Endpoint::Clients => None,
-        };
-        self.ends.get(index).into_iter().flatten().filter_map(node).collect()
-    }
-
-    /// Returns the links from the first set of endpoints to the second, and the reverse links if
-    /// `both`.
-    pub(crate) fn links(&self, both: bool) -> Result<BTreeSet<Cut>, String> {
-        let mut links = BTreeSet::new();
-        if let [from, to] = self.ends.as_slice() {
-            for a in from {
-                for b in to.iter().filter(|b| *b != a) {
-                    let [there, back] = Cut::both(*a, *b);
-                    links.insert(there);
-                    links.extend(both.then_some(back));
-                }
-            }
-        }
-        if links.is_empty() { Err("the step selects no links".to_owned()) } else { Ok(links) }
-    }
-
-    /// Returns the partition that the step names.
-    pub(crate) fn key(&self) -> Result<&Key, String> {
-        self.key.as_ref().ok_or_else(|| "the step names no partition".to_owned())
-    }
-}
-
 impl StepForm {
     /// Returns the first token of the pattern.
     pub fn verb(&self) -> &'static str {
         self.pattern.split(' ').next().unwrap_or_default()
     }
 
-    /// Returns true if the step can name a file system call to intercept.
-    pub(crate) fn names_a_call(&self) -> bool {
-        self.pattern.contains("CALL of FILE")
-    }
-
-    /// Fills the pattern with `args`, omitting the optional clauses that have none.
-    pub(crate) fn text(&self, args: &Arguments) -> String {
-        let mut who = args.who.iter();
-        let mut fill = |part| match part {
-            "NODES" | "ENDS" => {
-                Some(who.next()?.iter().map(Selector::to_string).collect::<Vec<_>>().join(" , "))
-            }
-            "KEY" => args.key.as_ref().map(Key::to_string),
-            part if is_placeholder(part) => args.named(part).map(str::to_owned),
-            literal => Some(literal.to_owned()),
-        };
-        let clauses = self.pattern.split(['[', ']']).filter_map(|clause| {
-            clause.split_whitespace().map(&mut fill).collect::<Option<Vec<_>>>()
-        });
-        clauses.flatten().collect::<Vec<_>>().join(" ")
-    }
-
     /// Extracts the arguments from `words`. Returns `None` if they do not match the pattern.
     ///
     /// A placeholder consumes all tokens up to the next literal. If another placeholder follows, it
     /// consumes one token, or a whole selector list in the case of `NODES`.
-    pub(crate) fn args(&self, words: &[&str]) -> Option<Result<Arguments, String>> {
+    pub(crate) fn args(&self, words: &[&str]) -> Option<Result<Matches, String>> {
         args(self.pattern, words)
     }
 }
 
-fn args(pattern: &str, words: &[&str]) -> Option<Result<Arguments, String>> {
+fn args(pattern: &str, words: &[&str]) -> Option<Result<Matches, String>> {
     if let Some((before, rest)) = pattern.split_once(" [") {
         let (optional, after) = rest.split_once(']').unwrap_or((rest, ""));
         // Try the optional clause first, or the preceding placeholder would consume its tokens.
@@ -192,8 +102,8 @@ fn names(words: &[&str]) -> usize {
     (1..=words.len()).find(are_all).unwrap_or(1)
 }
 
-fn parse_args(found: &[(&str, &[&str])]) -> Result<Arguments, String> {
-    let mut args = Arguments::default();
+fn parse_args(found: &[(&str, &[&str])]) -> Result<Matches, String> {
+    let mut args = Matches::default();
     for (placeholder, words) in found {
         match *placeholder {
             "NODES" => args.who.push(fault_nodes(words)?),
@@ -222,7 +132,7 @@ impl fmt::Debug for StepForm {
 mod tests {
     use super::*;
 
-    fn args(pattern: &'static str, text: &str) -> Option<Result<Arguments, String>> {
+    fn args(pattern: &'static str, text: &str) -> Option<Result<Matches, String>> {
         let form = StepForm { pattern, read: |_| Err(String::new()) };
         form.args(&text.split(' ').collect::<Vec<_>>())
     }

@@ -6,6 +6,7 @@
 //! | faults that the user implements with commands or HTTP requests | `hooks/` | no |
 //! | the list of all faults | `catalog.rs` | yes |
 //! | fault specifications | `spec.rs` | yes |
+//! | typed arguments of faults, and steps built from them | `args.rs`, `steps.rs` | yes |
 //! | syntax of fault and heal steps | `form.rs`, `fault_step.rs`, `synonyms.rs` | yes |
 //! | node, client and partition selectors in steps | `selector.rs` | yes |
 //! | how a schedule chooses its target nodes | `target.rs` | yes |
@@ -18,6 +19,7 @@
 //! | recording the exits of instances and services | `supervisor.rs` | no |
 //! | released types, and their conversion to programs | `compat.rs` | no |
 
+mod args;
 mod catalog;
 mod compat;
 mod fault;
@@ -46,14 +48,14 @@ pub use catalog::FaultKind;
 #[doc(hidden)]
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use compat::{CATALOG, Conductor, FaultSummary, Strike, Undo, Undone, UndoneBy, Who};
-pub use compat::{Inject, Step, StepAction, Target, Triggers};
+pub use compat::{Inject, NemesisPlan, Step, StepAction, Target, Triggers, parse_script, schedule};
 pub use fault_step::{FaultStep, HealStep, HealTarget, spaced};
 pub use form::StepForm;
-pub use generators::rhythm::{NemesisPlan, Rhythm, schedule};
+pub use generators::rhythm::Rhythm;
 pub use outcome::{Outcome, Status};
 pub use partition::PartitionKind;
 pub use runner::{ActiveFaults, Ending, HealReport, NemesisRunner};
-pub use script::{ScriptError, parse_script};
+pub use script::ScriptError;
 pub use selector::{Known, Names, Selector, key_of, names, nodes};
 pub use situation::{Leadership, Situation};
 pub use spec::{FaultSpec, HealedBy, Needs, Victims};
@@ -64,18 +66,18 @@ pub use target::TargetError;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::catalog::display_name;
+    pub use crate::compat::to_schedule;
     pub use crate::generators::incidents::{
         INCIDENT_FAULTS, INCIDENT_SHAPES, IncidentConfig, incidents,
     };
-    pub use crate::generators::instances::{add_instance_faults, check_auxiliary_targets};
-    pub use crate::generators::timed::{pause_track, timed_track, under_load};
+    pub use crate::generators::instances::{check_auxiliary_targets, with_instance_faults};
+    pub use crate::generators::rhythm::{Rotation, rotation_track};
+    pub use crate::generators::timed::{pause_track, under_load, with_trigger};
     pub use crate::generators::upgrade::upgrade_track;
     pub use crate::hooks::limits::Limits;
     pub use crate::program::condition::{Condition, OffsetKind};
     pub use crate::program::interpreter::{Interpreter, Logged, Mode, StepOutput, Workload};
-    pub use crate::program::parse::{
-        configured_values, numbered_steps, offset_groups, parse_steps, transactional_ids,
-    };
+    pub use crate::program::parse::{numbered_steps, parse_steps};
     pub use crate::program::reference::step_reference;
     pub use crate::program::scope::Scope;
     pub use crate::program::step::{
@@ -87,4 +89,9 @@ pub mod internal {
     pub use crate::reference::{TARGETS, shape_meaning, step_syntax};
     pub use crate::supervisor::supervise;
     pub use crate::target::NodeTarget;
+
+    /// Constructors of fault steps.
+    pub mod steps {
+        pub use crate::steps::*;
+    }
 }

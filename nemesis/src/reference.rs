@@ -54,7 +54,6 @@ pub fn step_syntax(fault: FaultKind) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Target;
     use crate::target::NodeTarget;
 
     #[test]
@@ -62,7 +61,7 @@ mod tests {
         for (text, _) in TARGETS {
             assert_eq!(text.parse::<NodeTarget>().unwrap().to_string(), *text);
         }
-        for (target, (text, _)) in Target::USUAL.iter().zip(TARGETS) {
+        for (target, (text, _)) in NodeTarget::USUAL.iter().zip(TARGETS) {
             assert_eq!(target.to_string(), *text);
         }
     }

@@ -16,15 +16,15 @@ use rand::SeedableRng;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
+use tokio::sync::broadcast::Receiver;
 use tracing::{debug, info, warn};
 
 use crate::catalog::FaultKind;
-use crate::compat::Triggers;
 use crate::fault::{Context, Fault};
 use crate::fault_step::{FaultStep, HealStep, HealTarget};
 use crate::hooks::{Hooked, Hooks};
 use crate::outcome::{Outcome, Status};
-use crate::program::step::Injection;
+use crate::program::step::{Injection, Trigger};
 use crate::progress::progress;
 use crate::selector::Names;
 use crate::situation::Situation;
@@ -38,6 +38,8 @@ const DEFAULT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 const LAST_ID: u64 = 1 << 40;
 /// First ID of the attempts of an upgrade.
 const FIRST_UPGRADE_ID: u64 = 1 << 41;
+
+type LoggedEvents = Receiver<(NodeName, NodeEvent)>;
 
 /// The currently active faults, shared with observers.
 #[derive(Debug, Default)]
@@ -85,10 +87,10 @@ pub enum Ending {
 }
 
 impl Ending {
-    const fn fault(self) -> &'static str {
+    const fn fault(self) -> FaultKind {
         match self {
-            Self::Kill => "kill",
-            Self::Stop => "stop",
+            Self::Kill => FaultKind::KILL,
+            Self::Stop => FaultKind::STOP,
         }
     }
 }
@@ -111,7 +113,7 @@ pub struct NemesisRunner {
     coordinated: BTreeMap<CoordinatorKind, Vec<String>>,
     zones: Vec<Vec<NodeName>>,
     /// The arguments of [`Self::set_triggers`].
-    pub(crate) triggers: Option<(Triggers, bool)>,
+    pub(crate) triggers: Option<(LoggedEvents, Trigger, bool)>,
 }
 
 impl NemesisRunner {
@@ -201,7 +203,7 @@ impl NemesisRunner {
 
     /// Terminates `nodes` at the same time.
     pub async fn end(&mut self, nodes: BTreeSet<NodeName>, by: Ending) {
-        let Ok(fault) = by.fault().parse() else { return };
+        let fault = by.fault();
         let target = Some(NodeTarget::Nodes(nodes));
         let injection = Injection { fault, shape: None, target, prefers_logger: false, seed: 0 };
         self.ended += 1;
@@ -440,11 +442,8 @@ impl NemesisRunner {
         let located = LocatedTarget { target: target.as_ref(), nodes, auxiliary };
         let ids = self.coordinated.get(&CoordinatorKind::Transaction);
         let has_transactions = ids.is_some_and(|ids| !ids.is_empty());
-        let mut sampler = Sampler { id, target: located, shape, situation, has_transactions, rng };
-        let fault = match kind.spec().by_schedule {
-            Some(build) => build(&mut sampler).map_err(|error| error.to_string()),
-            None => Err("this fault cannot be scheduled".to_owned()),
-        };
+        let sampler = Sampler { target: located, shape, situation, has_transactions, rng };
+        let fault = sampler.build(kind.spec(), id);
         let origin = FaultValue {
             target: target.as_ref().map(ToString::to_string),
             partition: shape.as_ref().map(ToString::to_string),

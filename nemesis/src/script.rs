@@ -15,16 +15,16 @@
 //! `9s heal-partition`. Faults that the script does not heal are healed at the end of the run.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use thiserror::Error;
 
 use crate::catalog::FaultKind;
-use crate::compat::{Step, StepAction};
 use crate::fault_step::spaced;
 use crate::outcome::millis;
 use crate::program::condition::duration_of;
 use crate::program::parse::{fault_or_heal, injection};
-use crate::program::step::Action;
+use crate::program::step::{Action, Program, Step};
 
 /// An error from parsing a script.
 #[derive(Debug, Error, PartialEq, Eq)]
@@ -37,11 +37,11 @@ pub struct ScriptError {
     pub reason: String,
 }
 
-/// Parses a script.
+/// Parses a script. A fault's ID is the number of its step.
 ///
 /// # Errors
 /// Reports the first step that is invalid or out of time order.
-pub fn parse_script(text: &str) -> Result<Vec<Step>, ScriptError> {
+pub(crate) fn script_track(text: &str) -> Result<Program, ScriptError> {
     let mut labels = BTreeMap::new();
     let mut steps: Vec<Step> = Vec::new();
     let lines = text.lines().map(|line| line.split('#').next().unwrap_or_default());
@@ -49,18 +49,18 @@ pub fn parse_script(text: &str) -> Result<Vec<Step>, ScriptError> {
     for (index, line) in written.enumerate() {
         let fail = |reason| ScriptError { step: index + 1, text: line.to_owned(), reason };
         let step = parse_step(line, index as u64 + 1, &mut labels).map_err(fail)?;
-        if steps.last().is_some_and(|last| last.at_ms > step.at_ms) {
+        if steps.last().is_some_and(|last| last.time() > step.time()) {
             return Err(fail("its time is earlier than that of the previous step".into()));
         }
         steps.push(step);
     }
-    Ok(steps)
+    Ok(Program { steps })
 }
 
 fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Result<Step, String> {
     let mut words = line.split_whitespace();
     let time = words.next().unwrap_or_default();
-    let at_ms = millis(duration_of(time.trim_end_matches(':'))?);
+    let time = Duration::from_millis(millis(duration_of(time.trim_end_matches(':'))?));
     let verb = words.next().ok_or("a fault or `heal` must follow the time")?;
     let rest: Vec<&str> = words.collect();
     if verb == "heal" {
@@ -70,7 +70,7 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
         let id = labels
             .remove(label)
             .ok_or_else(|| format!("no active fault has the label `{label}`"))?;
-        return Ok(Step { at_ms, id, action: StepAction::Heal });
+        return Ok(Step::at(time, Action::Heal(id)));
     }
     let (what, label) = match rest[..] {
         [ref what @ .., "as", label] => (what, Some(label)),
@@ -79,10 +79,11 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
     let words = spaced(&format!("{verb} {}", what.join(" ")));
     let words: Vec<&str> = words.split_whitespace().collect();
     let action = match (injection(&words, number), fault_or_heal(&words)) {
-        (Ok(injection), _) if !injection.prefers_logger => StepAction::Inject(injection.into()),
+        // `fill-disk n1` is a step, although `--nemesis` accepts its verb as a fault's name.
+        (_, Some(action)) if FaultKind::by_verb(verb).is_some() => action?,
+        (Ok(injection), _) if !injection.prefers_logger => Action::Inject(injection),
         (Ok(_), _) => return Err("`or Logger` is valid only in scenarios".into()),
-        (_, Some(Ok(Action::FaultStep(step)))) => StepAction::FaultStep(step),
-        (_, Some(Ok(Action::HealStep(step)))) => StepAction::HealStep(step),
+        (_, Some(Ok(action))) => action,
         // If the verb also names a fault, the error of that form is more helpful, unless the step
         // names links.
         (_, Some(Err(reason))) if verb.parse::<FaultKind>().is_err() || words.contains(&"from") => {
@@ -95,13 +96,14 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
     {
         return Err(format!("the label `{label}` belongs to a fault that is not healed yet"));
     }
-    Ok(Step { at_ms, id: number, action })
+    let step = Step::at(time, action);
+    Ok(Step { id: step.fault().map(|_| number), ..step })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::PartitionKind;
+    use crate::{PartitionKind, StepAction, parse_script};
 
     #[test]
     fn script_parses_times_and_resolves_labels() {
@@ -125,7 +127,7 @@ mod tests {
     fn script_accepts_scenario_steps() {
         let steps = parse_script(
             "1s kill leader of t-0, n2 as k; 2s cut n1 from clients; 3s reconnect n1 from clients\n\
-             4s slow n1 to 30kbit; 5s hurry n1; 6s heal k",
+             4s slow n1 to 30kbit; 5s hurry n1; 6s heal k; 7s fill-disk n1",
         );
         let actual = steps.unwrap().into_iter().map(|step| match step.action {
             StepAction::FaultStep(fault_step) => format!("inject: {fault_step}"),
@@ -141,6 +143,7 @@ mod tests {
                 "inject: throttle n1 to 30kbit",
                 "heal: unthrottle n1",
                 "Heal",
+                "inject: fill-disk n1",
             ]
         );
         let invalid = parse_script("1s cut n1").unwrap_err().to_string();

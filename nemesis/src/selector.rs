@@ -12,6 +12,7 @@ use crate::situation::Situation;
 /// The checkers decide for a whole fault whether it concerns the cluster.
 pub(crate) const MIXED_NODES: &str =
     "one fault cannot affect both the cluster and an instance or service; use two";
+const NO_NODES: &str = "expected one or more nodes";
 
 /// A reference to a set of nodes, or to the clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -197,10 +198,21 @@ pub fn nodes(words: &[&str]) -> Result<Vec<Selector>, String> {
 /// Like [`nodes`], but accepts instances and services.
 pub(crate) fn fault_nodes(words: &[&str]) -> Result<Vec<Selector>, String> {
     let ends = ends(words)?;
-    if ends.contains(&Selector::Clients) {
+    check_selectors(&ends, false)?;
+    Ok(ends)
+}
+
+/// Checks that there is a selector, and that none is `clients` unless that is accepted.
+pub(crate) fn check_selectors(who: &[Selector], accepts_clients: bool) -> Result<(), String> {
+    if !accepts_clients && who.contains(&Selector::Clients) {
         return Err("`clients` is valid only in steps that block or impair links".into());
     }
-    Ok(ends)
+    if who.is_empty() { Err(NO_NODES.into()) } else { Ok(()) }
+}
+
+/// Formats selectors as the tokens of a step.
+pub(crate) fn list(who: &[Selector]) -> String {
+    who.iter().map(Selector::to_string).collect::<Vec<_>>().join(" , ")
 }
 
 /// Parses comma-separated selectors, which may include `clients`.
@@ -223,7 +235,7 @@ fn who(words: &[&str]) -> Result<Selector, String> {
                 "expected a node such as n1 or a name that starts with a capital letter, got `{node}`"
             )
         })?,
-        [] => return Err("expected one or more nodes".into()),
+        [] => return Err(NO_NODES.into()),
         other => return Err(format!("`{}` is not a node selector", other.join(" "))),
     })
 }

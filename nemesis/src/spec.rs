@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use cluster::NodeName;
 use history::Effect;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use serde::{Deserialize, Serialize};
 
-use crate::fault::Fault;
+use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::form::StepForm;
 use crate::partition::PartitionKind;
 use crate::situation::Situation;
@@ -84,7 +85,7 @@ pub struct FaultSpec {
     pub healed_by: HealedBy,
     /// The steps that inject the fault.
     pub steps: &'static [StepForm],
-    /// Constructor used by schedules. `None` if the fault needs an explicit step, because a random
+    /// Sampler used by schedules. `None` if the fault needs an explicit step, because a random
     /// schedule cannot know which guarantees still apply after it.
     pub(crate) by_schedule: Option<BySchedule>,
     pub(crate) heal_fallback: HealFallback,
@@ -106,13 +107,13 @@ impl FaultSpec {
     }
 }
 
-/// A constructor that builds a scheduled fault when it is due.
-pub(crate) type BySchedule = fn(&mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError>;
+/// A function that chooses the targets and arguments of a scheduled fault when it is due.
+pub(crate) type BySchedule = fn(&mut Sampler<'_>) -> SampleResult;
+
+pub(crate) type SampleResult = Result<(Targets, SharedArgs), TargetError>;
 
 /// Inputs for building a scheduled fault. The same `rng` state yields the same fault.
 pub(crate) struct Sampler<'a> {
-    /// The fault's id.
-    pub(crate) id: u64,
     pub(crate) target: LocatedTarget<'a>,
     /// The network partition shape.
     pub(crate) shape: Option<PartitionKind>,
@@ -125,5 +126,17 @@ impl Sampler<'_> {
     /// Resolves the target, which defaults to one random broker.
     pub(crate) fn nodes(&mut self) -> Result<BTreeSet<NodeName>, TargetError> {
         self.target.resolve(self.situation, self.rng)
+    }
+
+    /// Applies arguments that involve no random choice to the target's nodes.
+    pub(crate) fn on_nodes(&mut self, args: impl FaultArgs) -> SampleResult {
+        Ok((Targets::nodes([self.nodes()?]), shared(args)))
+    }
+
+    /// Samples a fault of this kind, and builds it as fault `id`.
+    pub(crate) fn build(mut self, spec: &FaultSpec, id: u64) -> BuildResult {
+        let sample = spec.by_schedule.ok_or("this fault cannot be scheduled")?;
+        let (targets, args) = sample(&mut self).map_err(|error| error.to_string())?;
+        args.build(&Resolved { id, seed: self.rng.random(), targets, situation: self.situation })
     }
 }

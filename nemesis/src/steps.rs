@@ -11,14 +11,13 @@ use cluster::{DiskFault, Release};
 
 use crate::args::{SharedArgs, shared};
 use crate::catalog::FaultKind;
-use crate::fault_step::FaultStep;
+use crate::fault_step::{FaultStep, spaced};
 use crate::faults::bad_disk::DiskArgs;
 use crate::faults::clock::ClockArgs;
 pub use crate::faults::impair::ImpairArgs;
 pub use crate::faults::intercept::InterceptArgs;
 pub use crate::faults::intercept_clients::InterceptClientsArgs;
 use crate::faults::kill::KillArgs;
-use crate::faults::log_dir_error::LogDirArgs;
 pub use crate::faults::partition::PartitionArgs;
 use crate::faults::pause::PauseArgs;
 use crate::faults::power_off::PowerOffArgs;
@@ -42,7 +41,6 @@ pub enum NodeFault {
     FillDisk,
     FailDisk,
     SlowDisk,
-    FailLogDir,
     BeginUpgrade,
     BeginDowngrade,
 }
@@ -55,7 +53,7 @@ impl NodeFault {
     /// Returns the step that injects the fault on `nodes`.
     pub fn on(self, nodes: Vec<Selector>) -> FaultStep {
         let (kind, verb, args) = self.parts();
-        FaultStep::new(kind, args, &format!("{verb} {}", list(&nodes)), vec![nodes])
+        step(kind, args, &format!("{verb} {}", list(&nodes)), vec![nodes])
     }
 
     fn parts(self) -> (FaultKind, &'static str, SharedArgs) {
@@ -75,7 +73,6 @@ impl NodeFault {
             Self::FillDisk => (K::DISK_FULL, "fill-disk", disk(DiskFault::Full(0))),
             Self::FailDisk => (K::DISK_ERROR, "fail-disk", disk(DiskFault::Failing)),
             Self::SlowDisk => (K::SLOW_DISK, "slow-disk", disk(DiskFault::Slow)),
-            Self::FailLogDir => (K::LOG_DIR_ERROR, "fail-log-dir", shared(LogDirArgs::default())),
             Self::BeginUpgrade => {
                 (K::UPGRADE, "begin-upgrade", restart(false, Some(Release::Target)))
             }
@@ -87,29 +84,29 @@ impl NodeFault {
 }
 
 pub(crate) fn finalize_upgrade() -> FaultStep {
-    FaultStep::new(FaultKind::FINALIZE_UPGRADE, shared(Finalize), "finalize-upgrade", Vec::new())
+    step(FaultKind::FINALIZE_UPGRADE, shared(Finalize), "finalize-upgrade", Vec::new())
 }
 
 pub fn throttle(nodes: Vec<Selector>, kbit_per_s: u32) -> FaultStep {
     let text = format!("throttle {} to {kbit_per_s}kbit", list(&nodes));
-    FaultStep::new(FaultKind::SLOW, shared(SlowArgs { kbit_per_s }), &text, vec![nodes])
+    step(FaultKind::SLOW, shared(SlowArgs { kbit_per_s }), &text, vec![nodes])
 }
 
 pub fn set_clock(nodes: Vec<Selector>, offset_ms: i64) -> FaultStep {
     let text = format!("set-clock {} by {offset_ms:+}ms", list(&nodes));
-    FaultStep::new(FaultKind::CLOCK, shared(ClockArgs { offset_ms }), &text, vec![nodes])
+    step(FaultKind::CLOCK, shared(ClockArgs { offset_ms }), &text, vec![nodes])
 }
 
 pub fn partition(from: Vec<Selector>, to: Vec<Selector>, args: PartitionArgs) -> FaultStep {
     let verb = if args.is_one_way { "partition-one-way" } else { "partition" };
     let text = format!("{verb} {} from {} {}", list(&from), list(&to), clause("on", args.listener));
-    FaultStep::new(FaultKind::PARTITION, shared(args), &text, vec![from, to])
+    step(FaultKind::PARTITION, shared(args), &text, vec![from, to])
 }
 
 pub fn impair(from: Vec<Selector>, to: Vec<Selector>, args: ImpairArgs) -> FaultStep {
     let verb = if args.is_one_way { "impair-one-way" } else { "impair" };
     let text = format!("{verb} {} from {} by {}", list(&from), list(&to), args.impairment);
-    FaultStep::new(FaultKind::IMPAIR, shared(args), &text, vec![from, to])
+    step(FaultKind::IMPAIR, shared(args), &text, vec![from, to])
 }
 
 /// Returns the step that intercepts messages between nodes.
@@ -124,7 +121,7 @@ pub fn intercept(from: Vec<Selector>, to: Vec<Selector>, args: InterceptArgs) ->
     let (clauses, first) = (clauses.join(" "), clause("first", limit));
     let text =
         format!("{verb} {side} {message} from {} to {} {clauses} {first}", list(&from), list(&to));
-    FaultStep::new(FaultKind::INTERCEPT, shared(args), &text, vec![from, to])
+    step(FaultKind::INTERCEPT, shared(args), &text, vec![from, to])
 }
 
 /// Returns the step that intercepts messages between the clients and `brokers`.
@@ -135,7 +132,11 @@ pub fn intercept_clients(brokers: Vec<Selector>, args: InterceptClientsArgs) -> 
     let ((verb, how), side) = (action_words(action), side_word(side));
     let clauses = [how, after(skip), clause("first", limit)].join(" ");
     let text = format!("{verb} {side} {api} from {} to {} {clauses}", list(&from), list(&to));
-    FaultStep::new(FaultKind::INTERCEPT_CLIENTS, shared(args), &text, vec![from, to])
+    step(FaultKind::INTERCEPT_CLIENTS, shared(args), &text, vec![from, to])
+}
+
+fn step(kind: FaultKind, args: SharedArgs, text: &str, who: Vec<Vec<Selector>>) -> FaultStep {
+    FaultStep::new(kind, args, who, &spaced(text).split_whitespace().collect::<Vec<_>>())
 }
 
 /// Returns the verb of `action`, and the clause with its argument.
@@ -199,7 +200,6 @@ mod tests {
             F::FillDisk,
             F::FailDisk,
             F::SlowDisk,
-            F::FailLogDir,
             F::BeginUpgrade,
             F::BeginDowngrade,
         ];

@@ -42,6 +42,18 @@ pub enum NodeTarget {
 }
 
 impl NodeTarget {
+    /// The targets that a rotation chooses from when the user names none.
+    pub(crate) const USUAL: [Self; 8] = [
+        Self::One,
+        Self::Minority,
+        Self::Majority,
+        Self::All,
+        Self::Random,
+        Self::Leader(None),
+        Self::Followers(None),
+        Self::Controller,
+    ];
+
     /// Returns true if the target names instances or services.
     pub fn is_auxiliary(&self) -> bool {
         matches!(self, Self::Nodes(nodes) if nodes.iter().any(|node| node.is_auxiliary()))

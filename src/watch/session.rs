@@ -9,6 +9,7 @@ use cluster::deadline::timeout;
 use cluster::{Cluster, external};
 use history::internal::ObserverEvent;
 use history::{Key, Record, Retention, RetentionValue, SystemValue};
+use nemesis::internal::Program;
 use rig::internal::plan::Plan;
 use rig::internal::plan::guarantee::promise;
 use rig::internal::plan::run_config::{retention, run_config};
@@ -93,7 +94,8 @@ impl Session<'_> {
         let reason = "a watch does not check offset commits";
         system.unobserved.insert("offset-commit".to_owned(), reason.to_owned());
         note(ObserverEvent::System(system));
-        let config = run_config(plan);
+        let no_steps = Program::default();
+        let config = run_config(plan, &no_steps);
         note(ObserverEvent::RunConfig(config.clone()));
         if let Some(promise) = promise(plan, cluster) {
             note(ObserverEvent::Promise(promise));
@@ -102,7 +104,7 @@ impl Session<'_> {
         let servers = plan.cluster.existing.iter().map(|existing| existing.bootstrap.clone());
         let servers = servers.chain([cluster.bootstrap()]).collect::<Vec<_>>().join(",");
         let clients = QueueClients::new(plan.queue.clone(), &servers, monitor.clone())?;
-        let verifier = start_verifying(plan, &clients);
+        let verifier = start_verifying(plan, &no_steps, &clients);
         let mut retention = config.retention;
         let workloads = ClientSet::new(with_queue(&[]));
         self.run_workload(monitor, &clients, &workloads, &mut retention, stop).await?;

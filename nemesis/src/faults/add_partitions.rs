@@ -16,10 +16,11 @@ use rand::seq::IteratorRandom as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::fault::{Context, Fault};
-use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::form::{Matches, StepForm};
 use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
 use crate::target::TargetError;
 
 const MAX_COUNT: u16 = 1_000;
@@ -44,20 +45,37 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     heal_fallback: HealFallback::Nothing,
 };
 
-fn read(args: &Arguments) -> Result<Constructor, String> {
+#[derive(Debug)]
+struct AddPartitionsArgs {
+    topic: String,
+    count: u16,
+}
+
+impl FaultArgs for AddPartitionsArgs {
+    fn build(&self, _: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(AddPartitions {
+            topic: self.topic.clone(),
+            count: self.count,
+            placement: Placement::Automatic,
+            timeout: TIMEOUT,
+        }))
+    }
+}
+
+fn read(args: &Matches) -> Result<SharedArgs, String> {
     let count = args.word(0).parse().ok().filter(|count| (1..=MAX_COUNT).contains(count));
     let count = count.ok_or_else(|| format!("expected 1 to {MAX_COUNT} partitions"))?;
     let topic = args.word(1).to_owned();
     if topic.is_empty() || topic.contains(' ') {
         return Err("expected one topic".into());
     }
-    constructor(move |_| AddPartitions::new(topic, count))
+    Ok(shared(AddPartitionsArgs { topic, count }))
 }
 
-fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
+fn sample(sampler: &mut Sampler<'_>) -> SampleResult {
     let partitions = sampler.situation.keys.keys().filter_map(Key::split);
     let (topic, _) = partitions.choose(sampler.rng).ok_or(TargetError::NoKeys)?;
-    Ok(Box::new(AddPartitions::new(topic.to_owned(), 1)))
+    Ok((Targets::CLUSTER, shared(AddPartitionsArgs { topic: topic.to_owned(), count: 1 })))
 }
 
 struct AddPartitions {
@@ -68,10 +86,6 @@ struct AddPartitions {
 }
 
 impl AddPartitions {
-    const fn new(topic: String, count: u16) -> Self {
-        Self { topic, count, placement: Placement::Automatic, timeout: TIMEOUT }
-    }
-
     /// Adds the partitions, and returns their leaders.
     async fn add(&self, cluster: &Cluster) -> Result<Value, String> {
         let added =

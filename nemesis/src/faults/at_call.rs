@@ -19,8 +19,9 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use super::restart_nodes::restart_nodes;
+use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
 use crate::fault::Fault;
-use crate::form::{Arguments, Constructor, constructor};
+use crate::form::Matches;
 use crate::outcome::{Outcome, TargetResults, millis};
 
 /// Time allowed for a running node to make a randomly chosen call.
@@ -90,27 +91,58 @@ pub(super) fn named(call: &str, file: &str) -> Result<CallPattern, String> {
 }
 
 /// Parses a step's `SIDE CALL of FILE` arguments, such as `before rename of *checkpoint`.
-pub(super) fn named_side(args: &Arguments) -> Result<(Side, CallPattern), String> {
+pub(super) fn named_side(args: &Matches) -> Result<(Side, CallPattern), String> {
     Ok((args.word(0).parse()?, named(args.word(1), args.word(2))?))
 }
 
 /// Parses a step's `waiting LIMIT` clause: the time allowed for the node to make the call.
-pub(super) fn call_timeout(args: &Arguments) -> Result<Duration, String> {
+pub(super) fn call_timeout(args: &Matches) -> Result<Duration, String> {
     args.named("LIMIT").map_or(Ok(NAMED_CALL_TIMEOUT), |text| {
         humantime::parse_duration(text)
             .map_err(|_| format!("expected a duration such as 5s, got `{text}`"))
     })
 }
 
+#[derive(Clone, Debug)]
+pub(super) enum AtCallArgs {
+    /// The action applies to the first matching call within the timeout.
+    Named { call: CallPattern, action: CallAction, timeout: Duration },
+    /// Each node's call is sampled from those that it has made before, and its action by this
+    /// function.
+    Sampled(fn(&mut ChaCha8Rng) -> CallAction),
+}
+
+impl AtCallArgs {
+    /// Completes the arguments of a step with its optional timeout.
+    pub(super) fn read(
+        args: &Matches,
+        call: CallPattern,
+        action: CallAction,
+    ) -> Result<SharedArgs, String> {
+        Ok(shared(Self::Named { call, action, timeout: call_timeout(args)? }))
+    }
+
+    const fn named_timeout(&self) -> Option<Duration> {
+        if let Self::Named { timeout, .. } = self { Some(*timeout) } else { None }
+    }
+}
+
+impl FaultArgs for AtCallArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(AtCalls {
+            nodes: resolved.nodes(),
+            args: self.clone(),
+            rng: ChaCha8Rng::seed_from_u64(resolved.seed),
+            injected: BTreeSet::new(),
+            all_done: None,
+        }))
+    }
+}
+
 /// A fault that intercepts one file system call on each target node.
-pub(super) struct AtCalls {
+struct AtCalls {
     nodes: BTreeSet<NodeName>,
-    /// The call and action given by a step. If `None`, the call is sampled from those the node has
-    /// made before, and `sample_action` picks the action.
-    named: Option<(CallPattern, CallAction)>,
-    /// Time allowed for the named call.
-    timeout: Duration,
-    sample_action: fn(&mut ChaCha8Rng) -> CallAction,
+    args: AtCallArgs,
     rng: ChaCha8Rng,
     injected: BTreeSet<NodeName>,
     /// Time by which all delayed calls have been released.
@@ -118,48 +150,27 @@ pub(super) struct AtCalls {
 }
 
 impl AtCalls {
-    /// Targets `nodes` at the `named` call, or else at a call sampled using `seed`.
-    pub(super) fn new(
-        nodes: BTreeSet<NodeName>,
-        named: Option<(CallPattern, CallAction)>,
-        sample_action: fn(&mut ChaCha8Rng) -> CallAction,
-        seed: u64,
-    ) -> Self {
-        let rng = ChaCha8Rng::seed_from_u64(seed);
-        let (timeout, injected) = (NAMED_CALL_TIMEOUT, BTreeSet::new());
-        Self { nodes, named, timeout, sample_action, rng, injected, all_done: None }
-    }
-
-    /// Returns the constructor for a step that names its call.
-    pub(super) fn of_step(
-        args: &Arguments,
-        named: (CallPattern, CallAction),
-        sample_action: fn(&mut ChaCha8Rng) -> CallAction,
-    ) -> Result<Constructor, String> {
-        let timeout = call_timeout(args)?;
-        constructor(move |step| Self {
-            timeout,
-            ..Self::new(step.nodes(), Some(named), sample_action, step.seed)
-        })
-    }
-
     fn choose(
         &mut self,
         cluster: &Cluster,
         node: NodeName,
     ) -> Result<(AwaitedCalls, CallAction), BackendError> {
-        if let Some((call, action)) = &self.named {
-            return Ok((AwaitedCalls::Like(call.clone()), *action));
+        match &self.args {
+            AtCallArgs::Named { call, action, .. } => {
+                Ok((AwaitedCalls::Like(call.clone()), *action))
+            }
+            AtCallArgs::Sampled(sample_action) => {
+                let action = sample_action(&mut self.rng);
+                Ok((choose(cluster, node, &mut self.rng)?, action))
+            }
         }
-        let action = (self.sample_action)(&mut self.rng);
-        Ok((choose(cluster, node, &mut self.rng)?, action))
     }
 
     /// Randomly decides whether a killed node crashes again during startup, and after how many
     /// calls. This reaches calls made only in crash recovery. Most of those come early, so small
     /// counts are favored.
     fn sample_second_crash(&mut self) -> Option<AwaitedCalls> {
-        let is_chosen = self.named.is_none() && self.rng.random_ratio(1, 3);
+        let is_chosen = matches!(self.args, AtCallArgs::Sampled(_)) && self.rng.random_ratio(1, 3);
         let most = MAX_STARTUP_CALLS >> self.rng.random_range(0..=MAX_STARTUP_CALLS.ilog2());
         is_chosen.then(|| AwaitedCalls::After(self.rng.random_range(0..u64::from(most))))
     }
@@ -180,8 +191,8 @@ impl Fault for AtCalls {
                 Err(error) => drop(results.problems.insert(node.to_string(), error.to_string())),
             }
         }
-        let named = self.named.is_some();
-        let timeout = named.then_some(self.timeout);
+        let timeout = self.args.named_timeout();
+        let named = timeout.is_some();
         let injections = actions.iter().map(|(node, action, second)| {
             inject_and_verify(cluster, *node, action, second.as_ref(), timeout)
         });
@@ -191,7 +202,7 @@ impl Fault for AtCalls {
             self.injected.insert(*node);
             results.add(node, seen);
         }
-        if let Some((_, CallAction::BeginDelay(delay))) = self.named {
+        if let AtCallArgs::Named { action: CallAction::BeginDelay(delay), .. } = self.args {
             self.all_done = Some(Instant::now() + delay);
         }
         // If the call was sampled, a failed injection is indeterminate rather than skipped, because

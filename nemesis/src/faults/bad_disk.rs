@@ -8,20 +8,24 @@ use cluster::{Cluster, DiskFault, NodeName};
 use history::internal::fault::FaultTargets;
 use serde_json::json;
 
+use crate::args::{BuildResult, FaultArgs, Resolved};
 use crate::fault::Fault;
 use crate::outcome::{Outcome, TargetResults};
+
+#[derive(Debug)]
+pub(crate) struct DiskArgs(pub(crate) DiskFault);
+
+impl FaultArgs for DiskArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(BadDisk { nodes: resolved.nodes(), fault: self.0, injected: BTreeSet::new() }))
+    }
+}
 
 /// Applies a disk fault to `nodes`.
 pub(crate) struct BadDisk {
     nodes: BTreeSet<NodeName>,
     fault: DiskFault,
     injected: BTreeSet<NodeName>,
-}
-
-impl BadDisk {
-    pub(crate) fn new(nodes: BTreeSet<NodeName>, fault: DiskFault) -> Self {
-        Self { nodes, fault, injected: BTreeSet::new() }
-    }
 }
 
 #[async_trait]

@@ -14,11 +14,11 @@ use rand::RngExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
-use crate::target::TargetError;
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
 
 /// Time allowed for a jump to become visible. Nodes reread their offset file once a second.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(4);
@@ -37,25 +37,38 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "set-clock NODES by OFFSET",
-        read: |args| {
-            let offset = offset_ms(args.word(0))?;
-            constructor(move |step| Clock::new(step.nodes(), offset))
-        },
+        read: |args| Ok(shared(ClockArgs { offset_ms: offset_ms(args.word(0))? })),
     }],
     by_schedule: Some(sample),
     heal_fallback: HealFallback::Retry,
 };
+
+#[derive(Debug)]
+pub(crate) struct ClockArgs {
+    pub(crate) offset_ms: i64,
+}
+
+impl FaultArgs for ClockArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(Clock {
+            nodes: resolved.nodes(),
+            offset_ms: self.offset_ms,
+            injected: BTreeSet::new(),
+            before: BTreeMap::new(),
+        }))
+    }
+}
 
 /// Range of scheduled clock offsets. The minimum is measurable at one-second resolution. The
 /// maximum fits in the recovery timeout, because a backward jump delays wall-clock timers by the
 /// same amount.
 const OFFSET_MS: RangeInclusive<i64> = 3_000..=20_000;
 
-fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
+fn sample(sampler: &mut Sampler<'_>) -> SampleResult {
     let nodes = sampler.nodes()?;
     let ahead_ms = sampler.rng.random_range(OFFSET_MS);
     let offset_ms = if sampler.rng.random() { ahead_ms } else { -ahead_ms };
-    Ok(Box::new(Clock::new(nodes, offset_ms)))
+    Ok((Targets::nodes([nodes]), shared(ClockArgs { offset_ms })))
 }
 
 /// Parses a signed offset such as `+20s` or `-1m`.
@@ -81,10 +94,6 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    pub(crate) fn new(nodes: BTreeSet<NodeName>, offset_ms: i64) -> Self {
-        Self { nodes, offset_ms, injected: BTreeSet::new(), before: BTreeMap::new() }
-    }
-
     async fn skew(&mut self, cluster: &Cluster, node: NodeName) -> Result<Value, String> {
         let before = cluster.clock_ahead_ms(node).await.map_err(|error| error.to_string())?;
         self.before.insert(node, before);

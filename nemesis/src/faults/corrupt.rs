@@ -10,6 +10,7 @@ use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::json;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
 use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
@@ -31,14 +32,32 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
                 "empty-segment" => Damage::EmptySegment,
                 how => Damage::Corruption(corruption(how)?),
             };
-            Ok(Box::new(move |step| {
-                Ok(Box::new(Corrupt::new(step.nodes(), step.key()?.clone(), damage)))
-            }))
+            Ok(shared(CorruptArgs { key: args.required_key()?, damage }))
         },
     }],
     by_schedule: None,
     heal_fallback: HealFallback::Nothing,
 };
+
+#[derive(Debug)]
+struct CorruptArgs {
+    key: Key,
+    damage: Damage,
+}
+
+impl FaultArgs for CorruptArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(Corrupt {
+            nodes: resolved.nodes(),
+            key: self.key.clone(),
+            damage: self.damage,
+        }))
+    }
+
+    fn key(&self) -> Option<&Key> {
+        Some(&self.key)
+    }
+}
 
 fn corruption(how: &str) -> Result<Corruption, String> {
     let (how, number) = how.split_once(' ').unwrap_or((how, ""));
@@ -58,12 +77,6 @@ pub(crate) struct Corrupt {
     nodes: BTreeSet<NodeName>,
     key: Key,
     damage: Damage,
-}
-
-impl Corrupt {
-    pub(crate) fn new(nodes: BTreeSet<NodeName>, key: Key, damage: Damage) -> Self {
-        Self { nodes, key, damage }
-    }
 }
 
 #[async_trait]

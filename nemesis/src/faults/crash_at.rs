@@ -5,7 +5,7 @@ use history::Effect;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::at_call::{AtCalls, CallAction, named_side};
+use super::at_call::{AtCallArgs, CallAction, named_side};
 use crate::form::StepForm;
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -31,13 +31,10 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
                     "`during` is valid only in `power-off NODES during sync of FILE`".to_owned()
                 );
             }
-            AtCalls::of_step(args, (call, CallAction::Kill(side)), sample_action)
+            AtCallArgs::read(args, call, CallAction::Kill(side))
         },
     }],
-    by_schedule: Some(|schedule| {
-        let nodes = schedule.nodes()?;
-        Ok(Box::new(AtCalls::new(nodes, None, sample_action, schedule.rng.random())))
-    }),
+    by_schedule: Some(|sampler| sampler.on_nodes(AtCallArgs::Sampled(sample_action))),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
 

@@ -3,8 +3,9 @@
 use cluster::DiskFault;
 use history::Effect;
 
-use super::bad_disk::BadDisk;
-use crate::form::{StepForm, constructor};
+use super::bad_disk::DiskArgs;
+use crate::args::shared;
+use crate::form::StepForm;
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
@@ -18,8 +19,8 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "fail-disk NODES",
-        read: |_| constructor(|step| BadDisk::new(step.nodes(), DiskFault::Failing)),
+        read: |_| Ok(shared(DiskArgs(DiskFault::Failing))),
     }],
-    by_schedule: Some(|sampler| Ok(Box::new(BadDisk::new(sampler.nodes()?, DiskFault::Failing)))),
+    by_schedule: Some(|sampler| sampler.on_nodes(DiskArgs(DiskFault::Failing))),
     heal_fallback: HealFallback::Retry,
 };

@@ -3,8 +3,9 @@
 use cluster::DiskFault;
 use history::Effect;
 
-use super::bad_disk::BadDisk;
-use crate::form::{StepForm, constructor};
+use super::bad_disk::DiskArgs;
+use crate::args::shared;
+use crate::form::StepForm;
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
@@ -20,10 +21,10 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
         pattern: "fill-disk NODES [but SIZE]",
         read: |args| {
             let spare_kib = args.words.first().map_or(Ok(0), |size| kib(size))?;
-            constructor(move |step| BadDisk::new(step.nodes(), DiskFault::Full(spare_kib)))
+            Ok(shared(DiskArgs(DiskFault::Full(spare_kib))))
         },
     }],
-    by_schedule: Some(|sampler| Ok(Box::new(BadDisk::new(sampler.nodes()?, DiskFault::Full(0))))),
+    by_schedule: Some(|sampler| sampler.on_nodes(DiskArgs(DiskFault::Full(0)))),
     heal_fallback: HealFallback::Retry,
 };
 

@@ -18,8 +18,9 @@ use history::internal::fault::{Evidence, FaultTargets};
 use serde_json::{Value, json};
 
 use super::restart_nodes::start_if_down;
+use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
 use crate::fault::Fault;
-use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::form::{Matches, StepForm};
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -83,7 +84,7 @@ pub(crate) static THROW: FaultSpec = FaultSpec {
 
 const MAX_DELAY: Duration = Duration::from_secs(600);
 
-fn delay(args: &Arguments) -> Result<Duration, String> {
+fn delay(args: &Matches) -> Result<Duration, String> {
     let text = args.named("TIME").unwrap_or_default();
     let delay = humantime::parse_duration(text).ok();
     delay
@@ -91,7 +92,7 @@ fn delay(args: &Arguments) -> Result<Duration, String> {
         .ok_or_else(|| format!("expected a duration from 1ms to 10m, got `{text}`"))
 }
 
-fn read(action: FailpointAction, args: &Arguments) -> Result<Constructor, String> {
+fn read(action: FailpointAction, args: &Matches) -> Result<SharedArgs, String> {
     let count = |placeholder, min| {
         let parse = |text: &str| {
             let count = text.parse().ok().filter(|count| *count >= min);
@@ -109,12 +110,18 @@ fn read(action: FailpointAction, args: &Arguments) -> Result<Constructor, String
         skip: count("N", 0)?.unwrap_or(0),
         limit: if ends_process(action) { Some(1) } else { count("COUNT", 1)? },
     };
-    constructor(|step| AtMethod {
-        id: step.id,
-        failpoint,
-        nodes: step.nodes(),
-        injected: BTreeSet::new(),
-    })
+    Ok(shared(failpoint))
+}
+
+impl FaultArgs for Failpoint {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(AtMethod {
+            id: resolved.id,
+            failpoint: self.clone(),
+            nodes: resolved.nodes(),
+            injected: BTreeSet::new(),
+        }))
+    }
 }
 
 const fn ends_process(action: FailpointAction) -> bool {

@@ -11,11 +11,11 @@ use history::internal::fault::FaultTargets;
 use rand::RngExt as _;
 use serde_json::json;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{Arguments, Constructor, StepForm};
+use crate::form::{Matches, StepForm};
 use crate::outcome::{Outcome, Status, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
-use crate::target::TargetError;
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "impair",
@@ -27,19 +27,38 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Target,
     healed_by: HealedBy::Words("repair"),
     steps: &[
-        StepForm { pattern: "impair ENDS from ENDS by HOW", read: |args| impairs(true, args) },
-        StepForm {
-            pattern: "impair-one-way ENDS from ENDS by HOW",
-            read: |args| impairs(false, args),
-        },
+        StepForm { pattern: "impair ENDS from ENDS by HOW", read: |args| read(false, args) },
+        StepForm { pattern: "impair-one-way ENDS from ENDS by HOW", read: |args| read(true, args) },
     ],
     by_schedule: Some(sample),
     heal_fallback: HealFallback::Nothing,
 };
 
+#[derive(Clone, Copy, Debug)]
+pub struct ImpairArgs {
+    /// Whether the links from the second set of ends back to the first stay intact.
+    pub is_one_way: bool,
+    pub impairment: Impairment,
+}
+
+impl FaultArgs for ImpairArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(Impair {
+            id: resolved.id,
+            links: resolved.links(self.is_one_way)?,
+            impairment: self.impairment,
+            seed: resolved.seed,
+        }))
+    }
+
+    fn accepts_clients(&self) -> bool {
+        true
+    }
+}
+
 /// Picks one or two random impairments for all links between the targets and other nodes or
 /// clients.
-fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
+fn sample(sampler: &mut Sampler<'_>) -> SampleResult {
     let victims = sampler.nodes()?;
     let (peers, rng) = (sampler.target.peers(sampler.situation), &mut *sampler.rng);
     let mut ends: Vec<Endpoint> = peers.into_iter().map(Endpoint::Node).collect();
@@ -63,15 +82,12 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
             _ => impairment.corrupt = f64::from(rng.random_range(2..10)) / 100.0,
         }
     }
-    Ok(Box::new(Impair::new(sampler.id, links, impairment, rng.random())))
+    Ok((Targets::Links(links), shared(ImpairArgs { is_one_way: false, impairment })))
 }
 
-fn impairs(both: bool, args: &Arguments) -> Result<Constructor, String> {
+fn read(is_one_way: bool, args: &Matches) -> Result<SharedArgs, String> {
     let impairment: Impairment = args.word(0).replace(" = ", "=").parse()?;
-    Ok(Box::new(move |step| {
-        let links = step.links(both)?;
-        Ok(Box::new(Impair::new(step.id, links, impairment, step.seed)))
-    }))
+    Ok(shared(ImpairArgs { is_one_way, impairment }))
 }
 
 /// A fault that impairs `links`. The impairment is registered under the fault's id, by which the
@@ -81,12 +97,6 @@ pub(crate) struct Impair {
     links: BTreeSet<Cut>,
     impairment: Impairment,
     seed: u64,
-}
-
-impl Impair {
-    pub(crate) fn new(id: u64, links: BTreeSet<Cut>, impairment: Impairment, seed: u64) -> Self {
-        Self { id, links, impairment, seed }
-    }
 }
 
 #[async_trait]

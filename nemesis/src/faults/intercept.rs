@@ -4,18 +4,21 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::Cluster;
-use cluster::relay::{ClientAction, ErrorCode, Message, ProxyRule, Side};
+use cluster::relay::{ClientAction, Message, ProxyRule, Side};
 use history::Effect;
 use history::internal::fault::{Evidence, FaultTargets};
 use rand::RngExt as _;
 use serde_json::json;
 
-use super::intercept_clients::{check_error_among, list, other_api};
+use super::intercept_clients::{
+    check_action, check_error_among, other_api, rejection, side, side_and_api,
+};
+use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::form::{Matches, StepForm};
 use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
-use crate::target::TargetError;
+use crate::selector::Selector;
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept",
@@ -30,40 +33,61 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     steps: &[
         StepForm {
             pattern: "hold SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
-            read: |args| intercepts(ClientAction::Hold, args),
+            read: |args| read(ClientAction::Hold, args),
         },
         StepForm {
             pattern: "drop SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
-            read: |args| intercepts(ClientAction::Drop, args),
+            read: |args| read(ClientAction::Drop, args),
         },
         StepForm {
             pattern: "reject MESSAGE from NODES to NODES [after N] with ERROR [first COUNT]",
-            read: |args| {
-                let (side, message, error) = rejection(args)?;
-                rule(ClientAction::Reject(error), side, message, args)
-            },
+            read: |args| read(rejection(args)?, args),
         },
         StepForm {
             pattern: "observe SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
-            read: |args| intercepts(ClientAction::Observe, args),
+            read: |args| read(ClientAction::Observe, args),
         },
         StepForm {
             pattern: "delay SIDE MESSAGE from NODES to NODES by TIME [after N] [first COUNT]",
-            read: |args| intercepts(super::intercept_clients::delay(args)?, args),
+            read: |args| read(super::intercept_clients::delay(args)?, args),
         },
         StepForm {
             pattern: "detach SIDE MESSAGE from NODES to NODES [after N] [first COUNT]",
-            read: |args| match side(args.word(0))? {
-                Side::Requests => intercepts(ClientAction::Detach, args),
-                Side::Answers => {
-                    Err("only requests can be detached; use `drop` for responses".into())
-                }
-            },
+            read: |args| read(ClientAction::Detach, args),
         },
     ],
     by_schedule: Some(sample),
     heal_fallback: HealFallback::Nothing,
 };
+
+#[derive(Clone, Copy, Debug)]
+pub struct InterceptArgs {
+    pub action: ClientAction,
+    pub side: Side,
+    pub message: Message,
+    /// Number of initial matches to let through.
+    pub skip: u64,
+    /// Maximum number of messages to intercept.
+    pub limit: Option<u64>,
+}
+
+impl FaultArgs for InterceptArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        let ends = [resolved.nodes_at(0), resolved.nodes_at(1)];
+        let mut rule = ProxyRule::between_nodes(self.action, self.side, self.message, ends);
+        (rule.skip, rule.limit) = (self.skip, self.limit);
+        Ok(Box::new(Intercept { id: resolved.id, rule }))
+    }
+
+    fn check(&self, _: &[Vec<Selector>]) -> Result<(), String> {
+        check_action(self.action, self.side, &self.message, Message::rejectable())
+    }
+
+    fn check_for_verdict(&self) -> Result<(), String> {
+        let ClientAction::Reject(error) = self.action else { return Ok(()) };
+        check_error_among(error, self.message.plausible_errors(self.side))
+    }
+}
 
 /// The APIs between nodes that [`Message::all`] lacks.
 const OTHER_APIS: [&str; 11] = [
@@ -82,7 +106,7 @@ const OTHER_APIS: [&str; 11] = [
 const TRANSACTION_APIS: [&str; 3] = ["WriteTxnMarkers", "WriteTxnMarkers", "AddPartitionsToTxn"];
 
 /// Holds the requests or responses of one random message type, to or from the targets.
-fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
+fn sample(sampler: &mut Sampler<'_>) -> SampleResult {
     let victims = sampler.nodes()?;
     let (situation, rng) = (sampler.situation, &mut *sampler.rng);
     let messages: Vec<Message> = Message::all().collect();
@@ -91,61 +115,23 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     let everyone = situation.nodes.keys().copied().collect();
     let (from, to) = if rng.random_bool(0.5) { (victims, everyone) } else { (everyone, victims) };
     let message = other_api(sampler, &OTHER_APIS, &TRANSACTION_APIS).unwrap_or(message);
-    let rule = ProxyRule::between_nodes(ClientAction::Hold, side, message, [from, to]);
-    Ok(Box::new(Intercept { id: sampler.id, rule }))
+    let hold = InterceptArgs { action: ClientAction::Hold, side, message, skip: 0, limit: None };
+    Ok((Targets::nodes([from, to]), shared(hold)))
 }
 
-/// Parses the arguments of `hold` and `drop`: side, message type and an optional number of messages
-/// to let through first.
-fn intercepts(action: ClientAction, args: &Arguments) -> Result<Constructor, String> {
-    rule(action, side(args.word(0))?, args.word(1).parse()?, args)
-}
-
-fn side(word: &str) -> Result<Side, String> {
-    match word {
-        "requests" => Ok(Side::Requests),
-        "responses" => Ok(Side::Answers),
-        other => Err(format!("expected `requests` or `responses`, got `{other}`")),
-    }
-}
-
-/// Parses the arguments of `reject`, whose side is optional.
-fn rejection(args: &Arguments) -> Result<(Side, Message, ErrorCode), String> {
-    let (word, message) = args.word(0).split_once(' ').unwrap_or(("requests", args.word(0)));
-    let message = message.parse()?;
-    if Message::rejectable().all(|it| it != message) {
-        return Err(format!("only these APIs can be rejected: {}", list(Message::rejectable())));
-    }
-    Ok((side(word)?, message, args.named("ERROR").unwrap_or_default().parse()?))
-}
-
-/// Fails if the step injects an error that a correct node would not return.
-pub(crate) fn check_error_is_plausible(args: &Arguments) -> Result<(), String> {
-    if args.named("ERROR").is_none() {
-        return Ok(());
-    }
-    let (side, message, error) = rejection(args)?;
-    check_error_among(error, message.plausible_errors(side))
-}
-
-fn rule(
-    action: ClientAction,
-    side: Side,
-    message: Message,
-    args: &Arguments,
-) -> Result<Constructor, String> {
+fn read(action: ClientAction, args: &Matches) -> Result<SharedArgs, String> {
+    let message = args.named("MESSAGE").unwrap_or_default();
+    let (side, message) = match args.named("SIDE") {
+        Some(word) => (side(word)?, message.parse()?),
+        None => side_and_api(message)?,
+    };
     let count = |placeholder| {
         let parse =
             |text: &str| text.parse().map_err(|_| format!("`{text}` is not a number of messages"));
         args.named(placeholder).map(parse).transpose()
     };
-    let (spared, limit) = (count("N")?.unwrap_or(0), count("COUNT")?);
-    constructor(move |step| {
-        let ends = [step.nodes_at(0), step.nodes_at(1)];
-        let mut rule = ProxyRule::between_nodes(action, side, message, ends);
-        (rule.skip, rule.limit) = (spared, limit);
-        Intercept { id: step.id, rule }
-    })
+    let (skip, limit) = (count("N")?.unwrap_or(0), count("COUNT")?);
+    Ok(shared(InterceptArgs { action, side, message, skip, limit }))
 }
 
 /// Installs `rule` in the proxies between nodes.

@@ -1,6 +1,6 @@
 //! Holds, delays, drops or rejects selected messages between clients and brokers.
 
-use std::collections::BTreeSet;
+use std::num::NonZeroU64;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +14,12 @@ use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};
 
+use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::form::{Matches, StepForm};
 use crate::outcome::{Outcome, TargetResults};
 use crate::selector::Selector;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
-use crate::target::TargetError;
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "intercept-clients",
@@ -34,35 +34,74 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     steps: &[
         StepForm {
             pattern: "hold MESSAGES from ENDS to ENDS [after N] [first COUNT]",
-            read: |args| step(parse(ClientAction::Hold, args)?),
+            read: |args| read(ClientAction::Hold, args),
         },
         StepForm {
             pattern: "detach MESSAGES from ENDS to ENDS [after N] [first COUNT]",
-            read: |args| step(parse(ClientAction::Detach, args)?),
+            read: |args| read(ClientAction::Detach, args),
         },
         StepForm {
             pattern: "drop MESSAGES from ENDS to ENDS [after N] [first COUNT]",
-            read: |args| step(parse(ClientAction::Drop, args)?),
+            read: |args| read(ClientAction::Drop, args),
         },
         StepForm {
             pattern: "delay MESSAGES from ENDS to ENDS by TIME [after N] [first COUNT]",
-            read: |args| step(parse(delay(args)?, args)?),
+            read: |args| read(delay(args)?, args),
         },
         StepForm {
             pattern: "reject MESSAGES from ENDS to ENDS with ERROR [after N] [first COUNT]",
-            read: |args| {
-                let error = args.named("ERROR").unwrap_or_default().parse()?;
-                step(parse(ClientAction::Reject(error), args)?)
-            },
+            read: |args| read(rejection(args)?, args),
         },
         StepForm {
             pattern: "observe MESSAGES from ENDS to ENDS [after N] [first COUNT]",
-            read: |args| step(parse(ClientAction::Observe, args)?),
+            read: |args| read(ClientAction::Observe, args),
         },
     ],
     by_schedule: Some(sample),
     heal_fallback: HealFallback::Nothing,
 };
+
+#[derive(Clone, Copy, Debug)]
+pub struct InterceptClientsArgs {
+    pub action: ClientAction,
+    pub side: Side,
+    pub api: ClientApi,
+    /// Number of initial matches to let through.
+    pub skip: u64,
+    /// Maximum number of messages to intercept.
+    pub limit: Option<NonZeroU64>,
+}
+
+impl FaultArgs for InterceptClientsArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        let Self { action, side, api, skip, limit } = *self;
+        let brokers = &resolved.nodes_at(0) | &resolved.nodes_at(1);
+        let rule = ClientRule { action, side, api, brokers, skip, limit };
+        Ok(Box::new(InterceptClients { id: resolved.id, rule }))
+    }
+
+    fn check(&self, who: &[Vec<Selector>]) -> Result<(), String> {
+        match (self.side, who) {
+            (Side::Requests, [clients, brokers]) | (Side::Answers, [brokers, clients])
+                if *clients == [Selector::Clients] && !brokers.contains(&Selector::Clients) =>
+            {
+                check_action(self.action, self.side, &self.api, ClientApi::rejectable())
+            }
+            _ => Err("expected `requests API from clients to NODES` or `responses API from \
+                      NODES to clients`"
+                .into()),
+        }
+    }
+
+    fn check_for_verdict(&self) -> Result<(), String> {
+        let ClientAction::Reject(error) = self.action else { return Ok(()) };
+        check_error_among(error, self.api.transient_errors(self.side))
+    }
+
+    fn accepts_clients(&self) -> bool {
+        true
+    }
+}
 
 /// Produce is listed twice because its retries can violate the most guarantees.
 const RANDOM_APIS: [ClientApi; 4] =
@@ -96,7 +135,7 @@ const COORDINATOR_APIS: [&str; 7] = [
     "EndTxn",
 ];
 
-fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
+fn sample(sampler: &mut Sampler<'_>) -> SampleResult {
     let brokers = sampler.nodes()?;
     let rng = &mut *sampler.rng;
     let api = RANDOM_APIS[rng.random_range(0..RANDOM_APIS.len())];
@@ -111,11 +150,11 @@ fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
     };
     // With a limit, retries succeed and overtake the held messages.
     let limit = rng.random_range(1..=5_u64).try_into().ok().filter(|_| rng.random_bool(0.5));
-    let mut rule = ClientRule { action, side, api, brokers, skip: 0, limit };
+    let mut rule = InterceptClientsArgs { action, side, api, skip: 0, limit };
     if let Some(api) = other_api(sampler, &OTHER_APIS, &TRANSACTION_APIS) {
         rule = with_api(rule, api);
     }
-    Ok(Box::new(InterceptClients { id: sampler.id, rule }))
+    Ok((Targets::nodes([brokers]), shared(rule)))
 }
 
 /// Sometimes picks an API to replace one that carries most of the traffic. Call it after all other
@@ -137,7 +176,7 @@ pub(super) fn other_api<T: FromStr>(
 }
 
 /// Applies `rule` to `api`, as far as a correct cluster must tolerate that.
-fn with_api(mut rule: ClientRule, api: ClientApi) -> ClientRule {
+fn with_api(mut rule: InterceptClientsArgs, api: ClientApi) -> InterceptClientsArgs {
     let is_any_of = |names: &[&str]| names.contains(&api.to_string().as_str());
     // An admin request that arrives after its retry would undo later ones.
     if is_any_of(&["any"]) {
@@ -157,64 +196,64 @@ fn with_api(mut rule: ClientRule, api: ClientApi) -> ClientRule {
         }
         action => action,
     };
-    ClientRule { api, ..rule }
+    InterceptClientsArgs { api, ..rule }
 }
 
-/// Parses a step's arguments into a rule without brokers, which are resolved when the step runs.
-fn parse(action: ClientAction, args: &Arguments) -> Result<ClientRule, String> {
-    let messages = args.word(0);
-    let (side, api) = match messages.split_once(' ') {
-        None => (Side::Requests, messages),
-        Some(("requests", api)) => (Side::Requests, api),
-        Some(("responses", api)) => (Side::Answers, api),
-        Some((other, _)) => {
-            return Err(format!("expected `requests` or `responses`, got `{other}`"));
-        }
-    };
-    match (side, args.who.as_slice()) {
-        (Side::Requests, [clients, brokers]) | (Side::Answers, [brokers, clients])
-            if *clients == [Selector::Clients] && !brokers.contains(&Selector::Clients) => {}
-        _ => {
-            return Err("expected `requests API from clients to NODES` or `responses API from \
-                        NODES to clients`"
-                .into());
-        }
-    }
-    let api = api.parse()?;
-    if matches!(action, ClientAction::Reject(_)) && ClientApi::rejectable().all(|it| it != api) {
-        return Err(format!("only these APIs can be rejected: {}", list(ClientApi::rejectable())));
-    }
-    if action == ClientAction::Detach && side == Side::Answers {
-        return Err("only requests can be detached; use `drop` for responses".into());
-    }
+fn read(action: ClientAction, args: &Matches) -> Result<SharedArgs, String> {
+    let (side, api) = side_and_api(args.word(0))?;
     let skip = args.named("N").map_or(Ok(0), str::parse);
     let skip = skip.map_err(|_| "`after` takes a number of messages")?;
     let limit = args.named("COUNT").map(str::parse).transpose();
     let limit = limit.map_err(|_| "`first` takes a positive number and must end the step")?;
-    Ok(ClientRule { action, side, api, brokers: BTreeSet::new(), skip, limit })
+    Ok(shared(InterceptClientsArgs { action, side, api, skip, limit }))
 }
 
 /// Parses the argument `TIME` of a `delay` step.
-pub(super) fn delay(args: &Arguments) -> Result<ClientAction, String> {
+pub(super) fn delay(args: &Matches) -> Result<ClientAction, String> {
     let time = args.named("TIME").unwrap_or_default();
     let parsed = humantime::parse_duration(time).map(ClientAction::Delay);
     parsed.map_err(|_| format!("expected a duration such as 300ms, got `{time}`"))
 }
 
-fn step(mut rule: ClientRule) -> Result<Constructor, String> {
-    constructor(move |step| {
-        rule.brokers = &step.nodes_at(0) | &step.nodes_at(1);
-        InterceptClients { id: step.id, rule }
-    })
+/// Parses the argument `ERROR` of a `reject` step.
+pub(super) fn rejection(args: &Matches) -> Result<ClientAction, String> {
+    args.named("ERROR").unwrap_or_default().parse().map(ClientAction::Reject)
 }
 
-/// Fails if the step injects an error that a correct broker would not return.
-pub(crate) fn check_error_is_transient(args: &Arguments) -> Result<(), String> {
-    let Some(error) = args.named("ERROR").map(str::parse).transpose()? else { return Ok(()) };
-    let ClientRule { api, side, .. } = parse(ClientAction::Reject(error), args)?;
-    check_error_among(error, api.transient_errors(side))
+pub(super) fn side(word: &str) -> Result<Side, String> {
+    match word {
+        "requests" => Ok(Side::Requests),
+        "responses" => Ok(Side::Answers),
+        other => Err(format!("expected `requests` or `responses`, got `{other}`")),
+    }
 }
 
+/// Parses `[requests|responses] API`.
+pub(super) fn side_and_api<T: FromStr<Err = String>>(text: &str) -> Result<(Side, T), String> {
+    let (word, api) = text.split_once(' ').unwrap_or(("requests", text));
+    Ok((side(word)?, api.parse()?))
+}
+
+/// Checks that a proxy can apply `action` to this side of `api`.
+pub(super) fn check_action<T: PartialEq + ToString>(
+    action: ClientAction,
+    side: Side,
+    api: &T,
+    rejectable: impl Iterator<Item = T>,
+) -> Result<(), String> {
+    let rejectable: Vec<T> = rejectable.collect();
+    match action {
+        ClientAction::Reject(_) if !rejectable.contains(api) => {
+            Err(format!("only these APIs can be rejected: {}", list(rejectable)))
+        }
+        ClientAction::Detach if side == Side::Answers => {
+            Err("only requests can be detached; use `drop` for responses".into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Fails if a step injects an error that a correct node would not return.
 pub(super) fn check_error_among(error: ErrorCode, transient: Vec<ErrorCode>) -> Result<(), String> {
     if transient.contains(&error) {
         return Ok(());
@@ -226,7 +265,7 @@ pub(super) fn check_error_among(error: ErrorCode, transient: Vec<ErrorCode>) -> 
     ))
 }
 
-pub(super) fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
@@ -277,11 +316,11 @@ mod tests {
 
     #[test]
     fn random_rule_never_lets_a_retry_overtake_a_transactional_or_admin_request() {
-        let (api, side, brokers) = (ClientApi::PRODUCE, Side::Requests, BTreeSet::new());
+        let (api, side) = (ClientApi::PRODUCE, Side::Requests);
         let detach =
-            ClientRule { action: ClientAction::Detach, side, api, brokers, skip: 0, limit: None };
+            InterceptClientsArgs { action: ClientAction::Detach, side, api, skip: 0, limit: None };
         for name in OTHER_APIS.iter().chain(&TRANSACTION_APIS).chain(&COORDINATOR_APIS) {
-            let rule = with_api(detach.clone(), name.parse().unwrap());
+            let rule = with_api(detach, name.parse().unwrap());
             let is_unsafe = *name == "any" || TRANSACTION_APIS.contains(name);
             assert_eq!(rule.action == ClientAction::Hold, is_unsafe, "{name}");
             assert_eq!(rule.side == Side::Answers, *name == "any");

@@ -7,8 +7,9 @@ use history::Effect;
 use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
-use super::at_call::{AtCalls, CallAction, named};
-use crate::form::{Arguments, Constructor, StepForm};
+use super::at_call::{AtCallArgs, CallAction, named};
+use crate::args::SharedArgs;
+use crate::form::{Matches, StepForm};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
@@ -26,7 +27,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
             read: |args| {
                 let call = named(args.word(0), args.word(1))?;
                 let error = args.word(2).parse()?;
-                AtCalls::of_step(args, (call, CallAction::Fail(error)), sample_action)
+                AtCallArgs::read(args, call, CallAction::Fail(error))
             },
         },
         StepForm {
@@ -38,10 +39,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
             read: |args| delays(args, CallAction::BeginDelay),
         },
     ],
-    by_schedule: Some(|schedule| {
-        let nodes = schedule.nodes()?;
-        Ok(Box::new(AtCalls::new(nodes, None, sample_action, schedule.rng.random())))
-    }),
+    by_schedule: Some(|sampler| sampler.on_nodes(AtCallArgs::Sampled(sample_action))),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
@@ -51,9 +49,8 @@ const DELAY_MS: std::ops::RangeInclusive<u64> = 100..=4_000;
 const MAX_DELAY: Duration = Duration::from_secs(60);
 
 /// Parses the arguments of `delay` and `begin-delay`.
-fn delays(args: &Arguments, action: fn(Duration) -> CallAction) -> Result<Constructor, String> {
-    let named = (named(args.word(0), args.word(1))?, action(delay(args.word(2))?));
-    AtCalls::of_step(args, named, sample_action)
+fn delays(args: &Matches, action: fn(Duration) -> CallAction) -> Result<SharedArgs, String> {
+    AtCallArgs::read(args, named(args.word(0), args.word(1))?, action(delay(args.word(2))?))
 }
 
 fn delay(text: &str) -> Result<Duration, String> {

@@ -11,8 +11,9 @@ use history::internal::fault::{Evidence, FaultTargets};
 use serde_json::json;
 
 use super::restart_nodes::restart_nodes;
+use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -24,23 +25,23 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
-    steps: &[StepForm {
-        pattern: "kill NODES",
-        read: |_| constructor(|step| Kill::new(step.nodes())),
-    }],
-    by_schedule: Some(|sampler| Ok(Box::new(Kill::new(sampler.nodes()?)))),
+    steps: &[StepForm { pattern: "kill NODES", read: |_| Ok(shared(KillArgs)) }],
+    by_schedule: Some(|sampler| sampler.on_nodes(KillArgs)),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
+
+#[derive(Debug)]
+pub(crate) struct KillArgs;
+
+impl FaultArgs for KillArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(Kill { nodes: resolved.nodes(), injected: BTreeSet::new() }))
+    }
+}
 
 pub(crate) struct Kill {
     nodes: BTreeSet<NodeName>,
     injected: BTreeSet<NodeName>,
-}
-
-impl Kill {
-    pub(crate) fn new(nodes: BTreeSet<NodeName>) -> Self {
-        Self { nodes, injected: BTreeSet::new() }
-    }
 }
 
 #[async_trait]

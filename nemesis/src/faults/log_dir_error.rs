@@ -10,8 +10,9 @@ use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
 use rand::RngExt as _;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::{Context, Fault};
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -29,29 +30,44 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "fail-log-dir NODES [of KEY]",
-        read: |_| constructor(|step| LogDirError::new(step.nodes(), step.key.clone(), 0)),
+        read: |args| Ok(shared(LogDirArgs { partition: args.key.clone(), choice: 0 })),
     }],
     by_schedule: Some(|sampler| {
         let mut nodes = sampler.nodes()?;
         nodes.retain(|node| sampler.situation.brokers().contains(node));
-        Ok(Box::new(LogDirError::new(nodes, None, sampler.rng.random::<u8>().into())))
+        let choice = sampler.rng.random::<u8>().into();
+        Ok((Targets::nodes([nodes]), shared(LogDirArgs { partition: None, choice })))
     }),
     heal_fallback: HealFallback::Retry,
 };
 
-struct LogDirError {
-    nodes: BTreeSet<NodeName>,
+#[derive(Clone, Debug)]
+struct LogDirArgs {
     /// The partition whose directory fails. Without one, `choice` selects the directory.
     partition: Option<Key>,
     choice: usize,
-    timeout: Duration,
-    injected: BTreeSet<NodeName>,
 }
 
-impl LogDirError {
-    const fn new(nodes: BTreeSet<NodeName>, partition: Option<Key>, choice: usize) -> Self {
-        Self { nodes, partition, choice, timeout: DEFAULT_TIMEOUT, injected: BTreeSet::new() }
+impl FaultArgs for LogDirArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(LogDirError {
+            nodes: resolved.nodes(),
+            args: self.clone(),
+            timeout: DEFAULT_TIMEOUT,
+            injected: BTreeSet::new(),
+        }))
     }
+
+    fn key(&self) -> Option<&Key> {
+        self.partition.as_ref()
+    }
+}
+
+struct LogDirError {
+    nodes: BTreeSet<NodeName>,
+    args: LogDirArgs,
+    timeout: Duration,
+    injected: BTreeSet<NodeName>,
 }
 
 #[async_trait]
@@ -67,7 +83,7 @@ impl Fault for LogDirError {
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         for node in &self.nodes {
-            match cluster.fail_log_dir(*node, self.partition.as_ref(), self.choice) {
+            match cluster.fail_log_dir(*node, self.args.key(), self.args.choice) {
                 Ok(_) => drop(self.injected.insert(*node)),
                 Err(error) => drop(results.problems.insert(node.to_string(), error.to_string())),
             }

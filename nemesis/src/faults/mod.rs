@@ -5,7 +5,7 @@
 
 pub(crate) mod add_partitions;
 mod at_call;
-mod bad_disk;
+pub(crate) mod bad_disk;
 pub(crate) mod clock;
 pub(crate) mod corrupt;
 pub(crate) mod crash_at;

@@ -10,13 +10,13 @@ use history::Effect;
 use history::internal::fault::FaultTargets;
 use serde_json::json;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{Arguments, Constructor, StepForm};
+use crate::form::{Matches, StepForm};
 use crate::outcome::{Outcome, Status, TargetResults};
 use crate::partition::PartitionKind;
 use crate::selector::Selector;
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Sampler, Victims};
-use crate::target::TargetError;
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "partition",
@@ -30,43 +30,64 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     steps: &[
         StepForm {
             pattern: "partition ENDS from ENDS [on LISTENER]",
-            read: |args| cuts(true, args),
+            read: |args| read(false, args),
         },
         StepForm {
             pattern: "partition-one-way ENDS from ENDS [on LISTENER]",
-            read: |args| cuts(false, args),
+            read: |args| read(true, args),
         },
     ],
     by_schedule: Some(sample),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
-fn sample(sampler: &mut Sampler<'_>) -> Result<Box<dyn Fault>, TargetError> {
-    // Schedules and scripts always set a shape, so the default is only a fallback.
-    let shape = sampler.shape.unwrap_or(PartitionKind::IsolateOne);
-    let cuts = shape.links(sampler.situation, sampler.target, sampler.rng)?;
-    Ok(Box::new(Partition::new(sampler.id, cuts)))
+#[derive(Clone, Copy, Debug)]
+pub struct PartitionArgs {
+    /// Whether the links from the second set of ends back to the first stay intact.
+    pub is_one_way: bool,
+    /// `None` blocks all traffic.
+    pub listener: Option<Plane>,
 }
 
-/// Parses `partition` and `partition-one-way`, which may be restricted to one listener.
-fn cuts(both: bool, args: &Arguments) -> Result<Constructor, String> {
-    let plane = args.words.first().map(|listener| plane(listener, args)).transpose()?;
-    Ok(Box::new(move |step| {
-        let mut cuts = step.links(both)?;
-        if let Some(plane) = plane {
-            cuts = plane.among(&cuts, &step.situation.nodes);
+impl FaultArgs for PartitionArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        let mut cuts = resolved.links(self.is_one_way)?;
+        if let Some(plane) = self.listener {
+            cuts = plane.among(&cuts, &resolved.situation.nodes);
             if cuts.is_empty() {
                 return Err(format!("these links carry no traffic for the {plane} listener"));
             }
         }
-        Ok(Box::new(Partition::new(step.id, cuts)))
-    }))
+        Ok(Box::new(Partition { id: resolved.id, cuts }))
+    }
+
+    fn check(&self, who: &[Vec<Selector>]) -> Result<(), String> {
+        let is_outside = |who: &Selector| *who == Selector::Clients || who.auxiliary().is_some();
+        if self.listener.is_some() && who.iter().flatten().any(is_outside) {
+            return Err("`on LISTENER` does not apply to clients, instances or services".into());
+        }
+        Ok(())
+    }
+
+    fn accepts_clients(&self) -> bool {
+        true
+    }
 }
 
-fn plane(listener: &str, args: &Arguments) -> Result<Plane, String> {
-    if args.who.iter().flatten().any(|who| *who == Selector::Clients || who.auxiliary().is_some()) {
-        return Err("`on LISTENER` does not apply to clients, instances or services".into());
-    }
+fn sample(sampler: &mut Sampler<'_>) -> SampleResult {
+    // Schedules and scripts always set a shape, so the default is only a fallback.
+    let shape = sampler.shape.unwrap_or(PartitionKind::IsolateOne);
+    let cuts = shape.links(sampler.situation, sampler.target, sampler.rng)?;
+    Ok((Targets::Links(cuts), shared(PartitionArgs { is_one_way: false, listener: None })))
+}
+
+/// Parses `partition` and `partition-one-way`, which may be restricted to one listener.
+fn read(is_one_way: bool, args: &Matches) -> Result<SharedArgs, String> {
+    let listener = args.named("LISTENER").map(plane).transpose()?;
+    Ok(shared(PartitionArgs { is_one_way, listener }))
+}
+
+fn plane(listener: &str) -> Result<Plane, String> {
     let plane = Plane::ALL.into_iter().find(|plane| plane.to_string() == listener);
     plane.ok_or_else(|| format!("expected `on brokers` or `on controllers`, got `on {listener}`"))
 }
@@ -75,12 +96,6 @@ fn plane(listener: &str, args: &Arguments) -> Result<Plane, String> {
 pub(crate) struct Partition {
     id: u64,
     cuts: BTreeSet<Cut>,
-}
-
-impl Partition {
-    pub(crate) fn new(id: u64, cuts: BTreeSet<Cut>) -> Self {
-        Self { id, cuts }
-    }
 }
 
 #[async_trait]

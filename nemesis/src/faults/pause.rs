@@ -10,8 +10,9 @@ use history::Effect;
 use history::internal::fault::FaultTargets;
 use serde_json::json;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -23,24 +24,24 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
-    steps: &[StepForm {
-        pattern: "pause NODES",
-        read: |_| constructor(|step| Pause::new(step.nodes())),
-    }],
-    by_schedule: Some(|sampler| Ok(Box::new(Pause::new(sampler.nodes()?)))),
+    steps: &[StepForm { pattern: "pause NODES", read: |_| Ok(shared(PauseArgs)) }],
+    by_schedule: Some(|sampler| sampler.on_nodes(PauseArgs)),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
+
+#[derive(Debug)]
+pub(crate) struct PauseArgs;
+
+impl FaultArgs for PauseArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(Pause { nodes: resolved.nodes(), injected: BTreeSet::new() }))
+    }
+}
 
 /// Freezes the processes of `nodes`.
 pub(crate) struct Pause {
     nodes: BTreeSet<NodeName>,
     injected: BTreeSet<NodeName>,
-}
-
-impl Pause {
-    pub(crate) fn new(nodes: BTreeSet<NodeName>) -> Self {
-        Self { nodes, injected: BTreeSet::new() }
-    }
 }
 
 #[async_trait]

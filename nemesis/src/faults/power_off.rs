@@ -17,8 +17,9 @@ use super::at_call::{
     CallAction, call_timeout, choose, crashed, inject_at_named, inject_at_sampled, named_side,
 };
 use super::restart_nodes::restart_nodes;
+use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -38,29 +39,31 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
         pattern: "power-off NODES [SIDE CALL of FILE] [waiting LIMIT]",
         read: |args| {
             let moment = if args.words.is_empty() {
-                Moment::Now
+                PowerOffArgs::Now
             } else {
-                Moment::At(named_side(args)?, call_timeout(args)?)
+                PowerOffArgs::At(named_side(args)?, call_timeout(args)?)
             };
-            if let Moment::At((Side::During, call), _) = &moment
+            if let PowerOffArgs::At((Side::During, call), _) = &moment
                 && call.call != FileCall::Sync
             {
                 return Err(format!("`during {}`: only a sync can be interrupted", call.call));
             }
-            constructor(|step| PowerOff::new(step.nodes(), moment))
+            Ok(shared(moment))
         },
     }],
     by_schedule: Some(|sampler| {
         let nodes = sampler.nodes()?;
         let at_a_call = sampler.rng.random_bool(0.5);
-        let moment = if at_a_call { Moment::Sampled(sampler.rng.random()) } else { Moment::Now };
-        Ok(Box::new(PowerOff::new(nodes, moment)))
+        let moment =
+            if at_a_call { PowerOffArgs::Sampled(sampler.rng.random()) } else { PowerOffArgs::Now };
+        Ok((Targets::nodes([nodes]), shared(moment)))
     }),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
 /// The timing of the power loss.
-pub(crate) enum Moment {
+#[derive(Clone, Debug)]
+pub(crate) enum PowerOffArgs {
     /// Immediately, on all targets at once.
     Now,
     /// Before, during or after each node's next matching file system call, within this time.
@@ -70,17 +73,27 @@ pub(crate) enum Moment {
     Sampled(u64),
 }
 
+impl FaultArgs for PowerOffArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(PowerOff {
+            nodes: resolved.nodes(),
+            moment: self.clone(),
+            injected: BTreeSet::new(),
+        }))
+    }
+
+    fn needs_file_calls(&self) -> bool {
+        matches!(self, Self::At(..))
+    }
+}
+
 pub(crate) struct PowerOff {
     nodes: BTreeSet<NodeName>,
-    moment: Moment,
+    moment: PowerOffArgs,
     injected: BTreeSet<NodeName>,
 }
 
 impl PowerOff {
-    pub(crate) fn new(nodes: BTreeSet<NodeName>, moment: Moment) -> Self {
-        Self { nodes, moment, injected: BTreeSet::new() }
-    }
-
     /// Powers off each node at the call named by the step.
     async fn cut_at(
         &mut self,
@@ -137,10 +150,10 @@ impl Fault for PowerOff {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
-        match std::mem::replace(&mut self.moment, Moment::Now) {
-            Moment::Now => {}
-            Moment::At(point, timeout) => return self.cut_at(cluster, &point, timeout).await,
-            Moment::Sampled(seed) => {
+        match std::mem::replace(&mut self.moment, PowerOffArgs::Now) {
+            PowerOffArgs::Now => {}
+            PowerOffArgs::At(point, timeout) => return self.cut_at(cluster, &point, timeout).await,
+            PowerOffArgs::Sampled(seed) => {
                 if let Some(outcome) = self.cut_at_sampled(cluster, seed).await {
                     return outcome;
                 }

@@ -15,6 +15,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
 use crate::outcome::{Outcome, TargetResults, millis};
 use crate::situation::Situation;
@@ -39,7 +40,9 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Nobody,
     healed_by: HealedBy::NoStep,
     steps: &[],
-    by_schedule: Some(|sampler| Ok(Box::new(sample(sampler.situation, sampler.rng)?))),
+    by_schedule: Some(|sampler| {
+        Ok((Targets::CLUSTER, shared(sample(sampler.situation, sampler.rng)?)))
+    }),
     heal_fallback: HealFallback::Retry,
 };
 
@@ -67,20 +70,24 @@ fn sample(situation: &Situation, rng: &mut ChaCha8Rng) -> Result<Reassign, Targe
     }
     let to =
         candidates.choose(rng).cloned().ok_or_else(|| TargetError::NothingToMove(key.clone()))?;
-    Ok(Reassign::new(key, to, back))
+    Ok(Reassign { key, to, back })
 }
 
 /// Reassigns partition `key` from the replicas `back` to the replicas `to`.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Reassign {
     key: Key,
     to: Vec<NodeName>,
     back: Vec<NodeName>,
 }
 
-impl Reassign {
-    pub(crate) fn new(key: Key, to: Vec<NodeName>, back: Vec<NodeName>) -> Self {
-        Self { key, to, back }
+impl FaultArgs for Reassign {
+    fn build(&self, _: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(self.clone()))
+    }
+
+    fn key(&self) -> Option<&Key> {
+        Some(&self.key)
     }
 }
 

@@ -11,8 +11,9 @@ use history::internal::fault::FaultTargets;
 use rand::seq::IndexedRandom as _;
 use serde_json::json;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -53,15 +54,31 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
                     "{name} changes a guarantee; set it on the topic with `configure`"
                 ));
             }
-            constructor(|step| Reconfigure { brokers: Some(step.nodes()), name, value })
+            Ok(shared(ReconfigureArgs { name, value, is_default: false }))
         },
     }],
     by_schedule: Some(|sampler| {
         let (name, value) = *CHANGES.choose(sampler.rng).unwrap_or(&CHANGES[0]);
-        Ok(Box::new(Reconfigure { brokers: None, name: name.to_owned(), value: value.to_owned() }))
+        let (name, value) = (name.to_owned(), value.to_owned());
+        Ok((Targets::CLUSTER, shared(ReconfigureArgs { name, value, is_default: true })))
     }),
     heal_fallback: HealFallback::Retry,
 };
+
+#[derive(Debug)]
+pub(crate) struct ReconfigureArgs {
+    pub(crate) name: String,
+    value: String,
+    /// Whether to change the cluster-wide default instead of the configs of single brokers.
+    is_default: bool,
+}
+
+impl FaultArgs for ReconfigureArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        let brokers = (!self.is_default).then(|| resolved.nodes());
+        Ok(Box::new(Reconfigure { brokers, name: self.name.clone(), value: self.value.clone() }))
+    }
+}
 
 struct Reconfigure {
     /// `None` changes the default of all brokers.

@@ -11,8 +11,9 @@ use history::internal::fault::{Evidence, FaultTargets};
 use serde_json::json;
 
 use super::restart_nodes::restart_nodes;
+use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -32,28 +33,37 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "replace-disk NODES",
-        read: |_| constructor(|step| ReplaceDisk::new(step.nodes(), false)),
+        read: |_| Ok(shared(ReplaceDiskArgs { drains: false })),
     }],
     by_schedule: Some(|sampler| {
         let (nodes, situation) = (sampler.nodes()?, sampler.situation);
         let brokers = nodes.into_iter().filter(|it| situation.nodes.get(it) == Some(&Role::Broker));
-        Ok(Box::new(ReplaceDisk::new(brokers.take(1).collect(), true)))
+        Ok((Targets::nodes([brokers.take(1).collect()]), shared(ReplaceDiskArgs { drains: true })))
     }),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
 
+#[derive(Debug)]
+pub(crate) struct ReplaceDiskArgs {
+    /// Whether to erase a disk only if that cannot lose a committed record.
+    pub(crate) drains: bool,
+}
+
+impl FaultArgs for ReplaceDiskArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(ReplaceDisk {
+            nodes: resolved.nodes(),
+            drains: self.drains,
+            injected: BTreeSet::new(),
+        }))
+    }
+}
+
 /// Empties the disks of `nodes`.
 struct ReplaceDisk {
     nodes: BTreeSet<NodeName>,
-    /// Whether to erase a disk only if that cannot lose a committed record.
-    is_safe: bool,
+    drains: bool,
     injected: BTreeSet<NodeName>,
-}
-
-impl ReplaceDisk {
-    const fn new(nodes: BTreeSet<NodeName>, is_safe: bool) -> Self {
-        Self { nodes, is_safe, injected: BTreeSet::new() }
-    }
 }
 
 /// Kills a broker and waits until no partition depends on its disk.
@@ -69,7 +79,7 @@ async fn drain(cluster: &Cluster, node: NodeName) -> Result<(), String> {
 #[async_trait]
 impl Fault for ReplaceDisk {
     fn targets(&self) -> FaultTargets {
-        FaultTargets { drains: Some(self.is_safe), ..FaultTargets::of_nodes(&self.nodes) }
+        FaultTargets { drains: Some(self.drains), ..FaultTargets::of_nodes(&self.nodes) }
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
@@ -77,7 +87,7 @@ impl Fault for ReplaceDisk {
         for node in &self.nodes {
             // Mark the node for healing, because it may be killed even if the replacement fails.
             self.injected.insert(*node);
-            if self.is_safe
+            if self.drains
                 && let Err(reason) = drain(cluster, *node).await
             {
                 results.problems.insert(node.to_string(), format!("its disk was kept: {reason}"));

@@ -19,8 +19,9 @@ use tokio::task::JoinHandle;
 
 use super::restart_nodes::start_if_down;
 use super::stop::shut_down;
+use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::{Context, Fault};
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults, millis};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -42,17 +43,32 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::NoStep,
     steps: &[StepForm {
         pattern: "restart NODES",
-        read: |_| constructor(|step| Restart::of_all(step.nodes())),
+        read: |_| Ok(shared(RestartArgs { waits: true, release: None })),
     }],
-    by_schedule: Some(|sampler| Ok(Box::new(Restart::new(sampler.nodes()?)))),
+    by_schedule: Some(|sampler| sampler.on_nodes(RestartArgs { waits: false, release: None })),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
+
+#[derive(Debug)]
+pub(crate) struct RestartArgs {
+    /// Whether the injection waits until all nodes have been restarted. Otherwise the restart runs
+    /// in the background until it finishes or is healed.
+    pub(crate) waits: bool,
+    /// The release that the nodes restart with, if it changes.
+    pub(crate) release: Option<Release>,
+}
+
+impl FaultArgs for RestartArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        let Self { waits, release } = *self;
+        Ok(Box::new(Restart { nodes: resolved.nodes(), waits, release, roll: None, context: None }))
+    }
+}
 
 /// Restarts `nodes`, one after the other.
 pub(crate) struct Restart {
     nodes: BTreeSet<NodeName>,
-    all: bool,
-    /// The release that the nodes restart with, if it changes.
+    waits: bool,
     release: Option<Release>,
     roll: Option<Roll>,
     context: Option<Context>,
@@ -74,24 +90,6 @@ impl Drop for Roll {
     }
 }
 
-impl Restart {
-    /// Creates a restart that runs in the background until it finishes or is healed.
-    pub(crate) fn new(nodes: BTreeSet<NodeName>) -> Self {
-        Self { nodes, all: false, release: None, roll: None, context: None }
-    }
-
-    /// Creates a restart whose injection waits until all nodes have been restarted.
-    pub(crate) fn of_all(nodes: BTreeSet<NodeName>) -> Self {
-        Self { all: true, ..Self::new(nodes) }
-    }
-
-    /// Restarts the nodes with `release`.
-    pub(crate) fn with_release(mut self, release: Release) -> Self {
-        self.release = Some(release);
-        self
-    }
-}
-
 #[async_trait]
 impl Fault for Restart {
     fn targets(&self) -> FaultTargets {
@@ -106,7 +104,7 @@ impl Fault for Restart {
         let Some(context) = self.context.clone() else {
             return Outcome::skipped("the rolling restart was not configured");
         };
-        if self.all {
+        if self.waits {
             let results =
                 roll(cluster, &context, (&self.nodes, self.release), &AtomicBool::new(true), None)
                     .await;

@@ -9,9 +9,11 @@ use history::Effect;
 use history::internal::fault::FaultTargets;
 use serde_json::json;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
+use crate::selector::Selector;
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
 /// Factor by which the measured rate may exceed the limit, to allow for measurement error.
@@ -30,34 +32,47 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     healed_by: HealedBy::Nodes,
     steps: &[StepForm {
         pattern: "throttle NODES to RATE",
-        read: |args| {
-            let kbit = kbit_per_s(args.word(0))?;
-            constructor(move |step| Slow::new(step.nodes(), kbit))
-        },
+        read: |args| Ok(shared(SlowArgs { kbit_per_s: kbit_per_s(args.word(0))? })),
     }],
-    by_schedule: Some(|sampler| Ok(Box::new(Slow::new(sampler.nodes()?, SLOW_KBIT)))),
+    by_schedule: Some(|sampler| sampler.on_nodes(SlowArgs { kbit_per_s: SLOW_KBIT })),
     heal_fallback: HealFallback::Retry,
 };
+
+#[derive(Debug)]
+pub(crate) struct SlowArgs {
+    pub(crate) kbit_per_s: u32,
+}
+
+impl FaultArgs for SlowArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(Slow {
+            nodes: resolved.nodes(),
+            kbit_per_s: self.kbit_per_s,
+            injected: BTreeSet::new(),
+        }))
+    }
+
+    fn check(&self, _: &[Vec<Selector>]) -> Result<(), String> {
+        if self.kbit_per_s == 0 { Err(invalid_rate("0kbit")) } else { Ok(()) }
+    }
+}
 
 /// Rate limit of scheduled faults, in kbit/s. Sending a Fetch request then takes about 100 ms.
 const SLOW_KBIT: u32 = 50;
 
 fn kbit_per_s(rate: &str) -> Result<u32, String> {
     let kbit = rate.strip_suffix("kbit").and_then(|digits| digits.parse().ok());
-    kbit.filter(|kbit| *kbit > 0)
-        .ok_or_else(|| format!("expected a rate such as 30kbit, got `{rate}`"))
+    kbit.ok_or_else(|| invalid_rate(rate))
+}
+
+fn invalid_rate(rate: &str) -> String {
+    format!("expected a rate such as 30kbit, got `{rate}`")
 }
 
 pub(crate) struct Slow {
     nodes: BTreeSet<NodeName>,
     kbit_per_s: u32,
     injected: BTreeSet<NodeName>,
-}
-
-impl Slow {
-    pub(crate) fn new(nodes: BTreeSet<NodeName>, kbit_per_s: u32) -> Self {
-        Self { nodes, kbit_per_s, injected: BTreeSet::new() }
-    }
 }
 
 #[async_trait]

@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::{StepContext, StepForm};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -32,18 +33,30 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     needs: Needs::Nothing,
     victims: Victims::Target,
     healed_by: HealedBy::NoStep,
-    steps: &[StepForm { pattern: "spoof NODES at KEY", read: |_| Ok(Box::new(at_leader)) }],
+    steps: &[StepForm {
+        pattern: "spoof NODES at KEY",
+        read: |args| Ok(shared(SpoofArgs { key: args.required_key()? })),
+    }],
     by_schedule: None,
     heal_fallback: HealFallback::Nothing,
 };
 
-/// Builds the fault against the partition's current leader.
-fn at_leader(step: &StepContext<'_>) -> Result<Box<dyn Fault>, String> {
-    let key = step.key()?;
-    let leadership = step.situation.keys.get(key);
-    let leader = leadership.and_then(|known| known.leader);
-    let leader = leader.ok_or_else(|| format!("{key} has no leader"))?;
-    Ok(Box::new(Spoof::new(leader, step.nodes(), key.clone())))
+#[derive(Debug)]
+struct SpoofArgs {
+    /// The partition whose current leader gets the requests.
+    key: Key,
+}
+
+impl FaultArgs for SpoofArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        let leader = resolved.situation.keys.get(&self.key).and_then(|known| known.leader);
+        let leader = leader.ok_or_else(|| format!("{} has no leader", self.key))?;
+        Ok(Box::new(Spoof::new(leader, resolved.nodes(), self.key.clone())))
+    }
+
+    fn key(&self) -> Option<&Key> {
+        Some(&self.key)
+    }
 }
 
 /// Impersonates each of `followers` until healed, fetching `key` at the leader's log end offset.

@@ -12,8 +12,9 @@ use history::internal::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::json;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
 use crate::fault::Fault;
-use crate::form::{Arguments, Constructor, StepForm, constructor};
+use crate::form::{Matches, StepForm};
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -39,22 +40,44 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     heal_fallback: HealFallback::Nothing,
 };
 
-fn read(args: &Arguments) -> Result<Constructor, String> {
+#[derive(Debug)]
+struct StallArgs {
+    stall: Stall,
+    /// Number of clients per node.
+    count: u16,
+}
+
+impl FaultArgs for StallArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        let what = match self.stall {
+            Stall::LengthPrefix(bytes) => format!("length-prefix {bytes}"),
+            Stall::UnreadFetch(_) => "unread-fetch".to_owned(),
+            Stall::AbandonedFetch(_) => "abandoned-fetch".to_owned(),
+        };
+        let (nodes, key) = (resolved.nodes(), self.key().map(Key::to_string));
+        let targets =
+            FaultTargets { key, ..FaultTargets::of_nodes(&nodes) }.with_detail("what", what);
+        Ok(Box::new(StallClients {
+            targets,
+            nodes,
+            stall: self.stall.clone(),
+            count: self.count,
+            stalled: BTreeMap::new(),
+        }))
+    }
+
+    fn key(&self) -> Option<&Key> {
+        match &self.stall {
+            Stall::LengthPrefix(_) => None,
+            Stall::UnreadFetch(key) | Stall::AbandonedFetch(key) => Some(key),
+        }
+    }
+}
+
+fn read(args: &Matches) -> Result<SharedArgs, String> {
     let count = args.word(0).parse().ok().filter(|count| (1..=MAX_CLIENTS).contains(count));
     let count = count.ok_or_else(|| format!("expected 1 to {MAX_CLIENTS} clients"))?;
-    let how = args.word(1).to_owned();
-    let stall = parse_stall(&how, args.key.clone())?;
-    constructor(move |step| StallClients {
-        targets: FaultTargets {
-            key: step.key.as_ref().map(Key::to_string),
-            ..FaultTargets::of_nodes(step.nodes())
-        }
-        .with_detail("what", how),
-        nodes: step.nodes(),
-        stall,
-        count,
-        stalled: BTreeMap::new(),
-    })
+    Ok(shared(StallArgs { stall: parse_stall(args.word(1), args.key.clone())?, count }))
 }
 
 fn parse_stall(how: &str, key: Option<Key>) -> Result<Stall, String> {

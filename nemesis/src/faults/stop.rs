@@ -12,8 +12,9 @@ use history::internal::fault::{Evidence, FaultTargets};
 use serde_json::{Value, json};
 
 use super::restart_nodes::restart_nodes;
+use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::{Context, Fault};
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults, millis};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -32,15 +33,30 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
     steps: &[
-        StepForm { pattern: "stop NODES", read: |_| constructor(|step| Stop::new(step.nodes())) },
-        StepForm {
-            pattern: "begin-stop NODES",
-            read: |_| constructor(|step| Stop::without_waiting(step.nodes())),
-        },
+        StepForm { pattern: "stop NODES", read: |_| Ok(shared(StopArgs { waits: true })) },
+        StepForm { pattern: "begin-stop NODES", read: |_| Ok(shared(StopArgs { waits: false })) },
     ],
-    by_schedule: Some(|sampler| Ok(Box::new(Stop::new(sampler.nodes()?)))),
+    by_schedule: Some(|sampler| sampler.on_nodes(StopArgs { waits: true })),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
+
+#[derive(Debug)]
+pub(crate) struct StopArgs {
+    /// Whether the injection waits for the nodes to exit. Otherwise the heal does.
+    pub(crate) waits: bool,
+}
+
+impl FaultArgs for StopArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(Stop {
+            nodes: resolved.nodes(),
+            injected: BTreeSet::new(),
+            signaled: BTreeMap::new(),
+            waits: self.waits,
+            step_timeout: None,
+        }))
+    }
+}
 
 pub(crate) struct Stop {
     nodes: BTreeSet<NodeName>,
@@ -49,24 +65,6 @@ pub(crate) struct Stop {
     signaled: BTreeMap<NodeName, i32>,
     waits: bool,
     step_timeout: Option<Duration>,
-}
-
-impl Stop {
-    pub(crate) fn new(nodes: BTreeSet<NodeName>) -> Self {
-        Self {
-            nodes,
-            injected: BTreeSet::new(),
-            signaled: BTreeMap::new(),
-            waits: true,
-            step_timeout: None,
-        }
-    }
-
-    /// Like [`Self::new`], but waits for the nodes to exit when the fault is healed instead of when
-    /// it is injected.
-    pub(crate) fn without_waiting(nodes: BTreeSet<NodeName>) -> Self {
-        Self { waits: false, ..Self::new(nodes) }
-    }
 }
 
 async fn process_of(cluster: &Cluster, node: NodeName) -> Option<i32> {

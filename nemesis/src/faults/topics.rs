@@ -13,6 +13,7 @@ use history::{Effect, Key};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
 use crate::outcome::{Outcome, TargetResults, millis};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
@@ -34,20 +35,24 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Nobody,
     healed_by: HealedBy::NoStep,
     steps: &[],
-    by_schedule: Some(|sampler| Ok(Box::new(Topics::new(sampler.id)))),
+    by_schedule: Some(|_| Ok((Targets::CLUSTER, shared(TopicsArgs)))),
     heal_fallback: HealFallback::Retry,
 };
+
+#[derive(Debug)]
+struct TopicsArgs;
+
+impl FaultArgs for TopicsArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(Topics { name: format!("beside-{}", resolved.id) }))
+    }
+}
 
 pub(crate) struct Topics {
     name: String,
 }
 
 impl Topics {
-    /// Derives the topic name from the fault's `id`.
-    pub(crate) fn new(id: u64) -> Self {
-        Self { name: format!("beside-{id}") }
-    }
-
     fn keys(&self) -> Vec<Key> {
         (0..PARTITIONS).map(|partition| Key::new(&self.name, partition)).collect()
     }

@@ -8,9 +8,10 @@ use cluster::{Cluster, Release};
 use history::Effect;
 use history::internal::fault::FaultTargets;
 
-use super::restart::Restart;
+use super::restart::RestartArgs;
+use crate::args::{BuildResult, FaultArgs, Resolved, shared};
 use crate::fault::Fault;
-use crate::form::{StepForm, constructor};
+use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
 use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
 
@@ -29,23 +30,19 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     steps: &[
         StepForm {
             pattern: "upgrade NODES",
-            read: |_| {
-                constructor(|step| Restart::of_all(step.nodes()).with_release(Release::Target))
-            },
+            read: |_| Ok(shared(RestartArgs { waits: true, release: Some(Release::Target) })),
         },
         StepForm {
             pattern: "downgrade NODES",
-            read: |_| {
-                constructor(|step| Restart::of_all(step.nodes()).with_release(Release::Initial))
-            },
+            read: |_| Ok(shared(RestartArgs { waits: true, release: Some(Release::Initial) })),
         },
         StepForm {
             pattern: "begin-upgrade NODES",
-            read: |_| constructor(|step| Restart::new(step.nodes()).with_release(Release::Target)),
+            read: |_| Ok(shared(RestartArgs { waits: false, release: Some(Release::Target) })),
         },
         StepForm {
             pattern: "begin-downgrade NODES",
-            read: |_| constructor(|step| Restart::new(step.nodes()).with_release(Release::Initial)),
+            read: |_| Ok(shared(RestartArgs { waits: false, release: Some(Release::Initial) })),
         },
     ],
     by_schedule: None,
@@ -61,12 +58,19 @@ pub(crate) static FINALIZE: FaultSpec = FaultSpec {
     needs: Needs::Namespaces,
     victims: Victims::Nobody,
     healed_by: HealedBy::NoStep,
-    steps: &[StepForm { pattern: "finalize-upgrade", read: |_| constructor(|_| Finalize) }],
+    steps: &[StepForm { pattern: "finalize-upgrade", read: |_| Ok(shared(Finalize)) }],
     by_schedule: None,
     heal_fallback: HealFallback::Nothing,
 };
 
-struct Finalize;
+#[derive(Debug)]
+pub(crate) struct Finalize;
+
+impl FaultArgs for Finalize {
+    fn build(&self, _: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(Self))
+    }
+}
 
 #[async_trait]
 impl Fault for Finalize {

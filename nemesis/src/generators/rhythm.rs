@@ -1,35 +1,28 @@
-//! The schedule of faults and heals: a pure function of the plan and the seed.
+//! Generates a track of timed faults and heals that rotates through a set of faults.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, RngExt};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::FaultKind;
-use crate::compat::{Inject, Step, StepAction, Target};
 use crate::partition::PartitionKind;
-use crate::spec::{Needs, Victims};
+use crate::program::step::{Action, Injection, Program, Step};
+use crate::spec::Victims;
 use crate::target::NodeTarget;
 
-/// The fault configuration of a run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct NemesisPlan {
-    /// Faults to rotate through. If empty, none are generated.
+/// The choices and the timing of randomly generated faults.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Rotation {
     pub faults: Vec<FaultKind>,
-    /// Faults omitted from `all` because they are unavailable, each with the reason.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub left_out: BTreeMap<FaultKind, String>,
-    /// Targets to choose from. Empty means [`Target::USUAL`].
-    pub targets: Vec<Target>,
-    /// Network partition shapes to choose from. Empty means all that fit the cluster.
-    pub partitions: Vec<PartitionKind>,
+    /// Empty means the usual ones.
+    pub targets: Vec<NodeTarget>,
+    /// The shapes of network partitions. Empty means all that fit the cluster.
+    pub shapes: Vec<PartitionKind>,
     /// Time between the starts of consecutive faults.
     pub interval_ms: u64,
-    #[serde(default)]
     pub rhythm: Rhythm,
-    /// Scripted steps that replace the rotation. See [`crate::parse_script`].
-    pub script: Vec<Step>,
 }
 
 /// The timing pattern of a schedule.
@@ -51,17 +44,7 @@ const BURST: u64 = 3;
 /// Gap between the faults of a burst, as a fraction of the interval.
 const BURST_SHARE: f64 = 0.15;
 
-impl NemesisPlan {
-    /// Returns true if the rotation or the script includes `fault`.
-    pub fn uses(&self, fault: FaultKind) -> bool {
-        let in_script = |step: &Step| match &step.action {
-            StepAction::Inject(inject) => inject.fault == fault,
-            StepAction::FaultStep(fault_step) => fault_step.kind() == fault,
-            StepAction::Heal | StepAction::HealStep(_) => false,
-        };
-        self.faults.contains(&fault) || self.script.iter().any(in_script)
-    }
-
+impl Rotation {
     /// Returns true if the rotation can inject `fault` into an instance or a service.
     pub(crate) fn fits_auxiliary_nodes(&self, fault: FaultKind) -> bool {
         fault.check_auxiliary(None).is_ok()
@@ -70,22 +53,8 @@ impl NemesisPlan {
 
     fn auxiliary_shapes(&self) -> Vec<PartitionKind> {
         let mut shapes = Vec::from(PartitionKind::FOR_AUXILIARY_NODES);
-        shapes.retain(|shape| self.partitions.is_empty() || self.partitions.contains(shape));
+        shapes.retain(|shape| self.shapes.is_empty() || self.shapes.contains(shape));
         shapes
-    }
-
-    /// Returns the plan's faults that require a special cluster capability, each with that
-    /// capability.
-    pub fn needs(&self) -> impl Iterator<Item = (FaultKind, Needs)> {
-        let needed = FaultKind::all().filter(|fault| self.uses(*fault));
-        let by_steps = self.script.iter().filter_map(|step| match &step.action {
-            StepAction::FaultStep(fault_step) => Some(fault_step),
-            _ => None,
-        });
-        needed
-            .map(|fault| (fault, fault.spec().needs))
-            .chain(by_steps.flat_map(|step| step.needs().map(|needs| (step.kind(), needs))))
-            .filter(|(_, needs)| *needs != Needs::Nothing)
     }
 }
 
@@ -96,22 +65,19 @@ const LEAD_SHARE: f64 = 0.4;
 /// Probability that a fault lasts into the next interval.
 const OVERLAP_PROBABILITY: f64 = 0.3;
 
-/// Generates the time-ordered schedule for a run of `time_limit_ms` on `nodes` nodes.
+/// Generates the time-ordered track for a run of `time_limit_ms` on `nodes` nodes.
 ///
 /// Each round injects every fault kind once, in random order, and ends with a quiet interval in
 /// which the cluster can recover. Some faults overlap the next one. All are healed by the time
 /// limit.
-pub fn schedule(
-    plan: &NemesisPlan,
+pub fn rotation_track(
+    plan: &Rotation,
     nodes: usize,
     time_limit_ms: u64,
     rng: &mut impl Rng,
-) -> Vec<Step> {
-    if !plan.script.is_empty() {
-        return plan.script.clone();
-    }
+) -> Program {
     if plan.rhythm == Rhythm::Incidents {
-        return Vec::new();
+        return Program::default();
     }
     let interval = plan.interval_ms as f64;
     let limit = time_limit_ms as f64;
@@ -140,46 +106,55 @@ pub fn schedule(
         };
         let ends = (begins + interval * share).min(limit);
         let target = choose_target(plan, fault, rng);
-        let shapes =
-            if target.as_ref().is_some_and(is_auxiliary) { &auxiliary_shapes } else { &shapes };
-        let inject = StepAction::Inject(Inject {
-            fault,
-            target,
-            partition: (fault.has_shape()).then(|| shapes.choose(rng).copied()).flatten(),
-            choice: rng.random(),
-        });
-        steps.push(Step { at_ms: whole_ms(begins), id, action: inject });
-        steps.push(Step { at_ms: whole_ms(ends), id, action: StepAction::Heal });
+        let shapes = if target.as_ref().is_some_and(NodeTarget::is_auxiliary) {
+            &auxiliary_shapes
+        } else {
+            &shapes
+        };
+        let shape = fault.has_shape().then(|| shapes.choose(rng).copied()).flatten();
+        let injection =
+            Injection { fault, shape, target, prefers_logger: false, seed: rng.random() };
+        steps.extend(timed_fault(id, injection, whole_ms(begins), whole_ms(ends)));
         begins += match plan.rhythm {
             Rhythm::Steady | Rhythm::Incidents => interval,
             Rhythm::Bursts if id % BURST == 0 => interval * BURST as f64,
             Rhythm::Bursts => interval * BURST_SHARE,
         };
     }
-    steps.sort_by_key(|step| (step.at_ms, step.id));
-    steps
+    in_time_order(steps)
 }
 
-pub(super) fn is_auxiliary(target: &Target) -> bool {
-    NodeTarget::from(target).is_auxiliary()
+/// Returns the steps that inject and heal fault `id`.
+pub(super) fn timed_fault(id: u64, injection: Injection, start_ms: u64, end_ms: u64) -> [Step; 2] {
+    let at = |ms, action| Step::at(Duration::from_millis(ms), action);
+    [Step { id: Some(id), ..at(start_ms, Action::Inject(injection)) }, at(end_ms, Action::Heal(id))]
 }
 
-fn choose_target(plan: &NemesisPlan, fault: FaultKind, rng: &mut impl Rng) -> Option<Target> {
+/// Sorts injections and heals by their time, and then by the ID of their fault.
+pub(super) fn in_time_order(mut steps: Vec<Step>) -> Program {
+    steps.sort_by_key(|step| match step.action {
+        Action::Heal(id) => (step.time(), Some(id)),
+        _ => (step.time(), step.id),
+    });
+    Program { steps }
+}
+
+fn choose_target(plan: &Rotation, fault: FaultKind, rng: &mut impl Rng) -> Option<NodeTarget> {
     let mut targets = plan.targets.clone();
-    targets.retain(|target| !is_auxiliary(target) || plan.fits_auxiliary_nodes(fault));
+    targets.retain(|target| !target.is_auxiliary() || plan.fits_auxiliary_nodes(fault));
     match fault.spec().victims {
         Victims::Nobody => None,
-        Victims::Target => targets.choose(rng).or_else(|| Target::USUAL.choose(rng)).cloned(),
+        Victims::Target => targets.choose(rng).or_else(|| NodeTarget::USUAL.choose(rng)).cloned(),
         // Without a target the partition's shape alone decides which nodes are cut off.
         Victims::Shape => targets.choose(rng).cloned(),
     }
 }
 
-fn shapes(plan: &NemesisPlan, nodes: usize) -> Vec<PartitionKind> {
-    if plan.partitions.is_empty() {
+fn shapes(plan: &Rotation, nodes: usize) -> Vec<PartitionKind> {
+    if plan.shapes.is_empty() {
         PartitionKind::all().filter(|kind| kind.min_nodes() <= nodes).collect()
     } else {
-        plan.partitions.clone()
+        plan.shapes.clone()
     }
 }
 
@@ -202,25 +177,20 @@ mod tests {
 
     use super::*;
 
-    fn plan(faults: &[FaultKind], interval_ms: u64) -> NemesisPlan {
-        NemesisPlan {
-            left_out: BTreeMap::new(),
-            faults: faults.to_vec(),
-            targets: vec![],
-            partitions: vec![],
-            interval_ms,
-            rhythm: Rhythm::Steady,
-            script: vec![],
-        }
+    fn plan(faults: &[FaultKind], interval_ms: u64) -> Rotation {
+        Rotation { faults: faults.to_vec(), interval_ms, ..Rotation::default() }
+    }
+
+    fn starts_ms(steps: &[Step]) -> Vec<u128> {
+        let faults = steps.iter().filter(|step| step.fault().is_some());
+        faults.map(|step| step.time().unwrap().as_millis()).collect()
     }
 
     #[test]
     fn burst_is_followed_by_quiet_period() {
         let mut plan = plan(&faults(&["kill", "pause", "partition", "stop"]), 1_000);
         plan.rhythm = Rhythm::Bursts;
-        let steps = schedule(&plan, 3, 10_000, &mut ChaCha8Rng::seed_from_u64(1));
-        let begins = steps.iter().filter(|step| !matches!(step.action, StepAction::Heal));
-        let begins: Vec<u64> = begins.map(|step| step.at_ms).collect();
+        let begins = starts_ms(&run(&plan, 10_000, 1));
         assert_eq!(begins[..4], [400, 550, 700, 3_700]);
     }
 
@@ -232,17 +202,8 @@ mod tests {
         faults(&["kill", "pause", "partition"])
     }
 
-    fn run(plan: &NemesisPlan, limit_ms: u64, seed: u64) -> Vec<Step> {
-        schedule(plan, 3, limit_ms, &mut ChaCha8Rng::seed_from_u64(seed))
-    }
-
-    /// The serialized names must not change, because stored plans use them.
-    #[test]
-    fn scenario_steps_serialize_as_strike_and_undo() {
-        for json in [r#"{"strike":"kill n1"}"#, r#"{"undo":"start n1"}"#] {
-            let action: StepAction = serde_json::from_str(json).unwrap();
-            assert_eq!(serde_json::to_string(&action).unwrap(), json);
-        }
+    fn run(plan: &Rotation, limit_ms: u64, seed: u64) -> Vec<Step> {
+        rotation_track(plan, 3, limit_ms, &mut ChaCha8Rng::seed_from_u64(seed)).steps
     }
 
     #[test]
@@ -250,9 +211,7 @@ mod tests {
         for seed in 0..50 {
             let steps = run(&plan(&three(), 10_000), 60_000, seed);
             for kind in three() {
-                assert!(steps.iter().any(
-                    |step| matches!(&step.action, StepAction::Inject(inject) if inject.fault == kind)
-                ));
+                assert!(steps.iter().any(|step| step.fault() == Some(kind)));
             }
         }
     }
@@ -270,12 +229,7 @@ mod tests {
     #[test]
     fn each_round_is_followed_by_quiet_interval() {
         let steps = run(&plan(&faults(&["kill"]), 10_000), 100_000, 4);
-        let begins: Vec<u64> = steps
-            .iter()
-            .filter(|step| matches!(step.action, StepAction::Inject(_)))
-            .map(|step| step.at_ms)
-            .collect();
-        assert_eq!(begins, [4_000, 24_000, 44_000, 64_000, 84_000]);
+        assert_eq!(starts_ms(&steps), [4_000, 24_000, 44_000, 64_000, 84_000]);
     }
 
     proptest! {
@@ -287,13 +241,14 @@ mod tests {
             let mut open = BTreeMap::new();
             let mut last = 0;
             for step in &steps {
-                prop_assert!(step.at_ms >= last);
-                prop_assert!(step.at_ms <= limit_ms);
-                last = step.at_ms;
+                let at_ms = crate::outcome::millis(step.time().unwrap());
+                prop_assert!(at_ms >= last);
+                prop_assert!(at_ms <= limit_ms);
+                last = at_ms;
                 match &step.action {
-                    StepAction::Inject(_) => prop_assert!(open.insert(step.id, step.at_ms).is_none()),
-                    StepAction::Heal => prop_assert!(open.remove(&step.id).is_some()),
-                    StepAction::FaultStep(_) | StepAction::HealStep(_) => prop_assert!(false),
+                    Action::Inject(_) => prop_assert!(open.insert(step.id, at_ms).is_none()),
+                    Action::Heal(id) => prop_assert!(open.remove(&Some(*id)).is_some()),
+                    _ => prop_assert!(false),
                 }
             }
             prop_assert!(open.is_empty());

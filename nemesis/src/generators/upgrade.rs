@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::{NodeName, Role};
 
-use crate::program::step::{Action, Start, Step, UpgradeStep};
+use crate::program::step::{Action, Program, Start, Step, UpgradeStep};
 
 /// Returns the steps of an upgrade, spread evenly over `length` from `start`. Controllers go first,
 /// and last in a rollback, which replaces finalizing.
@@ -13,7 +13,7 @@ pub fn upgrade_track(
     rolls_back: bool,
     start: Duration,
     length: Duration,
-) -> Vec<Step> {
+) -> Program {
     nodes.sort_by_key(|(_, role)| role.is_broker());
     let mut steps: Vec<_> = nodes.iter().map(|(node, _)| UpgradeStep::Upgrade(*node)).collect();
     if rolls_back {
@@ -27,7 +27,7 @@ pub fn upgrade_track(
         let time = Duration::from_millis(crate::outcome::millis(time));
         Step { start: Start::At(time, None), ..Action::Ensure(step).into() }
     });
-    timed.collect()
+    Program { steps: timed.collect() }
 }
 
 #[cfg(test)]
@@ -39,7 +39,7 @@ mod tests {
         let nodes = vec![(NodeName::new(1), Role::Broker), (NodeName::new(2), Role::Controller)];
         let texts = |rolls_back| {
             let (start, length) = (Duration::from_secs(1), Duration::from_secs(40));
-            let steps = upgrade_track(nodes.clone(), rolls_back, start, length);
+            let steps = upgrade_track(nodes.clone(), rolls_back, start, length).steps;
             steps.iter().map(Step::to_string).collect::<Vec<_>>().join("; ")
         };
         assert_eq!(

@@ -49,36 +49,6 @@ pub fn numbered_steps(text: &str) -> impl Iterator<Item = (usize, &str, Result<S
     lines.filter(|(_, line)| !line.is_empty()).map(|(number, line)| (number, line, line.parse()))
 }
 
-/// Returns the values that `configure` steps give to the config `name` of `topic`.
-pub fn configured_values(steps: &str, topic: &str, name: &str) -> Vec<String> {
-    numbered_steps(steps)
-        .filter_map(|(_, _, step)| match step.ok()?.action {
-            Action::Configure(key, config, value) if config == name => {
-                (key.split()?.0 == topic).then_some(value)
-            }
-            _ => None,
-        })
-        .collect()
-}
-
-/// Returns the transactional IDs of the `begin` steps.
-pub fn transactional_ids(steps: &str) -> impl Iterator<Item = String> {
-    numbered_steps(steps).filter_map(|(_, _, step)| match step.ok()?.action {
-        Action::Transaction(_, TransactionStep::Begin { transactional_id }) => {
-            Some(transactional_id)
-        }
-        _ => None,
-    })
-}
-
-/// Returns the groups of the `send-offsets` steps.
-pub fn offset_groups(steps: &str) -> impl Iterator<Item = String> {
-    numbered_steps(steps).filter_map(|(_, _, step)| match step.ok()?.action {
-        Action::Transaction(_, TransactionStep::SendOffsets { group, .. }) => Some(group),
-        _ => None,
-    })
-}
-
 impl FromStr for Step {
     type Err = String;
 

@@ -10,9 +10,11 @@ use history::{Key, NodeEvent};
 use super::condition::Condition;
 use crate::catalog::FaultKind;
 use crate::fault_step::{FaultStep, HealStep};
+use crate::faults::reconfigure::ReconfigureArgs;
 use crate::partition::PartitionKind;
 use crate::selector::Selector;
 use crate::spec::Needs;
+use crate::steps::{NodeFault, finalize_upgrade};
 use crate::target::NodeTarget;
 
 /// Timeout of a step without a `within` clause.
@@ -41,6 +43,59 @@ impl Program {
     /// Returns true if a step starts the background workload.
     pub fn has_load(&self) -> bool {
         self.steps.iter().any(|step| step.action == Action::Load(true))
+    }
+
+    pub fn actions(&self) -> impl Iterator<Item = &Action> {
+        self.steps.iter().map(|step| &step.action)
+    }
+
+    /// Yields the faults whose nodes and parameters are chosen from a seed.
+    pub fn injections(&self) -> impl Iterator<Item = &Injection> {
+        self.actions().filter_map(|action| match action {
+            Action::Inject(injection) => Some(injection),
+            _ => None,
+        })
+    }
+
+    /// Yields the values that `configure` steps give to the config `name` of `topic`.
+    pub fn configured_values(&self, topic: &str, name: &str) -> impl Iterator<Item = &str> {
+        self.actions().filter_map(move |action| match action {
+            Action::Configure(key, config, value) if config == name => {
+                (key.split()?.0 == topic).then_some(value.as_str())
+            }
+            _ => None,
+        })
+    }
+
+    /// Yields the transactional IDs of the `begin` steps.
+    pub fn transactional_ids(&self) -> impl Iterator<Item = String> {
+        self.actions().filter_map(|action| match action {
+            Action::Transaction(_, TransactionStep::Begin { transactional_id }) => {
+                Some(transactional_id.clone())
+            }
+            _ => None,
+        })
+    }
+
+    /// Yields the groups of the `send-offsets` steps.
+    pub fn offset_groups(&self) -> impl Iterator<Item = String> {
+        self.actions().filter_map(|action| match action {
+            Action::Transaction(_, TransactionStep::SendOffsets { group, .. }) => {
+                Some(group.clone())
+            }
+            _ => None,
+        })
+    }
+
+    /// Postpones every timed step.
+    #[must_use]
+    pub fn delayed(mut self, delay: Duration) -> Self {
+        for step in &mut self.steps {
+            if let Start::At(time, _) = &mut step.start {
+                *time = time.saturating_add(delay);
+            }
+        }
+        self
     }
 
     /// Splits the steps into consecutive stages, each a set of concurrent tracks.
@@ -94,7 +149,7 @@ impl Action {
     pub fn config_name(&self) -> Option<&str> {
         match self.request() {
             Self::Configure(_, name, _) => Some(name),
-            Self::FaultStep(step) => step.config_name(),
+            Self::FaultStep(step) => step.args::<ReconfigureArgs>().map(|it| &*it.name),
             _ => None,
         }
     }
@@ -317,13 +372,11 @@ impl UpgradeStep {
 
     /// Returns the fault step that begins one attempt.
     pub(super) fn fault_step(self) -> FaultStep {
-        let verb = match self {
-            Self::Upgrade(_) => "begin-upgrade",
-            Self::Downgrade(_) => "begin-downgrade",
-            Self::Finalize => "finalize-upgrade",
-        };
-        let nodes = self.node().map(|node| vec![Selector::Node(node)]);
-        FaultStep::new(verb, nodes.into_iter().collect(), &[])
+        match self {
+            Self::Upgrade(node) => NodeFault::BeginUpgrade.on(vec![Selector::Node(node)]),
+            Self::Downgrade(node) => NodeFault::BeginDowngrade.on(vec![Selector::Node(node)]),
+            Self::Finalize => finalize_upgrade(),
+        }
     }
 }
 

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use cluster::NodeName;
+use cluster::network::Plane;
 use cluster::probe::CoordinatorKind;
+use cluster::relay::{ClientAction, Message, Side};
 use history::{Key, NodeEvent};
 use proptest::collection::vec;
 use proptest::option;
@@ -16,6 +18,7 @@ use super::step::{
     Acks, Action, DEFAULT_TIMEOUT, Injection, Program, RecordKey, Start, Step, TransactionStep,
     Trigger, UpgradeStep,
 };
+use crate::steps::{self, ImpairArgs, InterceptArgs, NodeFault, PartitionArgs};
 use crate::target::NodeTarget;
 use crate::{FaultKind, FaultStep, PartitionKind, Selector, Victims};
 
@@ -98,14 +101,24 @@ fn injection() -> impl Strategy<Value = Injection> {
 }
 
 fn fault_steps(from: &[Selector], to: &[Selector]) -> Vec<FaultStep> {
-    let (one, both) = (|| vec![from.to_vec()], || vec![from.to_vec(), to.to_vec()]);
+    let (from, to) = (|| from.to_vec(), || to.to_vec());
+    let impairment = "delay=5ms loss=1%".parse().unwrap();
+    let (action, side, message) = (ClientAction::Drop, Side::Answers, Message::FETCH);
     vec![
-        FaultStep::new("kill", one(), &[]),
-        FaultStep::new("fill-disk", one(), &[("SIZE", "64KiB")]),
-        FaultStep::new("throttle", one(), &[("RATE", "30kbit")]),
-        FaultStep::new("partition", both(), &[("LISTENER", "brokers")]),
-        FaultStep::new("impair", both(), &[("HOW", "delay = 5ms loss = 1%")]),
-        FaultStep::new("drop", both(), &[("SIDE", "responses"), ("MESSAGE", "Fetch"), ("N", "2")]),
+        NodeFault::Kill.on(from()),
+        format!("fill-disk {} but 64KiB", crate::selector::list(&from())).try_into().unwrap(),
+        steps::throttle(from(), 30),
+        steps::partition(
+            from(),
+            to(),
+            PartitionArgs { is_one_way: false, listener: Some(Plane::Brokers) },
+        ),
+        steps::impair(from(), to(), ImpairArgs { is_one_way: false, impairment }),
+        steps::intercept(
+            from(),
+            to(),
+            InterceptArgs { action, side, message, skip: 2, limit: None },
+        ),
     ]
 }
 

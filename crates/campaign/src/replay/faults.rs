@@ -1,11 +1,14 @@
 //! Converts the fault events of a history to timed steps.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use cluster::network::Plane;
 use history::History;
 use history::internal::fault::{Fault, FaultTargets, Link};
-use nemesis::internal::Action;
-use nemesis::{FaultKind, FaultStep, Selector, Step, StepAction};
+use nemesis::internal::steps::{self, ImpairArgs, InterceptClientsArgs, NodeFault, PartitionArgs};
+use nemesis::internal::{Action, Program, Step, to_schedule};
+use nemesis::{FaultKind, FaultStep, Selector};
 
 use super::aliases::Aliases;
 
@@ -20,16 +23,11 @@ pub(super) struct Timeline {
 
 impl Timeline {
     /// Returns the steps as a nemesis script whose time starts at `start_ns`.
-    pub(super) fn script(&self, start_ns: u64) -> Vec<Step> {
-        let steps = self.steps.iter().zip(1..).filter_map(|((time_ns, action), id)| {
-            let action = match action.clone() {
-                Action::FaultStep(step) => StepAction::FaultStep(step),
-                Action::HealStep(step) => StepAction::HealStep(step),
-                _ => return None,
-            };
-            Some(Step { at_ms: time_ns.saturating_sub(start_ns) / 1_000_000, id, action })
+    pub(super) fn script(&self, start_ns: u64) -> Vec<nemesis::Step> {
+        let steps = self.steps.iter().map(|(time_ns, action)| {
+            Step::at(Duration::from_nanos(time_ns.saturating_sub(start_ns)), action.clone())
         });
-        steps.collect()
+        to_schedule(Program { steps: steps.collect() })
     }
 }
 
@@ -71,34 +69,48 @@ pub(super) fn timeline(history: &History, aliases: &Aliases) -> Timeline {
 /// Returns the steps that inject a recorded fault, or `None` if no step can repeat a part of it.
 fn convert(fault: &Fault, aliases: &Aliases) -> Option<Vec<FaultStep>> {
     let targets = &fault.targets;
-    let on_nodes = |verb, words: &[(&str, &str)]| {
-        FaultStep::checked(verb, vec![aliases.all(fault.nodes())?], words)
-    };
-    let step = match fault.name.as_str() {
-        "partition" => return on_links(targets, aliases, ["partition", "partition-one-way"]),
-        "impair" => return on_links(targets, aliases, ["impair", "impair-one-way"]),
-        "intercept-clients" => {
-            let rule = FaultStep::try_from(targets.messages.clone()?).ok()?;
-            Some(rule.map_selectors(|selector| match selector {
-                Selector::Node(node) => aliases.of(&node.to_string()).unwrap_or(selector.clone()),
-                other => other.clone(),
-            }))
+    let nodes = || aliases.all(fault.nodes());
+    let steps = match FaultKind::try_from(fault.name.clone()).ok()? {
+        FaultKind::PARTITION => on_links(targets, aliases, steps::partition)?,
+        FaultKind::IMPAIR => {
+            let impairment = targets.by.as_ref()?.parse().ok()?;
+            on_links(targets, aliases, |from, to, PartitionArgs { is_one_way, .. }| {
+                steps::impair(from, to, ImpairArgs { is_one_way, impairment })
+            })?
         }
-        "slow" => on_nodes("throttle", &[("RATE", &format!("{}kbit", targets.kbit_per_s?))]),
-        "clock" => on_nodes("set-clock", &[("OFFSET", &format!("{:+}ms", targets.offset_ms?))]),
-        "crash-at" => on_nodes("kill", &[]),
-        "disk-full" => on_nodes("fill-disk", &[]),
-        "disk-error" => on_nodes("fail-disk", &[]),
-        name => name.parse::<FaultKind>().ok().and_then(|_| on_nodes(name, &[])),
+        FaultKind::INTERCEPT_CLIENTS => {
+            let rule = FaultStep::try_from(targets.messages.clone()?).ok()?;
+            let brokers = rule.who().flatten().filter(|it| **it != Selector::Clients);
+            let brokers = aliases.all(brokers.map(Selector::to_string))?;
+            vec![steps::intercept_clients(brokers, *rule.args::<InterceptClientsArgs>()?)]
+        }
+        FaultKind::SLOW => vec![steps::throttle(nodes()?, targets.kbit_per_s?.try_into().ok()?)],
+        FaultKind::CLOCK => vec![steps::set_clock(nodes()?, targets.offset_ms?)],
+        kind => vec![node_fault(kind)?.on(nodes()?)],
     };
-    Some(vec![step?])
+    steps.into_iter().map(|step| step.validated().ok()).collect()
 }
 
-/// Returns the steps for a fault's links, given its verbs for both directions and for one.
+const fn node_fault(kind: FaultKind) -> Option<NodeFault> {
+    Some(match kind {
+        FaultKind::KILL | FaultKind::CRASH_AT => NodeFault::Kill,
+        FaultKind::STOP => NodeFault::Stop,
+        FaultKind::PAUSE => NodeFault::Pause,
+        FaultKind::POWER_OFF => NodeFault::PowerOff,
+        FaultKind::RESTART => NodeFault::Restart,
+        FaultKind::REPLACE_DISK => NodeFault::ReplaceDisk,
+        FaultKind::DISK_FULL => NodeFault::FillDisk,
+        FaultKind::DISK_ERROR => NodeFault::FailDisk,
+        FaultKind::SLOW_DISK => NodeFault::SlowDisk,
+        _ => return None,
+    })
+}
+
+/// Covers a fault's links with steps, which `step` builds from their ends, direction and listener.
 fn on_links(
     targets: &FaultTargets,
     aliases: &Aliases,
-    [two_way, one_way]: [&str; 2],
+    step: impl Fn(Vec<Selector>, Vec<Selector>, PartitionArgs) -> FaultStep,
 ) -> Option<Vec<FaultStep>> {
     let mut by_listener: BTreeMap<Option<&str>, BTreeSet<(&str, &str)>> = BTreeMap::new();
     for Link { from, to, listener } in targets.links.iter().flatten() {
@@ -106,15 +118,13 @@ fn on_links(
     }
     let mut steps = Vec::new();
     for (listener, mut links) in by_listener {
-        let words = [("LISTENER", listener), ("HOW", targets.by.as_deref())];
-        let words: Vec<_> = words.iter().filter_map(|(name, it)| Some((*name, (*it)?))).collect();
+        let listener = match listener {
+            Some(name) => Some(Plane::ALL.into_iter().find(|plane| plane.to_string() == name)?),
+            None => None,
+        };
         while let Some((is_two_way, from, others)) = take_widest(&mut links) {
-            let ends = vec![aliases.all([from])?, aliases.all(others)?];
-            steps.push(FaultStep::checked(
-                if is_two_way { two_way } else { one_way },
-                ends,
-                &words,
-            )?);
+            let args = PartitionArgs { is_one_way: !is_two_way, listener };
+            steps.push(step(aliases.all([from])?, aliases.all(others)?, args));
         }
     }
     Some(steps)

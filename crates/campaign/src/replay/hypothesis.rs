@@ -16,8 +16,9 @@ use std::time::Duration;
 use checkers::internal::diagnosis::{BrokerLogs, Diagnosis};
 use history::broker::BrokerChange;
 use history::{History, Key};
-use nemesis::internal::{Acks, Action, Condition, DEFAULT_TIMEOUT, Program, Step};
-use nemesis::{FaultStep, Selector};
+use nemesis::internal::steps::{self, NodeFault, PartitionArgs};
+use nemesis::internal::{Acks, Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
+use nemesis::{FaultKind, Selector};
 use rig::internal::plan::Plan;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::system::SystemKind;
@@ -29,6 +30,9 @@ use crate::known::scenario_of;
 
 const ELR: &str = "eligible.leader.replicas.enable";
 const LOST_WRITE: &str = "lost-write";
+/// The names that the steps give to the initial leader and its followers.
+const LEADER: &str = "L";
+const FOLLOWERS: &str = "F";
 /// Timeout for the writes that may be lost.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Timeout for a stopped follower to leave the ISR, or to respond after its restart.
@@ -40,11 +44,11 @@ pub enum Hypothesis {
     IsolatedLeader,
     /// An out-of-sync replica is elected after the step `stop` takes the leader down.
     UncleanElection {
-        stop: &'static str,
+        stop: NodeFault,
     },
     /// The step `fault` removes records from the disks of all replicas, or of the last one in the ISR.
     DiskLoss {
-        fault: &'static str,
+        fault: NodeFault,
         is_total: bool,
     },
     /// The plan of the scenario that demonstrates a known bug, and the anomaly that it causes.
@@ -68,9 +72,9 @@ impl Hypothesis {
             .iter()
             .flat_map(|it| &it.steps)
             .filter_map(Step::fault)
-            .any(|it| it.spec().name == "stop");
+            .any(|it| it == FaultKind::STOP);
         let unclean = Self::UncleanElection {
-            stop: if has_shutdown && !has_crash { "stop" } else { "kill" },
+            stop: if has_shutdown && !has_crash { NodeFault::Stop } else { NodeFault::Kill },
         };
         // Another replica still had the records if one truncated them after a re-election.
         let has_survivor = diagnosis.anomaly != "election"
@@ -96,8 +100,8 @@ impl Hypothesis {
             "disk.unsynced-data-lost"
             | "election.no-eligible-replica"
             | "failover.leader-crashed"
-            | "recovery.truncated-log" => disk_loss("power-off"),
-            "disk.replaced-or-corrupted" => disk_loss("replace-disk"),
+            | "recovery.truncated-log" => disk_loss(NodeFault::PowerOff),
+            "disk.replaced-or-corrupted" => disk_loss(NodeFault::ReplaceDisk),
             _ => Self::known_bug(history, diagnosis).or(outages.map(Self::Outages)),
         }
     }
@@ -181,73 +185,18 @@ impl Hypothesis {
 
     /// Returns the steps for a prepared plan.
     pub fn program(&self, plan: &Plan, partition: &Key) -> Result<Program, Failure> {
-        let parse = |steps: &str| steps.parse::<Program>().map_err(Failure::bad_data);
-        let key = || partition.clone();
-        let send = |count, acks, limit, must| {
-            Step::from(Action::Send { count, key: key(), acks, limit, must, record_key: None })
-        };
-        let write = send(20, step_acks(plan), WRITE_TIMEOUT, false);
-        let leader = vec![Selector::Named("L".to_owned())];
-        let mut steps = vec![
-            send(10, Acks::All, DEFAULT_TIMEOUT, true),
-            Action::Let(vec!["L".to_owned()], vec![Selector::Leader(key())]).into(),
-        ];
-        match self {
-            Self::IsolatedLeader => {
-                let others = vec![Selector::Followers(key()), Selector::Controllers];
-                steps.extend([
-                    Action::FaultStep(FaultStep::new(
-                        "partition",
-                        vec![leader.clone(), others],
-                        &[],
-                    ))
-                    .into(),
-                    write,
-                    Action::Await(Condition::LeaderIsNot(key(), leader), DEFAULT_TIMEOUT).into(),
-                ]);
-            }
-            Self::UncleanElection { stop } => {
-                let min_isr = plan.topic_config.get("min.insync.replicas");
-                let min_isr = min_isr.or(plan.cluster.system_config.get("min.insync.replicas"));
-                // Make one follower lag, and keep the others in sync, if `min.insync.replicas` may
-                // require them. Otherwise one name stands for all followers.
-                let names = if plan.replication_factor > 2 && min_isr.is_none_or(|min| min != "1") {
-                    (1..plan.replication_factor).map(|number| format!("F{number}")).collect()
-                } else {
-                    vec!["F".to_owned()]
-                };
-                let mut lagging: Vec<_> = names.iter().cloned().map(Selector::Named).collect();
-                let in_sync = [leader, lagging.split_off(1)].concat();
-                let down = |nodes| FaultStep::new(stop, vec![nodes], &[]);
-                let wait = |condition| Action::Await(condition, FOLLOWER_TIMEOUT).into();
-                let outage = down(lagging.clone());
-                steps.extend([
-                    Action::Let(names, vec![Selector::Followers(key())]).into(),
-                    Action::FaultStep(outage.clone()).into(),
-                    wait(Condition::IsrLacks(key(), lagging.clone())),
-                    write,
-                    Action::FaultStep(down(in_sync)).into(),
-                ]);
-                steps.extend(outage.heal().map(|start| Action::HealStep(start).into()));
-                steps.extend([
-                    wait(Condition::Respond(lagging.clone())),
-                    Action::Await(Condition::LeaderIs(key(), lagging), DEFAULT_TIMEOUT).may_fail(),
-                ]);
-            }
-            Self::DiskLoss { fault, is_total } => {
-                return parse(&disk_loss_steps(
-                    partition,
-                    plan.replication_factor > 1,
-                    fault,
-                    *is_total,
-                ));
-            }
+        let faults = match self {
+            Self::IsolatedLeader => isolated_leader(plan, partition),
+            Self::UncleanElection { stop } => unclean_election(plan, partition, *stop),
+            Self::DiskLoss { fault, is_total } => disk_loss(plan, partition, *fault, *is_total),
             Self::KnownBug { plan, .. } => {
-                return parse(plan.scenario.as_ref().map_or("", |it| &it.steps));
+                let steps = plan.scenario.as_ref().map_or("", |it| &it.steps);
+                return steps.parse().map_err(Failure::bad_data);
             }
             Self::Outages(program) => return Ok(program.clone()),
-        }
-        Ok(Program { steps })
+        };
+        let start = [send(10, partition), bind(LEADER, Selector::Leader(partition.clone()))];
+        Ok(Program { steps: start.into_iter().chain(faults).collect() })
     }
 }
 
@@ -257,24 +206,100 @@ fn has_elr(plan: &Plan) -> bool {
         || !["3.", "4.0."].iter().any(|line| plan.cluster.version.starts_with(line))
 }
 
-fn disk_loss_steps(partition: &Key, has_followers: bool, fault: &str, is_total: bool) -> String {
-    let (bind, all) = if has_followers {
-        (format!("let F = followers of {partition}\n"), "L,F")
+fn isolated_leader(plan: &Plan, partition: &Key) -> Vec<Step> {
+    let others = vec![Selector::Followers(partition.clone()), Selector::Controllers];
+    let args = PartitionArgs { is_one_way: false, listener: None };
+    vec![
+        Action::FaultStep(steps::partition(named(&[LEADER]), others, args)).into(),
+        write_at_risk(plan, partition),
+        Action::Await(Condition::LeaderIsNot(partition.clone(), named(&[LEADER])), DEFAULT_TIMEOUT)
+            .into(),
+    ]
+}
+
+fn unclean_election(plan: &Plan, partition: &Key, stop: NodeFault) -> Vec<Step> {
+    let key = || partition.clone();
+    let min_isr = plan.topic_config.get("min.insync.replicas");
+    let min_isr = min_isr.or(plan.cluster.system_config.get("min.insync.replicas"));
+    // Make one follower lag, and keep the others in sync, if `min.insync.replicas` may require
+    // them. Otherwise one name stands for all followers.
+    let names = if plan.replication_factor > 2 && min_isr.is_none_or(|min| min != "1") {
+        (1..plan.replication_factor).map(|number| format!("{FOLLOWERS}{number}")).collect()
     } else {
-        (String::new(), "L")
+        vec![FOLLOWERS.to_owned()]
     };
-    let sync = if fault == "power-off" { "sync all\n" } else { "" };
-    let (before, victims, after) = if is_total || !has_followers {
-        (String::new(), all, "")
-    } else {
-        (format!("stop F\nawait isr of {partition} is L within 60s\n"), "L", "start F\n")
-    };
-    format!(
-        "send 10 to {partition} acks=all\nlet L = leader of {partition}\n{bind}\
-         await hw of {partition} on {all} reaches 10\n{sync}send 20 to {partition} acks=all\n\
-         {before}{fault} {victims}\nstart {victims}\nawait {victims} respond within 60s\n\
-         try await leader of {partition} is {victims} within 60s\n{after}"
-    )
+    let mut lagging: Vec<_> = names.iter().cloned().map(Selector::Named).collect();
+    let in_sync = [named(&[LEADER]), lagging.split_off(1)].concat();
+    let mut steps = vec![
+        Action::Let(names, vec![Selector::Followers(key())]).into(),
+        inject(stop, &lagging),
+        wait(Condition::IsrLacks(key(), lagging.clone())).into(),
+        write_at_risk(plan, partition),
+        inject(stop, &in_sync),
+    ];
+    steps.extend(start(&lagging));
+    steps.push(wait(Condition::Respond(lagging.clone())).into());
+    steps.push(Action::Await(Condition::LeaderIs(key(), lagging), DEFAULT_TIMEOUT).may_fail());
+    steps
+}
+
+fn disk_loss(plan: &Plan, partition: &Key, fault: NodeFault, is_total: bool) -> Vec<Step> {
+    let key = || partition.clone();
+    let (has_followers, followers) = (plan.replication_factor > 1, named(&[FOLLOWERS]));
+    let spares_followers = has_followers && !is_total;
+    let replicas = named(if has_followers { &[LEADER, FOLLOWERS] } else { &[LEADER] });
+    let victims = if spares_followers { named(&[LEADER]) } else { replicas.clone() };
+    let mut steps = Vec::new();
+    steps.extend(has_followers.then(|| bind(FOLLOWERS, Selector::Followers(key()))));
+    let replicated = Condition::Reached(OffsetKind::HighWatermark, key(), replicas, 10);
+    steps.push(Action::Await(replicated, DEFAULT_TIMEOUT).into());
+    if fault == NodeFault::PowerOff {
+        steps.push(Action::Sync(vec![Selector::All]).into());
+    }
+    steps.push(send(20, partition));
+    if spares_followers {
+        steps.push(inject(NodeFault::Stop, &followers));
+        steps.push(wait(Condition::IsrIs(key(), victims.clone())).into());
+    }
+    steps.push(inject(fault, &victims));
+    steps.extend(start(&victims));
+    steps.push(wait(Condition::Respond(victims.clone())).into());
+    steps.push(wait(Condition::LeaderIs(key(), victims)).may_fail());
+    steps.extend(start(&followers).filter(|_| spares_followers));
+    steps
+}
+
+fn named(names: &[&str]) -> Vec<Selector> {
+    names.iter().map(|&name| Selector::Named(name.to_owned())).collect()
+}
+
+fn bind(name: &str, nodes: Selector) -> Step {
+    Action::Let(vec![name.to_owned()], vec![nodes]).into()
+}
+
+/// Returns the step that sends records which must be committed.
+fn send(count: usize, partition: &Key) -> Step {
+    let (key, acks, limit) = (partition.clone(), Acks::All, DEFAULT_TIMEOUT);
+    Action::Send { count, key, acks, limit, must: true, record_key: None }.into()
+}
+
+/// Returns the step that sends the records which may be lost, with the plan's `acks`.
+fn write_at_risk(plan: &Plan, partition: &Key) -> Step {
+    let (key, acks, limit) = (partition.clone(), step_acks(plan), WRITE_TIMEOUT);
+    Action::Send { count: 20, key, acks, limit, must: false, record_key: None }.into()
+}
+
+fn inject(fault: NodeFault, nodes: &[Selector]) -> Step {
+    Action::FaultStep(fault.on(nodes.to_vec())).into()
+}
+
+/// Returns the step `start`, which heals any fault on `nodes`.
+fn start(nodes: &[Selector]) -> Option<Step> {
+    NodeFault::Kill.on(nodes.to_vec()).heal().map(|step| Action::HealStep(step).into())
+}
+
+const fn wait(condition: Condition) -> Action {
+    Action::Await(condition, FOLLOWER_TIMEOUT)
 }
 
 #[cfg(test)]
@@ -296,7 +321,7 @@ mod tests {
         ];
         let derived = causes
             .map(|cause| Hypothesis::new(&logs, &Key::from("a-b-7"), &diagnosis(cause)).unwrap());
-        let last_replica = Hypothesis::DiskLoss { fault: "power-off", is_total: false };
+        let last_replica = Hypothesis::DiskLoss { fault: NodeFault::PowerOff, is_total: false };
         for hypothesis in derived.into_iter().chain([last_replica]) {
             for replication_factor in 2..=5 {
                 let mut plan = Plan::default();
@@ -311,7 +336,7 @@ mod tests {
     #[test]
     fn unclean_election_keeps_enough_replicas_to_acknowledge_the_write() {
         let (hypothesis, mut plan) =
-            (Hypothesis::UncleanElection { stop: "kill" }, Plan::default());
+            (Hypothesis::UncleanElection { stop: NodeFault::Kill }, Plan::default());
         assert!(
             hypothesis
                 .program(&plan, &Key::from("t-0"))
@@ -326,6 +351,19 @@ mod tests {
                 .unwrap()
                 .to_string()
                 .contains("kill L\nstart F\n")
+        );
+    }
+
+    #[test]
+    fn partial_disk_loss_keeps_the_followers_down_until_the_leader_is_back() {
+        let hypothesis = Hypothesis::DiskLoss { fault: NodeFault::PowerOff, is_total: false };
+        let program = hypothesis.program(&Plan::default(), &Key::from("t-0")).unwrap();
+        assert_eq!(
+            program.to_string().replace('\n', "; "),
+            "send 10 to t-0; let L = leader of t-0; let F = followers of t-0; \
+             await hw of t-0 on L,F reaches 10; sync all; send 20 to t-0; stop F; \
+             await isr of t-0 is L within 60s; power-off L; start L; await L responds within 60s; \
+             try await leader of t-0 is L within 60s; start F"
         );
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use checkers::internal::diagnosis::Diagnosis;
 use history::broker::{BrokerChange, BrokerEvent};
 use history::{At, History, Key};
-use nemesis::FaultStep;
+use nemesis::internal::steps::NodeFault::{self, Kill, Pause, Stop};
 use nemesis::internal::{Action, Program};
 
 use super::aliases::Aliases;
@@ -70,35 +70,35 @@ pub(super) fn outage_steps(
     let leader = before.iter().rfind(is_election).into_iter().chain(during);
     let leader = leader.map(|at| subject(&at.value)).find(|node| nodes.contains(node))?;
     let aliases = Aliases::new(&leader, nodes.iter().map(String::as_str));
-    // The verb of the step that took each node down.
-    let mut down: BTreeMap<String, &str> = BTreeMap::new();
+    // The fault that took each node down.
+    let mut down: BTreeMap<String, NodeFault> = BTreeMap::new();
     let mut steps = Vec::new();
     for (index, at) in during.iter().enumerate() {
         let node = subject(&at.value);
         let (injected, healed) = match (&at.value.change, down.get(&node).copied()) {
             _ if !nodes.contains(&node) => continue,
-            (BrokerChange::ShuttingDown, None) => (Some("stop"), None),
+            (BrokerChange::ShuttingDown, None) => (Some(Stop), None),
             (BrokerChange::Fenced { .. }, None) if survives(&node, &during[index..]) => {
-                (Some("pause"), None)
+                (Some(Pause), None)
             }
-            (BrokerChange::Fenced { .. }, None) => (Some("kill"), None),
-            (BrokerChange::Unfenced { .. }, Some("pause")) => (None, Some("pause")),
-            (BrokerChange::Started, Some(_)) => (None, Some("kill")),
-            (BrokerChange::Started, None) => (Some("kill"), Some("kill")),
+            (BrokerChange::Fenced { .. }, None) => (Some(Kill), None),
+            (BrokerChange::Unfenced { .. }, Some(Pause)) => (None, Some(Pause)),
+            (BrokerChange::Started, Some(_)) => (None, Some(Kill)),
+            (BrokerChange::Started, None) => (Some(Kill), Some(Kill)),
             _ => continue,
         };
         let selector = aliases.of(&node)?;
-        let fault = |verb| FaultStep::new(verb, vec![vec![selector.clone()]], &[]);
+        let step = |fault: NodeFault| fault.on(vec![selector.clone()]);
         let gap = Duration::from_millis(at.time_ns.saturating_sub(previous_ns) / 1_000_000);
         let actions = [
             Some(Action::Wait(gap.min(MAX_GAP))),
-            injected.map(fault).map(Action::FaultStep),
-            healed.and_then(|verb| fault(verb).heal()).map(Action::HealStep),
+            injected.map(step).map(Action::FaultStep),
+            healed.and_then(|fault| step(fault).heal()).map(Action::HealStep),
         ];
         steps.extend(actions.into_iter().flatten().map(Into::into));
         previous_ns = at.time_ns;
         match (injected, healed) {
-            (Some(verb), None) => down.insert(node, verb),
+            (Some(fault), None) => down.insert(node, fault),
             _ => down.remove(&node),
         };
     }

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use broker::topic_settings::find;
 use history::Key;
+use nemesis::Rhythm;
 use nemesis::internal::{
-    Action, INCIDENT_SHAPES, IncidentConfig, NodeTarget, Program, Start, Step, Trigger,
-    add_instance_faults, incidents, pause_track, timed_track, under_load, upgrade_track,
+    Action, INCIDENT_SHAPES, IncidentConfig, NodeTarget, Program, Start, Step, Trigger, incidents,
+    pause_track, rotation_track, under_load, upgrade_track, with_instance_faults, with_trigger,
 };
-use nemesis::{Rhythm, Target};
 use workloads::rng::stream;
 
 use crate::plan::Plan;
@@ -44,29 +44,6 @@ const LOW_RATE_BYTES_PER_S: f64 = 20_000.0;
 const MAX_BYTES_PER_FETCH: u64 = 50_000;
 
 impl Plan {
-    /// Generates the timed fault schedule.
-    #[doc(hidden)]
-    pub fn schedule(&self) -> Vec<nemesis::Step> {
-        let nodes = self.cluster.roles().len();
-        let mut rng = stream(self.seed, "nemesis");
-        self.completed(nemesis::schedule(&self.nemesis, nodes, self.time_limit_ms, &mut rng))
-    }
-
-    /// Adds the faults on an application's instances to `steps`, and delays all by the warm-up.
-    fn completed(&self, mut steps: Vec<nemesis::Step>) -> Vec<nemesis::Step> {
-        let instances = self.cluster.app.as_ref().map_or(0, |app| app.instances);
-        let mut rng = stream(self.seed, "instance-faults");
-        let mut nemesis = self.nemesis.clone();
-        if self.has_incidents() {
-            nemesis.interval_ms = self.incident_interval_ms.unwrap_or(INSTANCE_INTERVAL_MS);
-        }
-        add_instance_faults(&mut steps, &nemesis, instances, self.time_limit_ms, &mut rng);
-        for step in &mut steps {
-            step.at_ms = step.at_ms.saturating_add(self.warm_up_ms);
-        }
-        steps
-    }
-
     /// Returns everything that happens between the start of the cluster and its final recovery. The
     /// program's text is valid as the steps of a scenario.
     ///
@@ -76,9 +53,19 @@ impl Plan {
     pub fn program(&self) -> Result<Program, Failure> {
         match &self.scenario {
             Some(scenario) => scenario.steps.parse().map_err(Failure::bad_data),
-            None if self.has_incidents() => Ok(self.incident_program()),
-            None => Ok(self.timed_program()),
+            None => Ok(self.generated_program()),
         }
+    }
+
+    /// Returns the steps of the scenario, without generating any. [`Self::program`] reports invalid
+    /// ones.
+    pub(super) fn scenario_program(&self) -> Program {
+        self.scenario.as_ref().and_then(|it| it.steps.parse().ok()).unwrap_or_default()
+    }
+
+    /// Returns the program of a plan without a scenario.
+    pub(super) fn generated_program(&self) -> Program {
+        if self.has_incidents() { self.incident_program() } else { self.timed_program() }
     }
 
     /// Returns the steps of a run whose faults are driven by cluster state instead of time.
@@ -95,14 +82,33 @@ impl Plan {
         self.nemesis.rhythm == Rhythm::Incidents && !self.nemesis.faults.is_empty()
     }
 
+    /// Returns the script, or else the rotations of faults on the nodes and on an application's
+    /// instances. Incidents replace the rotation on the nodes.
+    fn fault_track(&self) -> Program {
+        let (mut track, mut rotation) = (self.nemesis.script_track(), self.nemesis.rotation());
+        if track.steps.is_empty() {
+            if self.has_incidents() {
+                rotation.interval_ms = self.incident_interval_ms.unwrap_or(INSTANCE_INTERVAL_MS);
+            }
+            let (nodes, limit_ms) = (self.cluster.roles().len(), self.time_limit_ms);
+            track = rotation_track(&rotation, nodes, limit_ms, &mut stream(self.seed, "nemesis"));
+            let instances = self.cluster.app.as_ref().map_or(0, |app| app.instances);
+            let rng = &mut stream(self.seed, "instance-faults");
+            track = with_instance_faults(track, &rotation, instances, limit_ms, rng);
+        }
+        track.delayed(Duration::from_millis(self.warm_up_ms))
+    }
+
     fn timed_program(&self) -> Program {
         let (nemesis, ms) = (&self.nemesis, Duration::from_millis);
-        let trigger = Trigger { events: self.triggers.clone(), lead: ms(nemesis.interval_ms) };
-        let trigger = Some(&trigger).filter(|trigger| !trigger.events.is_empty());
-        let prefers_logger = nemesis.targets.is_empty() && nemesis.script.is_empty();
-        let faults = timed_track(&self.schedule(), trigger, prefers_logger);
-        let pauses = if self.pause_writes { pause_track(&faults) } else { Vec::new() };
-        let upgrade = self.cluster.upgrade.as_ref().map_or_else(Vec::new, |upgrade| {
+        let mut faults = self.fault_track();
+        if !self.triggers.is_empty() {
+            let trigger = Trigger { events: self.triggers.clone(), lead: ms(nemesis.interval_ms) };
+            let prefers_logger = nemesis.targets.is_empty() && nemesis.script.is_empty();
+            faults = with_trigger(faults, &trigger, prefers_logger);
+        }
+        let pauses = if self.pause_writes { pause_track(&faults) } else { Program::default() };
+        let upgrade = self.cluster.upgrade.as_ref().map_or_else(Program::default, |upgrade| {
             let (start, length) = (ms(self.warm_up_ms), ms(self.time_limit_ms));
             upgrade_track(self.cluster.roles(), upgrade.rolls_back, start, length)
         });
@@ -113,24 +119,24 @@ impl Plan {
     fn incident_program(&self) -> Program {
         let count = 1 + self.time_limit_ms / MIN_INCIDENT_MS;
         let mut steps =
-            incidents(&self.incident_config(), count, &mut stream(self.seed, "incidents"));
+            incidents(&self.incident_config(), count, &mut stream(self.seed, "incidents")).steps;
         steps.push(Action::End.into());
         let start = [Action::Load(true), Action::AwaitProgress(Duration::ZERO)];
         let mut program = Program { steps: start.map(Step::from).into() };
         let limit = Start::At(Duration::from_millis(self.duration_ms()), None);
         program.add_track(vec![Step { start: limit, ..Action::End.into() }]);
-        program.add_track(timed_track(&self.completed(Vec::new()), None, false));
+        program.add_track(self.fault_track().steps);
         program.add_track(steps);
         program
     }
 
     /// Rejects the targets and shapes that incidents cannot use.
     pub(super) fn check_incidents(&self) -> Result<(), Failure> {
-        let nemesis = &self.nemesis;
+        let rotation = self.nemesis.rotation();
         if !self.has_incidents() {
             return Ok(());
         }
-        if let Some(shape) = nemesis.partitions.iter().find(|it| !INCIDENT_SHAPES.contains(it)) {
+        if let Some(shape) = rotation.shapes.iter().find(|it| !INCIDENT_SHAPES.contains(it)) {
             return Err(Failure::usage(format!(
                 "--network-partition {shape} splits the whole cluster, but incidents block only \
                  the links of one partition's replicas; use {}, or another --nemesis-rhythm",
@@ -142,13 +148,13 @@ impl Plan {
             return Ok(());
         }
         let partitions = self.targeted_partitions();
-        let is_usable = |target: &&Target| match NodeTarget::from(*target) {
+        let is_usable = |target: &NodeTarget| match target {
             NodeTarget::Leader(Some(key)) | NodeTarget::Followers(Some(key)) => {
-                partitions.contains(&key)
+                partitions.contains(key)
             }
             _ => false,
         };
-        nemesis.targets.iter().find(|target| !is_usable(target)).map_or(Ok(()), |target| {
+        rotation.targets.iter().find(|target| !is_usable(target)).map_or(Ok(()), |target| {
             Err(Failure::usage(format!(
                 "--target {target}: an incident injects faults on both the leader and the followers \
                  of a partition; use --target leader:PARTITION,followers:PARTITION, or another \
@@ -159,10 +165,10 @@ impl Plan {
 
     /// Returns the partitions whose leader and followers are both targets.
     fn targeted_partitions(&self) -> Vec<Key> {
-        let mut keys = self.queue.keys();
+        let (mut keys, targets) = (self.queue.keys(), self.nemesis.rotation().targets);
         keys.retain(|key| {
-            let mut roles = [Target::Leader, Target::Followers].into_iter();
-            roles.all(|role| self.nemesis.targets.contains(&role(Some(key.clone()))))
+            let mut roles = [NodeTarget::Leader, NodeTarget::Followers].into_iter();
+            roles.all(|role| targets.contains(&role(Some(key.clone()))))
         });
         keys
     }

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use history::Capability;
-use nemesis::internal::offset_groups;
 
 use super::swarm::{CLASSIC_CONFIGS, CONSUMER_PROTOCOL_CONFIGS};
 use super::{ClusterPlan, Plan};
@@ -43,7 +42,7 @@ impl Plan {
 
     /// Returns the groups of the scenario's `send-offsets` steps.
     pub(crate) fn scripted_groups(&self) -> Vec<String> {
-        self.scenario.iter().flat_map(|scenario| offset_groups(&scenario.steps)).collect()
+        self.scenario_program().offset_groups().collect()
     }
 
     /// Rejects `group.protocol=consumer` if the system or the other configs do not allow it.

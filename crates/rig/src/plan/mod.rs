@@ -16,6 +16,7 @@ pub mod guarantee;
 pub mod patch;
 mod portable;
 pub mod preflight;
+mod prerequisites;
 pub mod probing;
 pub mod run_config;
 pub mod secrets;
@@ -344,7 +345,7 @@ impl Default for Plan {
             replication_factor: 3,
             topic_config: BTreeMap::new(),
             nemesis: NemesisPlan {
-                faults: ["kill", "pause", "partition"].into_iter().flat_map(str::parse).collect(),
+                faults: vec![FaultKind::KILL, FaultKind::PAUSE, FaultKind::PARTITION],
                 left_out: BTreeMap::new(),
                 targets: Vec::new(),
                 partitions: Vec::new(),
@@ -423,11 +424,7 @@ impl Plan {
         self.add_broker_configs(&self.workloads());
         self.add_group_protocol_configs();
         self.add_feature_configs();
-        self.cluster.node_needs.extend(self.nemesis.needs().map(|(_, needs)| needs));
-        self.cluster.failpoints |=
-            FaultKind::all().any(|fault| fault.is_failpoint() && self.nemesis.uses(fault));
-        self.cluster.client_proxies |=
-            self.nemesis.needs().any(|(fault, _)| fault.intercepts_clients());
+        self.add_prerequisites();
         Ok(self)
     }
 }

@@ -1,11 +1,11 @@
-//! The parts of a plan that the checkers need, as history events.
+//! The parts of a plan and its program that the checkers need, as history events.
 
 use std::collections::BTreeMap;
 
 use history::internal::CleanupConfig;
 use history::internal::record_check::{RecordSetup, TimestampType};
 use history::{Key, Retention, RetentionValue, RunConfigValue};
-use nemesis::internal::{Action, configured_values, numbered_steps};
+use nemesis::internal::{Action, Program};
 use workloads::internal::MAX_STAMP_BYTES;
 
 use crate::plan::Plan;
@@ -26,7 +26,7 @@ const AGE_CONFIGS: [(&str, u64); 4] = [
 ];
 const SIZE_CONFIGS: [(&str, u64); 2] = [("retention.bytes", 1), ("log.retention.bytes", 1)];
 
-pub fn run_config(plan: &Plan) -> RunConfigValue {
+pub fn run_config(plan: &Plan, program: &Program) -> RunConfigValue {
     let producer = plan.queue.producer.clone().settled();
     let config = |name: &str| {
         plan.topic_config.get(name).or(plan.cluster.system_config.get(name)).map(String::as_str)
@@ -35,8 +35,8 @@ pub fn run_config(plan: &Plan) -> RunConfigValue {
         acks: producer.acks.as_str().to_owned(),
         allow: plan.allow.clone(),
         retention: retention(config, Some(Retention::DEFAULT_MS)),
-        max_record_bytes: max_record_bytes(plan),
-        compacted_topics: compacted_topics(plan),
+        max_record_bytes: max_record_bytes(plan, program),
+        compacted_topics: compacted_topics(plan, program),
         tombstone_retention_ms: None,
         tiered_storage: plan.cluster.features.tiered_storage,
         offsets_retention_ms: config("offsets.retention.minutes")
@@ -45,11 +45,10 @@ pub fn run_config(plan: &Plan) -> RunConfigValue {
     }
 }
 
-fn max_record_bytes(plan: &Plan) -> u64 {
+fn max_record_bytes(plan: &Plan, program: &Program) -> u64 {
     let value = plan.vary_records.unwrap_or(plan.queue.producer.value_bytes).max(MAX_STAMP_BYTES);
     let varied = plan.vary_records.map_or(0, |_| MAX_VARIED_PARTS_BYTES);
-    let steps = plan.scenario.iter().flat_map(|scenario| numbered_steps(&scenario.steps));
-    let keys = steps.filter_map(|(_, _, step)| match step.ok()?.action.request() {
+    let keys = program.actions().filter_map(|action| match action.request() {
         Action::Send { record_key: Some(key), .. } => Some(key.name.len()),
         _ => None,
     });
@@ -57,26 +56,25 @@ fn max_record_bytes(plan: &Plan) -> u64 {
     u64::from(value) + varied + key + MAX_RECORD_OVERHEAD_BYTES
 }
 
-pub(crate) fn record_setup(plan: &Plan) -> RecordSetup {
+pub(crate) fn record_setup(plan: &Plan, program: &Program) -> RecordSetup {
     let existing = plan.cluster.existing.as_ref();
     RecordSetup {
         shared_topics: existing.is_some_and(|existing| existing.named_topics),
         // A Docker engine may run on another host.
         shared_clock: existing.is_none() && plan.cluster.backend == BackendKind::Namespaces,
-        timestamp_type: timestamp_type(plan),
+        timestamp_type: timestamp_type(plan, program),
         ..RecordSetup::default()
     }
 }
 
 /// Returns the topics' `message.timestamp.type`, unless a step may change it or the default of the
 /// brokers is unknown.
-fn timestamp_type(plan: &Plan) -> Option<TimestampType> {
+fn timestamp_type(plan: &Plan, program: &Program) -> Option<TimestampType> {
     const TOPIC_CONFIG: &str = "message.timestamp.type";
     const BROKER_CONFIG: &str = "log.message.timestamp.type";
-    let steps = plan.program().ok()?.steps;
-    if steps
-        .iter()
-        .any(|step| matches!(step.action.config_name(), Some(TOPIC_CONFIG | BROKER_CONFIG)))
+    if program
+        .actions()
+        .any(|action| matches!(action.config_name(), Some(TOPIC_CONFIG | BROKER_CONFIG)))
     {
         return None;
     }
@@ -90,17 +88,16 @@ fn timestamp_type(plan: &Plan) -> Option<TimestampType> {
 
 /// Returns the topics on which the plan or one of its steps enables compaction, each with its lowest
 /// `delete.retention.ms`.
-pub(crate) fn compacted_topics(plan: &Plan) -> BTreeMap<String, u64> {
+pub(crate) fn compacted_topics(plan: &Plan, program: &Program) -> BTreeMap<String, u64> {
     let topics = plan.queue.topics.iter();
-    topics.filter_map(|topic| Some((topic.clone(), tombstone_retention_ms(plan, topic)?))).collect()
+    topics
+        .filter_map(|topic| Some((topic.clone(), tombstone_retention_ms(plan, program, topic)?)))
+        .collect()
 }
 
-fn tombstone_retention_ms(plan: &Plan, topic: &str) -> Option<u64> {
-    let steps = plan.scenario.as_ref().map_or("", |scenario| &scenario.steps);
+fn tombstone_retention_ms(plan: &Plan, program: &Program, topic: &str) -> Option<u64> {
     let [policies, retentions] = compaction_configs(plan).map(|(name, initial)| {
-        let mut values = configured_values(steps, topic, name);
-        values.push(initial.to_owned());
-        values
+        program.configured_values(topic, name).chain([initial]).collect::<Vec<_>>()
     });
     let lowest = retentions.iter().filter_map(|ms| ms.trim().parse().ok()).min();
     lowest.filter(|_| policies.iter().any(|policy| policy.contains("compact")))
@@ -150,6 +147,10 @@ pub fn retention<'a>(
 mod tests {
     use super::*;
 
+    fn timestamp_type(plan: &Plan) -> Option<TimestampType> {
+        super::timestamp_type(plan, &plan.program().unwrap())
+    }
+
     #[test]
     fn topic_retention_overrides_broker_retention() {
         let ms = |configs: &[(&str, &'static str)]| {
@@ -187,8 +188,7 @@ mod tests {
     fn comments_and_prefixes_change_nothing_that_checkers_are_given() {
         let given = |step: &str| {
             let plan = plan_with(&format!("sleep 1s\n{step}"));
-            assert!(plan.program().is_ok(), "{step}");
-            (run_config(&plan), timestamp_type(&plan))
+            (run_config(&plan, &plan.program().unwrap()), timestamp_type(&plan))
         };
         for (step, knows_timestamp_type) in [
             ("kill n1", true),
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn record_size_includes_the_longest_scripted_key() {
-        let size = |steps| max_record_bytes(&plan_with(steps));
+        let size = |steps: &str| max_record_bytes(&Plan::default(), &steps.parse().unwrap());
         assert_eq!(size("send 1 to t-0 key=a\nsend 1 to t-0 key=abc"), size("send 1 to t-0") + 3);
     }
 

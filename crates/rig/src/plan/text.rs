@@ -1,19 +1,31 @@
 //! Formats a plan for `--print-plan`.
 
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
+use std::time::Duration;
 
-use nemesis::{Step, StepAction};
+use nemesis::internal::{Action, Injection, Program, Start, Step};
 
 use crate::plan::Plan;
 
-/// Formats the seed, the randomized options and the fault schedule.
+/// Formats the seed, the randomized options and the program.
 pub fn plan_text(plan: &Plan) -> String {
+    let program = match plan.steps() {
+        Some(steps) => {
+            format!("  steps (until the time limit)\n    {}\n", steps.replace('\n', "\n    "))
+        }
+        None => timetable(&plan.generated_program()),
+    };
+    format!("{}{}\n{program}", heading(plan), drawn_text(&plan.drawn))
+}
+
+fn heading(plan: &Plan) -> String {
     let mut text = format!(
         "{}, {} brokers, {:.0} operations per second for {:.0} s, seed {}\n",
         plan.cluster.label(),
         plan.cluster.brokers,
         plan.queue.rate_per_s,
-        seconds(plan.duration_ms()),
+        plan.duration_ms() as f64 / 1000.0,
         plan.seed
     );
     if !plan.client.is_built_in() {
@@ -21,27 +33,6 @@ pub fn plan_text(plan: &Plan) -> String {
     }
     if let Some(app) = &plan.cluster.app {
         let _ = writeln!(text, "application {}, {} instances", app.file.display(), app.instances);
-    }
-    text.push_str(&drawn_text(&plan.drawn));
-    if let Some(steps) = plan.steps() {
-        let _ = write!(
-            text,
-            "\n  steps (until the time limit)\n    {}\n",
-            steps.replace('\n', "\n    ")
-        );
-        return text;
-    }
-    let steps = plan.schedule();
-    if steps.is_empty() {
-        text.push_str("\nno faults\n");
-    } else {
-        text.push_str("\n  from       to         fault\n");
-    }
-    for step in &steps {
-        let Some(what) = words(&step.action) else { continue };
-        let heal = steps.iter().find(|heal| heal.id == step.id && heal.action == StepAction::Heal);
-        let until = heal.map_or_else(String::new, at);
-        let _ = writeln!(text, "  {:<10} {until:<10} {what}", at(step));
     }
     text
 }
@@ -58,19 +49,113 @@ pub fn drawn_text(drawn: &[String]) -> String {
     text
 }
 
-fn words(action: &StepAction) -> Option<String> {
-    match action {
-        StepAction::Inject(inject) => Some(inject.to_string()),
-        StepAction::FaultStep(step) => Some(step.to_string()),
-        StepAction::HealStep(step) => Some(step.to_string()),
-        StepAction::Heal => None,
+/// Formats the timed steps of all tracks as one table, in the order of their start.
+fn timetable(program: &Program) -> String {
+    let mut rows = rows(program);
+    if rows.is_empty() {
+        return "no faults\n".to_owned();
     }
+    rows.sort_by_key(|row| row.start);
+    let mut text = "  from       to         fault\n".to_owned();
+    for Row { start, end, what } in rows {
+        let end = end.map(seconds).unwrap_or_default();
+        let _ = writeln!(text, "  {:<10} {end:<10} {what}", seconds(start));
+    }
+    text
 }
 
-fn at(step: &Step) -> String {
-    format!("{:.1} s", seconds(step.at_ms))
+/// A step, and the time of the step that reverts it.
+struct Row {
+    start: Duration,
+    end: Option<Duration>,
+    what: String,
 }
 
-fn seconds(ms: u64) -> f64 {
-    ms as f64 / 1000.0
+fn rows(program: &Program) -> Vec<Row> {
+    let (mut starts, mut heals) = (BTreeMap::new(), BTreeMap::new());
+    for step in &program.steps {
+        starts.extend(step.id.zip(step.time()));
+        if let (Action::Heal(id), Some(time)) = (&step.action, step.time()) {
+            heals.insert(*id, time);
+        }
+    }
+    let row = |(index, step): (usize, &Step)| {
+        let start = match step.start {
+            Start::With(id) => *starts.get(&id)?,
+            _ => step.time()?,
+        };
+        let end = if step.action == Action::Writes(false) {
+            let resume = program.steps[index..].iter().find(|it| it.action == Action::Writes(true));
+            resume.and_then(Step::time)
+        } else {
+            step.id.and_then(|id| heals.get(&id).copied())
+        };
+        Some(Row { start, end, what: describe(step)? })
+    };
+    program.steps.iter().enumerate().filter_map(row).collect()
+}
+
+/// Returns `None` for a step that only ends another one.
+fn describe(step: &Step) -> Option<String> {
+    Some(match &step.action {
+        Action::Heal(_) | Action::Writes(true) | Action::Load(false) => return None,
+        Action::Writes(false) => "pause writes".to_owned(),
+        Action::Ensure(upgrade) => upgrade.to_string(),
+        Action::Inject(injection) => describe_injection(injection, &step.start),
+        action => action.to_string(),
+    })
+}
+
+fn describe_injection(injection: &Injection, start: &Start) -> String {
+    let Injection { fault, shape, target, prefers_logger, .. } = injection;
+    let what = match (shape, target) {
+        (Some(shape), _) => format!("{fault} {shape}"),
+        (None, Some(target)) => format!("{fault} {target}"),
+        (None, None) => fault.to_string(),
+    };
+    let Start::At(_, Some(trigger)) = start else { return what };
+    let events = trigger.events.iter().map(ToString::to_string).collect::<Vec<_>>().join(" or ");
+    let node = if *prefers_logger { "on the node that" } else { "when a node" };
+    format!("{what} (or up to {} earlier, {node} logs {events})", seconds(trigger.lead))
+}
+
+fn seconds(time: Duration) -> String {
+    format!("{:.1} s", time.as_millis() as f64 / 1000.0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::patch::tests::plan;
+
+    #[test]
+    fn printed_plan_shows_every_track_and_trigger() {
+        let text = |flags: &str| plan_text(&plan(&format!("--seed 1 {flags}")).unwrap());
+        let kills = "--nemesis kill --nemesis-rhythm steady";
+        for (base, flag, expected) in [
+            ("--nemesis none", "--upgrade-to highwater", " finalize-upgrade\n"),
+            (kills, "--nemesis-trigger election", "on the node that logs election)\n"),
+            (kills, "--pause-writes", " pause writes\n"),
+        ] {
+            assert!(text(&format!("{base} {flag}")).contains(expected), "{flag}");
+            assert!(!text(base).contains(expected), "{flag}");
+        }
+        assert!(text("--nemesis none").ends_with("\nno faults\n"));
+    }
+
+    #[test]
+    fn timetable_merges_tracks_and_pairs_each_step_with_its_end() {
+        let program = "track\nat 2s: inject kill zone as 7\nat 3s: heal 7\n\
+                       track\nwith 7: writes off\nat 4500ms: writes on\n\
+                       track\nat 1s: ensure upgrade n1\ntrack\nat 9s: load off";
+        assert_eq!(
+            timetable(&program.parse().unwrap()).lines().collect::<Vec<_>>(),
+            [
+                "  from       to         fault",
+                "  1.0 s                 upgrade n1",
+                "  2.0 s      3.0 s      kill zone",
+                "  2.0 s      4.5 s      pause writes",
+            ]
+        );
+    }
 }

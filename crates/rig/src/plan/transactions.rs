@@ -3,11 +3,10 @@
 use std::time::Duration;
 
 use history::{Capability, Retention};
-use nemesis::internal::transactional_ids;
 use workloads::Isolation;
 
 use super::Plan;
-use super::run_config::{compacted_topics, run_config};
+use super::run_config::run_config;
 
 const CLEANUP_INTERVAL: &str = "transaction.abort.timed.out.transaction.cleanup.interval.ms";
 /// Kafka's default for [`CLEANUP_INTERVAL`].
@@ -27,7 +26,8 @@ pub(crate) struct TransactionTimeouts {
 impl Plan {
     /// Returns the transactional IDs of the workloads and steps.
     pub(crate) fn transactional_ids(&self) -> Vec<String> {
-        let of_steps = self.scenario.iter().flat_map(|it| transactional_ids(&it.steps));
+        let program = self.scenario_program();
+        let of_steps = program.transactional_ids();
         let workloads = self.workloads();
         workloads.iter().flat_map(|it| it.transactional_ids()).chain(of_steps).collect()
     }
@@ -72,10 +72,11 @@ impl Plan {
         let isolation = consumer.extra.get("isolation.level");
         let is_uncommitted = isolation
             .map_or(consumer.isolation != Isolation::ReadCommitted, |it| it != "read_committed");
-        let Retention { ms, bytes } = run_config(self).retention;
+        let config = run_config(self, &self.scenario_program());
+        let Retention { ms, bytes } = config.retention;
         let removes_records = bytes.is_some()
             || ms.is_some_and(|ms| ms < Retention::DEFAULT_MS)
-            || !compacted_topics(self).is_empty();
+            || !config.compacted_topics.is_empty();
         let needed = Capability::Transactions;
         Err(if !system.supports(needed) {
             format!("{subject} needs the capability {needed}, which {system} lacks")

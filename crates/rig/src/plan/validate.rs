@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, no_such};
 use history::Capability;
-use nemesis::internal::{NodeTarget, check_auxiliary_targets};
-use nemesis::{FaultKind, Known, Rhythm, Selector, Step, StepAction, Target};
+use nemesis::internal::{Action, NodeTarget, Program, Step, check_auxiliary_targets};
+use nemesis::{FaultKind, Known, Rhythm, Selector};
 use workloads::QueuePlan;
 use workloads::registry::{REGISTRY, with_queue};
 
@@ -111,12 +111,14 @@ impl Plan {
 
     fn validate_faults(&self) -> Result<(), Failure> {
         let Self { nemesis, cluster, queue, time_limit_ms, .. } = self;
-        check_auxiliary_targets(nemesis, &cluster.auxiliary_names()).map_err(Failure::usage)?;
-        check_script(&nemesis.script, cluster, queue)?;
-        if let Some(late) = nemesis.script.iter().find(|step| step.at_ms > *time_limit_ms) {
+        let (rotation, script) = (nemesis.rotation(), nemesis.script_track());
+        check_auxiliary_targets(&rotation, &script, &cluster.auxiliary_names())
+            .map_err(Failure::usage)?;
+        check_script(&script, cluster, queue)?;
+        let mut times_ms = script.steps.iter().filter_map(Step::time).map(|time| time.as_millis());
+        if let Some(late) = times_ms.find(|ms| *ms > u128::from(*time_limit_ms)) {
             return Err(Failure::usage(format!(
-                "--nemesis-script: the step at {} ms is beyond --time-limit ({time_limit_ms} ms)",
-                late.at_ms
+                "--nemesis-script: the step at {late} ms is beyond --time-limit ({time_limit_ms} ms)"
             )));
         }
         for fault in FaultKind::all().filter(|fault| nemesis.uses(*fault)) {
@@ -136,7 +138,8 @@ impl Plan {
             }
         }
         self.check_incidents()?;
-        let is_outside = !nemesis.targets.is_empty() && nemesis.targets.iter().all(is_auxiliary);
+        let is_outside =
+            !rotation.targets.is_empty() && rotation.targets.iter().all(NodeTarget::is_auxiliary);
         let nodes = cluster.roles().len() + usize::from(is_outside);
         if let Some(shape) = nemesis.partitions.iter().find(|shape| shape.min_nodes() > nodes) {
             return Err(Failure::usage(format!(
@@ -149,13 +152,11 @@ impl Plan {
                 "--network-partition is set, but `partition` is not in --nemesis",
             ));
         }
-        check_targets(&nemesis.targets, cluster, queue)?;
-        let scripted = nemesis.script.iter().filter_map(|step| match &step.action {
-            StepAction::Inject(inject) => inject.target.as_ref(),
-            _ => None,
-        });
-        let mut coordinators = scripted.chain(&nemesis.targets).filter_map(Target::coordinator);
-        if coordinators.any(|kind| kind == CoordinatorKind::Transaction) && !self.has_transactions()
+        check_targets(&rotation.targets, cluster, queue)?;
+        let scripted = script.injections().filter_map(|injection| injection.target.as_ref());
+        let coordinator = NodeTarget::Coordinator(CoordinatorKind::Transaction);
+        if scripted.chain(&rotation.targets).any(|target| *target == coordinator)
+            && !self.has_transactions()
         {
             return Err(Failure::usage("the target txn-coordinator needs --workload txn or eos"));
         }
@@ -201,17 +202,17 @@ fn flag_of(setting: &str) -> Option<&'static str> {
 
 /// Checks that a script's nodes and partitions exist, and that its network partition shapes fit the
 /// cluster.
-fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Result<(), Failure> {
+fn check_script(script: &Program, cluster: &ClusterPlan, queue: &QueuePlan) -> Result<(), Failure> {
     let nodes = cluster.roles().len();
     let known = Known {
         keys: queue.keys().into_iter().collect(),
         nodes: cluster.roles().last().map_or(0, |(name, _)| name.id()),
         names: BTreeSet::new(),
     };
-    for step in script {
+    for step in &script.steps {
         let inject = match &step.action {
-            StepAction::Inject(inject) => inject,
-            StepAction::FaultStep(fault_step) => {
+            Action::Inject(inject) => inject,
+            Action::FaultStep(fault_step) => {
                 let keys = fault_step.key().into_iter().map(|key| known.key(key));
                 let who = fault_step.who().flatten().map(|who| match who {
                     Selector::Node(node) => check_node(*node, cluster),
@@ -223,11 +224,11 @@ fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Re
                 })?;
                 continue;
             }
-            StepAction::Heal | StepAction::HealStep(_) => continue,
+            _ => continue,
         };
         check_targets(inject.target.as_slice(), cluster, queue)?;
-        let nodes = nodes + usize::from(inject.target.iter().any(is_auxiliary));
-        if let Some(shape) = inject.partition.filter(|shape| shape.min_nodes() > nodes) {
+        let nodes = nodes + usize::from(inject.target.iter().any(NodeTarget::is_auxiliary));
+        if let Some(shape) = inject.shape.filter(|shape| shape.min_nodes() > nodes) {
             return Err(Failure::usage(format!(
                 "--nemesis-script: {shape} needs at least {} nodes, this cluster has {nodes}",
                 shape.min_nodes()
@@ -235,10 +236,6 @@ fn check_script(script: &[Step], cluster: &ClusterPlan, queue: &QueuePlan) -> Re
         }
     }
     Ok(())
-}
-
-fn is_auxiliary(target: &Target) -> bool {
-    NodeTarget::from(target).is_auxiliary()
 }
 
 fn check_node(node: NodeName, cluster: &ClusterPlan) -> Result<(), String> {
@@ -252,25 +249,26 @@ fn check_node(node: NodeName, cluster: &ClusterPlan) -> Result<(), String> {
 }
 
 fn check_targets(
-    targets: &[Target],
+    targets: &[NodeTarget],
     cluster: &ClusterPlan,
     queue: &QueuePlan,
 ) -> Result<(), Failure> {
     let keys = queue.keys();
     let nodes = cluster.roles();
     for target in targets {
-        let is_zone = NodeTarget::from(target) == NodeTarget::Zone;
         match target {
-            _ if target.coordinator().is_some() => {}
-            _ if is_zone && cluster.features.zones.is_some() => {}
-            _ if is_zone => return Err(Failure::usage("the target zone needs --zones")),
-            Target::Leader(Some(key)) | Target::Followers(Some(key)) if !keys.contains(key) => {
+            NodeTarget::Zone if cluster.features.zones.is_none() => {
+                return Err(Failure::usage("the target zone needs --zones"));
+            }
+            NodeTarget::Leader(Some(key)) | NodeTarget::Followers(Some(key))
+                if !keys.contains(key) =>
+            {
                 return Err(Failure::usage(format!(
                     "--target {target}: this run has no partition `{key}`; its first is `{}`",
                     keys.first().map(ToString::to_string).unwrap_or_default()
                 )));
             }
-            Target::Nodes(named) => {
+            NodeTarget::Nodes(named) => {
                 let mut members = named.iter().filter(|node| !node.is_auxiliary());
                 let unknown = members.find(|node| !nodes.iter().any(|(name, _)| name == *node));
                 if let Some(unknown) = unknown {

@@ -13,7 +13,7 @@ use cluster::probe::{Replication, committed_offsets, log_bounds, partition_view}
 use futures_util::future::join_all;
 use history::internal::ObserverEvent;
 use history::{CommittedValue, Key, Record};
-use nemesis::internal::{Action, Step};
+use nemesis::internal::{Action, Program};
 use tokio::time::sleep;
 use tracing::warn;
 use workloads::{QueueClients, Stop};
@@ -27,10 +27,9 @@ const MIN_SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Returns the groups whose offsets can be sampled at any time.
-pub(super) fn sampled_groups(plan: &Plan, cluster: &Cluster) -> Vec<String> {
+pub(super) fn sampled_groups(plan: &Plan, program: &Program, cluster: &Cluster) -> Vec<String> {
     // Deleting a topic deletes its offsets, at a time that the history does not show.
-    let deletes = |step: &Step| matches!(step.action, Action::Delete(_));
-    let deletes_topics = plan.program().is_ok_and(|program| program.steps.iter().any(deletes));
+    let deletes_topics = program.actions().any(|action| matches!(action, Action::Delete(_)));
     let is_possible = cluster.replication() == Replication::Isr && !cluster.is_external();
     if is_possible && !deletes_topics { plan.groups() } else { Vec::new() }
 }
@@ -75,6 +74,7 @@ async fn fetch_offsets(
 /// Collects evidence from a recovered cluster whose clients are idle.
 pub(super) struct Audit<'a> {
     pub(super) plan: &'a Plan,
+    pub(super) program: &'a Program,
     pub(super) clients: &'a QueueClients,
     pub(super) rounds: Rounds,
 }
@@ -91,7 +91,7 @@ impl Audit<'_> {
             }
         };
         let offsets = async {
-            let groups = sampled_groups(self.plan, cluster);
+            let groups = sampled_groups(self.plan, self.program, cluster);
             for value in fetch_offsets(cluster, &groups, recorder).await {
                 recorder.record(ObserverEvent::Committed(value).into());
             }

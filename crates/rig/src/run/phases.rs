@@ -121,6 +121,7 @@ pub(super) async fn run_on(
     let run = Run {
         workloads: with_queue(&[plan.workloads(), extensions.workloads].concat()),
         plan,
+        program: &plan.program()?,
         stored: run_dir,
         recorder: Arc::new(recorder),
         interrupts,
@@ -152,6 +153,7 @@ pub(super) async fn run_on(
 
 struct Run<'a> {
     plan: &'a Plan,
+    program: &'a Program,
     workloads: Vec<&'static dyn Workload>,
     stored: &'a RunDir,
     recorder: Arc<Recorder>,
@@ -180,9 +182,9 @@ impl Run<'_> {
             started = Box::pin(starting) => started?,
         };
         let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
-        let progress = Arc::new(Progress::new(self.plan, Arc::clone(&recorder)));
+        let progress = Arc::new(Progress::new(self.plan, self.program, Arc::clone(&recorder)));
         let clients = QueueClients::new(self.queue_plan(), &cluster.bootstrap(), progress.clone())?;
-        let verifier = start_verifying(self.plan, &clients);
+        let verifier = start_verifying(self.plan, self.program, &clients);
         if let Some(driver) = &driver {
             clients.set_client_driver(Arc::clone(driver));
             clients.warm_up().await?;
@@ -217,7 +219,7 @@ impl Run<'_> {
             player.record_states(&mut watching, self.plan.has_transactions());
         }
         let upgrade =
-            Box::pin(self.run_program(&program, player, &nemesis_runner, &node_logs)).await?;
+            Box::pin(self.run_program(program, player, &nemesis_runner, &node_logs)).await?;
         if self.interrupts.is_stopped() {
             self.recorder.record(ObserverEvent::Interrupted(json!({})).into());
         }
@@ -231,7 +233,7 @@ impl Run<'_> {
             nemesis: &mut nemesis_runner,
             recorder: &*self.recorder,
             timeout: Duration::from_millis(self.plan.recovery_limit_ms),
-            audit: Audit { plan: self.plan, clients: &clients, rounds },
+            audit: Audit { plan: self.plan, program: self.program, clients: &clients, rounds },
             is_recovered: false,
         };
         self.recover_after_faults(&mut recovery, upgrade).await;
@@ -265,21 +267,22 @@ impl Run<'_> {
         &self,
         app: Option<&Arc<Application>>,
         watching: &mut JoinSet<()>,
-    ) -> Result<Program, Failure> {
+    ) -> Result<&Program, Failure> {
+        static NO_STEPS: Program = Program { steps: Vec::new() };
         if let Some(app) = app {
             watching.spawn(Arc::clone(app).observe());
             if !Box::pin(app.start(&|| self.interrupts.is_stopped())).await? {
-                return Ok(Program::default());
+                return Ok(&NO_STEPS);
             }
         }
-        self.plan.program()
+        Ok(self.program)
     }
 
     /// Returns the clients' plan. If the faults may be delayed, so may the end of the workload, and
     /// the run stops the clients itself.
     fn queue_plan(&self) -> QueuePlan {
         let mut queue = self.plan.queue.clone();
-        if first_step(self.plan).is_some() {
+        if first_step(self.program).is_some() {
             queue.time_limit_ms = queue.time_limit_ms.saturating_add(MAX_DELAY_MS);
         }
         queue
@@ -352,7 +355,7 @@ impl Run<'_> {
     /// Records the plan, and the run config, durability guarantee and SLOs that the checkers enforce.
     fn record_promises(&self, promise: Option<&PromiseValue>) {
         self.recorder.record(ObserverEvent::Plan(json!(self.plan.clone().portable())).into());
-        self.recorder.record(ObserverEvent::RunConfig(run_config(self.plan)).into());
+        self.recorder.record(ObserverEvent::RunConfig(run_config(self.plan, self.program)).into());
         if let Some(promise) = promise {
             self.recorder.record(
                 ObserverEvent::Promise(self.host.carried.extend_guarantees(promise.clone())).into(),
@@ -453,8 +456,10 @@ impl Run<'_> {
         if self.plan.has_transactions() {
             watching.spawn(transactions::observe_lso(Arc::clone(cluster), self.recorder.clone()));
         }
-        let (groups, interval) =
-            (sampled_groups(self.plan, cluster), Duration::from_millis(probing.interval_ms));
+        let (groups, interval) = (
+            sampled_groups(self.plan, self.program, cluster),
+            Duration::from_millis(probing.interval_ms),
+        );
         watching.spawn(sample_offsets(
             Arc::clone(cluster),
             groups,

@@ -17,7 +17,7 @@ use history::{
     COMMIT, CommitPhase, CommitValue, Draft, EXTRA, ExtraValue, Function, Kind, MEMBER,
     MemberValue, MicroOp, Process, Record, TXN_INIT, TxnInitValue, Value,
 };
-use nemesis::internal::Action;
+use nemesis::internal::{Action, Program};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
@@ -145,8 +145,8 @@ pub(super) struct Progress {
 }
 
 impl Progress {
-    pub(super) fn new(plan: &Plan, recorder: Arc<dyn Record>) -> Self {
-        let is_tracking = AtomicBool::new(first_step(plan).is_some());
+    pub(super) fn new(plan: &Plan, program: &Program, recorder: Arc<dyn Record>) -> Self {
+        let is_tracking = AtomicBool::new(first_step(program).is_some());
         Self { recorder, missing: watch::Sender::new(Milestone::all_of(plan)), is_tracking }
     }
 
@@ -209,9 +209,9 @@ impl Record for Progress {
     }
 }
 
-/// Returns the time at which the plan's program waits for progress, if it does.
-pub(super) fn first_step(plan: &Plan) -> Option<Duration> {
-    plan.program().ok()?.steps.iter().find_map(|step| match step.action {
+/// Returns the time at which `program` waits for progress, if it does.
+pub(super) fn first_step(program: &Program) -> Option<Duration> {
+    program.steps.iter().find_map(|step| match step.action {
         Action::AwaitProgress(due) => Some(due),
         _ => None,
     })
@@ -241,6 +241,10 @@ mod tests {
         crate::plan::patch::tests::plan(flags).unwrap_or_else(|error| panic!("{error}"))
     }
 
+    fn progress_of(plan: &Plan, recorder: Arc<dyn Record>) -> Progress {
+        Progress::new(plan, &plan.program().unwrap(), recorder)
+    }
+
     fn completion(process: u64, kind: Kind, function: Function) -> Draft {
         Draft::new(Process::Client(process), kind, function, Value::Ops(Vec::new()))
     }
@@ -267,14 +271,18 @@ mod tests {
             ("--nemesis-interval 10s --nemesis-trigger election", Some(0)),
             ("--nemesis-rhythm incidents", Some(0)),
         ] {
-            assert_eq!(first_step(&plan(flags)), expected_s.map(Duration::from_secs), "{flags}");
+            assert_eq!(
+                first_step(&plan(flags).program().unwrap()),
+                expected_s.map(Duration::from_secs),
+                "{flags}"
+            );
         }
     }
 
     #[test]
     fn each_transactional_workload_needs_its_own_commit() {
         let plan = plan("--consumers 0 --workload txn,eos");
-        let progress = Progress::new(&plan, Arc::new(Events::default()));
+        let progress = progress_of(&plan, Arc::new(Events::default()));
         for (producer, id) in [(1, "highwater-txn-0"), (2, "highwater-eos-0")] {
             let init = serde_json::json!({ "producer": producer, "transactional_id": id, "requested_ns": 0 });
             progress.record(Draft::note(Process::Observer, TXN_INIT, init));
@@ -289,7 +297,7 @@ mod tests {
     async fn schedule_is_delayed_only_by_the_time_past_its_first_step() {
         const READY: Duration = Duration::from_millis(50);
         for first_step in [Duration::ZERO, TIMEOUT] {
-            let progress = Progress::new(&plan("--consumers 0"), Arc::new(Events::default()));
+            let progress = progress_of(&plan("--consumers 0"), Arc::new(Events::default()));
             let acknowledging = async {
                 sleep(READY).await;
                 let acknowledged = Instant::now();
@@ -305,7 +313,7 @@ mod tests {
     #[tokio::test]
     async fn timeout_records_what_is_missing() {
         let events = Arc::new(Events::default());
-        let progress = Progress::new(&plan("--commits false"), events.clone());
+        let progress = progress_of(&plan("--commits false"), events.clone());
         progress.record(completion(0, Kind::Ok, Function::Send));
         progress.wait(Duration::ZERO, Duration::from_millis(1)).await;
         let step: serde_json::Value = observed(&events.0.lock().unwrap()[1], "step").unwrap();

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use nemesis::internal::Program;
 use workloads::QueueClients;
 use workloads::internal::RecordVerifier;
 
@@ -9,14 +10,18 @@ use crate::plan::Plan;
 use crate::plan::run_config::{compacted_topics, record_setup};
 
 /// Configures `clients` before their first send. Finish the returned verifier after the last read.
-pub fn start_verifying(plan: &Plan, clients: &QueueClients) -> Arc<RecordVerifier> {
-    if !compacted_topics(plan).is_empty() {
+pub fn start_verifying(
+    plan: &Plan,
+    program: &Program,
+    clients: &QueueClients,
+) -> Arc<RecordVerifier> {
+    if !compacted_topics(plan, program).is_empty() {
         clients.enable_record_keys();
     }
     if let Some(max_value_bytes) = plan.vary_records {
         clients.vary_records(plan.seed, max_value_bytes);
     }
     let verifier = clients.verifier();
-    verifier.start(record_setup(plan));
+    verifier.start(record_setup(plan, program));
     verifier
 }

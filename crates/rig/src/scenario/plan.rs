@@ -7,7 +7,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use nemesis::internal::{Step, parse_steps};
+use nemesis::internal::{Program, Step};
 use serde::{Deserialize, Serialize};
 use workloads::ProducerPlan;
 
@@ -222,7 +222,8 @@ impl Plan {
     /// Replaces the fault schedule and the time limit with the steps of `scenario`.
     #[doc(hidden)]
     pub fn with_scenario(mut self, scenario: ScenarioPlan) -> Result<Self, Failure> {
-        let steps = parse_steps(&scenario.steps).map_err(Failure::bad_data)?;
+        let program: Program = scenario.steps.parse().map_err(Failure::bad_data)?;
+        let steps = &program.steps;
         let last_time = steps.iter().filter_map(Step::time).max().unwrap_or_default();
         let fixed = steps.iter().map(Step::fixed_duration).chain([last_time]);
         let limit = fixed.fold(TIME_LIMIT, Duration::saturating_add);
@@ -231,11 +232,9 @@ impl Plan {
             .into();
         self.warm_up_ms = 0;
         self.queue.time_limit_ms = self.time_limit_ms;
-        self.cluster.node_needs = steps.iter().flat_map(Step::needs).collect();
-        self.cluster.failpoints =
-            steps.iter().filter_map(Step::fault).any(nemesis::FaultKind::is_failpoint);
-        self.cluster.client_proxies =
-            steps.iter().filter_map(Step::fault).any(nemesis::FaultKind::intercepts_clients);
+        self.cluster.node_needs.clear();
+        (self.cluster.failpoints, self.cluster.client_proxies) = (false, false);
+        self.cluster.provide_for(&program);
         self.nemesis = Self::default().nemesis;
         self.nemesis.faults.clear();
         self.incident_interval_ms = None;

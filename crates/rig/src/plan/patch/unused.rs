@@ -78,7 +78,7 @@ impl PlanPatch {
         match name {
             "nemesis" => {
                 let named = plan.nemesis.faults.iter().filter(|_| !self.nemesis.selects_all());
-                let unused = named.filter(|it| !INCIDENT_FAULTS.contains(&it.spec().name));
+                let unused = named.filter(|it| !INCIDENT_FAULTS.contains(it));
                 let unused = unused.map(ToString::to_string).collect::<Vec<_>>().join(", ");
                 return (plan.has_incidents() && !unused.is_empty())
                     .then(|| format!("for {unused}, which incidents never inject"));
