@@ -22,7 +22,7 @@ impl FaultArgs for DiskArgs {
 }
 
 /// Applies a disk fault to `nodes`.
-pub(crate) struct BadDisk {
+struct BadDisk {
     nodes: BTreeSet<NodeName>,
     fault: DiskFault,
     injected: BTreeSet<NodeName>,

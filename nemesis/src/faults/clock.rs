@@ -85,7 +85,7 @@ fn offset_ms(text: &str) -> Result<i64, String> {
 }
 
 /// Skews the wall clocks of `nodes`.
-pub(crate) struct Clock {
+struct Clock {
     nodes: BTreeSet<NodeName>,
     offset_ms: i64,
     injected: BTreeSet<NodeName>,

@@ -73,7 +73,7 @@ fn corruption(how: &str) -> Result<Corruption, String> {
 }
 
 /// Corrupts the replicas of partition `key` on `nodes`.
-pub(crate) struct Corrupt {
+struct Corrupt {
     nodes: BTreeSet<NodeName>,
     key: Key,
     damage: Damage,

@@ -92,7 +92,7 @@ fn read(is_one_way: bool, args: &Matches) -> Result<SharedArgs, String> {
 
 /// A fault that impairs `links`. The impairment is registered under the fault's id, by which the
 /// heal removes it.
-pub(crate) struct Impair {
+struct Impair {
     id: u64,
     links: BTreeSet<Cut>,
     impairment: Impairment,

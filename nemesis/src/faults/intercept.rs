@@ -135,7 +135,7 @@ fn read(action: ClientAction, args: &Matches) -> Result<SharedArgs, String> {
 }
 
 /// Installs `rule` in the proxies between nodes.
-pub(crate) struct Intercept {
+struct Intercept {
     id: u64,
     rule: ProxyRule,
 }

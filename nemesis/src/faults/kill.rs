@@ -39,7 +39,7 @@ impl FaultArgs for KillArgs {
     }
 }
 
-pub(crate) struct Kill {
+struct Kill {
     nodes: BTreeSet<NodeName>,
     injected: BTreeSet<NodeName>,
 }

@@ -93,7 +93,7 @@ fn plane(listener: &str) -> Result<Plane, String> {
 }
 
 /// Blocks the links in `cuts`, using rules tagged with the fault's ID.
-pub(crate) struct Partition {
+struct Partition {
     id: u64,
     cuts: BTreeSet<Cut>,
 }

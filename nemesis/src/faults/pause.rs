@@ -39,7 +39,7 @@ impl FaultArgs for PauseArgs {
 }
 
 /// Freezes the processes of `nodes`.
-pub(crate) struct Pause {
+struct Pause {
     nodes: BTreeSet<NodeName>,
     injected: BTreeSet<NodeName>,
 }

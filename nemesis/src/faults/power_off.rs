@@ -87,7 +87,7 @@ impl FaultArgs for PowerOffArgs {
     }
 }
 
-pub(crate) struct PowerOff {
+struct PowerOff {
     nodes: BTreeSet<NodeName>,
     moment: PowerOffArgs,
     injected: BTreeSet<NodeName>,

@@ -75,7 +75,7 @@ fn sample(situation: &Situation, rng: &mut ChaCha8Rng) -> Result<Reassign, Targe
 
 /// Reassigns partition `key` from the replicas `back` to the replicas `to`.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Reassign {
+struct Reassign {
     key: Key,
     to: Vec<NodeName>,
     back: Vec<NodeName>,

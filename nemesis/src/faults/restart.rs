@@ -66,7 +66,7 @@ impl FaultArgs for RestartArgs {
 }
 
 /// Restarts `nodes`, one after the other.
-pub(crate) struct Restart {
+struct Restart {
     nodes: BTreeSet<NodeName>,
     waits: bool,
     release: Option<Release>,

@@ -69,7 +69,7 @@ fn invalid_rate(rate: &str) -> String {
     format!("expected a rate such as 30kbit, got `{rate}`")
 }
 
-pub(crate) struct Slow {
+struct Slow {
     nodes: BTreeSet<NodeName>,
     kbit_per_s: u32,
     injected: BTreeSet<NodeName>,

@@ -60,7 +60,7 @@ impl FaultArgs for SpoofArgs {
 }
 
 /// Impersonates each of `followers` until healed, fetching `key` at the leader's log end offset.
-pub(crate) struct Spoof {
+struct Spoof {
     leader: NodeName,
     followers: BTreeSet<NodeName>,
     key: Key,
@@ -69,7 +69,7 @@ pub(crate) struct Spoof {
 }
 
 impl Spoof {
-    pub(crate) fn new(leader: NodeName, followers: BTreeSet<NodeName>, key: Key) -> Self {
+    fn new(leader: NodeName, followers: BTreeSet<NodeName>, key: Key) -> Self {
         Self { leader, followers, key, accepted_rounds: Arc::default(), impostor: None }
     }
 

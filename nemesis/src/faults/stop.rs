@@ -58,7 +58,7 @@ impl FaultArgs for StopArgs {
     }
 }
 
-pub(crate) struct Stop {
+struct Stop {
     nodes: BTreeSet<NodeName>,
     injected: BTreeSet<NodeName>,
     /// The process that received the signal, by node.

@@ -48,7 +48,7 @@ impl FaultArgs for TopicsArgs {
     }
 }
 
-pub(crate) struct Topics {
+struct Topics {
     name: String,
 }
 
