@@ -209,8 +209,7 @@ pub(crate) fn works_without_root(system: &str) -> Ran {
         return Ran::Lacking(Need::Namespaces, format!("without root, {why}"));
     }
     let test = ["test", "--system", system, "--rate", "300", "--seed", "6", "--results", "runs"];
-    let output =
-        unprivileged(&[&test[..], &["--time-limit", "12s"]].concat());
+    let output = unprivileged(&[&test[..], &["--time-limit", "12s"]].concat());
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     ().into()
 }

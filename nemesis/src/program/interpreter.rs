@@ -204,7 +204,8 @@ impl<'a> Interpreter<'a> {
         let mut steering = Steering::default();
         loop {
             if queue.front().is_some_and(|first| first.step.aims().is_some()) {
-                let block = steering.choose(queue.iter().map(|it| it.step), &self.workload.reached());
+                let block =
+                    steering.choose(queue.iter().map(|it| it.step), &self.workload.reached());
                 queue.make_contiguous()[..block.end].rotate_left(block.start);
             }
             let Some(first) = queue.front() else { break };

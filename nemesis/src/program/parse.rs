@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, no_such};
-use history::internal::situation::Situation;
 use history::NodeEvent;
+use history::internal::situation::Situation;
 use serde::Deserialize as _;
 
 use super::condition::{condition, duration_of, expectable_condition, offset_of};
@@ -48,36 +48,6 @@ pub fn numbered_steps(text: &str) -> impl Iterator<Item = (usize, &str, Result<S
     let without_comment = |line: &str| line.find('#').unwrap_or(line.len());
     let lines = (1..).zip(text.lines().map(move |line| line[..without_comment(line)].trim()));
     lines.filter(|(_, line)| !line.is_empty()).map(|(number, line)| (number, line, line.parse()))
-}
-
-/// Returns the values that `configure` steps give to the config `name` of `topic`.
-pub fn configured_values(steps: &str, topic: &str, name: &str) -> Vec<String> {
-    numbered_steps(steps)
-        .filter_map(|(_, _, step)| match step.ok()?.action {
-            Action::Configure(key, config, value) if config == name => {
-                (key.split()?.0 == topic).then_some(value)
-            }
-            _ => None,
-        })
-        .collect()
-}
-
-/// Returns the transactional IDs of the `begin` steps.
-pub fn transactional_ids(steps: &str) -> impl Iterator<Item = String> {
-    numbered_steps(steps).filter_map(|(_, _, step)| match step.ok()?.action {
-        Action::Transaction(_, TransactionStep::Begin { transactional_id }) => {
-            Some(transactional_id)
-        }
-        _ => None,
-    })
-}
-
-/// Returns the groups of the `send-offsets` steps.
-pub fn offset_groups(steps: &str) -> impl Iterator<Item = String> {
-    numbered_steps(steps).filter_map(|(_, _, step)| match step.ok()?.action {
-        Action::Transaction(_, TransactionStep::SendOffsets { group, .. }) => Some(group),
-        _ => None,
-    })
 }
 
 impl FromStr for Step {

@@ -90,7 +90,10 @@ impl SendSchedule {
 
     /// Chooses partitions in proportion to `weights`, unless there are none.
     pub(crate) fn weighted(self, weights: &[u32]) -> Self {
-        Self { weights: WeightedIndex::new(weights.iter().take(self.next_value.len())).ok(), ..self }
+        Self {
+            weights: WeightedIndex::new(weights.iter().take(self.next_value.len())).ok(),
+            ..self
+        }
     }
 }
 
@@ -329,7 +332,8 @@ mod tests {
     #[test]
     fn sends_follow_the_weights_of_their_partitions() {
         let schedule = || SendSchedule::new(&QueuePlan::default(), 1);
-        let count = |key| schedule().weighted(&[9, 1]).take(1_000).filter(|it| it.key == key).count();
+        let count =
+            |key| schedule().weighted(&[9, 1]).take(1_000).filter(|it| it.key == key).count();
         assert!((850..950).contains(&count(0)) && count(0) + count(1) == 1_000);
         assert!(schedule().weighted(&[]).eq(schedule()));
     }

@@ -162,6 +162,19 @@ mod tests {
     }
 
     #[test]
+    fn steered_blocks_are_replayed_in_the_order_in_which_they_ran() {
+        let text =
+            "load on\naim empty-epoch\nkill n1\naim empty-epoch\nkill n2\naim empty-epoch\nkill n3";
+        let started = [1, 6, 7, 2].map(|number| {
+            let value =
+                serde_json::json!({ "number": number, "step": "", "phase": FaultPhase::Started });
+            serde_json::from_value::<StepValue>(value).unwrap()
+        });
+        let steps = executed_blocks(&text.parse::<Program>().unwrap().steps, started.iter());
+        assert_eq!(Program { steps }.to_string(), "load on\nkill n3\nkill n1");
+    }
+
+    #[test]
     fn fault_parameters_are_kept_and_invalid_ones_make_the_fault_unsupported() {
         let rule = "hold requests Produce from clients to n2,n4 first 1";
         let recorded = steps(&[

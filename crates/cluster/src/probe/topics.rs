@@ -71,7 +71,8 @@ pub async fn create_assigned_topics(
     timeout: Duration,
 ) -> Result<(), NotDone> {
     let topics = topics.iter().zip(assignments).map(|(topic, partitions)| {
-        let ids = partitions.iter().map(|it| it.iter().map(|node| node.id().cast_signed()).collect());
+        let ids =
+            partitions.iter().map(|it| it.iter().map(|node| node.id().cast_signed()).collect());
         let configs: Vec<_> = topic.config.iter().collect();
         requests::new_assigned_topic(&topic.name, &ids.collect::<Vec<Vec<i32>>>())
             .with_configs(requests::topic_configs(&configs))
@@ -79,7 +80,11 @@ pub async fn create_assigned_topics(
     create(nodes, requests::create_topics(topics.collect(), TIMEOUT_MS), timeout).await
 }
 
-async fn create(nodes: &[NodeSpec], request: CreateTopicsRequest, timeout: Duration) -> Result<(), NotDone> {
+async fn create(
+    nodes: &[NodeSpec],
+    request: CreateTopicsRequest,
+    timeout: Duration,
+) -> Result<(), NotDone> {
     let mut retries = Retries::new(nodes, timeout);
     while let Some(node) = retries.next_controller().await {
         match send(node, versions::CREATE_TOPICS, &request, ATTEMPT_TIMEOUT).await {

@@ -99,7 +99,10 @@ mod tests {
             for focus in plan.focuses() {
                 assert_eq!(replicas[&focus.partition], focus.replicas);
                 assert_eq!(replicas[&focus.idle.unwrap()], focus.replicas);
-                assert_eq!(replicas[&focus.mirror.unwrap()], [0, 2, 1].map(|it| focus.replicas[it]));
+                assert_eq!(
+                    replicas[&focus.mirror.unwrap()],
+                    [0, 2, 1].map(|it| focus.replicas[it])
+                );
             }
         }
     }

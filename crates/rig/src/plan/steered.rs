@@ -58,7 +58,8 @@ impl Plan {
         let has_faults = cluster.system.definition().lacks(Needs::Relays).is_none()
             && STEERED_FAULTS.iter().all(|fault| self.nemesis.faults.contains(fault));
         // Each of these needs periods without faults.
-        let needs_calm = cluster.app.is_some() || cluster.upgrade.is_some() || !self.slos.is_empty();
+        let needs_calm =
+            cluster.app.is_some() || cluster.upgrade.is_some() || !self.slos.is_empty();
         has_topology && is_observable && has_faults && !needs_calm
     }
 

@@ -232,7 +232,9 @@ async fn await_ready(
     probe::await_brokers(nodes, limit).await.map_err(Failure::unavailable)?;
     if !topics.is_empty() {
         match plan.assignments(topics) {
-            Some(all) => probe::internal::create_assigned_topics(nodes, topics, &all, limit).await?,
+            Some(all) => {
+                probe::internal::create_assigned_topics(nodes, topics, &all, limit).await?
+            }
             None => probe::create_topics_with(nodes, topics, plan.placement(), limit).await?,
         }
         cluster.await_partitions(keys, limit).await.map_err(Failure::unavailable)?;

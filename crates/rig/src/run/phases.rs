@@ -26,7 +26,6 @@ use cluster::deadline::Stopwatch;
 use cluster::docker::Lifetime;
 use cluster::probe::{self, CoordinatorKind, Replication};
 use cluster::{Cluster, scan_log_for_exhaustion};
-use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use history::internal::ObserverEvent;
 use history::{Capability, Key, PromiseValue, Record, Resource, ShortageValue};
@@ -45,6 +44,7 @@ use super::attachment::Attachment;
 use super::bring_up::{BringUp, Prepared, bring_up, replace_topics};
 use super::client_driver;
 use super::disks;
+use super::feedback::Feedback;
 use super::hidden_losses::{Audit, sample_offsets, sampled_groups};
 use super::hooks::HookSource;
 use super::host::Host;
@@ -121,6 +121,7 @@ pub(super) async fn run_on(
     let run = Run {
         workloads: with_queue(&[plan.workloads(), extensions.workloads].concat()),
         plan,
+        program: &plan.program()?,
         stored: run_dir,
         recorder: Arc::new(recorder),
         interrupts,
@@ -128,6 +129,9 @@ pub(super) async fn run_on(
         hooks: extensions.hooks,
         host,
     };
+    if run.program.steps.iter().any(|step| step.aims().is_some()) {
+        run.recorder.track_situations();
+    }
     let outcome = tokio::select! {
         biased;
         () = interrupts.aborted() => None,
@@ -152,6 +156,7 @@ pub(super) async fn run_on(
 
 struct Run<'a> {
     plan: &'a Plan,
+    program: &'a Program,
     workloads: Vec<&'static dyn Workload>,
     stored: &'a RunDir,
     recorder: Arc<Recorder>,
@@ -180,9 +185,10 @@ impl Run<'_> {
             started = Box::pin(starting) => started?,
         };
         let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
-        let progress = Arc::new(Progress::new(self.plan, Arc::clone(&recorder)));
+        let progress = Arc::new(Progress::new(self.plan, self.program, Arc::clone(&recorder)));
         let clients = QueueClients::new(self.queue_plan(), &cluster.bootstrap(), progress.clone())?;
-        let verifier = start_verifying(self.plan, &clients);
+        clients.set_traffic(&self.plan.traffic());
+        let verifier = start_verifying(self.plan, self.program, &clients);
         if let Some(driver) = &driver {
             clients.set_client_driver(Arc::clone(driver));
             clients.warm_up().await?;
@@ -209,15 +215,15 @@ impl Run<'_> {
             phase: watched_phase,
             limit: self.plan.scenario.is_none().then_some(time_limit),
         });
-        let await_progress = |due| progress.schedule_start(due).boxed_local();
+        let feedback = Feedback { progress: &progress, rounds: &rounds, recorder: &self.recorder };
         let load = (&clients, &workloads, Duration::from_millis(self.queue_plan().time_limit_ms));
-        let player = Player::new(self.plan, &cluster, load, recorder, promise, &await_progress);
+        let player = Player::new(self.plan, &cluster, load, recorder, promise, &feedback);
         player.sample_cleanup_configs(&mut watching);
         if self.plan.record_states {
             player.record_states(&mut watching, self.plan.has_transactions());
         }
         let upgrade =
-            Box::pin(self.run_program(&program, player, &nemesis_runner, &node_logs)).await?;
+            Box::pin(self.run_program(program, player, &nemesis_runner, &node_logs)).await?;
         if self.interrupts.is_stopped() {
             self.recorder.record(ObserverEvent::Interrupted(json!({})).into());
         }
@@ -231,7 +237,7 @@ impl Run<'_> {
             nemesis: &mut nemesis_runner,
             recorder: &*self.recorder,
             timeout: Duration::from_millis(self.plan.recovery_limit_ms),
-            audit: Audit { plan: self.plan, clients: &clients, rounds },
+            audit: Audit { plan: self.plan, program: self.program, clients: &clients, rounds },
             is_recovered: false,
         };
         self.recover_after_faults(&mut recovery, upgrade).await;
@@ -265,21 +271,22 @@ impl Run<'_> {
         &self,
         app: Option<&Arc<Application>>,
         watching: &mut JoinSet<()>,
-    ) -> Result<Program, Failure> {
+    ) -> Result<&Program, Failure> {
+        static NO_STEPS: Program = Program { steps: Vec::new() };
         if let Some(app) = app {
             watching.spawn(Arc::clone(app).observe());
             if !Box::pin(app.start(&|| self.interrupts.is_stopped())).await? {
-                return Ok(Program::default());
+                return Ok(&NO_STEPS);
             }
         }
-        self.plan.program()
+        Ok(self.program)
     }
 
     /// Returns the clients' plan. If the faults may be delayed, so may the end of the workload, and
     /// the run stops the clients itself.
     fn queue_plan(&self) -> QueuePlan {
         let mut queue = self.plan.queue.clone();
-        if first_step(self.plan).is_some() {
+        if first_step(self.program).is_some() {
             queue.time_limit_ms = queue.time_limit_ms.saturating_add(MAX_DELAY_MS);
         }
         queue
@@ -352,7 +359,7 @@ impl Run<'_> {
     /// Records the plan, and the run config, durability guarantee and SLOs that the checkers enforce.
     fn record_promises(&self, promise: Option<&PromiseValue>) {
         self.recorder.record(ObserverEvent::Plan(json!(self.plan.clone().portable())).into());
-        self.recorder.record(ObserverEvent::RunConfig(run_config(self.plan)).into());
+        self.recorder.record(ObserverEvent::RunConfig(run_config(self.plan, self.program)).into());
         if let Some(promise) = promise {
             self.recorder.record(
                 ObserverEvent::Promise(self.host.carried.extend_guarantees(promise.clone())).into(),
@@ -453,8 +460,10 @@ impl Run<'_> {
         if self.plan.has_transactions() {
             watching.spawn(transactions::observe_lso(Arc::clone(cluster), self.recorder.clone()));
         }
-        let (groups, interval) =
-            (sampled_groups(self.plan, cluster), Duration::from_millis(probing.interval_ms));
+        let (groups, interval) = (
+            sampled_groups(self.plan, self.program, cluster),
+            Duration::from_millis(probing.interval_ms),
+        );
         watching.spawn(sample_offsets(
             Arc::clone(cluster),
             groups,
@@ -518,9 +527,10 @@ impl Run<'_> {
         };
         let interpreter = Interpreter::new(runner, &player, &logged, mode, plan.seed);
         let upgrade = interpreter.run(program, stopped).await;
-        // Stopping the load waits for pending sends, which must not prolong a user's outage.
+        // Stopping the load waits for pending sends, which must not prolong a user's outage, or an
+        // incident for the long delivery timeout of a steered run.
         let healing = async {
-            if self.hooks.is_some() {
+            if self.hooks.is_some() || plan.is_steered() {
                 runner.heal_all().await;
             }
         };

@@ -137,7 +137,10 @@ fn compression_flag_replaces_any_codec() {
 
 #[test]
 fn default_plan_is_the_timed_rotation() {
-    assert_eq!(Plan { seed: 1, ..Plan::default() }.resolve().unwrap(), plan("--seed 1 --nemesis kill,pause,partition").unwrap());
+    assert_eq!(
+        Plan { seed: 1, ..Plan::default() }.resolve().unwrap(),
+        plan("--seed 1 --nemesis kill,pause,partition").unwrap()
+    );
 }
 
 #[test]
