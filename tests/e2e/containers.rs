@@ -36,7 +36,7 @@ const SCENARIO: &str = r#"
 
 pub(crate) fn trials() -> Vec<Trial> {
     let name = "containers::faults_work_and_leave_no_mount_on_the_host";
-    let needs = [Need::Docker, Need::Disks, Need::Alone];
+    let needs = [Need::Docker, Need::Disks, Need::Serial];
     vec![trial(name, &needs, faults_work_and_leave_no_mount_on_the_host)]
 }
 

@@ -8,13 +8,13 @@ use serde_json::Value;
 
 use crate::driver::{highwater, json, output_text};
 use crate::evidence::TestDir;
-use crate::needs::Need::{Alone, Kafka, Maven, Namespaces};
+use crate::needs::Need::{Kafka, Maven, Namespaces, OneCore};
 use crate::needs::trial;
 
 pub(crate) fn trials() -> Vec<Trial> {
     let kafka = [Namespaces, Kafka, Maven];
     vec![
-        trial("features::shrink_removes_irrelevant_steps", &[Namespaces, Alone], shrink),
+        trial("features::shrink_removes_irrelevant_steps", &[Namespaces, OneCore], shrink),
         trial("features::kafka_serves_records_from_remote_storage", &kafka, tiered_storage),
         trial("features::kafka_survives_a_failed_log_directory", &kafka, log_directories),
         trial("features::kafka_keeps_records_across_an_upgrade", &kafka, upgrade),

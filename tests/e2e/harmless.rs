@@ -13,7 +13,7 @@ use libtest_mimic::Trial;
 
 use crate::driver::{PROGRAM, output_text};
 use crate::evidence::TestDir;
-use crate::needs::Need::{Alone, Namespaces};
+use crate::needs::Need::{Namespaces, OneCore};
 use crate::needs::trial;
 use crate::system_directory::MANIFEST;
 
@@ -23,7 +23,7 @@ pub(crate) fn trials() -> Vec<Trial> {
     vec![
         trial(
             "harmless::marker_secret_reaches_nodes_but_no_output",
-            &[Namespaces, Alone],
+            &[Namespaces, OneCore],
             marker_secret_reaches_nodes_but_no_output,
         ),
         trial(

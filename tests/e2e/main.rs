@@ -26,6 +26,7 @@ mod features;
 mod gateway;
 mod guide;
 mod harmless;
+mod harness;
 mod histories;
 mod hooks;
 mod host_network;
@@ -52,7 +53,8 @@ use libtest_mimic::Trial;
 use nix::sys::signal::Signal;
 
 use needs::Need::{
-    Alone, Chromium, Disks, Docker, Kafka, KafkaImage, Kcat, Maven, Namespaces, SlowDisks,
+    Chromium, Disks, Docker, Kafka, KafkaImage, Kcat, Maven, Namespaces, OneCore, Serial,
+    SlowDisks, TwoCores,
 };
 use needs::{Need, trial};
 
@@ -67,7 +69,7 @@ const LONG: [&str; 5] = [
 
 fn main() {
     app_runs::run_processor_if_requested();
-    let arguments = needs::arguments(3);
+    let arguments = needs::arguments();
     let trials: Vec<Trial> = [
         bad_input::trials(),
         whole_runs(),
@@ -86,6 +88,7 @@ fn main() {
     .chain(features::trials())
     .chain(guide::trials())
     .chain(harmless::trials())
+    .chain(harness::trials())
     .chain(hooks::trials())
     .chain(kafka_home::trials())
     .chain(ledger::trials())
@@ -108,9 +111,9 @@ fn whole_runs() -> Vec<Trial> {
         };
         // The in-repo broker needs only a backend.
         let (host, image) = if system == "kafka" {
-            ([Namespaces, Kafka].as_slice(), [Docker, KafkaImage].as_slice())
+            ([Namespaces, Kafka].as_slice(), [Docker, KafkaImage, Serial].as_slice())
         } else {
-            ([Namespaces].as_slice(), [Docker, Alone].as_slice())
+            ([Namespaces].as_slice(), [Docker, Serial].as_slice())
         };
         on("in_namespaces_is_valid_and_recheck_agrees", host, |system| {
             runs::valid_and_recheck_agrees(system, "namespaces");
@@ -139,7 +142,7 @@ fn whole_runs() -> Vec<Trial> {
     ));
     trials.push(trial(
         "hunt::correct_broker_has_no_findings",
-        &[Namespaces, Alone],
+        &[Namespaces, TwoCores],
         hunt::correct_broker_has_no_findings,
     ));
     trials.push(trial(
@@ -198,7 +201,7 @@ fn whole_runs() -> Vec<Trial> {
 
 fn interruptions() -> Vec<Trial> {
     let mut trials = Vec::new();
-    for (backend, needs) in [("namespaces", &[Namespaces][..]), ("docker", &[Docker, Alone])] {
+    for (backend, needs) in [("namespaces", &[Namespaces][..]), ("docker", &[Docker, Serial])] {
         for phase in interrupted::PHASES {
             for signal in phase.signals {
                 let name = format!("interrupted::{signal}_while_{}_on_{backend}", phase.name);
@@ -227,13 +230,13 @@ fn interruptions() -> Vec<Trial> {
 fn others() -> Vec<Trial> {
     let here = [Namespaces];
     vec![
-        trial("manual_cluster::on_namespaces", &here, || {
+        trial("manual_cluster::on_namespaces", &[Namespaces, Serial], || {
             manual_cluster::up_status_exec_down("highwater", "namespaces");
         }),
-        trial("manual_cluster::on_docker", &[Docker, Alone], || {
+        trial("manual_cluster::on_docker", &[Docker, Serial], || {
             manual_cluster::up_status_exec_down("highwater", "docker");
         }),
-        trial("manual_cluster::kafka", &[Namespaces, Kafka], || {
+        trial("manual_cluster::kafka", &[Namespaces, Kafka, Serial], || {
             manual_cluster::up_status_exec_down("kafka", "namespaces");
         }),
         trial("bench::records_all_metrics", &here, bench::records_all_metrics),
@@ -256,12 +259,12 @@ fn others() -> Vec<Trial> {
         ),
         trial(
             "hunt::recurring_finding_is_confirmed_and_kept_compressed",
-            &[Namespaces, Alone],
+            &[Namespaces, OneCore],
             hunt::recurring_finding_is_confirmed_and_kept_compressed,
         ),
         trial(
             "nights::killed_nightly_resumes",
-            &[Namespaces, Alone],
+            &[Namespaces, OneCore],
             nights::killed_nightly_resumes,
         ),
         trial(
@@ -282,7 +285,7 @@ fn others() -> Vec<Trial> {
         trial("pages::only_the_store_is_served", &[], pages::only_the_store_is_served),
         trial(
             "replay::bundle_command_reproduces_its_finding_in_a_fresh_directory",
-            &[Namespaces, Alone],
+            &[Namespaces, OneCore],
             replay::bundle_command_reproduces_its_finding_in_a_fresh_directory,
         ),
         trial(
@@ -300,9 +303,9 @@ fn others() -> Vec<Trial> {
             &here,
             system_directory::services_start_first_and_are_targets_of_faults,
         ),
-        trial("clients::kcat", &[Namespaces, Kcat], clients::kcat),
-        trial("clients::compaction", &[Namespaces, Kcat], clients::compaction),
-        trial("clients::kafka_tools", &[Namespaces, Kafka, Maven], kafka_tools::all),
+        trial("clients::kcat", &[Namespaces, Kcat, Serial], clients::kcat),
+        trial("clients::compaction", &[Namespaces, Kcat, Serial], clients::compaction),
+        trial("clients::kafka_tools", &[Namespaces, Kafka, Maven, Serial], kafka_tools::all),
         trial(
             "clients::every_advertised_version_is_served",
             &[],

@@ -3,15 +3,11 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::driver::{eventually, highwater, output_text, processes_naming};
 use crate::evidence::TestDir;
 
-/// Serializes the tests, since a user can have only one such cluster at a time.
-static ONE: Mutex<()> = Mutex::new(());
-
-/// A cluster started with `cluster up`, and stopped on drop.
+/// A cluster started with `cluster up`, and stopped on drop. A test that uses one needs `Serial`.
 pub(crate) struct ManualCluster {
     _folder: TestDir,
     /// The directory passed as `--dir`.
@@ -20,13 +16,11 @@ pub(crate) struct ManualCluster {
     pub(crate) files: PathBuf,
     /// Bootstrap servers.
     pub(crate) bootstrap: String,
-    _only: MutexGuard<'static, ()>,
 }
 
 impl ManualCluster {
     /// Starts three nodes of the in-repo broker, passing `arguments` to `cluster up`.
     pub(crate) fn up(arguments: &[&str]) -> Self {
-        let only = ONE.lock().unwrap_or_else(PoisonError::into_inner);
         let test_dir = TestDir::new();
         let dir = test_dir.path().canonicalize().expect("a path");
         let here = dir.to_string_lossy();
@@ -38,7 +32,7 @@ impl ManualCluster {
             line.unwrap_or_else(|| panic!("no {what} in {text}")).trim().to_owned()
         };
         let (files, bootstrap) = (printed("files ").into(), printed("bootstrap "));
-        Self { _folder: test_dir, dir, files, bootstrap, _only: only }
+        Self { _folder: test_dir, dir, files, bootstrap }
     }
 
     /// Runs a command on the driver's side of the cluster network and returns its stdout. Panics if
@@ -94,7 +88,6 @@ fn inject_and_heal() {
 
 /// Exercises `cluster up`, `status`, `exec` and `down`.
 pub(crate) fn up_status_exec_down(system: &str, backend: &str) {
-    let _only = ONE.lock().unwrap_or_else(PoisonError::into_inner);
     let test_dir = TestDir::new();
     let dir = test_dir.path().canonicalize().expect("a path");
     let here = dir.to_string_lossy();

@@ -56,12 +56,12 @@ pub(crate) fn trials() -> Vec<Trial> {
         .collect();
     trials.push(trial(
         "scenarios::highwater_all",
-        &[Need::Namespaces, Need::Disks, Need::SlowDisks, Need::Alone],
+        &[Need::Namespaces, Need::Disks, Need::SlowDisks, Need::TwoCores],
         || has_expected_outcome("highwater", "all"),
     ));
     trials.push(trial(
         "scenarios::highwater_track_record",
-        &[Need::Namespaces, Need::Disks, Need::Alone],
+        &[Need::Namespaces, Need::Disks, Need::OneCore],
         highwater_has_none_of_the_fixed_kafka_bugs,
     ));
     trials.push(trial(

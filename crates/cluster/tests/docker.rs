@@ -41,7 +41,7 @@ fn main() {
     if std::env::var_os(DOOMED).is_some() {
         runtime().block_on(doomed_driver());
     }
-    let arguments = needs::arguments(2);
+    let arguments = needs::arguments();
     let trials = trials();
     if needs::any_runs(&arguments, &trials, &NEEDS) {
         runtime().block_on(async {

@@ -34,7 +34,7 @@ const SHORT_TIMEOUT: Duration = Duration::from_secs(1);
 type Case = fn(Cluster) -> Pin<Box<dyn Future<Output = Cluster>>>;
 
 fn main() {
-    let arguments = needs::arguments(1);
+    let arguments = needs::arguments();
     let cases: [(&str, &[Role], Case); 2] = [
         ("three_combined_nodes", &[Role::Combined; 3], |it| Box::pin(three_combined_nodes(it))),
         ("a_broker_and_a_controller", &[Role::Broker, Role::Controller], |it| {

@@ -24,8 +24,7 @@ use nix::unistd::Pid;
 
 fn main() {
     contract::play_role();
-    // Run the tests serially, because the sandbox holds only one network at a time.
-    let arguments = needs::arguments(1);
+    let arguments = needs::arguments();
     let own: [(&str, Case); 1] =
         [("external_sigkill_is_detected", |lan| Box::pin(external_sigkill_is_detected(lan)))];
     let trials = contract::cases()

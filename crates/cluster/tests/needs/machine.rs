@@ -10,6 +10,8 @@ use cluster::namespaces::sandbox;
 use cluster::{BackendError, check_disk_support};
 use nix::unistd::geteuid;
 
+use super::queue::Load;
+
 /// Environment variable that lists mandatory prerequisites. If one is missing, its tests fail
 /// instead of being skipped.
 const REQUIRE: &str = "HIGHWATER_REQUIRE";
@@ -44,13 +46,17 @@ pub(crate) enum Need {
     Python,
     /// The programs `initdb`, `postgres` and `psql`.
     Postgres,
-    /// Exclusive use of the host, for a test that runs several clusters and is sensitive to load,
-    /// or whose containers would appear in another test's check for leaks.
-    Alone,
+    /// One core, for a test that runs a few clusters at a time.
+    OneCore,
+    /// Two cores, for a test that runs many clusters at a time or is sensitive to load.
+    TwoCores,
+    /// No overlap with another such test. A user has one cluster of `cluster up`, and `cluster
+    /// down` and the check for leaks cover the containers of all runs.
+    Serial,
 }
 
 impl Need {
-    const ALL: [Self; 14] = [
+    const ALL: [Self; 16] = [
         Self::Namespaces,
         Self::Root,
         Self::Disks,
@@ -64,13 +70,15 @@ impl Need {
         Self::Chromium,
         Self::Python,
         Self::Postgres,
-        Self::Alone,
+        Self::OneCore,
+        Self::TwoCores,
+        Self::Serial,
     ];
 
     /// Returns the name used in `HIGHWATER_REQUIRE`.
     pub(super) const fn name(self) -> &'static str {
         match self {
-            Self::Namespaces | Self::Alone => "namespaces",
+            Self::Namespaces | Self::OneCore | Self::TwoCores | Self::Serial => "namespaces",
             Self::Root => "root",
             Self::Disks | Self::SlowDisks => "disks",
             Self::Docker | Self::KafkaImage => "docker",
@@ -88,9 +96,21 @@ impl Need {
         matches!(self, Self::Docker | Self::KafkaImage | Self::Kafka | Self::Maven)
     }
 
-    /// Returns true if a test with this prerequisite must not run beside another.
-    pub(super) const fn is_exclusive(self) -> bool {
-        matches!(self, Self::KafkaImage | Self::Kafka | Self::Maven | Self::Alone)
+    /// Returns the load of a test with these needs.
+    pub(super) fn load(needs: &[Self]) -> Load {
+        /// One cluster of the in-repo broker in a debug build.
+        const CLUSTER_PERCENT: usize = 33;
+        let percent = |need: &Self| match need {
+            Self::TwoCores => 200,
+            Self::Kafka | Self::KafkaImage | Self::Maven => 160,
+            Self::OneCore | Self::Chromium => 100,
+            Self::Docker | Self::Python => 66,
+            _ => CLUSTER_PERCENT,
+        };
+        Load {
+            cpu_percent: needs.iter().map(percent).max().unwrap_or(CLUSTER_PERCENT),
+            is_serial: needs.contains(&Self::Serial),
+        }
     }
 
     /// Returns the reason and remedy if the prerequisite is missing. The result is cached.
@@ -103,7 +123,7 @@ impl Need {
     fn detect(self) -> Result<(), String> {
         let describe = |can: Result<(), BackendError>| can.map_err(|why| why.to_string());
         match self {
-            Self::Alone => Ok(()),
+            Self::OneCore | Self::TwoCores | Self::Serial => Ok(()),
             Self::Namespaces if sandbox::is_inside() => Ok(()),
             Self::Namespaces => describe(sandbox::probe()),
             Self::Root => {

@@ -10,13 +10,19 @@
 
 pub(crate) mod machine;
 mod not_run;
+pub(crate) mod queue;
+pub(crate) mod shard;
 
-use std::sync::{Mutex, PoisonError, RwLock};
+use std::collections::BTreeMap;
+use std::num::NonZero;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use cluster::namespaces::sandbox;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use not_run::NotRun;
+use queue::Queue;
+use shard::{SHARD, Shard};
 
 pub(crate) use machine::Need;
 
@@ -44,28 +50,57 @@ impl From<Result<(), Failed>> for Ran {
 static NOT_RUN: Mutex<NotRun> = Mutex::new(NotRun::new());
 /// The duration of each completed test.
 static DURATIONS: Mutex<Vec<(Duration, String)>> = Mutex::new(Vec::new());
-/// Tests with JVMs saturate a small host, so they take this lock exclusively, as do those that need
-/// [`Need::Alone`]. Other tests share it.
-static MACHINE: RwLock<()> = RwLock::new(());
-/// Test kind for the cases that `HIGHWATER_EXCEPT` omits.
-const RUN_BEFORE: &str = "run before";
+/// The needs of each test, by name.
+static NEEDS: Mutex<BTreeMap<String, Vec<Need>>> = Mutex::new(BTreeMap::new());
+/// `None` if the tests run on one thread.
+static QUEUE: Mutex<Option<Queue>> = Mutex::new(None);
+static QUEUE_CHANGED: Condvar = Condvar::new();
 /// Number of slowest tests to print.
-const MAX_SLOWEST: usize = 5;
+const MAX_SLOWEST: usize = 20;
 
-fn not_run(reason: &str, case: &str) {
-    NOT_RUN.lock().unwrap_or_else(PoisonError::into_inner).add(reason, case);
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Parses the test arguments and sets the concurrency. Call it at the start of `main`, because it
-/// exits if this process was spawned only to check [`Need::Namespaces`].
-pub(crate) fn arguments(cases_at_a_time: usize) -> Arguments {
+fn not_run(reason: &str, case: &str) {
+    locked(&NOT_RUN).add(reason, case);
+}
+
+fn needs_of(trial: &Trial) -> Vec<Need> {
+    locked(&NEEDS).get(trial.name()).expect("`needs::trial` created the test").clone()
+}
+
+/// A running test's share of the host, which is released even if the test panics.
+struct Permit<'a>(&'a str);
+
+impl<'a> Permit<'a> {
+    fn acquire(name: &'a str) -> Self {
+        let waits =
+            |queue: &mut Option<Queue>| queue.as_ref().is_some_and(|it| it.is_waiting(name));
+        drop(QUEUE_CHANGED.wait_while(locked(&QUEUE), waits));
+        Self(name)
+    }
+}
+
+impl Drop for Permit<'_> {
+    fn drop(&mut self) {
+        if let Some(queue) = locked(&QUEUE).as_mut() {
+            queue.finish(self.0);
+        }
+        QUEUE_CHANGED.notify_all();
+    }
+}
+
+/// Parses the test arguments. Call it at the start of `main`, because it exits if this process was
+/// spawned only to check [`Need::Namespaces`].
+pub(crate) fn arguments() -> Arguments {
     if let Some(tried) = sandbox::trial() {
         if let Err(reason) = &tried {
             eprintln!("{reason}");
         }
         std::process::exit(i32::from(tried.is_err()));
     }
-    Arguments { test_threads: Some(cases_at_a_time), ..Arguments::from_args() }
+    Arguments::from_args()
 }
 
 /// Creates a test that runs if all `needs` are met. Otherwise it is reported as ignored, or fails
@@ -78,21 +113,15 @@ pub(crate) fn trial<R: Into<Ran>>(
 ) -> Trial {
     let (own_name, needs) = (name.to_owned(), needs.to_vec());
     let takes_long = needs.iter().any(|need| need.takes_long());
-    let is_alone = needs.iter().any(|need| need.is_exclusive());
-    let was_run = Need::all_excepted(&needs);
+    assert!(locked(&NEEDS).insert(name.to_owned(), needs.clone()).is_none(), "{name} exists twice");
     let trial = Trial::ignorable_test(name, move || {
-        let (_alone, _shared) = if is_alone {
-            (Some(MACHINE.write().unwrap_or_else(PoisonError::into_inner)), None)
-        } else {
-            (None, Some(MACHINE.read().unwrap_or_else(PoisonError::into_inner)))
-        };
+        let _permit = Permit::acquire(&own_name);
         let started_at = Instant::now();
         let missing = needs.iter().find_map(|need| Some((*need, need.missing()?.to_owned())));
         let ran = missing.map_or_else(|| case().into(), |(need, why)| Ran::Lacking(need, why));
         match ran {
             Ran::Whole(result) => {
-                let mut taken = DURATIONS.lock().unwrap_or_else(PoisonError::into_inner);
-                taken.push((started_at.elapsed(), own_name));
+                locked(&DURATIONS).push((started_at.elapsed(), own_name.clone()));
                 result.map(|()| Completion::Completed)
             }
             Ran::Lacking(need, why) if need.is_required() => {
@@ -104,11 +133,7 @@ pub(crate) fn trial<R: Into<Ran>>(
             }
         }
     });
-    match (takes_long, was_run) {
-        (true, _) => long(trial),
-        (false, true) => trial.with_kind(RUN_BEFORE),
-        (false, false) => trial,
-    }
+    if takes_long { long(trial) } else { trial }
 }
 
 /// Marks a test as long, so that it is ignored unless `--include-ignored` is given.
@@ -116,11 +141,15 @@ pub(crate) fn long(trial: Trial) -> Trial {
     trial.with_kind("long").with_ignored_flag(true)
 }
 
+fn is_selected(arguments: &Arguments, trial: &Trial) -> bool {
+    !arguments.list && !arguments.is_filtered_out(trial) && !arguments.is_ignored(trial)
+}
+
 /// Returns true if any of `trials`, which all require `needs`, will run. If not, setup can be
 /// skipped.
 pub(crate) fn any_runs(arguments: &Arguments, trials: &[Trial], needs: &[Need]) -> bool {
-    let runs = |trial: &Trial| !arguments.is_filtered_out(trial) && !arguments.is_ignored(trial);
-    !arguments.list && trials.iter().any(runs) && needs.iter().all(|need| need.missing().is_none())
+    trials.iter().any(|trial| is_selected(arguments, trial))
+        && needs.iter().all(|need| need.missing().is_none())
 }
 
 /// Like [`run`], but re-executes the test binary in the sandbox, as the driver does. `needs` are
@@ -133,14 +162,14 @@ pub(crate) fn run_in_sandbox(arguments: &Arguments, trials: Vec<Trial>, needs: &
         }
         sandbox::settle_inside().expect("initialize the sandbox");
     }
-    run(arguments, trials)
+    // The sandbox holds only one network at a time.
+    run(&Arguments { test_threads: Some(1), ..arguments.clone() }, trials)
 }
 
 /// Runs `trials`, prints the skipped tests and how to enable them, and exits.
 pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
-    trials.retain(|trial| trial.kind() != RUN_BEFORE);
-    // Most long tests are exclusive. Between the others, they would keep those from overlapping.
-    trials.sort_by_key(Trial::has_ignored_flag);
+    trials.retain(|trial| trial.has_ignored_flag() || !Need::all_excepted(&needs_of(trial)));
+    retain_shard(arguments, &mut trials);
     if !arguments.list {
         let is_left =
             |trial: &&Trial| !arguments.is_filtered_out(trial) && arguments.is_ignored(trial);
@@ -148,10 +177,11 @@ pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
             not_run("slow tests: run them with `cargo test -- --include-ignored`", trial.name());
         }
     }
-    let conclusion = libtest_mimic::run(arguments, trials);
+    let test_threads = Some(schedule(arguments, &trials));
+    let conclusion = libtest_mimic::run(&Arguments { test_threads, ..arguments.clone() }, trials);
     if !arguments.list {
         print_slowest();
-        let not_run = NOT_RUN.lock().unwrap_or_else(PoisonError::into_inner);
+        let not_run = locked(&NOT_RUN);
         not_run.print();
         if let Err(error) = not_run.save(env!("CARGO_CRATE_NAME")) {
             println!("cannot save the list of skipped tests: {error}");
@@ -160,8 +190,37 @@ pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
     conclusion.exit()
 }
 
+/// Removes the Kafka and Docker tests of other shards.
+fn retain_shard(arguments: &Arguments, trials: &mut Vec<Trial>) {
+    let (shard, mut indexes) = (Shard::from_environment(), 0..);
+    trials.retain(|trial| {
+        let is_sharded = needs_of(trial).iter().any(|need| need.takes_long());
+        let is_kept = !is_sharded || indexes.next().is_some_and(|index| shard.contains(index));
+        if !is_kept && !arguments.is_filtered_out(trial) {
+            not_run(&format!("tests of other shards: unset {SHARD} to run them"), trial.name());
+        }
+        is_kept
+    });
+}
+
+/// Queues the selected tests and returns the number of threads for them. The queue can start any
+/// test next, so each waits on its own thread.
+fn schedule(arguments: &Arguments, trials: &[Trial]) -> usize {
+    let max_running = arguments.test_threads.unwrap_or(usize::MAX);
+    let selected = trials.iter().filter(|trial| is_selected(arguments, trial));
+    let tests: Vec<_> =
+        selected.map(|trial| (trial.name().to_owned(), Need::load(&needs_of(trial)))).collect();
+    let threads = tests.len();
+    if threads.min(max_running) <= 1 {
+        return 1;
+    }
+    let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
+    *locked(&QUEUE) = Some(Queue::new(tests, cores, max_running));
+    threads
+}
+
 fn print_slowest() {
-    let mut taken = DURATIONS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut taken = locked(&DURATIONS);
     taken.sort_unstable_by(|one, other| other.cmp(one));
     let longest: Vec<String> = taken
         .iter()
