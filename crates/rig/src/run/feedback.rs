@@ -10,7 +10,7 @@ use workloads::async_trait;
 use super::observer::Rounds;
 use super::progress::Progress;
 use super::recorder::Recorder;
-use crate::scenario::play::Observers;
+use crate::scenario::Observers;
 
 pub(super) struct Feedback<'a> {
     pub(super) progress: &'a Progress,

@@ -41,6 +41,6 @@ pub use from_plan::scenario_file;
 pub use lookup::find;
 pub use outcome::{Outcome, compare, compare_run};
 pub use plan::{PlannedScenario, plan_all};
-pub(crate) use play::Player;
+pub(crate) use play::{Observers, Player};
 pub use problems::{problems, system_problems};
 pub use validate::{partitions_of, selectors_of};
