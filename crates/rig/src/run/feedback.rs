@@ -3,18 +3,22 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cluster::Cluster;
+use futures_util::future::join_all;
+use history::Record as _;
 use history::internal::situation::Situation;
 use tokio::time::Instant;
 use workloads::async_trait;
 
-use super::observer::Rounds;
+use super::observer::ProbeMethod;
 use super::progress::Progress;
 use super::recorder::Recorder;
+use crate::plan::probing::seen;
 use crate::scenario::Observers;
 
 pub(super) struct Feedback<'a> {
     pub(super) progress: &'a Progress,
-    pub(super) rounds: &'a Rounds,
+    pub(super) cluster: &'a Cluster,
     pub(super) recorder: &'a Recorder,
 }
 
@@ -25,7 +29,17 @@ impl Observers for Feedback<'_> {
     }
 
     async fn probe(&self) {
-        self.rounds.probe_all().await;
+        let method = ProbeMethod::of(self.cluster.system().capabilities());
+        let brokers = self.cluster.nodes().iter().filter(|node| node.role.is_broker());
+        let probes = brokers.map(|node| async {
+            let asked_ns = self.recorder.now_ns();
+            // A node that is down has no state to record.
+            for replica in method.read_replicas(node, self.cluster.keys()).await.unwrap_or_default()
+            {
+                self.recorder.record(seen(node, asked_ns, replica));
+            }
+        });
+        join_all(probes).await;
     }
 
     fn reached(&self) -> BTreeSet<Situation> {

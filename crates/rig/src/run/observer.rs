@@ -96,7 +96,7 @@ impl ProbeMethod {
         }
     }
 
-    async fn read_replicas(
+    pub(super) async fn read_replicas(
         &self,
         node: &NodeSpec,
         keys: &[Key],
@@ -283,14 +283,7 @@ impl Observer {
         });
         let probes = async {
             loop {
-                let requested = async {
-                    // Requests that arrived during a slow probe replace each other.
-                    let rounds = self.rounds.as_mut()?;
-                    match rounds.recv().await {
-                        Err(broadcast::error::RecvError::Lagged(_)) => rounds.recv().await.ok(),
-                        request => request.ok(),
-                    }
-                };
+                let requested = async { self.rounds.as_mut()?.recv().await.ok() };
                 let request = tokio::select! {
                     () = sleep(self.probing.next(self.rng.random())) => None,
                     Some(request) = requested => Some(request),

@@ -216,7 +216,8 @@ impl Run<'_> {
             phase: watched_phase,
             limit: self.plan.scenario.is_none().then_some(time_limit),
         });
-        let feedback = Feedback { progress: &progress, rounds: &rounds, recorder: &self.recorder };
+        let feedback =
+            Feedback { progress: &progress, cluster: &cluster, recorder: &self.recorder };
         let load = (&clients, &workloads, Duration::from_millis(self.queue_plan().time_limit_ms));
         let player = Player::new(self.plan, &cluster, load, recorder, promise, &feedback);
         player.sample_cleanup_configs(&mut watching);

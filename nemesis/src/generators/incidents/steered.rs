@@ -152,10 +152,6 @@ impl Steered<'_> {
             let nodes = replicas.by_ref().take(count).collect();
             self.base.push(Action::Let(vec![name.to_owned()], nodes));
         }
-        self.elect_preferred_leaders();
-    }
-
-    fn elect_preferred_leaders(&mut self) {
         self.base.attempt(Action::ElectAll);
         self.until(LeaderIs, "L");
     }

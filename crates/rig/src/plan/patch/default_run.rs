@@ -15,7 +15,6 @@ use crate::process::exit::Failure;
 const PRODUCERS: u32 = 6;
 /// Longer than an incident stalls a partition, so that sends are retried instead of abandoned.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(15);
-const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 impl NemesisOptions {
     /// Returns true if an option chooses the faults, their targets or their timing.
@@ -49,7 +48,6 @@ impl PlanPatch {
         defaults.nemesis.nemesis = Some(STEERED_FAULTS.map(|fault| fault.to_string()).into());
         defaults.nemesis.nemesis_rhythm = Some(Rhythm::Incidents);
         defaults.nemesis.steered = Some(true);
-        defaults.probing.probe_interval = Some(PROBE_INTERVAL);
         let mut plan = defaults.then(self).draft()?;
         if !plan.is_steered() {
             return Ok(plain);

@@ -419,7 +419,7 @@ options! {
         /// Interval between replica state probes.
         ///
         /// The replica state checkers depend on these probes. Use 0s to disable them. Defaults to
-        /// 1s, or 500ms in scenarios and steered runs.
+        /// 1s, or 500ms in scenarios.
         #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "Run")]
         probe_interval: Duration,
         /// Maximum random variation of the probe interval.

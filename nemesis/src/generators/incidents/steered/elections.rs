@@ -4,9 +4,7 @@ use cluster::relay::ErrorCode;
 use history::internal::situation::Situation as S;
 
 use super::super::faults::{block, isr_requests, on};
-use super::{
-    MAX_AWAITED_LAG_MS, REACTION_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, replication,
-};
+use super::{MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, replication};
 use crate::partition::PartitionKind::BrokerOnly;
 use crate::program::condition::Condition::{Intercepted, IsrHas, LeaderIsNot};
 use crate::selector::Selector;
@@ -29,15 +27,9 @@ pub(super) const RECIPES: &[Recipe] = &[
         build: deposed_leader_returns,
     },
     Recipe {
-        aims: &[S::RepeatedFailover, S::RetryOnNewLeader],
+        aims: &[S::RepeatedFailover, S::RetryOnNewLeader, S::ControllerFailover],
         needs_short_lag: false,
         build: two_leaders_fail,
-    },
-    Recipe { aims: &[S::EmptyEpoch], needs_short_lag: false, build: follower_misses_elections },
-    Recipe {
-        aims: &[S::ControllerFailover, S::ElectedAfterRestart],
-        needs_short_lag: false,
-        build: controller_fails_with_leader,
     },
 ];
 
@@ -94,50 +86,23 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
 }
 
 /// `F` has committed records above its high watermark, and must keep them under a leader that it
-/// cannot fetch from (R24). Only `G` has the last records of `L`. `F` writes others at their offsets
+/// cannot fetch from (R24). Only `G` has the last records of `L`. The controller crashes with `L`,
+/// and must fence it without having heard from it (R27). `F` writes other records at the same offsets
 /// and fails too, so it returns with an epoch that `G` never had (R21 to R23).
 fn two_leaders_fail(it: &mut Steered<'_>) {
+    it.base.bind(&["C"], Selector::Controller);
     it.settle();
     let stall = it.inject(&replication("L", "F").hold());
     it.commit_unnoticed(&stall, "F");
     it.write(WRITES_MS);
     it.inject(&replication(("F", "G"), ("F", "G")).hold());
-    if it.config.has_fast_nodes {
-        it.take_down("L");
-    } else {
-        // Producers would wait for a paused leader instead of retrying.
-        it.inject(&replication(("F", "G"), "L").hold());
-        it.fence("L");
-    }
+    let controller = it.inject(&on(Kill, "C"));
+    it.inject(&on(Kill, "L"));
+    it.heal(&controller);
+    it.base.then_await(it.base.of(IsrHas, ("F", "G")), RETRY_MS);
+    let limit_ms = it.fencing_ms().saturating_add(RESTART_MS);
+    it.base.then_expect(it.base.of(LeaderIsNot, "L"), limit_ms);
     it.sleep(2 * RETRY_MS);
     it.probe();
     it.fence_by(&on(Pause, "F"), "F");
-}
-
-/// Leadership moves away from `L` and back while `G` receives no metadata. Its fetches have an old
-/// epoch, and must resume with the new one (R31, R32).
-fn follower_misses_elections(it: &mut Steered<'_>) {
-    it.hold_metadata("G");
-    let fenced = it.fence("L");
-    it.heal(&fenced);
-    it.until(IsrHas, "L");
-    it.elect_preferred_leaders();
-    it.sleep(RETRY_MS);
-    it.probe();
-}
-
-/// The next controller never hears from `L`, but must fence it (R27). `L` is elected again as soon
-/// as it has recovered its log and its producers' state.
-fn controller_fails_with_leader(it: &mut Steered<'_>) {
-    it.base.bind(&["C"], Selector::Controller);
-    let controller = it.then_inject(&on(Kill, "C"));
-    let leader = it.inject(&on(Kill, "L"));
-    it.heal(&controller);
-    it.base.then_await(it.base.of(IsrHas, ("F", "G")), REACTION_MS);
-    let limit_ms = it.fencing_ms().saturating_add(RESTART_MS);
-    it.base.then_expect(it.base.of(LeaderIsNot, "L"), limit_ms);
-    it.bring_back(&leader, "L");
-    it.until(IsrHas, "L");
-    it.elect_preferred_leaders();
-    it.probe();
 }

@@ -11,6 +11,7 @@ use super::{
     replication,
 };
 use crate::program::condition::Condition::{Alive, IsrHas, IsrLacks, LeaderIs};
+use crate::program::step::Action;
 use crate::selector::Selector::Controllers;
 use crate::steps::NodeFault::{Kill, Pause, Stop};
 
@@ -31,12 +32,12 @@ pub(super) const RECIPES: &[Recipe] = &[
         build: fenced_follower_returns,
     },
     Recipe {
-        aims: &[S::IsrChangePending, S::IsrChangeLate],
+        aims: &[S::IsrChangePending, S::IsrChangeLate, S::EmptyEpoch],
         needs_short_lag: false,
         build: follower_stalls_while_joining,
     },
     Recipe {
-        aims: &[S::IsrChangeLate],
+        aims: &[S::IsrChangeLate, S::ElectedAfterRestart],
         needs_short_lag: false,
         build: follower_restarts_while_joining,
     },
@@ -55,6 +56,10 @@ fn lagging_follower_is_elected(it: &mut Steered<'_>) {
     let delay = it.config.tolerable_delay;
     let slow = delay.map(|delay| it.inject(&replication("L", "F").delay(delay)));
     it.heal(&unanswered);
+    for _ in 0..2 {
+        it.sleep(WRITES_MS);
+        it.probe();
+    }
     expect_join(it);
     if let Some(slow) = slow {
         it.heal(&slow);
@@ -94,6 +99,7 @@ fn fenced_follower_returns(it: &mut Steered<'_>) {
 
 /// `F` stalls while its ISR expansions are pending. `L` must keep waiting for it (R9), because it is
 /// elected once the request arrives. The request of `G` arrives after that, and is stale (R35).
+/// `G` misses that election and the return to `L`, and must then fetch in the new epoch (R31, R32).
 fn follower_stalls_while_joining(it: &mut Steered<'_>) {
     let fenced = it.fence("F");
     let pending = it.inject(&isr_requests().hold());
@@ -109,15 +115,20 @@ fn follower_stalls_while_joining(it: &mut Steered<'_>) {
     // The next request would remove the follower again.
     it.inject(&isr_requests().hold());
     it.probe();
+    it.hold_metadata("G");
     // A restart would give the controller another reason to reject the late request.
     let fault = if it.base.rng.random_bool(0.3) { on(Pause, "L") } else { lost_heartbeats("L") };
     let failed = it.fence_by(&fault, "L");
     it.bring_back(&failed, "L");
     it.heal(&late);
+    it.base.try_await(it.base.of(IsrHas, "L"), REACTION_MS);
+    it.base.then_attempt(Action::Elect(it.focus.partition.clone()));
+    it.base.then(sleep(RETRY_MS));
 }
 
 /// `F` crashes during its ISR expansions. `L` gets its response after `F` has left again (R12). The
-/// request of `G` arrives after the restart, with an old broker epoch (R3, R36).
+/// request of `G` arrives after the restart, with an old broker epoch (R3, R36). The next incident
+/// begins with the election of `F`.
 fn follower_restarts_while_joining(it: &mut Steered<'_>) {
     let fenced = it.fence("F");
     // Unlike the first request, a retry has all of the leader's partitions.
