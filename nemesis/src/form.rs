@@ -130,6 +130,8 @@ impl fmt::Debug for StepForm {
 
 #[cfg(test)]
 mod tests {
+    use cluster::NodeName;
+
     use super::*;
 
     fn args(pattern: &'static str, text: &str) -> Option<Result<Matches, String>> {

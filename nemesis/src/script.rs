@@ -102,7 +102,6 @@ fn parse_step(line: &str, number: u64, labels: &mut BTreeMap<String, u64>) -> Re
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use crate::{PartitionKind, StepAction, parse_script};
 
     #[test]
