@@ -44,7 +44,8 @@
 //!
 //! `diagnosis/` then groups the anomalies into incidents and names their causes. It never changes
 //! the verdict. `stats/` measures latency and availability, and `windows/` applies the same checks
-//! to a history that does not fit into memory.
+//! to a history that does not fit into memory. `situations/` reports which dangerous states the run
+//! reached, and so what a valid verdict has tested.
 #![forbid(unsafe_code)]
 
 mod algorithms;
@@ -53,6 +54,7 @@ mod compat;
 mod diagnosis;
 mod model;
 mod permissions;
+mod situations;
 mod stats;
 mod verdict;
 mod windows;
@@ -75,6 +77,7 @@ pub use verdict::exhaustive::{MAX_OCCURRENCES, judge_exhaustively};
 pub use verdict::gaps::{Gap, GapOrigin};
 pub use verdict::guarantees::{Durability, Visibility, VisibilityEvidence};
 pub use verdict::ledger::{Ledger, TransactionLedger};
+pub use verdict::situation_report::SituationReport;
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity, Verdict};
 pub use windows::{CheckedWindow, Windowing, check_in_windows};
 
@@ -83,6 +86,7 @@ pub use windows::{CheckedWindow, Windowing, check_in_windows};
 pub mod internal {
     pub use crate::checks::reader_of;
     pub use crate::model::replicas::COORDINATOR_TOPICS;
+    pub use crate::situations::SituationTracker;
     pub use crate::verdict::anomaly::definition_of;
     pub use crate::verdict::ledger::counted;
 
@@ -135,12 +139,17 @@ pub fn check_with_allowing(
     custom: &[&dyn CustomChecker],
     allow: &[String],
 ) -> Verdict {
-    let (findings, stats) = match catch(|| parallel::with_pool(history, || analyze(history))) {
+    let work = || parallel::join(|| analyze(history), || catch(|| situations::situations(history)));
+    let ((findings, stats), situations) = match catch(|| parallel::with_pool(history, work)) {
         Ok(results) => results,
         Err(panic) => return checks::crashed(Verdict::default(), "version-order", &*panic),
     };
     let mut verdict = built_in(history).verdict(findings, custom, history, allow);
     event_times::set_example_times(&mut verdict, history);
+    match situations {
+        Ok(situations) => verdict.situations = situations,
+        Err(panic) => verdict = checks::crashed(verdict, "situations", &*panic),
+    }
     match stats {
         Ok(stats) => {
             verdict.stats = stats;

@@ -37,7 +37,7 @@ mod faults;
 mod finding;
 #[cfg(test)]
 #[allow(dead_code, reason = "the tests of the reports use it too")]
-mod fixture;
+pub(crate) mod fixture;
 pub mod history_lines;
 mod holes;
 mod incident;

@@ -11,6 +11,7 @@ pub(crate) mod gaps;
 pub(crate) mod guarantees;
 pub(crate) mod headline;
 pub(crate) mod ledger;
+pub(crate) mod situation_report;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -26,6 +27,7 @@ use crate::verdict::class::Class;
 use crate::verdict::gaps::Gap;
 use crate::verdict::guarantees::{Durability, Visibility};
 use crate::verdict::ledger::Ledger;
+use crate::verdict::situation_report::SituationReport;
 
 /// The maximum number of examples kept per anomaly.
 pub const MAX_EXAMPLES: usize = 8;
@@ -131,6 +133,9 @@ pub struct Verdict {
     /// The origin of each unknown result. Empty in verdicts stored by earlier releases.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub gaps: BTreeSet<Gap>,
+    /// The situations that the history could show, by name. They do not affect `valid`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub situations: BTreeMap<String, SituationReport>,
     /// Operation counts, latencies and fault windows.
     #[serde(default)]
     pub stats: Stats,

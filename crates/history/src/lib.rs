@@ -17,6 +17,7 @@ mod read;
 mod record;
 mod replicas;
 mod run;
+mod situation;
 
 pub use clients::admin::{
     ANSWER, AnswerValue, DELETED, DeletedValue, PRODUCER_ID, ProducerIdValue, REASSIGNMENT,
@@ -93,6 +94,10 @@ pub mod internal {
 
     pub mod fault {
         pub use crate::fault::*;
+    }
+
+    pub mod situation {
+        pub use crate::situation::*;
     }
 
     pub mod record_check {

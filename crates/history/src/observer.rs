@@ -86,7 +86,11 @@ macro_rules! observer_events {
                 }
             }
 
-            pub(crate) fn parse(self, value: &Json) -> serde_json::Result<ObserverEvent> {
+            /// Parses the value of such an event.
+            ///
+            /// # Errors
+            /// Fails if `value` does not match the event's schema.
+            pub fn parse(self, value: &Json) -> serde_json::Result<ObserverEvent> {
                 match self {
                     $(Self::$variant => <$value>::deserialize(value).map(ObserverEvent::$variant),)*
                 }

@@ -162,8 +162,8 @@ impl Fault for Intercept {
     async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         let evidence = cluster.let_through(self.id).map(|counts| {
-            Evidence { repeated: Some(counts.repeated), ..Evidence::default() }
-                .with_details(json!({ "stopped": counts.stopped }))
+            let (stopped, repeated) = (Some(counts.stopped), Some(counts.repeated));
+            json!(Evidence { stopped, repeated, ..Evidence::default() })
         });
         results.add(&"relays", evidence);
         Outcome::of_heal(results)

@@ -64,6 +64,7 @@ pub fn kafka_events() -> Vec<LogPattern> {
         ("[Partition {partition} {}Shrinking ISR", NodeEvent::IsrShrink),
         ("[Partition {partition} {}ISR updated to", NodeEvent::IsrExpansion),
         ("Log partition={partition}, {}Truncating to offset {offset}", NodeEvent::Truncation),
+        ("Becoming the active controller at epoch", NodeEvent::ControllerElection),
         ("Successfully wrote snapshot", NodeEvent::Snapshot),
         ("Creating a new snapshot", NodeEvent::Snapshot),
         (
@@ -95,6 +96,7 @@ pub fn highwater_events() -> Vec<LogPattern> {
         ("became leader partition=\"{partition}\"", NodeEvent::Election),
         ("ISR changed partition=\"{partition}\" {}expanded=true", NodeEvent::IsrExpansion),
         ("truncating log partition=\"{partition}\" {}to_offset={offset}", NodeEvent::Truncation),
+        ("became the active controller", NodeEvent::ControllerElection),
         ("created metadata snapshot", NodeEvent::Snapshot),
         (
             "truncating {partition} to offset {offset} below high watermark",

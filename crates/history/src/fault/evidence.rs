@@ -43,6 +43,9 @@ pub struct Evidence {
     /// The number of client messages that a rule intercepted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub intercepted: Option<u64>,
+    /// The same for messages between nodes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<u64>,
     /// The number of identical retries of a rejected `AlterPartition` request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repeated: Option<u64>,

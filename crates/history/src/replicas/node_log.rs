@@ -39,6 +39,8 @@ pub enum NodeEvent {
     FollowerIoError = 13,
     /// The broker failed to apply a change of its topics or partitions, and kept running.
     TopicChangeError = 14,
+    /// The node became the active controller.
+    ControllerElection = 15,
     /// An event recorded by a later release. It keeps its released discriminant.
     #[serde(other)]
     Unknown = 11,

@@ -1,0 +1,37 @@
+//! Recognizes the [situations](history::internal::situation) that a run reached.
+//!
+//! One state machine (`tracker.rs`) consumes facts in history order. During a run they come from
+//! events, so that the schedule can aim at what is missing. For the verdict they come from the
+//! parsed history, with the same result. The state is a few samples per replica (`partition.rs`)
+//! and the active faults (`outages.rs`), so the work per fact does not grow with the run.
+//!
+//! A situation needs positive evidence. One that passes between two probes is not reached.
+//! Situations never change the verdict.
+
+mod fact;
+mod outages;
+mod partition;
+mod sample;
+#[cfg(test)]
+mod tests;
+mod tracker;
+
+use std::collections::BTreeMap;
+
+use history::History;
+use history::internal::situation::Situation;
+
+use crate::verdict::situation_report::SituationReport;
+pub use tracker::SituationTracker;
+
+/// Reports each situation that `history` could show, by name. Those of replication need probes.
+pub(crate) fn situations(history: &History) -> BTreeMap<String, SituationReport> {
+    if history.probes.is_empty() {
+        return BTreeMap::new();
+    }
+    let mut tracker = SituationTracker::default();
+    for (at, fact) in fact::of_history(history) {
+        tracker.apply(at, fact);
+    }
+    Situation::ALL.iter().map(|it| (it.name().to_owned(), tracker.report(*it))).collect()
+}

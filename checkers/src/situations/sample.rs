@@ -1,0 +1,54 @@
+//! What one probe shows about a replica's log.
+
+use super::fact::Probed;
+
+#[derive(Debug)]
+pub(super) struct Sample {
+    pub(super) requested_ns: u64,
+    pub(super) received_ns: u64,
+    pub(super) epoch: i32,
+    pub(super) leads: bool,
+    pub(super) high_watermark: i64,
+    pub(super) log_end: i64,
+    /// True if records of the previous probe are still uncommitted. A single probe of a busy
+    /// partition often has uncommitted records, which commit a moment later.
+    pub(super) is_stalled: bool,
+    /// The leader epoch cache, which may lack its oldest entries.
+    epochs: Vec<(i32, i64)>,
+}
+
+impl Sample {
+    pub(super) fn new(probe: Probed<'_>, received_ns: u64, previous: Option<&Self>) -> Self {
+        let Probed { requested_ns, leads, state, epochs, .. } = probe;
+        let (high_watermark, log_end) = (state.high_watermark, state.log_end);
+        Self {
+            requested_ns,
+            received_ns,
+            epoch: state.leader_epoch,
+            leads,
+            high_watermark,
+            log_end,
+            is_stalled: previous.is_some_and(|it| high_watermark < it.log_end.min(log_end)),
+            epochs: epochs.to_vec(),
+        }
+    }
+
+    /// Returns the start offset of the current epoch, if the cache has it.
+    pub(super) fn epoch_start(&self) -> Option<i64> {
+        self.epochs.last().filter(|(epoch, _)| *epoch == self.epoch).map(|(_, start)| *start)
+    }
+
+    /// Returns true for an elected leader that has not appended in its epoch.
+    pub(super) fn has_empty_epoch(&self) -> bool {
+        self.leads && self.epoch > 0 && self.epoch_start() == Some(self.log_end)
+    }
+
+    /// Returns true if the last record is not in the log of `leader` (R22). Missing cache entries
+    /// can only raise the end of its epoch, and so hide a divergence.
+    pub(super) fn diverges_from(&self, leader: &Self) -> bool {
+        let written = self.epochs.partition_point(|(_, start)| *start < self.log_end);
+        let last_epoch = self.epochs[..written].last().map_or(self.epoch, |(epoch, _)| *epoch);
+        let next = leader.epochs.partition_point(|(epoch, _)| *epoch <= last_epoch);
+        leader.epochs.get(next).is_some_and(|(_, end)| *end < self.log_end)
+    }
+}

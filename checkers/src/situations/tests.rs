@@ -1,0 +1,226 @@
+use history::internal::situation::Situation as S;
+use history::{Draft, Event, Function, Kind, MicroOp, Process, Value};
+use serde_json::{Value as Json, json};
+
+use super::*;
+use crate::diagnosis::fixture::Fixture;
+
+const ALL: &[i32] = &[1, 2, 3];
+
+/// Builds a minimal case if its second argument is true, and otherwise a near miss.
+type Case = fn(&mut Fixture, bool) -> &mut Fixture;
+
+impl Fixture {
+    fn assigned(&mut self, leader: i32, epoch: i32, isr: &[i32], fenced: &[i32]) -> &mut Self {
+        let names = |ids: &[i32]| ids.iter().map(|id| format!("n{id}")).collect::<Vec<_>>();
+        let value = json!({
+            "partition": "t-0", "leader": format!("n{leader}"), "leader_epoch": epoch,
+            "replicas": names(ALL), "isr": names(isr), "fenced": names(fenced),
+        });
+        self.observe("assignment", value)
+    }
+
+    fn node_logs(&mut self, node: &str, event: &str) -> &mut Self {
+        self.observe("node-log", json!({ "node": node, "event": event, "line": 1 }))
+    }
+
+    fn isr_response(&mut self, answer: &str) -> &mut Self {
+        let value = json!({
+            "by": "n1", "controller": "n4", "topic_id": "a", "partition": 0, "isr": [],
+            "builds_on": 0, "answer": answer, "partition_epoch": 1,
+        });
+        self.observe("isr-change", value)
+    }
+
+    fn isr_rule(&mut self, action: &str, has_matched: bool) -> &mut Self {
+        let rule = json!({
+            "action": action, "error": "X", "side": "requests", "api": "AlterPartition",
+            "from": ["n1"], "to": ["n4"],
+        });
+        let evidence = json!({ "relays": { "stopped": u8::from(has_matched) } });
+        self.fault("intercept", "n1").with("rule", rule).heal().with("evidence", evidence)
+    }
+
+    /// Sends a record that is pending while n2 is probed as a follower.
+    fn slow_send(&mut self, offset: i64) -> &mut Self {
+        self.push(7, "invoke", "send", json!([["send", "t-0", 7]])).wait_ms(100);
+        self.follower(2, 0, 1, ALL).push(7, "ok", "send", json!([["send", "t-0", [offset, 7]]]))
+    }
+
+    fn failover(&mut self) -> &mut Self {
+        self.leader(2, 1, 1, &[2, 3])
+    }
+}
+
+fn pick<T>(is_hit: bool, hit: T, miss: T) -> T {
+    if is_hit { hit } else { miss }
+}
+
+/// Each case starts with n1 as leader and n4 as controller. Offset 0 is committed.
+const CASES: &[(S, Case)] = &[
+    (S::UncommittedTail, |run, hit| run.leader(1, 0, pick(hit, 2, 1), ALL).failover()),
+    (S::UncommittedTail, |run, hit| {
+        run.leader(1, 0, pick(hit, 2, 1), ALL).leader(1, 0, 2, ALL);
+        run.leader(2, 1, 2, ALL).with("epochs", json!([[0, 0], [1, 2]]))
+    }),
+    (S::DivergentReplica, |run, hit| {
+        run.follower(3, 0, pick(hit, 2, 1), ALL).follower(3, 1, 1, ALL).failover()
+    }),
+    (S::DivergentReplica, |run, hit| {
+        run.follower(3, 0, 2, ALL).failover().follower(3, pick(hit, 1, 0), 2, ALL)
+    }),
+    (S::DivergentReplica, |run, hit| {
+        run.follower(3, 0, 2, ALL).with("topic_id", json!("a"));
+        run.failover().with("topic_id", json!(pick(hit, "a", "b"))).follower(3, 1, 1, ALL)
+    }),
+    (S::RepeatedFailover, |run, hit| {
+        run.failover().leader(2, 1, 1, pick(hit, &[2, 3], ALL)).leader(3, 2, 1, &[3])
+    }),
+    (S::EmptyEpoch, |run, hit| run.leader(2, 1, pick(hit, 1, 2), ALL).leader(3, 2, 1, ALL)),
+    (S::EmptyEpoch, |run, hit| {
+        run.follower(3, 0, 2, ALL).leader(2, 1, pick(hit, 1, 2), ALL).follower(3, 1, 1, ALL)
+    }),
+    (S::ElectedWithStaleHighWatermark, |run, hit| {
+        run.failover().with("high_watermark", json!(pick(hit, 0, 1)))
+    }),
+    (S::ElectedWithStaleHighWatermark, |run, hit| {
+        run.follower(2, 0, pick(hit, 2, 1), ALL).follower(2, 0, 2, ALL).leader(2, 1, 2, ALL);
+        run.with("epochs", json!([[0, 0], [1, 2]])).with("high_watermark", json!(2))
+    }),
+    (S::ElectedAfterRestart, |run, hit| {
+        run.fault(pick(hit, "kill", "pause"), "n2").heal().failover()
+    }),
+    (S::ElectedAfterRestart, |run, hit| {
+        run.fault("kill", "n2")
+            .heal()
+            .follower(2, 0, 1, ALL)
+            .wait_ms(pick(hit, 4_999, 5_000))
+            .failover()
+    }),
+    (S::ElectedAfterJoining, |run, hit| {
+        run.assigned(1, 0, &[1, 3], &[])
+            .assigned(1, 0, ALL, &[])
+            .wait_ms(pick(hit, 4_999, 5_000))
+            .failover()
+    }),
+    (S::LaggingFollower, |run, hit| run.assigned(1, 0, &[1, 2], pick(hit, &[], &[3]))),
+    (S::LaggingFollower, |run, hit| {
+        run.fault(pick(hit, "slow", "stop"), "n3").assigned(1, 0, &[1, 2], &[])
+    }),
+    (S::FollowerCatchingUp, |run, hit| {
+        run.assigned(1, 0, &[1, 2], &[]).follower(3, 0, pick(hit, 0, 1), ALL)
+    }),
+    (S::FencedFollower, |run, hit| {
+        run.assigned(1, 0, &[1, 2], pick(hit, &[3], &[])).follower(3, 0, 1, ALL)
+    }),
+    (S::IsrChangePending, |run, hit| run.isr_rule("hold", hit)),
+    (S::IsrChangePending, |run, hit| {
+        let link = pick(hit, "n1->n4:controllers", "n1->n4:brokers");
+        run.fault("partition", link).node_logs("n1", "isr-shrink")
+    }),
+    (S::IsrChangeRejected, |run, hit| run.isr_rule("reject", hit)),
+    (S::IsrChangeRejected, |run, hit| run.isr_response(pick(hit, "INVALID_REQUEST", "NONE"))),
+    (S::IsrChangeLate, |run, hit| {
+        run.isr_response(pick(hit, "INVALID_UPDATE_VERSION", "INVALID_REQUEST"))
+    }),
+    (S::BelowMinIsr, |run, hit| run.leader(1, 0, 1, pick(hit, &[1], &[1, 2]))),
+    (S::BelowMinIsr, |run, hit| {
+        run.leader(1, 0, 1, &[1]).with("key", json!(pick(hit, "t-1", "__consumer_offsets-0")))
+    }),
+    (S::OnlyOutOfSyncAlive, |run, hit| {
+        run.leader(1, 0, 1, pick(hit, &[1], &[1, 2])).fault("kill", "n1").follower(3, 0, 1, ALL)
+    }),
+    (S::OnlyOutOfSyncAlive, |run, hit| {
+        run.leader(1, 0, 1, &[1]).fault("partition", "n1->n4");
+        run.with("outcome", json!(pick(hit, "installed", "indeterminate"))).follower(3, 0, 1, ALL)
+    }),
+    (S::DeposedLeader, |run, hit| {
+        run.failover().leader(1, 0, 1, ALL);
+        if hit { run } else { run.with("asked_ns", json!(0)) }
+    }),
+    (S::RetryOnNewLeader, |run, hit| run.slow_send(pick(hit, 1, 0)).failover()),
+    (S::RetryOnNewLeader, |run, hit| {
+        run.observe("run-config", json!({ "acks": "1" }));
+        run.fault(pick(hit, "kill", "slow"), "n1").slow_send(1).failover()
+    }),
+    (S::SimultaneousFailures, |run, hit| {
+        run.fault("kill", "n1").wait_ms(pick(hit, 499, 500)).fault("pause", "n2")
+    }),
+    (S::SimultaneousFailures, |run, hit| {
+        run.fault("kill", "n1").with("nodes", json!(["n1", "n2"]));
+        if hit { run } else { run.with("problems", json!({ "n2": "timed out" })) }
+    }),
+    (S::ControlledShutdown, |run, hit| run.fault("stop", pick(hit, "n1", "n3")).failover()),
+    (S::ControllerFailover, |run, hit| {
+        if hit {
+            run.fault("kill", "n4");
+        }
+        run.node_logs("n5", "controller-election")
+    }),
+];
+
+fn build(case: Case, is_hit: bool) -> Fixture {
+    let mut run = Fixture::default();
+    let topic = json!({ "replicas": 3, "min_isr": 2, "unclean": false });
+    run.observe("promise", json!({ "topics": { "t": topic, "__consumer_offsets": topic } }));
+    case(run.node_logs("n4", "controller-election").leader(1, 0, 1, ALL), is_hit);
+    run
+}
+
+/// Converts a line of a fixture to the event that a run would record.
+fn event(line: &str) -> Event {
+    let line: Json = serde_json::from_str(line).unwrap();
+    let body = if let Some(process) = line["process"].as_u64() {
+        let (key, value) = ("t-0".into(), 7);
+        let (kind, op) = match line["value"][0][2][0].as_i64() {
+            None => (Kind::Invoke, MicroOp::Send { key, value }),
+            offset => (Kind::Ok, MicroOp::Sent { key, offset, value }),
+        };
+        Draft::new(Process::Client(process), kind, Function::Send, Value::Ops(vec![op]))
+    } else {
+        let process = pick(line["process"] == "nemesis", Process::Nemesis, Process::Observer);
+        Draft::note(process, line["f"].as_str().unwrap(), line["value"].clone())
+    };
+    Event { index: line["index"].as_u64().unwrap(), time_ns: line["time"].as_u64().unwrap(), body }
+}
+
+#[test]
+fn every_situation_is_reached_by_its_minimal_cases_but_not_by_their_near_misses() {
+    for situation in S::ALL {
+        assert!(CASES.iter().any(|(it, _)| it == situation), "{situation} has no case");
+    }
+    for (situation, case) in CASES {
+        for is_hit in [true, false] {
+            let run = build(*case, is_hit);
+            let report = &crate::judge(&run.history()).situations[situation.name()];
+            assert_eq!(report.reached, is_hit, "{situation}:\n{}", run.text());
+        }
+    }
+}
+
+#[test]
+fn events_of_a_run_and_its_stored_history_give_the_same_reports() {
+    for run in CASES.iter().flat_map(|(_, case)| [build(*case, true), build(*case, false)]) {
+        let mut tracker = SituationTracker::default();
+        run.text().lines().for_each(|line| tracker.observe(&event(line)));
+        let stored = situations(&run.history());
+        for situation in S::ALL {
+            assert_eq!(tracker.report(*situation), stored[situation.name()], "{}", run.text());
+        }
+    }
+}
+
+#[test]
+fn calm_run_reaches_nothing_and_history_without_probes_lists_nothing() {
+    let calm = build(|run, _| run.slow_send(1).leader(1, 0, 2, ALL).assigned(1, 0, ALL, &[]), true);
+    assert!(situations(&calm.history()).values().all(|report| !report.reached));
+    assert!(situations(&Fixture::default().send(0, 1).history()).is_empty());
+}
+
+#[test]
+fn stored_report_cites_the_first_evidence() {
+    let run = build(|run, _| run.leader(1, 0, 1, &[1]).leader(1, 0, 1, &[1]), true);
+    let stored = r#"{"reached":true,"index":3,"time_ns":4000000,"partition":"t-0"}"#;
+    let stored: SituationReport = serde_json::from_str(stored).unwrap();
+    assert_eq!(situations(&run.history())["below-min-isr"], stored);
+}

@@ -1,0 +1,130 @@
+//! The situations in which a guarantee is at risk. Schedules aim at them, and the checkers
+//! recognize them in a history.
+//!
+//! They follow from the replication rules: each is a state in which some rule, and nothing else,
+//! prevents a loss. A run that never reaches it says nothing about that rule.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+macro_rules! situations {
+    ($($variant:ident = $name:literal, $description:literal, $evidence:literal;)*) => {
+        /// A state of the system under test in which a defect would become visible.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+        pub enum Situation {
+            $(#[serde(rename = $name)] $variant,)*
+        }
+
+        impl Situation {
+            pub const ALL: &[Self] = &[$(Self::$variant,)*];
+
+            /// Returns the name used in steps, verdicts and summaries.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)*
+                }
+            }
+
+            /// Describes the situation in one clause.
+            pub const fn description(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $description,)*
+                }
+            }
+
+            /// States what a history must show, as Markdown.
+            pub const fn evidence(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $evidence,)*
+                }
+            }
+        }
+    };
+}
+
+situations! {
+    UncommittedTail = "uncommitted-tail",
+        "a leader fails with uncommitted records",
+        "Its last probe as leader has records above the high watermark. Its successor lacks some \
+         of them, or the probe before had them too.";
+    DivergentReplica = "divergent-replica",
+        "a follower has records that its new leader lacks",
+        "Its log went past the end of that epoch in the leader's epoch cache, and it then follows \
+         that leader.";
+    RepeatedFailover = "repeated-failover",
+        "a second failover comes before the first leader has caught up",
+        "The leader changes twice, and the first leader does not rejoin the ISR in between.";
+    EmptyEpoch = "empty-epoch",
+        "a leader epoch without records ends, or meets a divergent follower",
+        "An elected leader's log ends where its epoch starts. Its successor's epoch starts no \
+         later, or it has a divergent follower.";
+    ElectedWithStaleHighWatermark = "elected-with-stale-high-watermark",
+        "a new leader has not learned which of its records are committed",
+        "Its high watermark is below the start of its epoch, or its last two probes as a follower \
+         had the same uncommitted records.";
+    ElectedAfterRestart = "elected-after-restart",
+        "a replica is elected just after a restart",
+        "It is elected within 5 s of its first response after a crash or shutdown.";
+    ElectedAfterJoining = "elected-after-joining",
+        "a replica is elected just after joining the ISR",
+        "It is elected within 5 s after the previous leader added it.";
+    LaggingFollower = "lagging-follower",
+        "a running follower is removed from the ISR",
+        "The leader's ISR loses an assigned replica that is not fenced, stopped or paused.";
+    FollowerCatchingUp = "follower-catching-up",
+        "a follower outside the ISR lacks committed records",
+        "It is not fenced, follows the current epoch, and its log ends below an earlier high \
+         watermark of the leader.";
+    FencedFollower = "fenced-follower",
+        "a fenced broker keeps following",
+        "It responds as a follower in the current epoch while its running leader reports it as \
+         fenced.";
+    IsrChangePending = "isr-change-pending",
+        "a leader waits for the result of an ISR change",
+        "A fault held, delayed or dropped an AlterPartition message, or a leader logged an ISR \
+         shrink while cut off from the active controller.";
+    IsrChangeRejected = "isr-change-rejected",
+        "an ISR change is rejected",
+        "The controller or a fault responded to an AlterPartition request with an error.";
+    IsrChangeLate = "isr-change-late",
+        "an ISR change is outdated when it reaches the controller",
+        "The controller responded with `INVALID_UPDATE_VERSION`, `FENCED_LEADER_EPOCH`, \
+         `INELIGIBLE_REPLICA` or `STALE_BROKER_EPOCH`.";
+    BelowMinIsr = "below-min-isr",
+        "the ISR is below its minimum",
+        "The leader of a replicated partition reports fewer members than `min.insync.replicas`, or \
+         only itself.";
+    OnlyOutOfSyncAlive = "only-out-of-sync-alive",
+        "only a replica outside the ISR is available",
+        "It responds while every member of the last known ISR has failed.";
+    DeposedLeader = "deposed-leader",
+        "a deposed leader still acts as leader",
+        "It responds as leader to a probe that was sent after another replica led a later epoch.";
+    RetryOnNewLeader = "retry-on-new-leader",
+        "a send that is pending during a failover reaches the new leader",
+        "It started while that replica was a follower, and was acknowledged at least 100 ms later \
+         with an offset in the new epoch.";
+    SimultaneousFailures = "simultaneous-failures",
+        "a leader and an in-sync follower fail together",
+        "Both have failed, from faults that started within 500 ms.";
+    ControlledShutdown = "controlled-shutdown",
+        "a leader is shut down gracefully",
+        "Another replica takes over from a leader that a fault stops or restarts.";
+    ControllerFailover = "controller-failover",
+        "the active controller is replaced or restarted",
+        "After the first fault, a node logs that it became the active controller.";
+}
+
+impl Situation {
+    /// Returns the situation with this name.
+    pub fn named(name: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|situation| situation.name() == name)
+    }
+}
+
+impl fmt::Display for Situation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
