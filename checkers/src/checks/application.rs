@@ -14,12 +14,13 @@ use history::source::printable;
 use super::checker::{Checker, overall};
 use crate::model::application::failover::{self, Resumption};
 use crate::model::application::fate::{
-    Fate, Fates, Gap, Loss, Range, stalled_source, unconfirmed_idleness,
+    Fate, Fates, Gap, Loss, Range, cluster_may_lose, stalled_source, unconfirmed_idleness,
 };
 use crate::model::application::ledger::ApplicationLedger;
 use crate::model::application::observations::{Observations, Record, Sighting};
 use crate::model::application::order::{self, Inversion};
 use crate::model::order::Orders;
+use crate::permissions::Permissions;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
@@ -54,7 +55,7 @@ pub(super) const CHECKER: Checker = overall(
     check,
 );
 
-fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let Some(fates) = Fates::new(history) else { return };
     let seen = &fates.seen;
     for range in fates.ranges() {
@@ -64,8 +65,10 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         findings.count_more(anomaly, range.count - 1);
     }
     let resumptions = failover::resumptions(seen);
-    let ledger =
-        ApplicationLedger { failover: failover::ledger(&fates, &resumptions), ..ledger(&fates) };
+    let ledger = ApplicationLedger {
+        failover: failover::ledger(&fates, &resumptions),
+        ..ledger(&fates, &orders.permissions)
+    };
     if seen.records.iter().any(Record::has_output) {
         check_evidence(&fates, &ledger, findings);
         check_order(seen, findings);
@@ -142,7 +145,7 @@ pub(crate) fn idle_time(settled: &Settled) -> String {
     format!("{:.0} s", idle_ms as f64 / 1e3)
 }
 
-fn ledger(fates: &Fates<'_>) -> ApplicationLedger {
+fn ledger(fates: &Fates<'_>, permissions: &Permissions<'_>) -> ApplicationLedger {
     let seen = &fates.seen;
     let mut ledger = ApplicationLedger {
         mode: seen.declaration.mode.to_string(),
@@ -161,7 +164,7 @@ fn ledger(fates: &Fates<'_>) -> ApplicationLedger {
             Fate::Lost(Loss::Input | Loss::Output | Loss::ReusedOffset) => {
                 &mut ledger.lost_by_cluster
             }
-            Fate::Lost(Loss::Skipped) if fates.cluster_may_lose(record).is_some() => {
+            Fate::Lost(Loss::Skipped) if cluster_may_lose(permissions, record).is_some() => {
                 &mut ledger.lost_by_either
             }
             Fate::Lost(Loss::Skipped | Loss::ExternalOutput) => &mut ledger.lost_by_application,

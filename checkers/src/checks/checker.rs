@@ -70,8 +70,3 @@ pub(crate) const fn gray_box(
 ) -> Checker {
     Checker { name, anomalies, scope: Scope::Orders(check), is_gray_box: true, requires: None }
 }
-
-/// Returns true if the history names a system, and that system does not have `capability`.
-pub(crate) fn lacks(history: &History, capability: Capability) -> bool {
-    history.system.as_ref().is_some_and(|system| !system.capabilities.contains(&capability))
-}

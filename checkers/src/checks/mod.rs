@@ -179,7 +179,7 @@ impl Suite<'_> {
         let mut verdict =
             Verdict { allowed: recorded.chain(allow).cloned().collect(), ..Verdict::default() };
         verdict.client = coverage::client_driver::client_name(history);
-        let exhausted = coverage::shortage::host_was_exhausted(history);
+        let exhausted = sums.iter().any(|findings| findings.is_host_exhausted);
         let host = HostState::of(history, exhausted);
         let mut report = |name: &str, mut findings: Findings| {
             if exhausted {

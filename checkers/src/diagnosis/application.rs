@@ -4,6 +4,7 @@
 //! times a second, and its outputs. A cause is observed if those samples show it, and inferred if a
 //! fault merely fits in time.
 
+use std::cell::OnceCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -15,10 +16,12 @@ use super::faults::Fault;
 use super::finding::{Basis, Conclusion, Diagnosis};
 use crate::checks::application::{NAME, anomaly_of, example, idle_time, instance_state};
 use crate::checks::application::{inverted, silent_source, skipped};
-use crate::model::application::fate::{Fate, Fates, Loss, Range};
+use crate::model::application::fate::{Fate, Fates, Loss, Range, cluster_may_lose};
 use crate::model::application::observations::{Record, Sample, Sighting};
 use crate::model::application::order::Inversion;
 use crate::model::application::{failover, order};
+use crate::model::replicas::replicated_logs;
+use crate::permissions::Permissions;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Verdict};
 
@@ -125,6 +128,8 @@ struct Stop<'a> {
 
 struct Run<'a> {
     fates: &'a Fates<'a>,
+    /// Built only if there is a finding. A diagnosis runs after the checkers have dropped theirs.
+    permissions: OnceCell<Permissions<'a>>,
     /// Ordered by `to`.
     stops: Vec<Stop<'a>>,
 }
@@ -145,7 +150,7 @@ impl<'a> Run<'a> {
         let instances = &fates.seen.declaration.instances;
         stops.retain(|stop| instances.iter().any(|instance| instance == stop.instance));
         stops.sort_by_key(|stop| stop.to);
-        Self { fates, stops }
+        Self { fates, permissions: OnceCell::new(), stops }
     }
 
     fn of_range(&self, range: &Range<'_>, anomaly: AnomalyKind) -> Diagnosis {
@@ -204,7 +209,10 @@ impl<'a> Run<'a> {
 
     /// Keeps a conclusion from blaming the application for what the cluster was permitted to do.
     fn qualified(&self, mut conclusion: Conclusion, record: &Record<'_>) -> Conclusion {
-        let Some(permission) = self.fates.cluster_may_lose(record) else { return conclusion };
+        let history = self.fates.seen.history;
+        let permissions =
+            self.permissions.get_or_init(|| Permissions::new(history, &replicated_logs(history)));
+        let Some(permission) = cluster_may_lose(permissions, record) else { return conclusion };
         if conclusion.basis == Basis::Observed {
             conclusion.basis = Basis::Inferred;
         }

@@ -1,6 +1,7 @@
 //! What the checks share: facts derived from a history. Nothing here reports an anomaly.
 
 pub(crate) mod application;
+pub(crate) mod capabilities;
 pub(crate) mod cleanup_configs;
 pub(crate) mod cursor;
 pub(crate) mod delivery;

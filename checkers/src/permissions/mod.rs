@@ -16,6 +16,7 @@
 
 mod grants;
 pub(crate) mod late_requests;
+mod loss_index;
 mod open_commits;
 mod periods;
 mod permission;
@@ -36,6 +37,7 @@ pub(crate) use history::internal::topic_of;
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::assignments::Nodes;
 
+pub(crate) use loss_index::LossIndex;
 pub(crate) use periods::Periods;
 pub(crate) use permission::{Act, Permission, Scope, Size};
 pub use report::UsedPermission;

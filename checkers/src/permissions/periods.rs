@@ -20,6 +20,16 @@ impl<'a> Periods<'a> {
         Self(starts)
     }
 
+    /// Returns the earliest permission that overlaps the inclusive interval.
+    pub(super) fn first_overlapping(
+        &self,
+        from_ns: u64,
+        to_ns: u64,
+    ) -> Option<&'a Arc<Permission>> {
+        let ended = self.0.partition_point(|(_, permission)| permission.until_ns < from_ns);
+        self.0.get(ended).filter(|(start_ns, _)| *start_ns <= to_ns).map(|(_, it)| *it)
+    }
+
     /// Returns the period that contains the whole inclusive interval, as the number of earlier
     /// permissions, or else a permission that overlaps the interval.
     pub(crate) fn containing(

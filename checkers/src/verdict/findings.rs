@@ -29,6 +29,8 @@ pub(crate) struct Findings {
     pub(crate) ledger: Ledger,
     pub(crate) visibility: VisibilityEvidence,
     pub(crate) waivers: Waivers,
+    /// True if a node or the driver ran out of a resource without an injected fault.
+    pub(crate) is_host_exhausted: bool,
 }
 
 #[derive(Debug, Default)]
@@ -220,6 +222,7 @@ impl Findings {
 
     /// Merges `other` into `self`, keeping existing examples first.
     pub(crate) fn append(&mut self, other: Self) {
+        self.is_host_exhausted |= other.is_host_exhausted;
         for (name, more) in other.found {
             let found = self.found.entry(name).or_default();
             found.count += more.count;

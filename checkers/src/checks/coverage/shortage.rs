@@ -7,7 +7,6 @@ use history::{At, History, Resource, ShortageValue};
 
 use crate::checks::checker::{Checker, overall};
 use crate::model::order::Orders;
-use crate::model::replicas::replicated_logs;
 use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::SHORTAGE;
 use crate::verdict::class::Class;
@@ -28,6 +27,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             remedy(value.of),
             value.told_by
         );
+        findings.is_host_exhausted = true;
         findings.unknown(Class::Liveness, reason);
     }
 }
@@ -40,14 +40,6 @@ fn injected<'a>(
     let ShortageValue { node, of, .. } = &shortage.value;
     let fault = permissions.at(Act::FillDisk, Subject::Node(node), shortage.time_ns);
     fault.filter(|_| *of == Resource::DiskSpace)
-}
-
-/// Returns true if a node or the driver ran out of a resource without an injected fault.
-pub(crate) fn host_was_exhausted(history: &History) -> bool {
-    !history.shortages.is_empty() && {
-        let permissions = Permissions::new(history, &replicated_logs(history));
-        history.shortages.iter().any(|shortage| injected(&permissions, shortage).is_none())
-    }
 }
 
 const fn remedy(lacked: Resource) -> &'static str {

@@ -14,7 +14,7 @@ use history::{At, Capability, Expiry, History};
 
 use super::expectation::{Comparison, Violation};
 use super::stuck_shutdown::restart_was_disturbed;
-use crate::checks::checker::lacks;
+use crate::model::capabilities::lacks;
 use crate::model::starvation;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;

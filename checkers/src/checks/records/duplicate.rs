@@ -9,7 +9,8 @@ use std::sync::Arc;
 
 use history::{Capability, Outcome};
 
-use crate::checks::checker::{Checker, lacks, per_partition};
+use crate::checks::checker::{Checker, per_partition};
+use crate::model::capabilities::lacks;
 use crate::model::epoch_bumps::{EpochBumps, UNREAD};
 use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::producer_expiry::ExpiredRetries;

@@ -17,7 +17,7 @@ use crate::checks::checker::{Checker, gray_box};
 use crate::model::order::Orders;
 use crate::model::replicas::COORDINATOR_TOPICS;
 use crate::model::survival::compaction::may_rewrite;
-use crate::permissions::{Act, Subject, topic_of};
+use crate::permissions::{Act, LossIndex, Subject, topic_of};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
@@ -61,9 +61,9 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         let mut by_period: BTreeMap<usize, Vec<(&Probe, i64)>> = BTreeMap::new();
         // A damaged cache may stay wrong for the records that its replica had at that time.
         let mut intact_from: BTreeMap<&str, i64> = BTreeMap::new();
+        let mut losses = LossIndex::new(permissions, log.name);
         for (node, probe) in log.probes_from(0) {
-            let replica = Subject::Replica { partition: log.name, node };
-            let damage = permissions.any(&Act::LOSSES, replica, probe.asked_ns..=probe.answered_ns);
+            let damage = losses.find(node, probe.asked_ns, probe.answered_ns);
             let offset = intact_from.entry(node).or_default();
             match damage
                 .or(compaction)

@@ -33,7 +33,7 @@ use crate::model::order::Orders;
 use crate::model::replicas::min_isr::MinIsr;
 use crate::model::replicas::{Response, Sample};
 use crate::model::timeline::{Claim, Source, Timeline, Timelines};
-use crate::permissions::{Act, Permissions, Subject};
+use crate::permissions::{LossIndex, Permissions, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::{
     AckUnderReplicated, HwRegression, HwViolation, IsrInvalid,
@@ -58,7 +58,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let permissions = &*orders.permissions;
     let results = map_parallel(&orders.replicas, |log| {
         let (mut timeline, mut findings) = (timelines.of(log), Findings::default());
-        timeline.claims.retain(|claim| is_credible(claim, log.name, permissions, &mut findings));
+        let mut losses = LossIndex::new(permissions, log.name);
+        timeline.claims.retain(|claim| is_credible(claim, &mut losses, &mut findings));
         let partition = Partition {
             history,
             permissions,
@@ -80,15 +81,9 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 /// Returns false for a follower whose high watermark may come from a damaged checkpoint, or from a
 /// log that its leader has replaced.
-fn is_credible(
-    claim: &Claim<'_>,
-    partition: &str,
-    permissions: &Permissions<'_>,
-    findings: &mut Findings,
-) -> bool {
+fn is_credible<'a>(claim: &Claim<'a>, losses: &mut LossIndex<'a>, findings: &mut Findings) -> bool {
     let Source::Replica(sample @ Sample { leads: false, .. }) = claim.source else { return true };
-    let subject = Subject::Replica { partition, node: sample.node };
-    let permission = permissions.any(&Act::LOSSES, subject, claim.since_ns..=claim.time_ns);
+    let permission = losses.find(sample.node, claim.since_ns, claim.time_ns);
     if let (Some(permission), Response::Fetch(_)) = (permission, sample.response) {
         findings.waivers.add(permission, UNCOMPARED_FETCHES, 1);
     }

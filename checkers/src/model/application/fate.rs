@@ -21,7 +21,6 @@ use history::{Expiry, History};
 
 use super::observations::{Observations, Record, Stream};
 use crate::model::delivery::{Delivery, Visibility, delivery};
-use crate::model::replicas::replicated_logs;
 use crate::permissions::{Act, Permission, Permissions, Subject};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,7 +112,6 @@ pub(crate) struct Fates<'a> {
     pub(crate) seen: Observations<'a>,
     /// The fate of each of [`Observations::records`].
     pub(crate) of: Vec<Fate>,
-    permissions: Permissions<'a>,
 }
 
 impl<'a> Fates<'a> {
@@ -134,7 +132,7 @@ impl<'a> Fates<'a> {
                 *fate = Fate::Unverified(Gap::Unidentified);
             }
         }
-        Some(Self { seen, of, permissions: Permissions::new(history, &replicated_logs(history)) })
+        Some(Self { seen, of })
     }
 
     /// Returns the ranges of every stream, and then those of the inputs that the cluster lost. The
@@ -167,15 +165,16 @@ impl<'a> Fates<'a> {
         ranges.append(&mut losses);
         ranges
     }
+}
 
-    /// Returns a permission under which the cluster may have dropped an output of `record`, or the
-    /// group's offsets, before they were read.
-    pub(crate) fn cluster_may_lose(&self, record: &Record<'_>) -> Option<&Permission> {
-        let since_ns = record.started.time_ns;
-        self.permissions
-            .find(Act::LoseCommitted, Subject::Cluster, since_ns..=u64::MAX)
-            .map(|it| &**it)
-    }
+/// Returns a permission under which the cluster may have dropped an output of `record`, or the
+/// group's offsets, before they were read.
+pub(crate) fn cluster_may_lose<'a>(
+    permissions: &'a Permissions<'_>,
+    record: &Record<'_>,
+) -> Option<&'a Permission> {
+    let since_ns = record.started.time_ns;
+    permissions.find(Act::LoseCommitted, Subject::Cluster, since_ns..=u64::MAX).map(|it| &**it)
 }
 
 /// Returns why the wait that ended `at` does not show that the application was idle although it

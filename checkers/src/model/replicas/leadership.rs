@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::AssignmentValue;
-use history::{At, History};
+use history::{At, Capability, History};
 
-use super::{ReplicatedLog, Response, Sample, has_replica_probes};
+use super::{ReplicatedLog, Response, Sample};
+use crate::model::capabilities::lacks;
 
 /// A leader epoch, or a range of epochs that no sample shows.
 #[derive(Debug, Default)]
@@ -68,7 +69,7 @@ impl<'a> Leadership<'a> {
     ) -> Self {
         let mut leadership = Self::default();
         for sample in log.samples.iter().filter(|sample| sample.epoch >= 0) {
-            leadership.add(sample, has_replica_probes(history));
+            leadership.add(sample, !lacks(history, Capability::ReplicaProbes));
         }
         for At { time_ns, value, .. } in metadata {
             leadership.seen(value.leader_epoch, *time_ns).leaders.insert(&value.leader);

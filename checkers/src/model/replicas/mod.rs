@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use history::internal::PartitionName;
 use history::{At, Capability, FetchValue, Fetched, History, LogBoundsValue, NameId, Probe};
 
+use crate::model::capabilities::lacks;
 use assignments::Assignments;
 use leadership::Leadership;
 use topic_ids::{TopicIds, attributable_probes};
@@ -170,7 +171,8 @@ fn samples<'a>(
         Some((name, Some(topic_ids.between(key, history.probed.find(node)?, during_ns)?)))
     };
     let mut logs: BTreeMap<Incarnation<'a>, ReplicatedLog<'a>> = BTreeMap::new();
-    for probe in attributable_probes(history).filter(|_| has_replica_probes(history)) {
+    for probe in attributable_probes(history).filter(|_| !lacks(history, Capability::ReplicaProbes))
+    {
         let id = Some(probe.topic_id).filter(|_| !topic_ids.has_single_id(probe.key));
         let log = logs.entry((history.probed.get(probe.key), id)).or_default();
         log.probes.push(probe);
@@ -202,9 +204,4 @@ fn samples<'a>(
         log.samples.extend(samples);
     }
     logs
-}
-
-/// Returns false if the system does not replicate as Kafka does.
-fn has_replica_probes(history: &History) -> bool {
-    history.system.as_ref().is_none_or(|it| it.capabilities.contains(&Capability::ReplicaProbes))
 }
