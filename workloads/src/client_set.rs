@@ -67,7 +67,7 @@ impl ClientSet {
         let closing = context.closing.clone();
         let unclosed = on_thread("closing", move || closing.wait(CLOSE_TIMEOUT))?.joined().await?;
         if unclosed > 0 {
-            tracing::info!(clients = unclosed, "some clients are still closing; not waiting");
+            tracing::debug!(clients = unclosed, "some clients are still closing; not waiting");
         }
         let is_stuck = unclosed > 0 || summary.lost_consumers > 0;
         self.has_stuck_consumers.fetch_or(is_stuck, Ordering::Relaxed);

@@ -38,6 +38,7 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
             result.lacks_verdict = true;
             continue;
         };
+        result.assessment.situations.include(&verdict.situations);
         let plan = run.read_test().ok().map(|test| test.plan);
         let findings = || match plan.as_ref().zip(known) {
             Some((plan, known)) if verdict.valid == Validity::False => {

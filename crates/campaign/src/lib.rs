@@ -9,6 +9,7 @@
 //! | `scheduler.rs` | which run starts next | yes |
 //! | `throttle.rs` | the concurrency limit for a given CPU pressure | yes |
 //! | `shard.rs` | splits seeds between machines | yes |
+//! | `situations.rs` | counts the runs that reached each situation | yes |
 //! | `pressure.rs` | measures CPU pressure | no |
 //! | `optional_clients.rs` | sets up the client drivers that seeds may choose | no |
 //! | `plan_job.rs` | stores a plan for a child process | no |
@@ -46,6 +47,7 @@ mod replay;
 mod runner;
 mod scheduler;
 mod shard;
+mod situations;
 mod throttle;
 mod track_record;
 

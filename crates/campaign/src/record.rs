@@ -11,6 +11,7 @@ use rig::internal::plan::ClusterPlan;
 use serde::{Deserialize, Serialize};
 
 use super::crash::is_crash_id;
+use super::situations::SituationCounts;
 
 /// The name of a finding that consists in missing evidence. Its check is the source of the gap.
 pub(super) const INCONCLUSIVE: &str = "inconclusive";
@@ -194,6 +195,8 @@ pub(crate) struct Assessment {
     /// `timeout`, `unavailable` or `no-verdict`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) reasons: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "SituationCounts::is_empty")]
+    pub(crate) situations: SituationCounts,
     /// The key in `reasons`, the class and the origin of each unknown result.
     #[serde(skip)]
     pub(crate) gaps: BTreeSet<(String, Class, GapOrigin)>,

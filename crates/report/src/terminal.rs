@@ -1,6 +1,7 @@
 //! Formats a verdict for the terminal.
 
 mod brief;
+mod rows;
 mod stats;
 #[cfg(test)]
 mod tests;
@@ -16,6 +17,7 @@ use rig::internal::plan::text::drawn_text;
 use rig::internal::run::store::{RunDir, TestFile, near};
 
 use self::brief::brief_report;
+use self::rows::{Named, situation_rows};
 use self::stats::stats_report;
 use crate::explain::{Diagnosis, diagnose_run, diagnosis_report};
 use crate::fault_context::time_with_fault;
@@ -157,6 +159,7 @@ pub fn verdict_report(verdict: &Verdict, diagnoses: &[Diagnosis], shown: Shown) 
     for (label, row) in summary_rows(verdict) {
         let _ = writeln!(text, "  {label:<12} {row}");
     }
+    text += &situation_rows(verdict, if shown == Shown::All { Named::All } else { Named::Fewer });
     let mut anomalies: Vec<_> = verdict.anomalies.iter().collect();
     anomalies.sort_by_key(|(name, anomaly)| rank(name, anomaly));
     let is_consequence = |name: &String| {

@@ -1,4 +1,4 @@
-//! The pages of faults, anomalies, causes and Kafka configs.
+//! The pages of faults, anomalies, causes, situations and Kafka configs.
 
 use std::fmt::Write as _;
 
@@ -7,6 +7,7 @@ use checkers::internal::diagnosis::causes::CAUSES;
 use checkers::{ANOMALIES, Class};
 use cluster::kafka::FAULT_FRIENDLY;
 use cluster::relay::{ClientApi, ErrorCode, Message, Side};
+use history::internal::situation::Situation;
 use nemesis::internal::{TARGETS, shape_meaning, step_syntax};
 use nemesis::{FaultKind, PartitionKind, Target};
 
@@ -95,6 +96,19 @@ pub(super) fn causes() -> String {
          stable. Those marked * match a current or fixed [defect in Apache Kafka](../findings.md), \
          which `highwater nightly known-issues` lists.\n\n{}",
         table(["cause", "meaning"], rows)
+    )
+}
+
+pub(super) fn situations() -> String {
+    let rows = Situation::ALL
+        .iter()
+        .map(|it| [code([it]), it.description().to_owned(), it.evidence().to_owned()]);
+    format!(
+        "# Situations\n\nThe states in which replication is at risk. A \
+         [verdict](../verdict.md#situations) lists those that its history shows. A node has \
+         *failed* while a verified fault has it killed, stopped, paused or cut off from the active \
+         controller.\n\n{}",
+        table(["situation", "meaning", "evidence"], rows)
     )
 }
 

@@ -218,7 +218,7 @@ impl ScriptedProducer {
                 Err(RecvTimeoutError::Timeout) if self.producer.is_without_broker() => {
                     let since = *without_broker_since.get_or_insert_with(Instant::now);
                     if may_give_up && since.elapsed() > RECONNECT_TIMEOUT {
-                        tracing::info!("client cannot reconnect to the brokers; replacing it");
+                        tracing::debug!("client cannot reconnect to the brokers; replacing it");
                         return (sent, false);
                     }
                 }

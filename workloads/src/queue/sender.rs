@@ -182,7 +182,7 @@ impl Sender {
         };
         match self.start_producer(&slot.config) {
             Ok(fresh) => {
-                tracing::info!("producer {number}: {why}; its client is replaced");
+                tracing::debug!("producer {number}: {why}; its client is replaced");
                 let old = std::mem::replace(&mut self.slots[number].producer, fresh);
                 self.context.closing.close(old);
             }

@@ -209,8 +209,8 @@ impl Search {
             let (tasks, dir) = (self.next_traces(1), dir.join(seed.to_string()));
             let Some(job) = self.job(tasks, seed, dir, Duration::MAX) else { break };
             info!("tracing operations on {}", self.cluster.system);
-            let record = run_one(&job, interrupts).await?;
-            self.finish(seed, &record);
+            let mut record = run_one(&job, interrupts).await?;
+            self.finish(seed, &mut record);
             match record.outcome {
                 _ if interrupts.is_stopped() => return Err(Failure::interrupted_before_start()),
                 Outcome::Unavailable => return Err(Failure::unavailable(record.last_line)),
@@ -326,8 +326,9 @@ impl Search {
         Ok(Member { plan, is_traced })
     }
 
-    /// Stores the results of the series with `seed`, if there is one.
-    pub(crate) fn finish(&mut self, seed: u64, record: &RunRecord) -> Option<Coverage> {
+    /// Stores the results of the series with `seed`, if there is one. Adds the situations of its
+    /// members to `record`, because their verdicts are not kept.
+    pub(crate) fn finish(&mut self, seed: u64, record: &mut RunRecord) -> Option<Coverage> {
         let (tasks, file) = self.running.remove(&seed)?;
         let mut results = read_results(&file);
         let _ = std::fs::remove_file(file);
@@ -339,6 +340,7 @@ impl Search {
         }
         let mut tally = Tally::default();
         for (task, result) in tasks.iter().zip(&results) {
+            record.assessment.situations.include(&result.situations);
             match task {
                 Task::Trace(index) => self.store_trace(*index, result),
                 Task::Experiment(id) => tally.add(self.store_attempt(id, result, record)),

@@ -153,12 +153,19 @@ fn play(
     assert_eq!(topics.len(), series.members.len());
     let lines = results.iter().map(|&(valid, is_reached)| {
         let (is_cluster_intact, steps) = (valid == Validity::True, vec![trace(); 30]);
-        let result = MemberResult { valid, is_reached, is_cluster_intact, took_ms: 1, steps };
+        let result = MemberResult {
+            valid,
+            is_reached,
+            is_cluster_intact,
+            took_ms: 1,
+            steps,
+            ..MemberResult::default()
+        };
         format!("{}\n", serde_json::json!(result))
     });
     std::fs::write(&series.results, lines.collect::<String>()).unwrap();
     let names = series.members.into_iter().map(|member| member.plan.scenario.unwrap().name);
-    (names.collect(), search.finish(1, record).unwrap().to_string())
+    (names.collect(), search.finish(1, &mut record.clone()).unwrap().to_string())
 }
 
 #[test]

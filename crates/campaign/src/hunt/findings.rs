@@ -15,6 +15,7 @@ use serde::Serialize;
 
 use crate::experiments::Coverage;
 use crate::known::{IssueStatus, NewFindings, list_statuses};
+use crate::situations::SituationCounts;
 use crate::{Outcome, RunRecord, Shard, labels};
 
 /// The length at which the summary truncates a list. `hunt.json` is complete.
@@ -99,8 +100,9 @@ pub struct Findings {
     pub(crate) crashes: BTreeMap<String, u64>,
     /// The file system calls at which `crash-at` could have killed a node.
     pub(crate) file_calls: BTreeSet<String>,
-    /// The number of runs that reached each state transition of a replica.
-    pub(crate) transitions: BTreeMap<String, u64>,
+    pub(crate) situations: SituationCounts,
+    /// The reached part of `situations`, under the name that earlier releases gave their coverage.
+    pub(crate) transitions: SituationCounts,
     /// The enumerated experiments. Each series of them on one cluster counts as one of `runs`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) experiments: Option<Coverage>,
@@ -135,6 +137,8 @@ impl Findings {
                 join(groups, labels(findings), Some(worst.class), worst.example.clone(), run);
             }
         }
+        self.situations = SituationCounts::sum([&self.situations, &assessment.situations]);
+        self.transitions = self.situations.reached();
         self.runs += 1;
         match record.outcome {
             Outcome::Passed => self.valid += 1,
@@ -213,12 +217,6 @@ pub fn text(findings: &Findings) -> String {
     if let Some(experiments) = &findings.experiments {
         document.line(format!("experiments: {experiments}"));
     }
-    if !findings.transitions.is_empty() {
-        let once = findings.transitions.values().filter(|runs| **runs == 1).count();
-        let count = findings.transitions.len();
-        document
-            .line(format!("coverage: {count} state transitions, {once} of them in only one run"));
-    }
     if let Some(shard) = findings.shard {
         document.line(format!("shard {shard}"));
     }
@@ -251,6 +249,8 @@ pub fn text(findings: &Findings) -> String {
         finding.suggest_entry(&mut document);
     }
     list_statuses(&mut document, &findings.known_issues);
+    document.section("situations");
+    findings.situations.list("all runs", &mut document);
     if !evicted.is_empty() {
         let seeds = evicted.iter().map(|run| run.file_name().unwrap_or_default().to_string_lossy());
         document.footer(&format!("evicted for lack of space (see --keep): seeds {}", list(seeds)));

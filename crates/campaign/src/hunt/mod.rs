@@ -5,10 +5,8 @@
 //! |---|---|---|
 //! | `search.rs` | generates jobs and stores their results | no |
 //! | `share.rs` | divides the time between experiments and random runs | yes |
-//! | `coverage.rs` | the state transitions of a run | yes |
 //! | `findings.rs` | groups results and formats the summary | yes |
 
-mod coverage;
 mod findings;
 mod search;
 mod share;

@@ -1,6 +1,5 @@
 //! Generates a hunt's jobs and stores their results.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -16,7 +15,6 @@ use rig::internal::run::store;
 use tokio::task::spawn_blocking;
 use tracing::info;
 
-use super::coverage::transitions;
 use super::findings::{Findings, Origin, crashes};
 use super::share::Share;
 use crate::experiments::{Coverage, Search, series_duration};
@@ -184,8 +182,8 @@ pub async fn hunt(
             reserved.ok()?;
             supply.next(experiments.as_mut(), hunt.budget.saturating_sub(started.elapsed()))
         };
-        let Some((seed, record)) = runner.next(source).await? else { break };
-        let coverage = experiments.as_mut().and_then(|search| search.finish(seed, &record));
+        let Some((seed, mut record)) = runner.next(source).await? else { break };
+        let coverage = experiments.as_mut().and_then(|search| search.finish(seed, &mut record));
         supply.finish(seed, record.took, coverage.is_none());
         if !record.is_stopped() {
             let has_started = !record.assessment.lacks_cluster()
@@ -200,17 +198,14 @@ pub async fn hunt(
                 findings.omitted.insert(format!("{kind}: {}", record.last_line));
             }
         }
-        let dir = (!record.is_stopped()).then(|| record.dir.clone());
-        let (reached, crashes) =
-            spawn_blocking(move || reached_by(&dir?)).await.ok().flatten().unwrap_or_default();
-        for transition in reached {
-            *findings.transitions.entry(transition).or_default() += 1;
-        }
         let command = match coverage {
             Some(_) => Search::command(&record.dir),
             None => command_line(&[&hunt.args[..], &[format!("--seed={seed}")]].concat()),
         };
         if coverage.is_none() && !record.is_stopped() {
+            let dir = record.dir.clone();
+            let crashes =
+                spawn_blocking(move || crash_points(&dir)).await.ok().flatten().unwrap_or_default();
             add_crash_points(&mut findings, &crashes, &record.dir);
         }
         series.extend(coverage);
@@ -238,10 +233,10 @@ pub async fn hunt(
     Ok(findings)
 }
 
-/// Returns the state transitions and crash points of the run in `dir`, if its history is readable.
-fn reached_by(dir: &Path) -> Option<(BTreeSet<String>, Vec<Crashed>)> {
+/// Returns the crash points of the run in `dir`, if its history is readable.
+fn crash_points(dir: &Path) -> Option<Vec<Crashed>> {
     let history = History::read(File::open(store::newest(dir)?.history()).ok()?).ok()?;
-    Some((transitions(&history), crashes(&history)))
+    Some(crashes(&history))
 }
 
 /// Counts a run, then archives or deletes its directory.

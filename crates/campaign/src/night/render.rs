@@ -38,6 +38,10 @@ fn render(summary: &Summary<'_>, format: Format) -> String {
     list_statuses(&mut document, &summary.known_issues);
     document.section("cells");
     document.table(&cells(summary, format));
+    document.section("situations");
+    for (system, counts) in &summary.situations {
+        counts.list(system, &mut document);
+    }
     list_untested(&mut document, summary, true);
     document.finish()
 }

@@ -127,9 +127,9 @@ pub async fn run(
                 Some((planned, prepare_job(night, night_dir, planned, search, left_ms)?))
             })
         };
-        let Some((planned, record)) = runner.next(source).await? else { break };
+        let Some((planned, mut record)) = runner.next(source).await? else { break };
         let search = searches.get_mut(&planned.cell);
-        let experiments = search.and_then(|search| search.finish(planned.seed, &record));
+        let experiments = search.and_then(|search| search.finish(planned.seed, &mut record));
         // An interrupted run is repeated when the night resumes, unless that would lose a finding.
         if record.interrupted && !record.has_findings() {
             info!("{}, seed {}: stopped", night.cells[planned.cell].name(), planned.seed);

@@ -15,6 +15,7 @@ use super::software::Builds;
 use super::untested::{Untested, untested, verdict};
 use crate::experiments::Coverage;
 use crate::known::{IssueStatus, KnownIssues, NewFindings, Sighting, statuses};
+use crate::situations::SituationCounts;
 use crate::{Assessment, Finding, Outcome, Shard, labels};
 
 /// The results of a nightly, as stored in `summary.json`.
@@ -58,6 +59,8 @@ pub struct Summary<'a> {
     pub(super) untested: Vec<Untested<'a>>,
     /// The result per class, over all runs.
     pub(crate) classes: BTreeMap<Class, Validity>,
+    /// The situations that the runs reached, by system.
+    pub(super) situations: BTreeMap<&'a str, SituationCounts>,
     /// The runs with a finding that no rerun reproduced.
     pub unconfirmed: Vec<&'a Entry>,
     /// The runs whose history, logs and data were deleted for lack of space.
@@ -163,6 +166,7 @@ pub fn summary<'a>(
         shards: frame.shards,
         ignored: frame.ignored,
         classes: classes(&Vec::from_iter(tonight)),
+        situations: situations(cells, tonight),
         unconfirmed: tonight.iter().filter(|run| !run.assessment.unconfirmed.is_empty()).collect(),
         evicted: frame.evicted,
         new: news(tonight, nights),
@@ -185,6 +189,15 @@ fn outcome(tonight: &[Entry], is_complete: bool) -> Outcome {
 
 fn assessments(night: &[Entry]) -> Vec<&Assessment> {
     night.iter().map(|entry| &entry.assessment).collect()
+}
+
+fn situations<'a>(cells: &'a [CellInfo], tonight: &[Entry]) -> BTreeMap<&'a str, SituationCounts> {
+    let mut by_system: BTreeMap<&str, Vec<_>> = BTreeMap::new();
+    for cell in cells {
+        let runs = tonight.iter().filter(|entry| entry.cell == cell.name);
+        by_system.entry(&cell.system).or_default().extend(runs.map(|it| &it.assessment.situations));
+    }
+    by_system.into_iter().map(|(system, runs)| (system, SituationCounts::sum(runs))).collect()
 }
 
 fn new_findings(cells: &[CellInfo], tonight: &[Entry], dir: &Path) -> NewFindings {

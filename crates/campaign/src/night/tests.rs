@@ -281,3 +281,22 @@ fn passed_run_outvotes_only_an_unknown_run_that_the_host_caused() {
         assert_eq!((summary.outcome, summary.classes[&Class::Safety]), expected);
     }
 }
+
+#[test]
+fn situations_of_stored_entries_are_summed_per_system() {
+    let cells = cells("systems = [\"highwater\", \"kafka\"]\n[faults]\na = \"\"");
+    let stored = |cell: &CellInfo, runs: u64| {
+        let mut entry = serde_json::json!(Entry::example(&cell.name, Outcome::Passed));
+        entry["situations"] = serde_json::json!({ "empty-epoch": runs, "below-min-isr": 1 });
+        serde_json::from_value::<Entry>(entry).unwrap()
+    };
+    let older = Entry::example(&cells[0].name, Outcome::Passed);
+    let tonight = [stored(&cells[0], 1), stored(&cells[0], 0), older, stored(&cells[1], 0)];
+    let text = text(&summary(&cells, &tonight, &[], frame()));
+    for expected in [
+        "highwater: 2 of 2 reached\n    reached (runs): below-min-isr (2), empty-epoch (1)\n",
+        "kafka: 1 of 2 reached\n    not reached: empty-epoch\n",
+    ] {
+        assert!(text.contains(expected), "{text}");
+    }
+}

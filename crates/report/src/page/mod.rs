@@ -27,8 +27,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use application::{Application, application};
 use checkers::internal::diagnosis::anomaly_order::rank;
 use checkers::internal::diagnosis::history_lines::{by_line, source_of};
-use checkers::{CheckReport, Example, SHORTAGE, Validity, times_of};
+use checkers::{CheckReport, Example, SHORTAGE, SituationReport, Validity, times_of};
 use cluster::internal::Syntax;
+use history::internal::situation::Situation;
 use lanes::{Lanes, lanes};
 use partitions::{Partition, partitions};
 use rates::{Rates, rates, rounded};
@@ -79,6 +80,8 @@ struct Data<'a> {
     /// The results that color rows of `summary`, by label.
     guarantees: BTreeMap<&'static str, Option<String>>,
     checks: &'a BTreeMap<String, CheckReport>,
+    /// The name, description and result of each situation.
+    situations: Vec<(&'a str, &'static str, &'a SituationReport)>,
     facts: &'a [(String, String)],
     started_at: &'a Option<String>,
     command: &'a str,
@@ -169,6 +172,9 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
     let errors = history.errors.iter().map(|((function, code), count)| {
         (format!("{} {code}", history.functions.get(*function)), *count)
     });
+    let situations = verdict.situations.iter().map(|(name, report)| {
+        (name.as_str(), Situation::named(name).map_or("", Situation::description), report)
+    });
     let data = Data {
         title: &header.title,
         valid: verdict.valid.to_string(),
@@ -182,6 +188,7 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         ]
         .into(),
         checks: &verdict.checks,
+        situations: situations.collect(),
         facts: &header.facts,
         started_at: &header.started_at,
         command: &header.command,

@@ -1,6 +1,8 @@
 "use strict";
 // Renders the data from `page/mod.rs`. History content is inserted as text, never as markup.
 
+const MAX_FAULT_ROWS = 3;
+
 const plots = [];
 let run = null;
 let range = null;
@@ -73,10 +75,13 @@ function drawBackground(plot) {
   const toX = (at) => Math.min(Math.max(plot.valToPos(at, "x", true), bbox.left), bbox.left + bbox.width);
   ctx.save();
   ctx.fillStyle = color("band");
+  // One path, so that overlapping faults do not darken the plot.
+  ctx.beginPath();
   for (const fault of run.faults) {
     const from = toX(fault.from);
-    ctx.fillRect(from, bbox.top, Math.max(toX(fault.to) - from, 1), bbox.height);
+    ctx.rect(from, bbox.top, Math.max(toX(fault.to) - from, 1), bbox.height);
   }
+  ctx.fill();
   if (selected) {
     ctx.strokeStyle = color("mark");
     ctx.lineWidth = 2 * devicePixelRatio;
@@ -169,7 +174,7 @@ function strip(parent, title, rows, items, height) {
         ctx.fillRect(left, top + rowHeight * 0.15, width, rowHeight * 0.7);
         ctx.globalAlpha = 1;
       }
-      if (style.text && width > 24 * devicePixelRatio) {
+      if (style.text && width > 18 * devicePixelRatio) {
         ctx.fillStyle = color("ink");
         const shown = Math.max(left, bbox.left) + 4;
         ctx.save();
@@ -204,20 +209,30 @@ function strip(parent, title, rows, items, height) {
   parent.lastElementChild.append(readout);
 }
 
-function overview(parent) {
-  const rates = run.rates;
-  // Faults on an application overlap those on the cluster, so they have rows of their own.
-  const rowOf = (fault) => (run.application && /\b(app\d|service-)/.test(fault.target) ? "app: " : "") + fault.name;
-  const names = [...new Set(run.faults.map(rowOf))];
-  if (names.length > 0) {
-    const items = run.faults.map((fault) => {
-      const text = fault.name + " " + (fault.target || "") + (fault.healed ? "" : " (not healed)");
-      return [names.indexOf(rowOf(fault)), fault.from, fault.to, text, { color: "fail", text: true }];
-    });
-    strip(parent, "Faults", names, items);
+/* Draws one row for each kind of fault, and more where faults of a kind overlap. */
+function faultStrip(parent) {
+  // Faults on an application have rows of their own.
+  const kindOf = (fault) => (run.application && /\b(app\d|service-)/.test(fault.target) ? "app: " : "") + fault.name;
+  const [rows, items] = [[], []];
+  for (const kind of new Set(run.faults.map(kindOf))) {
+    const ends = [];
+    for (const fault of run.faults.filter((one) => kindOf(one) === kind).sort((a, b) => a.from - b.from)) {
+      const free = ends.findIndex((end) => end <= fault.from);
+      const row = free >= 0 ? free : Math.min(ends.length, MAX_FAULT_ROWS - 1);
+      ends[row] = fault.to;
+      const text = (fault.target || fault.name) + (fault.healed ? "" : " (not healed)");
+      items.push([rows.length + row, fault.from, fault.to, text, { color: /^n\d+$/.test(fault.target) ? nodeColor(fault.target) : "faint", text: true }]);
+    }
+    rows.push(...ends.map((_, row) => (row === 0 ? kind : "")));
   }
+  if (rows.length > 0) strip(parent, "Faults", rows, items, 48 + rows.length * 20);
+}
+
+function clientPlots(parent) {
+  const rates = run.rates;
+  parent.append(element("h2", {}, "Clients"));
   if (run.application) application(parent, run.application);
-  plot(parent, "Operations per second", [rates.t, rates.ok, rates.fail, rates.info], [line("ok", "ok"), line("fail", "fail", [6, 3]), line("indeterminate (may have taken effect)", "info", [2, 3])], { unit: "ops/s" });
+  plot(parent, "Operations per second (a send counts when it starts)", [rates.t, rates.ok, rates.fail, rates.info], [line("ok", "ok"), line("fail", "fail", [6, 3]), line("indeterminate (may have taken effect)", "info", [2, 3])], { unit: "ops/s" });
   if (rates.p99.some((value) => value !== null)) {
     plot(parent, "Send latency", [rates.t, rates.p50, rates.p99, rates.max], [line("p50", "ok", null, " ms"), line("p99", "fail", [6, 3], " ms"), line("max", "info", [2, 3], " ms")], { unit: "ms", scale: { distr: 3 } });
   }
@@ -264,15 +279,18 @@ function rowName(groups, lane) {
 
 /* Partitions. */
 
+/* Fits the offsets in view, because the lines of a partition often differ by only a few. */
+const FITTED_OFFSETS = { range: (_, min, max) => [Math.max((min ?? 0) - 1, 0), (max ?? 0) + 1] };
+
 function partitionView(parent) {
   if (run.partitions.length === 0) return;
   const select = element("select", { id: "key", onchange: () => drawPartition(select.value) });
   const broken = new Set(run.anomalies.filter((found) => !found.status).flatMap((found) => found.examples.map((example) => example.key)));
-  for (const partition of run.partitions) {
+  for (const partition of [...run.partitions].sort((a, b) => a.key.localeCompare(b.key, "en", { numeric: true }))) {
     select.append(element("option", { value: partition.key }, partition.key + (broken.has(partition.key) ? " \u2717" : "")));
   }
   const label = element("label", { for: "key" }, "Partition ");
-  parent.append(element("div", { class: "bar" }, element("h2", {}, "Replicas"), element("span", {}, label, select)), element("div", { id: "replicas" }));
+  parent.append(element("div", { class: "bar" }, element("span", {}, label, select, element("span", { class: "hint" }, " The most affected one is shown first."))), element("div", { id: "replicas" }));
   drawPartition((run.partitions.find((one) => one.key === run.findings[0]?.partition) || run.partitions[0]).key);
 }
 
@@ -293,7 +311,7 @@ function drawPartition(key) {
   }
   const fullIsr = Math.max(0, ...partition.isrs.map((span) => span.state.length));
   for (const { from, to, state: isr } of partition.isrs) {
-    if (isr.length > 0) items.push([1, from, to, "ISR " + isr.join(","), { color: isr.length < fullIsr ? "fail" : "ok", text: true }]);
+    if (isr.length > 0) items.push([1, from, to, isr.join(","), { color: isr.length < fullIsr ? "fail" : "ok", text: true }]);
   }
   if (partition.readers.length > 0) {
     rows.push("consumer");
@@ -321,7 +339,7 @@ function drawPartition(key) {
     line(replica.node + " high watermark", nodeColor(replica.node), [5, 4]),
   ]);
   const title = "Log end offsets and high watermarks (dashed); gaps have no samples";
-  plot(parent, title, data, series, { unit: "offset", height: 260, draw: (self) => drawLosses(self, losses) });
+  plot(parent, title, data, series, { unit: "offset", height: 260, scale: FITTED_OFFSETS, draw: (self) => drawLosses(self, losses) });
 }
 
 function lastStable(parent, { t, lso, hw, markers, marker_count: count }, losses) {
@@ -332,9 +350,7 @@ function lastStable(parent, { t, lso, hw, markers, marker_count: count }, losses
     drawMarkers(self, markers);
     drawLosses(self, losses);
   };
-  // Fit the offsets in view, because the LSO trails the high watermark by only a few of them.
-  const scale = { range: (_, min, max) => [Math.max((min ?? 0) - 1, 0), (max ?? 0) + 1] };
-  plot(parent, title, [t, lso, hw], series, { unit: "offset", height: 260, scale, draw });
+  plot(parent, title, [t, lso, hw], series, { unit: "offset", height: 260, scale: FITTED_OFFSETS, draw });
 }
 
 function drawMarkers(plot, markers) {
@@ -493,6 +509,7 @@ function choose(found, example, button, box) {
 }
 
 function verdictDetails(parent) {
+  if (!hasOnlyBrokerFiles()) parent.append(...findings());
   for (const reason of hasOnlyBrokerFiles() ? [] : run.reasons) parent.append(element("p", {}, reason));
   for (const warning of run.warnings) parent.append(element("p", { class: "small" }, "Warning: " + warning));
   anomalies(parent, run.anomalies.filter((found) => !isConsequence(found)));
@@ -549,6 +566,8 @@ function brokerOverview() {
   return [...parts, element("dl", { class: "summary" }, ...entries)];
 }
 
+const summaryList = (rows) => element("dl", { class: "summary" }, ...rows.flatMap(([label, text]) => [element("dt", {}, label), element("dd", { class: run.guarantees[label] ?? "" }, text)]));
+
 function head(parent) {
   if (hasOnlyBrokerFiles()) {
     const caveat = "The verdict is unknown: broker files do not show which writes were acknowledged.";
@@ -561,10 +580,39 @@ function head(parent) {
     element("h1", {}, run.title),
     element("p", { class: "verdict " + run.valid }, VERDICTS[run.valid] + ": " + run.headline),
     ...brokerOverview(),
-    ...findings(),
-    element("dl", { class: "summary" }, ...run.summary.flatMap(([label, text]) => [element("dt", {}, label), element("dd", { class: run.guarantees[label] ?? "" }, text)])),
+    ...run.findings.slice(0, 1).map((finding) => element("p", {}, element("b", {}, "Cause: " + finding.cause + (finding.basis === "inferred" ? " (inferred). " : ". ")), finding.summary)),
+    ...run.reasons.slice(0, run.valid === "unknown" ? 1 : 0).map((reason) => element("p", {}, reason)),
+    summaryList(run.summary.filter(([label]) => label in run.guarantees)),
+  );
+  document.getElementById("summary").append(
+    element("h2", {}, "Summary"),
+    summaryList(run.summary.filter(([label]) => !(label in run.guarantees))),
     element("ul", { class: "facts" }, ...facts.map(([name, value]) => element("li", {}, name + " ", element("b", {}, value)))),
     element("p", { class: "small" }, element("code", {}, run.command)),
+  );
+}
+
+/* Lists the situations in the order in which they were reached. A button shows each in the plots. */
+function situations(parent) {
+  if (run.situations.length === 0) return;
+  const reveal = ({ time_ns, partition }) => {
+    const at = time_ns / 1e9;
+    selected = { from: at, to: at };
+    drawPartition(partition);
+    setRange(at - 6, at + 3);
+    document.getElementById("time").scrollIntoView();
+  };
+  const reached = run.situations.filter(([, , result]) => result.reached).sort((a, b) => a[2].index - b[2].index);
+  const missed = run.situations.filter(([, , result]) => !result.reached);
+  const rows = [...reached, ...missed].map(([name, description, result]) => {
+    const when = result.reached ? element("button", { title: "History line " + (result.index + 1), onclick: () => reveal(result) }, seconds(result.time_ns / 1e9)) : "not reached";
+    return element("tr", result.reached ? {} : { class: "missed" }, ...[name, description, when, result.partition].map((cell) => element("td", {}, cell)));
+  });
+  const heads = element("tr", {}, ...["situation", "meaning", "first reached", "partition"].map((cell) => element("th", {}, cell)));
+  parent.append(
+    element("h2", {}, "Situations: " + reached.length + " of " + run.situations.length + " reached"),
+    element("p", { class: "hint" }, "States in which a defect would become visible. The run may not have tested those that it did not reach."),
+    element("div", { class: "wide" }, element("table", { class: "list" }, element("thead", {}, heads), element("tbody", {}, ...rows))),
   );
 }
 
@@ -592,9 +640,9 @@ function tables(parent) {
 
 function drawAll() {
   for (const old of plots.splice(0)) old.destroy();
-  document.getElementById("plots").replaceChildren();
-  document.getElementById("partition").replaceChildren();
-  if (!hasOnlyBrokerFiles()) overview(document.getElementById("plots"));
+  for (const id of ["faults", "partition", "plots"]) document.getElementById(id).replaceChildren();
+  faultStrip(document.getElementById("faults"));
+  if (!hasOnlyBrokerFiles()) clientPlots(document.getElementById("plots"));
   partitionView(document.getElementById("partition"));
 }
 
@@ -603,6 +651,7 @@ function show(data) {
   range = [0, Math.max(run.duration_s, 0.1)];
   head(document.getElementById("head"));
   verdictDetails(document.getElementById("found"));
+  situations(document.getElementById("situations"));
   drawAll();
   tables(document.getElementById("tables"));
   // A URL fragment such as #lost-write opens that anomaly.
@@ -610,6 +659,7 @@ function show(data) {
   const button = [...document.querySelectorAll(".anomaly")].find((one) => one.dataset.anomaly === fragment);
   button?.closest("details")?.setAttribute("open", "");
   button?.click();
+  button?.scrollIntoView({ block: "center" });
   for (const button of document.querySelectorAll("[data-zoom]")) button.addEventListener("click", () => zoom(button.dataset.zoom));
   const keys = { "+": "in", "=": "in", "-": "out", ArrowLeft: "left", ArrowRight: "right", 0: "all" };
   document.addEventListener("keydown", (event) => {

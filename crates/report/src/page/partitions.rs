@@ -1,11 +1,12 @@
 //! Time series per partition: replica offsets, leaders, ISRs and consumers.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::internal::diagnosis::{BrokerLogs, Fault, faults};
 use history::broker::{BrokerChange, BrokerEvent};
 use history::internal::PartitionName;
-use history::{At, Effect, History, NameId, Probe};
+use history::{At, Effect, History, NameId, Outcome, Probe};
 use serde::Serialize;
 
 use super::last_stable::{LastStable, last_stable};
@@ -24,6 +25,9 @@ const MAX_LOGGED_PARTITIONS: usize = 1_000;
 /// sampling intervals and [`MIN_GAP_NS`].
 const GAP_INTERVALS: u64 = 4;
 const MIN_GAP_NS: u64 = 1_000_000_000;
+
+/// The latency from which a send counts as disrupted.
+const SLOW_SEND_NS: u64 = 500_000_000;
 
 /// A state that was observed from one time to another, in seconds.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -62,7 +66,8 @@ pub(super) struct Replica {
     pub(super) gaps: Vec<usize>,
 }
 
-/// Builds the series of all partitions. Those in `first` are listed first and downsampled least.
+/// Builds the series of all partitions, most affected first: those in `first`, then by their
+/// disrupted sends. Earlier ones are downsampled less.
 pub(super) fn partitions(history: &History, first: &BTreeSet<String>) -> Vec<Partition> {
     let mut probes: BTreeMap<NameId, BTreeMap<NameId, Vec<&Probe>>> = BTreeMap::new();
     for probe in &history.probes {
@@ -75,7 +80,10 @@ pub(super) fn partitions(history: &History, first: &BTreeSet<String>) -> Vec<Par
     let mut outages = faults(history);
     outages.retain(|fault| fault.has_any(&[Effect::Crash, Effect::Shutdown, Effect::Pause]));
     let mut names: Vec<&str> = names.into_iter().collect();
-    names.sort_by_key(|name| (!first.contains(*name), name.starts_with("__"), natural(name)));
+    names.sort_by_cached_key(|name| {
+        let disrupted = Reverse(disrupted_sends(history, name));
+        (!first.contains(*name), name.starts_with("__"), disrupted, natural(name))
+    });
     let logs = BrokerLogs::new(history);
     let restarts = history.broker_events.iter().filter(|event| {
         matches!(event.value.change, BrokerChange::Started | BrokerChange::Fenced { .. })
@@ -120,6 +128,18 @@ pub(super) fn partitions(history: &History, first: &BTreeSet<String>) -> Vec<Par
         partitions.push(partition);
     }
     partitions
+}
+
+/// Counts the sends that were slow or not acknowledged.
+fn disrupted_sends(history: &History, name: &str) -> usize {
+    let log = history.names.find(name).and_then(|key| history.logs.get(key as usize));
+    let sends = log.into_iter().flat_map(|log| &log.sends).map(|sent| history.op(sent.op));
+    sends
+        .filter(|op| {
+            op.outcome != Outcome::Ok
+                || op.completed_ns.saturating_sub(op.invoked_ns) >= SLOW_SEND_NS
+        })
+        .count()
 }
 
 /// Returns a sort key that orders `a-2` before `a-10`.
@@ -304,6 +324,14 @@ mod tests {
             assert_eq!(partition.replicas[0].gaps, gaps);
             assert_eq!((partition.leaders.len(), partition.isrs.len()), (spans, spans));
         }
+    }
+
+    #[test]
+    fn partition_with_an_anomaly_or_else_with_disrupted_sends_is_first() {
+        let mut fixture = crate::fixture::Fixture::default();
+        fixture.send(0, 1).push(2, "invoke", "send", serde_json::json!([["send", "t-1", 2]]));
+        let first = |anomalous| partitions(&fixture.history(), &anomalous).remove(0).key;
+        assert_eq!([first(BTreeSet::new()), first(["t-0".to_owned()].into())], ["t-1", "t-0"]);
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub(super) struct Rates {
     pub(super) ok: Vec<f64>,
     pub(super) fail: Vec<f64>,
     pub(super) info: Vec<f64>,
-    /// Median latency of the sends acknowledged in the bucket, in milliseconds.
+    /// Median latency of the acknowledged sends that started in the bucket, in milliseconds.
     pub(super) p50: Vec<Option<f64>>,
     pub(super) p99: Vec<Option<f64>>,
     pub(super) max: Vec<Option<f64>>,
@@ -61,7 +61,8 @@ pub(super) fn rates(history: &History) -> Rates {
     let mut counts = vec![[0_u32; 3]; buckets.count];
     let mut latencies: Vec<Vec<u64>> = vec![Vec::new(); buckets.count];
     for (id, op) in (0..).zip(&history.operations) {
-        let at = buckets.at(op.completed_ns);
+        // The sends of an outage end together, which would plot as a spike far above the load.
+        let at = buckets.at(if op.sends > 0 { op.invoked_ns } else { op.completed_ns });
         let ended = match op.outcome {
             Outcome::Ok => 0,
             Outcome::Fail => 1,
@@ -147,6 +148,14 @@ mod tests {
 
     fn event(index: u64, ms: u64, rest: &str) -> String {
         format!("{{\"index\":{index},\"time\":{},{rest}}}\n", ms * 1_000_000)
+    }
+
+    #[test]
+    fn send_counts_in_the_bucket_in_which_it_started() {
+        let send =
+            |kind| format!(r#""process":0,"type":"{kind}","f":"send","value":[["send","t-0",1]]"#);
+        let text = event(0, 10, &send("invoke")) + &event(1, 250, &send("info"));
+        assert_eq!(rates(&History::read(text.as_bytes()).unwrap()).info, [10.0, 0.0, 0.0]);
     }
 
     #[test]

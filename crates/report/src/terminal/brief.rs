@@ -12,12 +12,10 @@ use checkers::{Class, FaultWindow, Verdict};
 use cluster::NodeName;
 use nemesis::internal::display_name;
 
+use super::rows::{Named, list_row, row, situation_rows};
 use super::stats::{millis, operation_table, stalls};
 use crate::plain_text::{sanitized, wrapped};
 use crate::verdict_summary::summary_rows;
-
-/// The column at which a list continues on the next line.
-const MAX_LIST_WIDTH: usize = 100;
 
 /// What a summary leaves out, least important first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,7 +29,7 @@ enum Omission {
     Stalls,
     /// All but the first.
     Warnings,
-    /// The names of the faults and allowed anomalies, and the first warning.
+    /// The names of the faults, situations and allowed anomalies, and the first warning.
     Names,
 }
 
@@ -47,6 +45,10 @@ pub(super) fn brief_report(verdict: &Verdict, max_lines: usize) -> String {
 fn summary(verdict: &Verdict, omitted: Omission) -> String {
     let stats = &verdict.stats;
     let mut text = rows(verdict, omitted);
+    text += &situation_rows(
+        verdict,
+        if omitted < Omission::Names { Named::Fewer } else { Named::None },
+    );
     let list = |label: &str, counts: Vec<(&String, u64)>| match counts.len() {
         0 => String::new(),
         kinds if omitted >= Omission::Names => {
@@ -104,28 +106,6 @@ fn rows(verdict: &Verdict, omitted: Omission) -> String {
         rows.insert(at, ("guarantees", format!("{}: no violations", classes.join(", "))));
     }
     rows.iter().map(|(label, text)| row(label, text)).collect()
-}
-
-fn row(label: &str, text: &str) -> String {
-    format!("  {label:<12} {text}\n")
-}
-
-/// Formats a row of comma-separated items, which is wrapped only between them.
-fn list_row(label: &str, items: impl Iterator<Item = String>) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for item in items.map(|item| sanitized(&item)) {
-        let fits = |line: &str| row(label, line).len() + ", ".len() + item.len() <= MAX_LIST_WIDTH;
-        match lines.last_mut() {
-            Some(line) if fits(line) => *line = format!("{line}, {item}"),
-            Some(line) => {
-                line.push(',');
-                lines.push(item);
-            }
-            None => lines.push(item),
-        }
-    }
-    let labels = [label].into_iter().chain(std::iter::repeat(""));
-    labels.zip(&lines).map(|(label, line)| row(label, line)).collect()
 }
 
 /// Groups the faults by name. Those on an application's instances are a kind of their own.

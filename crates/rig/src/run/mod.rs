@@ -20,6 +20,7 @@ mod node_logs;
 pub mod observer;
 mod phases;
 mod progress;
+mod reactions;
 pub mod read_back;
 pub mod recorder;
 pub mod records;

@@ -52,6 +52,7 @@ use super::judge::judge;
 use super::node_logs::NodeLogs;
 use super::observer::{Observer, ProbeMethod, Rounds, watch_cpu_contention, watch_starvation};
 use super::progress::{MAX_DELAY_MS, Progress, first_step};
+use super::reactions::Reactions;
 use super::read_back::ReadBack;
 use super::records::start_verifying;
 use super::recovery::Recovery;
@@ -481,6 +482,8 @@ impl Run<'_> {
         let method = ProbeMethod::of(cluster.system().capabilities());
         let assignment = self.attachment.as_deref().map(Attachment::assignment).unwrap_or_default();
         let keys: Arc<[Key]> = cluster.keys().into();
+        let reactions = Arc::new(Reactions::new(self.recorder.clone()));
+        watching.spawn(Arc::clone(&reactions).print());
         for node in cluster.nodes().iter().filter(|node| node.role.is_broker()) {
             let (node, method, keys) = (node.clone(), method.clone(), Arc::clone(&keys));
             let mut observer = Observer::new(
@@ -494,9 +497,8 @@ impl Run<'_> {
             if cluster.replication() == Replication::Isr && !cluster.is_external() {
                 observer = observer.with_all_probes(self.plan.cluster.features.follower_reads);
             }
-            let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
             let observer = observer.with_assignment(assignment.clone()).with_rounds(rounds);
-            watching.spawn(observer.observe(recorder));
+            watching.spawn(observer.observe(reactions.clone()));
         }
         watching
     }

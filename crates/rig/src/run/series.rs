@@ -11,13 +11,14 @@
 //! - The file that held the series holds the plan of the latest member. Running that file again
 //!   repeats that member alone, on a new cluster.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use anyhow::Context as _;
-use checkers::{Validity, Verdict};
+use checkers::{SituationReport, Validity, Verdict};
 use history::History;
 use nemesis::internal::{Action, Condition, Step};
 use serde::{Deserialize, Serialize};
@@ -64,6 +65,8 @@ pub struct MemberResult {
     pub took_ms: u64,
     /// The trace of each step, if the member was traced.
     pub steps: Vec<Trace>,
+    #[serde(default)]
+    pub situations: BTreeMap<String, SituationReport>,
 }
 
 /// Returns the results of the members that have finished.
@@ -174,6 +177,7 @@ fn result_of(
             valid => valid == Validity::True,
         },
         took_ms: as_millis(start.elapsed()),
+        situations: verdict.situations.clone(),
         steps: topic.map(trace).unwrap_or_default(),
     })
 }

@@ -1,0 +1,72 @@
+//! Counts the runs that reached each situation.
+
+use std::collections::BTreeMap;
+
+use checkers::SituationReport;
+use report::internal::document::Document;
+use serde::{Deserialize, Serialize};
+
+/// The number of runs by situation. It is 0 if a run could have shown the situation, but none did.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SituationCounts(BTreeMap<String, u64>);
+
+impl SituationCounts {
+    /// Adds a verdict of one job. Summaries count a job as one run, even if it has several verdicts.
+    pub(crate) fn include(&mut self, situations: &BTreeMap<String, SituationReport>) {
+        for (name, report) in situations {
+            *self.0.entry(name.clone()).or_default() |= u64::from(report.reached);
+        }
+    }
+
+    pub(crate) fn sum<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
+        let mut total = BTreeMap::<String, u64>::new();
+        for (name, runs) in parts.into_iter().flat_map(|part| &part.0) {
+            let count = total.entry(name.clone()).or_default();
+            *count = count.saturating_add(*runs);
+        }
+        Self(total)
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Omits the situations that no run reached.
+    pub(crate) fn reached(&self) -> Self {
+        Self(self.0.clone().into_iter().filter(|(_, runs)| *runs > 0).collect())
+    }
+
+    /// Adds an item about `subject` to the current section, unless no run had probes.
+    pub(crate) fn list(&self, subject: &str, document: &mut Document) {
+        if self.is_empty() {
+            return;
+        }
+        let (reached, missed): (Vec<_>, Vec<_>) = self.0.iter().partition(|(_, runs)| **runs > 0);
+        document.item(&format!("{subject}: {} of {} reached", reached.len(), self.0.len()));
+        let missed = Vec::from_iter(missed.into_iter().map(|(name, _)| name.clone()));
+        let reached = Vec::from_iter(reached.iter().map(|(name, runs)| format!("{name} ({runs})")));
+        for (label, names) in [("not reached", missed), ("reached (runs)", reached)] {
+            if !names.is_empty() {
+                document.detail(&format!("{label}: {}", names.join(", ")));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn job_with_several_verdicts_counts_once() {
+        let mut job = SituationCounts::default();
+        for reached in [true, true, false] {
+            let situations = from_value(json!({ "a": { "reached": reached }, "b": {} })).unwrap();
+            job.include(&situations);
+        }
+        let total = SituationCounts::sum([&job, &job]);
+        assert_eq!(json!([total, total.reached()]), json!([{ "a": 2, "b": 0 }, { "a": 2 }]));
+    }
+}

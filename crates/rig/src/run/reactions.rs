@@ -1,0 +1,159 @@
+//! Prints how the cluster reacts to faults: its elections and ISR changes.
+//!
+//! One node fault changes many partitions, which their leaders report within moments of each other.
+//! The changes of a short interval are therefore grouped by node and printed as one line.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use history::internal::{AssignmentValue, ObserverKind};
+use history::{Draft, Record, Value};
+use serde::Deserialize as _;
+use tokio::sync::Notify;
+use tracing::info;
+
+/// The time from the first change of a line to its output.
+const GROUPING_INTERVAL: Duration = Duration::from_millis(250);
+
+/// What happened to a node's replica of a partition.
+#[derive(Debug, PartialEq, Eq)]
+enum Change {
+    Elected { was_in_sync: bool },
+    Left,
+    Joined,
+}
+
+#[derive(Debug, Default)]
+struct Changes {
+    latest: BTreeMap<String, AssignmentValue>,
+    /// The unprinted changes in order of first occurrence, each with its node and partitions.
+    pending: Vec<(String, Change, BTreeSet<String>)>,
+}
+
+impl Changes {
+    fn observe(&mut self, next: AssignmentValue) {
+        let last = self.latest.entry(next.partition.clone()).or_insert_with(|| next.clone());
+        if next.leader_epoch >= last.leader_epoch {
+            let election = Change::Elected { was_in_sync: last.isr.contains(&next.leader) };
+            let elected = (next.leader != last.leader).then_some((&next.leader, election));
+            let left = last.isr.difference(&next.isr).map(|node| (node, Change::Left));
+            let joined = next.isr.difference(&last.isr).filter(|node| **node != next.leader);
+            let changes =
+                elected.into_iter().chain(left).chain(joined.map(|it| (it, Change::Joined)));
+            for (node, change) in changes {
+                let partition = next.partition.clone();
+                match self.pending.iter_mut().find(|it| it.0 == *node && it.1 == change) {
+                    Some((.., partitions)) => partitions.extend([partition]),
+                    None => self.pending.push((node.clone(), change, [partition].into())),
+                }
+            }
+        } else if next.leader_epoch > 0 || next.isr != next.replicas {
+            // Only a recreated topic starts over. Anything else is a deposed leader's view.
+            return;
+        }
+        *last = next;
+    }
+
+    /// Describes and clears the pending changes.
+    fn take_line(&mut self) -> Option<String> {
+        let clauses = self.pending.drain(..).map(|(node, change, partitions)| {
+            let (partitions, isrs) = match (partitions.first(), partitions.len()) {
+                (Some(only), 1) => (only.clone(), format!("the ISR of {only}")),
+                (_, count) => (format!("{count} partitions"), format!("{count} ISRs")),
+            };
+            match change {
+                Change::Elected { was_in_sync: true } => format!("{node} took over {partitions}"),
+                Change::Elected { was_in_sync: false } => {
+                    format!("{node} took over {partitions} from outside the last seen ISR")
+                }
+                Change::Left => format!("{node} left {isrs}"),
+                Change::Joined => format!("{node} joined {isrs}"),
+            }
+        });
+        Some(clauses.collect::<Vec<_>>().join("; ")).filter(|line| !line.is_empty())
+    }
+}
+
+/// A recorder for the observers that follows their `assignment` events.
+pub(super) struct Reactions {
+    recorder: Arc<dyn Record>,
+    changes: Mutex<Changes>,
+    changed: Notify,
+}
+
+impl Reactions {
+    pub(super) fn new(recorder: Arc<dyn Record>) -> Self {
+        Self { recorder, changes: Mutex::default(), changed: Notify::new() }
+    }
+
+    /// Prints the changes until dropped.
+    pub(super) async fn print(self: Arc<Self>) {
+        loop {
+            self.changed.notified().await;
+            tokio::time::sleep(GROUPING_INTERVAL).await;
+            let line = self.changes().take_line();
+            if let Some(line) = line {
+                info!("  -> {line}");
+            }
+        }
+    }
+
+    fn changes(&self) -> MutexGuard<'_, Changes> {
+        self.changes.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Record for Reactions {
+    fn record(&self, event: Draft) -> u64 {
+        if event.function.as_str() == ObserverKind::Assignment.name()
+            && let Value::Json(value) = &event.value
+            && let Ok(assignment) = AssignmentValue::deserialize(value)
+        {
+            self.changes().observe(assignment);
+            self.changed.notify_one();
+        }
+        self.recorder.record(event)
+    }
+
+    fn now_ns(&self) -> u64 {
+        self.recorder.now_ns()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reports the same state for `count` partitions. The first member of `isr` is the leader.
+    fn line(changes: &mut Changes, count: u32, leader_epoch: i32, isr: &[&str]) -> Option<String> {
+        for index in 0..count {
+            changes.observe(AssignmentValue {
+                partition: format!("t-{index}"),
+                leader: isr[0].to_owned(),
+                leader_epoch,
+                replicas: ["n1", "n2", "n3"].map(str::to_owned).into(),
+                isr: isr.iter().copied().map(str::to_owned).collect(),
+                fenced: BTreeSet::new(),
+            });
+        }
+        changes.take_line()
+    }
+
+    #[test]
+    fn changes_are_grouped_by_node_and_stale_views_are_ignored() {
+        let changes = &mut Changes::default();
+        let unclean = "n1 took over t-0 from outside the last seen ISR; n2 left the ISR of t-0";
+        for (count, epoch, isr, expected) in [
+            (12, 0, &["n1", "n2", "n3"][..], None),
+            (12, 1, &["n2", "n3"], Some("n2 took over 12 partitions; n1 left 12 ISRs")),
+            (12, 0, &["n1"], None),
+            (12, 1, &["n2", "n3"], None),
+            (1, 1, &["n2"], Some("n3 left the ISR of t-0")),
+            (1, 2, &["n1"], Some(unclean)),
+            (1, 2, &["n1", "n3"], Some("n3 joined the ISR of t-0")),
+        ] {
+            assert_eq!(line(changes, count, epoch, isr).as_deref(), expected);
+        }
+    }
+}
