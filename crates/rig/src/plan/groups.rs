@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use history::Capability;
 
-use super::swarm::{CLASSIC_CONFIGS, CONSUMER_PROTOCOL_CONFIGS};
+use super::swarm::{CLASSIC_CONFIGS, CONSUMER_PROTOCOL_SESSIONS};
 use super::{ClusterPlan, Plan};
 
 /// The config that enables the preview of KIP-848 in Kafka 3.
@@ -69,8 +69,7 @@ impl Plan {
     pub(crate) fn add_group_protocol_configs(&mut self) {
         let cluster = &mut self.cluster;
         // The brokers require these configs to be consistent, so the user sets all or none.
-        let configs = CONSUMER_PROTOCOL_CONFIGS.iter().filter(|(flag, _)| *flag == "system-config");
-        let configs: Vec<_> = configs.filter_map(|(_, pair)| pair.split_once('=')).collect();
+        let configs = CONSUMER_PROTOCOL_SESSIONS;
         if self.queue.consumer.uses_consumer_protocol()
             && !cluster.stock_timeouts
             && cluster.existing.is_none()

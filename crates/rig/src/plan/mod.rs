@@ -19,6 +19,7 @@ pub mod preflight;
 mod prerequisites;
 pub mod probing;
 pub mod run_config;
+pub mod scope;
 pub mod secrets;
 pub(crate) mod slo;
 pub(crate) mod swarm;

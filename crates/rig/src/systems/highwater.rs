@@ -59,7 +59,7 @@ impl Definition for InRepoBroker {
             tolerates_short_timeouts: true,
             resumes_pipelined_producers: true,
             tolerates_unsynced_power_off: true,
-            fsync_config: "log.durability=fsync",
+            fsync_config: ("log.durability", "fsync"),
             extension_configs: &[
                 "eligible.leader.replicas.enable",
                 "leader.elections.per.pass",

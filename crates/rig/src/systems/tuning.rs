@@ -16,7 +16,7 @@ pub struct Tuning {
     /// True if a run may power off a single node without enabling fsync.
     pub(crate) tolerates_unsynced_power_off: bool,
     /// The broker config that syncs each write before it is acknowledged.
-    pub(crate) fsync_config: &'static str,
+    pub(crate) fsync_config: (&'static str, &'static str),
     /// Names of the non-Kafka broker configs that may be randomized.
     pub(crate) extension_configs: &'static [&'static str],
     /// The configs that pace background work, and that the in-repo broker's table lacks.
@@ -32,18 +32,17 @@ impl Tuning {
         tolerates_short_timeouts: false,
         resumes_pipelined_producers: false,
         tolerates_unsynced_power_off: false,
-        fsync_config: "log.flush.interval.messages=1",
+        fsync_config: ("log.flush.interval.messages", "1"),
         extension_configs: &[],
         background_configs: &[],
     };
 
     /// Returns the broker config that a run needs in order to power off a single node.
     pub fn config_for_power_off(&self) -> Option<(&'static str, &'static str)> {
-        self.fsync_config.split_once('=').filter(|_| !self.tolerates_unsynced_power_off)
+        (!self.tolerates_unsynced_power_off).then_some(self.fsync_config)
     }
 
-    /// Returns true if `config`, given as `NAME` or `NAME=VALUE`, is one of the extension configs.
-    pub(crate) fn has_extension(&self, config: &str) -> bool {
-        self.extension_configs.contains(&config.split_once('=').map_or(config, |(name, _)| name))
+    pub(crate) fn has_extension(&self, name: &str) -> bool {
+        self.extension_configs.contains(&name)
     }
 }

@@ -28,24 +28,24 @@ use std::fmt;
 
 use clap::Args;
 use cluster::no_such;
-use nemesis::Rhythm;
 use serde::de::{self, DeserializeSeed, MapAccess};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::{Table, Value};
-use workloads::registry::{EXTRA_TOPICS, QUEUE};
+use workloads::registry::QUEUE;
 
 use self::options::{
-    AllowOptions, ClusterOptions, ConsumerOptions, NemesisOptions, ProducerOptions, RunOptions,
-    WorkloadOptions,
+    AllowOptions, ClusterOptions, Config, ConsumerOptions, NemesisOptions, ProducerOptions,
+    RunOptions, WorkloadOptions,
 };
 pub use self::unused::LOAD_OPTIONS;
 pub(crate) use self::unused::is_replaced_by_steps;
 use self::value::Slot;
 pub use self::value::texts;
+use super::Plan;
 use super::app::{QUEUE_RATE_PER_S, QUEUE_TOPIC};
 use super::flag::GivenFlag;
-use super::swarm::{Environment, draw};
-use super::{ClusterPlan, Plan, all_faults, fresh_seed};
+use super::scope::Scope;
+use super::swarm::randomize;
 use crate::process::exit::Failure;
 
 /// The former and the current key of each renamed option. Its flag has the former as an alias.
@@ -85,7 +85,7 @@ pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
         patch.nemesis.compare_after_restart.get_or_insert(false);
     }
     if patch.run.swarm == Some(true) {
-        patch = patch.randomized()?.then(&patch);
+        patch = randomize(&patch)?.then(&patch);
     }
     if has_app {
         patch.workload.rate.get_or_insert(QUEUE_RATE_PER_S);
@@ -131,6 +131,30 @@ impl PlanPatch {
         self.run.merge(&later.run);
         self.probing.merge(&later.probing);
         self
+    }
+
+    pub fn configs(&self, scope: Scope) -> &[Config] {
+        let configs = match scope {
+            Scope::System => &self.cluster.system_config,
+            Scope::Topic => &self.workload.topic_config,
+            Scope::Producer => &self.producer.producer_config,
+            Scope::Consumer => &self.consumer.consumer_config,
+        };
+        configs.as_deref().unwrap_or_default()
+    }
+
+    pub(crate) const fn configs_mut(&mut self, scope: Scope) -> &mut Option<Vec<Config>> {
+        match scope {
+            Scope::System => &mut self.cluster.system_config,
+            Scope::Topic => &mut self.workload.topic_config,
+            Scope::Producer => &mut self.producer.producer_config,
+            Scope::Consumer => &mut self.consumer.consumer_config,
+        }
+    }
+
+    /// Returns the value that this patch gives to a config.
+    pub fn config(&self, scope: Scope, name: &str) -> Option<&str> {
+        self.configs(scope).iter().find(|config| config.name() == name).map(Config::value)
     }
 
     pub fn is_empty(&self) -> bool {
@@ -181,50 +205,6 @@ impl PlanPatch {
             names.push(known);
         }
         Err(no_such("option", name, names.iter().map(String::as_str)))
-    }
-
-    /// Returns the options that the seed chooses for those that this patch leaves open.
-    fn randomized(&self) -> Result<Self, Failure> {
-        let seed = self.run.seed.unwrap_or_else(fresh_seed);
-        let cluster = ClusterPlan::from_args(&self.cluster)?;
-        // Include the faults that only need a flag, which can be randomized too.
-        let mut equipped = ClusterPlan { controllers: 1, ..cluster.clone() };
-        equipped.features.log_dirs = Some(2);
-        if equipped.check_features().is_err() {
-            equipped.features = cluster.features;
-        }
-        let environment = Environment {
-            system: cluster.system,
-            version: cluster.version,
-            brokers: self.cluster.brokers,
-            faults: all_faults(&equipped).0,
-        };
-        let given = self.entries().into_iter();
-        let given = given.map(|(name, value)| GivenFlag { name, values: texts(&value) });
-        let mut drawn = draw(seed, &environment, &given.collect::<Vec<_>>());
-        if Self::from_flags(&drawn)?.then(self).nemesis.nemesis_rhythm == Some(Rhythm::Incidents) {
-            // An interval would only leave room for fewer incidents.
-            drawn.retain(|flag| flag.name != "nemesis-interval");
-        }
-        if self.workload.app.is_some() {
-            // A target among the brokers would spare the application's instances.
-            drawn.retain(|flag| flag.name != "target");
-        }
-        let mut patch = Self::from_flags(&drawn)?;
-        patch.run.seed = Some(seed);
-        patch.run.drawn = Some(drawn.iter().flat_map(documented_words).collect());
-        // No drawn combination permits data loss.
-        patch.run.keeps_acknowledged = Some(true);
-        Ok(patch)
-    }
-}
-
-/// Formats a flag, replacing the hidden ones that add workloads with a repeated `--workload`.
-fn documented_words(flag: &GivenFlag) -> Vec<String> {
-    match flag.name.as_str() {
-        "extra-topics" => vec![format!("--workload={}", EXTRA_TOPICS.join(","))],
-        "compare-after-restart" => vec!["--workload=restart".to_owned()],
-        _ => flag.words(),
     }
 }
 

@@ -149,29 +149,6 @@ fn override_changes_only_the_given_flags() {
 }
 
 #[test]
-fn randomized_flags_always_form_a_valid_plan() {
-    for system in SystemKind::ALL {
-        let environment = Environment {
-            system,
-            version: String::new(),
-            brokers: None,
-            faults: FaultKind::scheduled()
-                .filter(|it| {
-                    system == SystemKind::Kafka || !it.has_effect(history::Effect::LogDirFailure)
-                })
-                .collect(),
-        };
-        let given = [GivenFlag { name: "system".into(), values: vec![system.name().into()] }];
-        for seed in 0..500 {
-            let drawn = draw(seed, &environment, &given);
-            let patches = [&drawn[..], &given].map(|flags| PlanPatch::from_flags(flags).unwrap());
-            let plan = resolve(&patches.each_ref());
-            assert!(plan.is_ok(), "seed {seed}: {plan:?}: {drawn:?}");
-        }
-    }
-}
-
-#[test]
 fn workload_flag_and_its_alias_flags_select_the_union_of_workloads() {
     let names = |flags| -> Vec<_> {
         plan(flags).unwrap().workloads().iter().map(|workload| workload.name()).collect()

@@ -169,11 +169,19 @@ impl<T: OptionValue> OptionValue for Vec<T> {
 pub struct Config(pub String);
 
 impl Config {
-    pub fn list(configs: &BTreeMap<String, String>) -> Vec<Self> {
-        configs.iter().map(|(name, value)| Self(format!("{name}={value}"))).collect()
+    pub(crate) fn new(name: &str, value: &str) -> Self {
+        Self(format!("{name}={value}"))
     }
 
-    fn name(&self) -> &str {
+    pub fn list(configs: &BTreeMap<String, String>) -> Vec<Self> {
+        configs.iter().map(|(name, value)| Self::new(name, value)).collect()
+    }
+
+    pub(crate) fn value(&self) -> &str {
+        self.0.split_once('=').map_or("", |(_, value)| value.trim())
+    }
+
+    pub(crate) fn name(&self) -> &str {
         self.0.split('=').next().unwrap_or_default().trim()
     }
 }

@@ -3,28 +3,26 @@
 
 use std::sync::LazyLock;
 
+use cluster::probe::CoordinatorKind;
 use history::Capability;
+use nemesis::internal::NodeTarget;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use workloads::registry::{QUEUE, TRANSACTIONAL};
-use workloads::rng::stream;
 
-use super::{Draw, has_flag};
+use super::choice::{Choice, java};
+use super::draw::Draw;
 use crate::plan::ClusterPlan;
-use crate::plan::client::ClientChoice;
-use crate::plan::flag::GivenFlag;
+use crate::plan::client::{ClientChoice, JavaVersion};
 use crate::plan::patch::PlanPatch;
 use crate::systems::{SystemFlag, SystemKind};
 
 const TRANSACTIONS_PROBABILITY: f64 = 0.35;
 /// The probability that a run with transactions, and without other targets, targets a coordinator.
 const COORDINATOR_PROBABILITY: f64 = 0.5;
-/// Parts of the names of the options and configs that may rule out transactions.
-const CONFLICTS: [&str; 6] =
-    ["workload", "retention", "cleanup.policy", "isolation", "transactional.id", "tiered-storage"];
+/// Parts of the names of the configs that may rule out transactions.
+const CONFLICTS: [&str; 4] = ["retention", "cleanup.policy", "isolation", "transactional.id"];
 const JAVA_PROBABILITY: f64 = 0.2;
-/// The options that fix the client library. The user's client configs are meant for the default.
-const CLIENT_OPTIONS: [&str; 3] = ["client", "producer-config", "consumer-config"];
 
 /// Returns true if the Java client driver can be downloaded and run.
 pub(super) fn has_java() -> bool {
@@ -35,56 +33,53 @@ pub(super) fn has_java() -> bool {
     *FOUND
 }
 
-impl Draw {
-    pub(super) fn transactions(&mut self, seed: u64, given: &[GivenFlag]) {
-        let mut rng = stream(seed, "swarm, transactions");
-        // Only a running client driver can tell whether it has transactions.
-        let mut clients = given.iter().filter(|it| it.name == "client").flat_map(|it| &it.values);
-        let mut words = given.iter().flat_map(|flag| flag.values.iter().chain([&flag.name]));
-        let is_possible = self.capabilities.contains(&Capability::Transactions)
-            && !words.any(|word| CONFLICTS.iter().any(|part| word.contains(part)))
-            && !clients.any(|client| matches!(client.parse(), Ok(ClientChoice::Exec(_))));
+impl Draw<'_> {
+    pub(super) fn transactions(&mut self) {
+        let (mut rng, given) = (self.stream("transactions"), self.given);
+        let is_possible = self.release_supports(Capability::Transactions)
+            && given.workload.workload.is_none()
+            && given.cluster.tiered_storage != Some(true)
+            && !self.is_given_config_like(&CONFLICTS)
+            // Only a running client driver can tell whether it has transactions.
+            && !matches!(given.workload.client, Some(ClientChoice::Exec(_)));
         let workload = TRANSACTIONAL.choose(&mut rng);
         let is_drawn = rng.random_bool(TRANSACTIONS_PROBABILITY) && is_possible;
         let Some(workload) = workload.filter(|_| is_drawn) else { return };
-        self.flag("workload", &format!("{QUEUE},{workload}"));
-        if rng.random_bool(COORDINATOR_PROBABILITY) && !has_flag(&self.drawn, "target") {
-            self.flag("target", "txn-coordinator,leader");
+        self.add(Choice::Workloads([QUEUE, workload]));
+        if rng.random_bool(COORDINATOR_PROBABILITY) {
+            let coordinator = NodeTarget::Coordinator(CoordinatorKind::Transaction);
+            self.add_default(Choice::Targets(vec![coordinator, NodeTarget::Leader(None)]));
         }
     }
 
-    pub(super) fn client_library(
-        &mut self,
-        seed: u64,
-        version: &str,
-        given: &[GivenFlag],
-        has_java: fn() -> bool,
-    ) {
-        if stream(seed, "swarm, client").random_bool(JAVA_PROBABILITY)
-            && !CLIENT_OPTIONS.iter().any(|it| has_flag(given, it))
-            && has_java()
+    pub(super) fn client_library(&mut self) {
+        if self.happens("client", JAVA_PROBABILITY)
+            && !self.given.fixes_client()
+            && (self.environment.has_java)()
         {
-            self.flag("client", &java_client(self.system, version));
+            self.add(Choice::JavaClient(java_version(self.system, &self.environment.version)));
         }
     }
 }
 
-/// Returns the value of `--client` for the Java client that suits a system.
-fn java_client(system: SystemKind, version: &str) -> String {
+/// Returns the version of the Java client that suits a system, or `None` for the default.
+fn java_version(system: SystemKind, version: &str) -> Option<JavaVersion> {
     // Test the client of the same Apache Kafka release, which other versions do not name.
-    let same = format!("java:{version}");
-    let is_release = system.accepts(SystemFlag::KafkaHome)
-        && !version.contains('-')
-        && same.parse::<ClientChoice>().is_ok();
-    if is_release { same } else { "java".to_owned() }
+    let is_release = system.accepts(SystemFlag::KafkaHome) && !version.contains('-');
+    version.to_owned().try_into().ok().filter(|_| is_release)
 }
 
 impl PlanPatch {
     /// Returns the client driver that some seeds choose on this host.
     pub fn optional_client(&self, cluster: &ClusterPlan) -> Option<ClientChoice> {
-        let given = self.entries();
-        let is_open = self.run.swarm == Some(true)
-            && !CLIENT_OPTIONS.iter().any(|it| given.contains_key(*it));
-        java_client(cluster.system, &cluster.version).parse().ok().filter(|_| is_open && has_java())
+        (self.run.swarm == Some(true) && !self.fixes_client() && has_java())
+            .then(|| java(java_version(cluster.system, &cluster.version)))
+    }
+
+    /// Returns true if the user chose the client library, or set configs for the default one.
+    const fn fixes_client(&self) -> bool {
+        self.workload.client.is_some()
+            || self.producer.producer_config.is_some()
+            || self.consumer.consumer_config.is_some()
     }
 }

@@ -4,11 +4,13 @@
 //! A run has one value size up to 200 kB, or `--vary-records`, which goes up to 990 kB unless the
 //! run has incidents or small segments.
 
-use rand::RngExt as _;
-use workloads::rng::stream;
+use workloads::internal::Codec;
 
-use super::{Draw, HIGH_LATENCY_LAG, MAX_INCIDENT_VALUE_BYTES, has_flag};
-use crate::plan::flag::GivenFlag;
+use super::choice::Choice;
+use super::configs::HIGH_LATENCY_LAG;
+use super::draw::Draw;
+use super::load::{MAX_INCIDENT_VALUE_BYTES, is_large};
+use crate::plan::scope::Scope;
 use crate::plan::validate::MAX_VARIED_BYTES;
 
 /// Parts of the names of configs that a record of [`MAX_VARIED_BYTES`] may exceed.
@@ -20,29 +22,38 @@ const SIZE_LIMITS: [&str; 5] = [
     "retention.bytes",
 ];
 
-impl Draw {
-    pub(super) fn records(&mut self, seed: u64, incidents: bool, given: &[GivenFlag]) {
-        let happens =
-            |name: &str, share| stream(seed, &format!("swarm, {name}")).random_bool(share);
-        if !has_flag(&self.drawn, "compression") && happens("zstd producers", 0.2) {
-            self.flag("compression", "zstd");
+impl Draw<'_> {
+    pub(super) fn records(&mut self) {
+        if self.happens("zstd producers", 0.2) {
+            self.add_default(Choice::Compression(Codec::Zstd));
         }
-        if !self.has_setting("compression.type") && happens("zstd topics", 0.08) {
-            self.flag("topic-config", "compression.type=zstd");
+        if self.happens("zstd topics", 0.08) {
+            self.add_default(Choice::Config(Scope::Topic, ("compression.type", "zstd")));
         }
-        let flags = || self.drawn.iter().chain(given);
-        let values = || flags().flat_map(|flag| &flag.values);
-        let has_incidents = incidents || values().any(|value| value == "incidents");
+        if self.has(is_large) {
+            // Each large record would roll a small segment, which makes crash recovery slow.
+            self.remove(|choice| choice.is_config(&["segment.bytes"]));
+        }
+        let has_incidents = self.chose_incidents() || self.runs_incidents();
+        let has_fixed_size = self.given.producer.value_bytes.is_some()
+            || self.has(|choice| matches!(choice, Choice::ValueBytes(_)));
+        let (lag_config, lag_ms) = HIGH_LATENCY_LAG;
+        let has_high_latency = self.given.config(Scope::System, lag_config) == Some(lag_ms)
+            || self.choices.contains(&Choice::Config(Scope::System, HIGH_LATENCY_LAG));
         // Followers on high-latency links keep up only with the smallest records.
-        if flags().any(|flag| flag.name == "value-bytes")
-            || (has_incidents && values().any(|value| value == HIGH_LATENCY_LAG))
-            || !happens("record shapes", if has_incidents { 0.6 } else { 0.9 })
+        if has_fixed_size
+            || (has_incidents && has_high_latency)
+            || !self.happens("record shapes", if has_incidents { 0.6 } else { 0.9 })
         {
             return;
         }
-        let is_limited = values().any(|value| SIZE_LIMITS.iter().any(|name| value.contains(name)));
+        let is_limited = self.is_given_config_like(&SIZE_LIMITS)
+            || self.has(|choice| match choice {
+                Choice::Config(_, (name, _)) => SIZE_LIMITS.iter().any(|part| name.contains(part)),
+                _ => false,
+            });
         let bytes =
             if has_incidents || is_limited { MAX_INCIDENT_VALUE_BYTES } else { MAX_VARIED_BYTES };
-        self.flag("vary-records", &bytes.to_string());
+        self.add(Choice::VaryRecords(bytes));
     }
 }

@@ -1,35 +1,66 @@
-//! Removes the randomized flags that a system cannot run.
+//! Removes the choices that the user has overridden or that the system cannot run.
 
-use history::{Capability, Effect};
-use nemesis::FaultKind;
+use history::Capability;
+use nemesis::Rhythm;
+use nemesis::internal::NodeTarget;
 
-use crate::plan::flag::GivenFlag;
+use super::choice::Choice;
+use super::configs::MIN_ISR;
+use super::draw::Draw;
+use super::timeouts::CONSUMER_PROTOCOL;
+use crate::plan::patch::PlanPatch;
+use crate::plan::scope::Scope;
 use crate::systems::SystemKind;
 
-/// Returns false for a fault that discards unsynced data, if the rig cannot enable fsync.
-pub(super) fn may_inject(fault: FaultKind, system: SystemKind) -> bool {
-    let fsync = system.tuning().fsync_config.split('=').next().unwrap_or_default();
-    !fault.has_effect(Effect::UnsyncedDataLoss) || system.definition().receives_config(fsync)
+impl Draw<'_> {
+    pub(super) fn into_usable(mut self) -> Vec<Choice> {
+        let (given, system) = (self.given, self.system);
+        self.remove(|it| it.is_set_in(given) || conflicts(it, given) || !is_supported(it, system));
+        if self.runs_incidents() {
+            // Incidents choose their own nodes, and an interval would leave room for fewer of them.
+            self.remove(|choice| matches!(choice, Choice::Targets(_) | Choice::Interval(_)));
+        }
+        self.choices
+    }
 }
 
-pub(super) fn is_supported(flag: &GivenFlag, system: SystemKind) -> bool {
+/// Returns true if another of the user's options rules `choice` out.
+fn conflicts(choice: &Choice, given: &PlanPatch) -> bool {
+    let has_script = given.nemesis.nemesis_script.is_some();
+    match choice {
+        Choice::Faults(_) | Choice::Interval(_) | Choice::Rhythm(_) => has_script,
+        // A target among the brokers would spare an application's instances.
+        Choice::Targets(_) => has_script || given.workload.app.is_some(),
+        Choice::ValueBytes(_) => given.workload.vary_records.is_some(),
+        Choice::Config(_, (MIN_ISR, "3")) => given.cluster.brokers.is_some_and(|count| count < 3),
+        _ => false,
+    }
+}
+
+fn is_supported(choice: &Choice, system: SystemKind) -> bool {
     let definition = system.definition();
     let topology = definition.topology();
-    flag.values.iter().all(|value| match (flag.name.as_str(), value.as_str()) {
-        ("brokers", count) => count.parse().is_ok_and(|count: u32| count <= topology.max_brokers),
-        ("controllers", _) | ("target", "controller") => topology.has_controllers,
-        ("target", "n2") => topology.max_brokers >= 3 && topology.first_id <= 2,
-        ("target", "followers") | (_, "min.insync.replicas=3") => topology.max_brokers >= 3,
-        ("extra-topics" | "compare-after-restart" | "final-election", _) | (_, "incidents") => {
-            system.supports(Capability::ReplicaProbes)
-        }
+    match choice {
+        Choice::Brokers(count) => *count <= topology.max_brokers,
+        Choice::Controllers(_) => topology.has_controllers,
+        Choice::Targets(targets) => targets.iter().all(|target| match target {
+            NodeTarget::Controller => topology.has_controllers,
+            NodeTarget::Followers(_) => topology.max_brokers >= 3,
+            NodeTarget::Nodes(nodes) => {
+                topology.max_brokers >= 3 && nodes.iter().all(|it| it.id() >= topology.first_id)
+            }
+            _ => true,
+        }),
+        Choice::ExtraTopics(_)
+        | Choice::CompareAfterRestart(_)
+        | Choice::FinalElection(_)
+        | Choice::Rhythm(Rhythm::Incidents) => system.supports(Capability::ReplicaProbes),
+        Choice::Config(_, (MIN_ISR, "3")) => topology.max_brokers >= 3,
         // Without a short session, a crashed member would block its group for the whole run.
-        (_, "group.protocol=consumer") => {
+        Choice::Config(_, CONSUMER_PROTOCOL) => {
             definition.receives_config("group.consumer.session.timeout.ms")
         }
-        ("system-config", pair) => {
-            pair.split_once('=').is_none_or(|(name, _)| definition.receives_config(name))
-        }
+        Choice::Config(Scope::System, (name, _)) => definition.receives_config(name),
         _ => true,
-    })
+    }
 }
