@@ -12,7 +12,7 @@ use super::OutputArgs;
 pub(crate) enum ClusterCommand {
     /// Start a cluster and leave it running.
     Up(ClusterUpArgs),
-    /// Keep a cluster running (started in the background by `up`).
+    /// Run a cluster in the foreground.
     #[command(hide = true)]
     Hold(ClusterUpArgs),
     /// Show the status of the running cluster.

@@ -3,8 +3,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use clap::Parser;
+use clap::builder::Resettable;
+use clap::{CommandFactory as _, Parser};
 use rig::internal::plan::Plan;
+use rig::internal::plan::flag::{GivenFlag, flags_of};
 use rig::internal::plan::patch::{PlanPatch, resolve};
 use rig::internal::process::exit::Failure;
 use rig::internal::process::output::{Format, OutputArgs};
@@ -59,6 +61,20 @@ impl JobTemplate {
     pub(crate) fn read(words: &[impl AsRef<str>]) -> Result<Self, Failure> {
         Self::try_parse_from(words.iter().map(AsRef::as_ref))
             .map_err(|error| Failure::usage(error.to_string().trim()))
+    }
+
+    /// Returns the flags in `words`, in their order. They may be only a part of a command line.
+    pub(crate) fn flags(words: &[String]) -> Result<Vec<GivenFlag>, Failure> {
+        let mut command = Self::command().mut_args(|flag| flag.requires(Resettable::Reset));
+        command.build();
+        let matches = command.try_get_matches_from_mut(words);
+        let matches = matches.map_err(|error| Failure::usage(error.to_string().trim()))?;
+        let mut flags = flags_of(&command, &matches);
+        flags.sort_by_key(|flag| {
+            let definition = command.get_arguments().find(|it| it.get_long() == Some(&flag.name));
+            matches.index_of(definition?.get_id().as_str())
+        });
+        Ok(flags)
     }
 
     /// Returns the job for `seed`.

@@ -8,6 +8,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
+use rig::internal::plan::flag::GivenFlag;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::build::Build;
@@ -27,19 +28,15 @@ pub(super) const OPTIONS: [&str; 8] = [
     "client",
 ];
 
-/// The flags that select the software under test, as the suite spells them.
+/// The flags that select the software under test.
 #[derive(Clone, Debug)]
 pub(super) struct Software(Vec<String>);
 
 impl Software {
     /// Selects the [`OPTIONS`] among `flags`, and the options in `more`.
-    pub(super) fn new(system: &str, flags: &[String], more: &[&str]) -> Self {
-        let is_selected = |words: &&[String]| {
-            option_name(&words[0])
-                .is_some_and(|name| OPTIONS.contains(&name) || more.contains(&name))
-        };
-        let selected = flags.chunk_by(|_, next| !next.starts_with('-')).filter(is_selected);
-        let selected = selected.map(|words| words.join("="));
+    pub(super) fn new(system: &str, flags: &[GivenFlag], more: &[&str]) -> Self {
+        let is_selected = |flag: &&GivenFlag| OPTIONS.iter().chain(more).any(|it| *it == flag.name);
+        let selected = flags.iter().filter(is_selected).flat_map(GivenFlag::words);
         Self(["--system", system].map(str::to_owned).into_iter().chain(selected).collect())
     }
 
@@ -56,11 +53,6 @@ impl Software {
     pub(super) fn name(&self) -> String {
         self.0.join(" ")
     }
-}
-
-/// Returns the name in `--NAME` or `--NAME=VALUE`.
-pub(super) fn option_name(word: &str) -> Option<&str> {
-    word.strip_prefix("--")?.split('=').next()
 }
 
 /// The builds of a night, by the flags that select them.

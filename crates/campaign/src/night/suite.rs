@@ -18,7 +18,7 @@ use serde::Deserialize;
 
 use super::cell::{Cell, CellInfo, Kind};
 use super::selector::{Axis, Labelled, Selector};
-use super::software::{self, Software, option_name};
+use super::software::{self, Software};
 use crate::prove::catalog;
 use crate::{JobTemplate, Release, Timeout, run_flags};
 
@@ -188,12 +188,12 @@ impl File {
 
     /// Fails if the suite names a build that none of `cells` runs.
     fn require_software(&self, cells: &[Cell]) -> Result<(), Failure> {
-        let words = self.flags.words();
+        let flags = parse_flags(&self.flags.words())?;
         for (flag, is_used) in [
             ("kafka-home", cells.iter().any(|cell| cell.cluster.kafka_home.is_some())),
             ("program", cells.iter().any(|cell| cell.cluster.program.is_some())),
         ] {
-            if !is_used && words.iter().any(|word| option_name(word) == Some(flag)) {
+            if !is_used && flags.iter().any(|given| given.name == flag) {
                 return Err(Failure::bad_data(format!(
                     "flags: no cell runs the build of --{flag}; check `systems` and --backend"
                 )));
@@ -203,8 +203,8 @@ impl File {
     }
 
     fn omitted_flags(&self, cells: &[Cell]) -> Option<String> {
-        let words = self.flags.words();
-        let names = words.iter().filter_map(|word| option_name(word));
+        let flags = parse_flags(&self.flags.words()).ok()?;
+        let names = flags.iter().map(|flag| flag.name.as_str());
         let names: BTreeSet<_> = names
             .filter(|name| !software::OPTIONS.contains(name) && !["swarm", "app"].contains(name))
             .collect();
@@ -246,12 +246,13 @@ fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, 
             let mut words = vec!["test".to_owned(), format!("--system={system}")];
             // Default to short runs, so that many fit in the budget.
             let defaults = run_flags(kind);
-            let (listed, plan) = plan(system, &defaults, &flags, system_config)
-                .map_err(|failure| Failure { message: format!("{name}: {failure}"), ..failure })?;
-            let is_set =
-                |name: &str| flags.iter().any(|word| word.starts_with(&format!("--{name}")));
+            let in_cell =
+                |failure: Failure| Failure { message: format!("{name}: {failure}"), ..failure };
+            let given = parse_flags(&flags).map_err(in_cell)?;
+            let (listed, plan) = plan(system, &defaults, &flags, system_config).map_err(in_cell)?;
+            let is_set = |name: &str| given.iter().any(|flag| flag.name == name);
             words.extend(defaults.iter().filter(|it| !is_set(&it.name)).flat_map(GivenFlag::words));
-            let software = Software::new(system, &flags, &["upgrade-to"]);
+            let software = Software::new(system, &given, &["upgrade-to"]);
             words.extend(flags.into_iter().chain(config_flags(system_config)));
             let cell = Cell {
                 info: info(name, system, &plan.cluster),
@@ -267,6 +268,16 @@ fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, 
         }
     }
     Ok(cells)
+}
+
+/// Parses the flags that a suite lists.
+fn parse_flags(words: &[String]) -> Result<Vec<GivenFlag>, Failure> {
+    // The parser does not know all of the reserved flags.
+    let mut names = words.iter().filter_map(|word| word.strip_prefix("--")?.split('=').next());
+    if let Some(flag) = names.find(|name| RESERVED_FLAGS.contains(name)) {
+        return Err(Failure::usage(format!("--{flag} cannot be used in a suite")));
+    }
+    JobTemplate::flags(words)
 }
 
 fn configs(system_config: &[String]) -> Vec<Config> {
@@ -285,10 +296,6 @@ fn plan(
     flags: &[String],
     system_config: &[String],
 ) -> Result<(JobTemplate, Plan), Failure> {
-    let mut names = flags.iter().filter_map(|word| option_name(word));
-    if let Some(flag) = names.find(|name| RESERVED_FLAGS.contains(name)) {
-        return Err(Failure::usage(format!("--{flag} cannot be used in a suite")));
-    }
     let mut listed = JobTemplate::read(flags)?;
     let mut of_night = PlanPatch::default();
     of_night.cluster.system = Some(system.to_owned());
@@ -333,7 +340,11 @@ fn scenario_cell(
 ) -> Result<Cell, Failure> {
     // `--app` applies only to the scenarios that were written for an application.
     let has_app = variants.iter().any(|variant| variant.options.workload.app.is_some());
-    let software = Software::new(system, &of_suite.words(), has_app.then_some("app").as_slice());
+    let software = Software::new(
+        system,
+        &parse_flags(&of_suite.words())?,
+        has_app.then_some("app").as_slice(),
+    );
     let flags = software.patch()?;
     let mut cluster = ClusterPlan::from_args(&flags.cluster)?;
     let mut info = info(format!("{system} scenario {name}"), system, &cluster);
@@ -364,7 +375,7 @@ fn scenario_cell(
 }
 
 fn experiments_cell(system: &str, of_suite: &Flags) -> Result<Labelled, Failure> {
-    let software = Software::new(system, &of_suite.words(), &[]);
+    let software = Software::new(system, &parse_flags(&of_suite.words())?, &[]);
     let flags = software.patch()?;
     let cluster = ClusterPlan::from_args(&flags.cluster)?;
     let cell = Cell {

@@ -23,7 +23,7 @@ use super::state::{ClusterState, Holder, NodeState};
 use crate::cli::ClusterUpArgs;
 
 /// Starts a cluster in namespaces and keeps it running until a signal arrives.
-pub(super) fn hold(args: &ClusterUpArgs) -> Result<Exit, Failure> {
+pub(super) fn hold(args: &ClusterUpArgs, dir: &Path) -> Result<Exit, Failure> {
     let plan = manual_plan(args)?;
     let leave_terminal = || {
         // Start a new session to outlive the terminal. This can fail if `hold` was started
@@ -35,12 +35,12 @@ pub(super) fn hold(args: &ClusterUpArgs) -> Result<Exit, Failure> {
         let interrupts = Interrupts::watch()?;
         // On interruption, the started nodes die with the namespaces when this process exits.
         let cluster = tokio::select! {
-            cluster = start_cluster(args, &plan, &args.dir, Lifetime::Driver) => cluster?,
+            cluster = start_cluster(args, &plan, dir, Lifetime::Driver) => cluster?,
             () = interrupts.stopped() => return Err(Failure::unavailable("interrupted during cluster startup")),
         };
         let holder = sandbox::outer_pid()
             .and_then(|pid| Some(Holder { pid, start_ticks: sandbox::outer_start_ticks()? }));
-        write_state(&cluster, BackendKind::Namespaces, &args.dir, holder).await?;
+        write_state(&cluster, BackendKind::Namespaces, dir, holder).await?;
         tokio::select! {
             () = interrupts.stopped() => {}
             Err(failure) = control::serve(&cluster) => {

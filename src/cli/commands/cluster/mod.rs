@@ -3,6 +3,7 @@
 //! Namespaces need a live process, so `up` starts a holder (`hold`) in the background. With Docker,
 //! the engine keeps the containers running.
 
+mod background;
 mod control;
 mod exec;
 mod hold;
@@ -28,7 +29,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(60);
 pub(super) fn dispatch(command: ClusterCommand) -> Result<Exit, Failure> {
     match command {
         ClusterCommand::Up(args) => up::up(&args),
-        ClusterCommand::Hold(args) => hold::hold(&args),
+        ClusterCommand::Hold(args) => hold::hold(&args, &args.dir),
         ClusterCommand::Status => status::status(),
         ClusterCommand::Exec(args) => exec::exec(&args),
         ClusterCommand::Down => down(),

@@ -185,3 +185,12 @@ fn every_cell_and_its_command_get_the_software_of_the_suite() {
         assert_eq!(omitted.unwrap(), "scenarios and experiments with --rate");
     }
 }
+
+#[test]
+fn alias_of_a_flag_counts_as_that_flag() {
+    let text = "systems=['highwater']\nscenarios=['lost-answers']\n\
+                flags='--duration 20s --startup-timeout 9s'";
+    let commands: Vec<_> = cells(text, &[]).unwrap().iter().map(|cell| cell.command(7)).collect();
+    assert!(!commands[0].contains("--time-limit"), "{commands:?}");
+    assert!(commands[1].contains("--ready-limit=9s"), "{commands:?}");
+}
