@@ -61,28 +61,54 @@ pub(super) fn order(
     attempts: impl Fn(&Experiment) -> u64,
     seed: u64,
 ) -> Vec<&Experiment> {
-    let (mut of_action, mut of_kind) = (BTreeMap::new(), BTreeMap::new());
-    let mut kinds: BTreeMap<Class, BTreeSet<&str>> = BTreeMap::new();
-    let mut queue = Vec::new();
-    for it in experiments {
-        let attempts = attempts(it);
-        *of_action.entry((&it.kind, it.action)).or_insert(0) += attempts;
-        *of_kind.entry(&it.kind).or_insert(0) += attempts;
-        kinds.entry(Class::of(&it.point)).or_default().insert(&it.kind);
-        queue.push((attempts, hash(&it.id, seed), it));
-    }
-    let take_turn = |turns: &mut u64| std::mem::replace(turns, *turns + 1);
-    queue.sort_by_key(|(attempts, tie, _)| (*attempts, *tie));
-    queue.sort_by_cached_key(|(attempts, _, it)| {
-        let turn = of_action.get_mut(&(&it.kind, it.action)).map(take_turn);
-        (*attempts, turn)
+    let entries = experiments.iter().map(|experiment| Entry {
+        experiment,
+        attempts: attempts(experiment),
+        tie: hash(&experiment.id, seed),
+        turn: 0,
     });
-    queue.sort_by_cached_key(|(attempts, tie, it)| {
-        let class = Class::of(&it.point);
-        let stride = class.spacing() * kinds[&class].len() as u64;
+    let mut queue: Vec<Entry<'_>> = entries.collect();
+    queue.sort_by_key(|entry| (entry.attempts, entry.tie));
+
+    assign_turns(&mut queue, |it| (&it.kind, it.action));
+    queue.sort_by_key(|entry| (entry.attempts, entry.turn));
+
+    assign_turns(&mut queue, |it| &it.kind);
+    let strides = strides(experiments);
+    queue.sort_by_cached_key(|entry| {
+        let stride = strides[&Class::of(&entry.experiment.point)];
         // The offset spreads the kinds over the turns in between.
-        let turn = of_kind.get_mut(&it.kind).map(take_turn).unwrap_or_default();
-        (*attempts, turn * stride + hash(&it.kind, seed) % stride, *tie)
+        let offset = hash(&entry.experiment.kind, seed) % stride;
+        (entry.attempts, entry.turn * stride + offset, entry.tie)
     });
-    queue.into_iter().map(|(_, _, it)| it).collect()
+    queue.into_iter().map(|entry| entry.experiment).collect()
+}
+
+struct Entry<'a> {
+    experiment: &'a Experiment,
+    attempts: u64,
+    tie: u64,
+    turn: u64,
+}
+
+/// Numbers the entries of each group in queue order, starting after the group's earlier attempts.
+fn assign_turns<'a, G: Ord>(queue: &mut [Entry<'a>], group: impl Fn(&'a Experiment) -> G) {
+    let mut next_turns: BTreeMap<G, u64> = BTreeMap::new();
+    for entry in &*queue {
+        *next_turns.entry(group(entry.experiment)).or_default() += entry.attempts;
+    }
+    for entry in queue {
+        let next = next_turns.entry(group(entry.experiment)).or_default();
+        entry.turn = *next;
+        *next += 1;
+    }
+}
+
+/// Returns the distance between two turns of one kind, for each class.
+fn strides(experiments: &[Experiment]) -> BTreeMap<Class, u64> {
+    let mut kinds: BTreeMap<Class, BTreeSet<&str>> = BTreeMap::new();
+    for experiment in experiments {
+        kinds.entry(Class::of(&experiment.point)).or_default().insert(&experiment.kind);
+    }
+    kinds.into_iter().map(|(class, kinds)| (class, class.spacing() * kinds.len() as u64)).collect()
 }

@@ -10,9 +10,14 @@
 //!   since the last action or election. An offset can pass the other run's value between two
 //!   samples, which counts as reaching it if the runs then meet.
 
+use std::ops::Range;
+
 use nemesis::internal::{Action, Step};
 
 use super::timeline::Timeline;
+
+/// The maximum time between the end of a step and a sample of its state.
+const MAX_DISTANCE_NS: u64 = 1_000_000_000;
 
 /// One observed value of a field.
 #[derive(Clone, Debug)]
@@ -60,6 +65,70 @@ const fn acts(step: &Step) -> bool {
         )
 }
 
+/// Returns the first matching step from index `from` on.
+fn next(steps: &[Step], from: usize, matches: fn(&Step) -> bool) -> Option<usize> {
+    (from..steps.len()).find(|index| matches(&steps[*index]))
+}
+
+/// Returns the last matching step before index `to`, or else the first step.
+fn previous(steps: &[Step], to: usize, matches: fn(&Step) -> bool) -> usize {
+    steps[..to].iter().rposition(matches).unwrap_or(0)
+}
+
+/// Returns the time that a step took. A step that did not finish ends at `u64::MAX`.
+fn span_ns(timeline: &Timeline, index: usize) -> Range<u64> {
+    let end_of = |step: usize| timeline.steps.get(step).map_or(u64::MAX, |it| it.end_ns);
+    index.checked_sub(1).map_or(0, end_of)..end_of(index)
+}
+
+/// The times of the steps around one step.
+struct Neighborhood {
+    /// The latest step that acts on the cluster, which may be the step itself.
+    last_action_ns: Range<u64>,
+    next_action_ns: Option<Range<u64>>,
+    /// The period in which to search for a common state.
+    search_ns: Range<u64>,
+}
+
+impl Neighborhood {
+    fn of(steps: &[Step], timeline: &Timeline, index: usize) -> Self {
+        let last_action = previous(steps, index + 1, acts);
+        let next_action = next(steps, index + 1, acts);
+        let last_wait = previous(steps, last_action, waits);
+        let next_wait = next_action.and_then(|action| next(steps, action, waits));
+        let from_ns = span_ns(timeline, previous(steps, last_wait, acts)).start;
+        let until = next_wait.and_then(|wait| next(steps, wait, acts));
+        Self {
+            last_action_ns: span_ns(timeline, last_action),
+            next_action_ns: next_action.map(|action| span_ns(timeline, action)),
+            search_ns: from_ns..until.map_or(u64::MAX, |action| span_ns(timeline, action).start),
+        }
+    }
+
+    /// Returns false for a sample from beyond the neighboring actions.
+    fn contains(&self, point: &Point) -> bool {
+        point.received_ns >= self.last_action_ns.start
+            && self.next_action_ns.as_ref().is_none_or(|action| point.requested_ns <= action.end)
+    }
+}
+
+/// Returns the position of the last sample received by `ns`, or else of the first sample.
+fn sample_before(points: &[Point], ns: u64) -> usize {
+    points.partition_point(|point| point.received_ns <= ns).saturating_sub(1)
+}
+
+/// Returns the position of the first sample requested from `ns` on, or else of the last sample.
+fn sample_after(points: &[Point], ns: u64) -> usize {
+    let position = points.iter().position(|point| point.requested_ns >= ns);
+    position.unwrap_or(points.len().saturating_sub(1))
+}
+
+/// Returns the time of the first sample after the last change of leader, or 0 if there is none.
+fn last_election_ns(points: &[Point]) -> u64 {
+    let change = points.windows(2).rfind(|pair| pair[0].leader != pair[1].leader);
+    change.map_or(0, |pair| pair[1].requested_ns)
+}
+
 impl<'a> Window<'a> {
     /// Returns `None` if no sample is close to the end of step `index`.
     pub(super) fn new(
@@ -68,41 +137,24 @@ impl<'a> Window<'a> {
         timeline: &Timeline,
         index: usize,
     ) -> Option<Self> {
-        const MAX_DISTANCE_NS: u64 = 1_000_000_000;
-        let end_of = |step: usize| timeline.steps.get(step).map_or(u64::MAX, |it| it.end_ns);
-        let start_of = |step: usize| step.checked_sub(1).map_or(0, end_of);
-        let next =
-            |from: usize, is: fn(&Step) -> bool| (from..steps.len()).find(|it| is(&steps[*it]));
-        let previous =
-            |to: usize, is: fn(&Step) -> bool| steps[..to].iter().rposition(is).unwrap_or(0);
-        let last = points.len().checked_sub(1)?;
-        let before = |ns: u64| points.partition_point(|it| it.received_ns <= ns).saturating_sub(1);
-        let after = |ns: u64| points.iter().position(|it| it.requested_ns >= ns).unwrap_or(last);
+        let last = points.last()?;
+        let neighborhood = Neighborhood::of(steps, timeline, index);
+        let end_ns = span_ns(timeline, index).end;
+        let mut around = sample_before(points, end_ns)..=sample_after(points, end_ns);
+        let own = around.clone().filter(|it| neighborhood.contains(&points[*it]));
+        let nearest = own.map(|it| (points[it].requested_ns.abs_diff(end_ns), it)).min();
+        let (_, current) = nearest.filter(|(distance_ns, _)| *distance_ns <= MAX_DISTANCE_NS)?;
 
-        let end_ns = end_of(index);
-        let distance = |position: &usize| points[*position].requested_ns.abs_diff(end_ns);
-        let mut around = before(end_ns)..=after(end_ns);
-        let (last_action, next_action) = (previous(index + 1, acts), next(index + 1, acts));
-        let is_own = |position: &usize| {
-            points[*position].received_ns >= start_of(last_action)
-                && points[*position].requested_ns <= next_action.map_or(u64::MAX, end_of)
-                && distance(position) <= MAX_DISTANCE_NS
-        };
-        let current = around.clone().filter(is_own).min_by_key(distance)?;
-        let next_action_ns = next_action.map_or(points[last].received_ns, start_of);
-        let from_ns = start_of(previous(previous(last_action, waits), acts));
-        let next_wait = next_action.and_then(|action| next(action, waits));
-        let until_ns = next_wait.and_then(|wait| next(wait, acts)).map_or(u64::MAX, start_of);
-        let last_under_other_leader =
-            points[..current].iter().rposition(|it| it.leader != points[current].leader);
-        let elected_ns = last_under_other_leader.map_or(0, |it| points[it + 1].requested_ns);
+        let Neighborhood { last_action_ns, next_action_ns, search_ns } = neighborhood;
+        let disturbed_ns = last_action_ns.end.max(last_election_ns(&points[..=current]));
+        let settled_ns = next_action_ns.map_or(last.received_ns, |action| action.start);
         Some(Self {
             current: &points[current],
             is_stable: around.all(|it| points[it].value == points[current].value),
-            earlier: &points[before(from_ns).min(current)..=current],
-            later: &points[current..=after(until_ns).max(current)],
-            settled: &points[after(next_action_ns)],
-            undisturbed_ns: next_action_ns.saturating_sub(end_of(last_action).max(elected_ns)),
+            earlier: &points[sample_before(points, search_ns.start).min(current)..=current],
+            later: &points[current..=sample_after(points, search_ns.end).max(current)],
+            settled: &points[sample_after(points, settled_ns)],
+            undisturbed_ns: settled_ns.saturating_sub(disturbed_ns),
         })
     }
 
