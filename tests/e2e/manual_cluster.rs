@@ -92,8 +92,10 @@ pub(crate) fn up_status_exec_down(system: &str, backend: &str) {
     let dir = test_dir.path().canonicalize().expect("a path");
     let here = dir.to_string_lossy();
     let up = ["cluster", "up", "--system", system, "--backend", backend, "--dir", &here];
-    let up = highwater(&up);
+    let up = highwater(&[&up[..], &["--topic", "up"]].concat());
     assert_eq!(up.status.code(), Some(0), "{}", output_text(&up));
+    let mut clusters = dir.read_dir().expect("a directory").flatten();
+    assert!(clusters.any(|it| it.path().join("n1/data/up-0").is_dir()), "no topic is named `up`");
     let twice = highwater(&["cluster", "up", "--backend", backend]);
     assert_eq!(twice.status.code(), Some(64), "{}", output_text(&twice));
     let status = highwater(&["cluster", "status"]);
