@@ -9,13 +9,11 @@ use rig::internal::process::exit::Failure;
 /// Parses `text`, which was read from `path`.
 pub(super) fn parse(text: &str, path: &Path) -> Result<Security, Failure> {
     let invalid = |reason: String| Failure::bad_data(format!("{}: {reason}", path.display()));
-    // The byte order mark tells the parser that the text is already decoded.
-    let values = broker::config::properties::parse(format!("\u{feff}{text}").as_bytes());
-    let values = values.map_err(|error| {
-        // The rest of the parser's message may quote part of a password.
-        let line = error.split(':').next().unwrap_or_default();
-        invalid(format!(r"{line}: invalid \u escape; write a backslash as \\"))
+    let entries = broker::config::properties::entries(text).map_err(|(line, _)| {
+        // The parser's message may quote part of a password.
+        invalid(format!(r"line {line}: invalid \u escape; write a backslash as \\"))
     })?;
+    let values = entries.into_iter().map(|entry| (entry.name, entry.value)).collect();
     let located = |error: PropertyError| match error.line_in(text) {
         Some(line) => invalid(format!("line {line}: {error}")),
         None => invalid(error.to_string()),

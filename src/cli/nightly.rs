@@ -43,7 +43,7 @@ pub(crate) struct NightlyArgs {
     #[arg(long, value_name = "I/N")]
     pub(crate) shard: Option<Shard>,
     /// Override a config on every node in every run (repeatable).
-    #[arg(long, value_name = "KEY=VALUE", value_parser = secrets::parse_config)]
+    #[arg(long, value_name = "KEY=VALUE|@FILE", value_parser = secrets::parse_config)]
     pub(crate) system_config: Vec<String>,
     /// Disk quota for runs that did not pass.
     ///

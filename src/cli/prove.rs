@@ -30,7 +30,7 @@ pub(crate) struct ProveArgs {
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
     /// Override a config on every node in every run (repeatable).
-    #[arg(long, value_name = "KEY=VALUE", conflicts_with = "resume", value_parser = secrets::parse_config)]
+    #[arg(long, value_name = "KEY=VALUE|@FILE", conflicts_with = "resume", value_parser = secrets::parse_config)]
     pub(crate) system_config: Vec<String>,
     /// Resume from this proof.json with its original options, retrying bugs that were interrupted
     /// or whose control run failed.

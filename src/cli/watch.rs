@@ -40,7 +40,7 @@ pub(crate) struct WatchArgs {
     #[arg(long, value_name = "N")]
     replication_factor: Option<u32>,
     /// Override a config of the topic (repeatable).
-    #[arg(long, value_name = "KEY=VALUE")]
+    #[arg(long, value_name = "KEY=VALUE|@FILE")]
     topic_config: Vec<Config>,
     /// Shortest time without an acknowledgement that counts as an outage.
     #[arg(long, default_value = "500ms", value_name = "TIME", value_parser = duration)]

@@ -63,7 +63,7 @@ pub struct BenchArgs {
     #[arg(long, value_enum, default_value_t)]
     pub backend: BackendKind,
     /// Override a broker config on all systems (repeatable).
-    #[arg(long, value_name = "KEY=VALUE", value_parser = secrets::parse_config)]
+    #[arg(long, value_name = "KEY=VALUE|@FILE", value_parser = secrets::parse_config)]
     pub system_config: Vec<String>,
     /// Keep each system's default timeouts.
     ///

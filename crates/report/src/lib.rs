@@ -22,6 +22,7 @@ mod terminal;
 mod tests;
 mod timeline_event;
 mod transaction_events;
+mod unsafe_configs;
 mod verdict_summary;
 
 /// Items that only Highwater's own crates use.

@@ -45,7 +45,7 @@ pub enum Shown<'a> {
 /// Formats the report of a stored run. Shows every detail if `all` is set.
 pub fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -> String {
     let is_brief = !all && verdict.valid == Validity::True;
-    let header = run_header(test, is_brief);
+    let header = run_header(test, is_brief, all);
     let path = near(run.path());
     let argument = shell_path(&path);
     let show_all = format!("highwater show {argument} --all");
@@ -70,7 +70,7 @@ pub fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -
 }
 
 /// Describes what was tested.
-fn run_header(test: &TestFile, is_brief: bool) -> String {
+fn run_header(test: &TestFile, is_brief: bool, all: bool) -> String {
     let mut report = String::new();
     let plan = &test.plan;
     let cluster = &plan.cluster;
@@ -98,6 +98,10 @@ fn run_header(test: &TestFile, is_brief: bool) -> String {
     if cluster.existing.is_some() {
         report
             .push_str("not observed: broker exits, logs and disks, and traffic between brokers\n");
+    }
+    let files = plan.config_files.iter().map(|it| if all { it.details() } else { it.summary() });
+    for text in files.chain(plan.config_file_caveats()) {
+        report.extend(text.lines().map(|line| sanitized(line) + "\n"));
     }
     if !plan.nemesis.left_out.is_empty() {
         let _ = writeln!(report, "{}", skipped_faults(&plan.nemesis.left_out));

@@ -62,7 +62,7 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
     let input = input.load(&args.results)?;
     let context = Context::of(&input);
     let Context { history, verdict, .. } = context;
-    let diagnoses = diagnose(history, verdict);
+    let diagnoses = explain::diagnose_with_configs(history, verdict, context.run_dir);
     let subjects = subjects(history, verdict, &diagnoses, selector.as_deref())
         .map_err(|error| Failure::bad_data(format!("{}: {error:#}", input.name)))?;
     let explanations: Vec<_> =

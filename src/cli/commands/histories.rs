@@ -7,12 +7,13 @@ use std::path::Path;
 
 use checkers::Validity;
 use import::to_jepsen;
-use report::internal::explain::{Diagnosed, diagnose};
+use report::internal::explain::{Diagnosed, diagnose_with_configs};
 use report::internal::inputs::inputs_report;
 use report::internal::terminal::{Shown, verdict_report};
 use rig::internal::process::console::{print, print_notice};
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::run::input::HistoryFiles;
+use rig::internal::run::store::RunDir;
 
 use super::stored::print_json;
 use crate::cli::{CheckArgs, ExportArgs, Format, ImportArgs};
@@ -26,7 +27,9 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
         let verdict =
             checkers::judge_allowing(&history, args.allow.allow.as_deref().unwrap_or_default());
         let is_quiet = args.quiet && args.format == Format::Human;
-        let diagnoses = if is_quiet { Vec::new() } else { diagnose(&history, &verdict) };
+        let run_dir = input.run_dir.as_ref().map(RunDir::path);
+        let diagnoses =
+            if is_quiet { Vec::new() } else { diagnose_with_configs(&history, &verdict, run_dir) };
         let name = if inputs.len() > 1 { format!("{}: ", input.name) } else { String::new() };
         if is_quiet {
             print(&format!("{name}{}", verdict.valid))?;

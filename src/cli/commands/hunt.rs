@@ -48,7 +48,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let given = given_flags(std::env::args_os());
     let passed_on = given.into_iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
     let mut flags: Vec<GivenFlag> = passed_on.collect();
-    let own = args.test.campaign_patch()?;
+    let own = args.test.campaign_patch()?.with_files_read()?;
     let cluster = ClusterPlan::from_args(&own.cluster)?;
     let system = cluster.system;
     // Restarting every node takes longer than a normal run of a hunt.
@@ -63,6 +63,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let mut patch = patch.then(&own);
     let seed = *patch.run.seed.get_or_insert_with(fresh_seed);
     patch.run.swarm = Some(true);
+    let patch = patch.with_files_read()?;
     // Reject invalid flags before starting any run.
     let run_plan = resolve(&[&patch])?;
     args.test.patch.warn_of_unused(&run_plan);
@@ -94,6 +95,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
     let experiments = experiments.inspect_err(|reason| info!("only random runs: {reason}")).ok();
     let command = ["test", "--swarm"].map(str::to_owned).into_iter();
+    let flags = patch.inline_configs(flags);
     let plan = Hunt {
         seed,
         shard: args.shard,

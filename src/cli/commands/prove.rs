@@ -5,8 +5,10 @@ use std::path::Path;
 
 use campaign::internal::prove::{Case, Proof, Settings, catalog, page, prove as run_proof, text};
 use cluster::no_such;
+use rig::internal::plan::ClusterPlan;
 use rig::internal::plan::durations::millis;
 use rig::internal::plan::fresh_seed;
+use rig::internal::plan::patch::options::{ClusterOptions, Config};
 use rig::internal::process::console::Console;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
@@ -27,7 +29,10 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
              seeded-bugs`",
         ));
     }
-    rig::internal::plan::pairs("--system-config", &args.system_config)?;
+    let configs = args.system_config.iter().cloned().map(Config).collect();
+    let options = ClusterOptions { system_config: Some(configs), ..ClusterOptions::default() };
+    // `--resume` must not need the files among them.
+    let configs = Config::list(&ClusterPlan::from_args(&options)?.system_config);
     can_store_in(&args.results)?;
     rig::internal::plan::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "proof")?;
@@ -44,7 +49,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
             jobs: args.jobs,
             black_box_only: args.black_box_only,
             random: args.random,
-            system_config: args.system_config.clone(),
+            system_config: configs.into_iter().map(|Config(config)| config).collect(),
             results,
         };
         (settings, Vec::new())

@@ -17,25 +17,47 @@ const WINDOWS_1252: [char; 32] = [
 ///
 /// Fails on an invalid encoding, or on an invalid escape, whose line number is reported.
 pub fn parse(file: &[u8]) -> Result<BTreeMap<String, String>, String> {
-    let text = decode(file)?.replace("\r\n", "\n").replace('\r', "\n");
-    let mut settings = BTreeMap::new();
+    let entries =
+        entries(&decode(file)?).map_err(|(line, reason)| format!("line {line}: {reason}"))?;
+    Ok(entries.into_iter().map(|entry| (entry.name, entry.value)).collect())
+}
+
+/// One property of a file.
+#[doc(hidden)]
+#[non_exhaustive]
+pub struct Entry {
+    /// The line on which it starts, counting from 1.
+    pub line: usize,
+    pub name: String,
+    pub value: String,
+}
+
+/// Returns all properties of `text` in order.
+///
+/// # Errors
+///
+/// Returns the line of an invalid escape, and a description that quotes it.
+#[doc(hidden)]
+pub fn entries(text: &str) -> Result<Vec<Entry>, (usize, String)> {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let mut entries = Vec::new();
     let mut lines = text.split('\n').enumerate();
     while let Some((index, line)) = lines.next() {
         let line = line.trim_start_matches(is_space);
         if line.is_empty() || line.starts_with(['#', '!']) {
             continue;
         }
-        let mut whole = line.to_owned();
-        while is_continued(&whole) {
+        let (mut whole, mut last) = (line.to_owned(), line);
+        while is_continued(last) {
             whole.pop();
             let Some((_, next)) = lines.next() else { break };
-            whole.push_str(next.trim_start_matches(is_space));
+            last = next.trim_start_matches(is_space);
+            whole.push_str(last);
         }
-        let (name, value) =
-            setting(&whole).map_err(|reason| format!("line {}: {reason}", index + 1))?;
-        settings.insert(name, value);
+        let (name, value) = setting(&whole).map_err(|reason| (index + 1, reason))?;
+        entries.push(Entry { line: index + 1, name, value });
     }
-    Ok(settings)
+    Ok(entries)
 }
 
 fn decode(file: &[u8]) -> Result<String, String> {
@@ -82,9 +104,10 @@ fn setting(line: &str) -> Result<(String, String), String> {
 
 /// Consumes and unescapes text up to the first unescaped character that matches `end`.
 fn unescape(text: &mut Peekable<Chars>, end: impl Fn(char) -> bool) -> Result<String, String> {
-    let mut plain = String::new();
+    // An escape is one UTF-16 unit, so a character may take two.
+    let mut units = Vec::new();
     while let Some(next) = text.next_if(|next| !end(*next)) {
-        plain.push(match next {
+        let character = match next {
             '\\' => match text.next() {
                 Some('t') => '\t',
                 Some('n') => '\n',
@@ -92,21 +115,23 @@ fn unescape(text: &mut Peekable<Chars>, end: impl Fn(char) -> bool) -> Result<St
                 Some('f') => '\x0c',
                 Some('u') => {
                     let digits: String = text.take(4).collect();
-                    Some(&digits)
+                    let unit = Some(&digits)
                         .filter(|digits| digits.len() == 4)
-                        .and_then(|digits| u32::from_str_radix(digits, 16).ok())
-                        .and_then(char::from_u32)
+                        .and_then(|digits| u16::from_str_radix(digits, 16).ok())
                         .ok_or_else(|| {
                             format!("invalid Unicode escape \\u{digits}: expected four hex digits")
-                        })?
+                        })?;
+                    units.push(unit);
+                    continue;
                 }
                 Some(other) => other,
                 None => break,
             },
             other => other,
-        });
+        };
+        units.extend_from_slice(character.encode_utf16(&mut [0; 2]));
     }
-    Ok(plain)
+    Ok(String::from_utf16_lossy(&units))
 }
 
 #[cfg(test)]

@@ -129,10 +129,14 @@ impl Suite {
             others.push(bug_cell(bug)?);
         }
         for other in &mut others {
-            other.cell.words.extend(config_flags(system_config));
-            if let Some(template) = &mut other.cell.flags {
-                template.patch.cluster.system_config = Some(configs(system_config));
-            }
+            let mut of_bug = JobTemplate::default();
+            let patch = &mut other.cell.flags.as_mut().unwrap_or(&mut of_bug).patch;
+            patch.cluster.system_config = Some(configs(system_config));
+            *patch = patch.with_files_read()?;
+            other
+                .cell
+                .words
+                .extend(patch.inline_configs(Vec::new()).iter().flat_map(GivenFlag::words));
         }
         file.validate_selectors(&others)?;
         let mut cells: Vec<Cell> = Vec::new();
@@ -253,7 +257,11 @@ fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, 
             let is_set = |name: &str| given.iter().any(|flag| flag.name == name);
             words.extend(defaults.iter().filter(|it| !is_set(&it.name)).flat_map(GivenFlag::words));
             let software = Software::new(system, &given, &["upgrade-to"]);
-            words.extend(flags.into_iter().chain(config_flags(system_config)));
+            if listed.patch.config_files.is_empty() {
+                words.extend(flags.into_iter().chain(config_flags(system_config)));
+            } else {
+                words.extend(listed.patch.inline_configs(given).iter().flat_map(GivenFlag::words));
+            }
             let cell = Cell {
                 info: info(name, system, &plan.cluster),
                 kind: Kind::Test,
@@ -300,7 +308,8 @@ fn plan(
     let mut of_night = PlanPatch::default();
     of_night.cluster.system = Some(system.to_owned());
     of_night.cluster.system_config = Some(configs(system_config));
-    listed.patch = PlanPatch::from_flags(defaults)?.then(&listed.patch).then(&of_night);
+    listed.patch =
+        PlanPatch::from_flags(defaults)?.then(&listed.patch).then(&of_night).with_files_read()?;
     let mut plan = resolve(&[&listed.patch])?;
     // `--swarm` and `--nemesis all` choose among the faults that the host supports.
     let nemesis = &listed.patch.nemesis;

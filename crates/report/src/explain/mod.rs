@@ -34,6 +34,8 @@ pub use timeline::Context;
 use timeline::{Entry, timeline};
 use tracing::warn;
 
+pub use crate::unsafe_configs::diagnose_with_configs;
+
 /// A verdict with its diagnoses, as `--format json` prints it.
 #[derive(Serialize)]
 pub struct Diagnosed<'a> {
@@ -54,7 +56,7 @@ pub fn diagnose_run(run: &RunDir, verdict: &Verdict) -> Vec<Diagnosis> {
         warn!("cannot read {} to diagnose the run: {error}", path.display());
         History::default()
     });
-    diagnose(&history, verdict)
+    diagnose_with_configs(&history, verdict, Some(run.path()))
 }
 
 /// A root cause and its evidence.

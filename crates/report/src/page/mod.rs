@@ -35,7 +35,9 @@ use partitions::{Partition, partitions};
 use rates::{Rates, rates, rounded};
 use serde::Serialize;
 
-use crate::explain::{Context, Diagnosis, Explanation, Screen, diagnose, explain, subjects};
+use crate::explain::{
+    Context, Diagnosis, Explanation, Screen, diagnose_with_configs, explain, subjects,
+};
 use crate::fault_context::time_with_fault;
 use crate::verdict_summary::summary_rows;
 pub use stored::{leave_page, page_of_input, page_of_run};
@@ -149,7 +151,7 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
     let Context { history, verdict, .. } = *context;
     let (mut diagnoses, mut explanations) = (Vec::new(), Vec::new());
     if !header.in_progress {
-        diagnoses = diagnose(history, verdict);
+        diagnoses = diagnose_with_configs(history, verdict, context.run_dir);
         let subjects = subjects(history, verdict, &diagnoses, None).unwrap_or_default();
         explanations
             .extend(subjects.into_iter().take(MAX_EXPLANATIONS).map(|it| explain(context, it)));

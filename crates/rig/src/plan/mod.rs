@@ -3,6 +3,7 @@
 pub mod app;
 mod backend;
 pub mod client;
+pub mod config_file;
 pub(crate) mod config_validation;
 pub mod durations;
 pub(crate) mod existing;
@@ -42,6 +43,7 @@ use workloads::{ProducerPlan, QueuePlan, Workload, registry};
 
 use crate::plan::app::AppPlan;
 use crate::plan::client::ClientChoice;
+use crate::plan::config_file::ConfigFile;
 use crate::plan::existing::ExistingPlan;
 pub use crate::plan::expectation::Expectation;
 use crate::plan::features::{Features, UpgradePlan};
@@ -185,6 +187,10 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub drawn: Vec<String>,
+    /// The origins of the configs that `@FILE` set. A run does not read these files.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub config_files: Vec<ConfigFile>,
     /// The scenario that replaces the generated workload and fault schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
@@ -367,6 +373,7 @@ impl Default for Plan {
             allow: Vec::new(),
             keep_data: false,
             drawn: Vec::new(),
+            config_files: Vec::new(),
             scenario: None,
         }
     }
@@ -422,6 +429,7 @@ impl Plan {
         self.queue.time_limit_ms = self.duration_ms();
         self.add_workload_topics();
         self.validate()?;
+        self.check_config_files().map_err(Failure::usage)?;
         self.add_broker_configs(&self.workloads());
         self.add_group_protocol_configs();
         self.add_feature_configs();
@@ -469,7 +477,7 @@ pub fn pairs(flag: &str, texts: &[impl AsRef<str>]) -> Result<BTreeMap<String, S
     for text in texts.iter().map(AsRef::as_ref) {
         let (key, value) =
             text.split_once('=').filter(|(key, _)| !key.trim().is_empty()).ok_or_else(|| {
-                Failure::usage(format!("{flag} `{}`: write KEY=VALUE", hide_secret(text)))
+                Failure::usage(format!("{flag} `{}`: write KEY=VALUE or @FILE", hide_secret(text)))
             })?;
         if map.insert(key.trim().to_owned(), value.trim().to_owned()).is_some() {
             return Err(Failure::usage(format!("{flag}: `{}` is given twice", key.trim())));

@@ -54,6 +54,7 @@ impl Plan {
             backend: BackendKind::default(),
             ..ClusterPlan::default()
         };
+        self.config_files.clear();
         if let ClientChoice::Exec(command) = &mut self.client {
             command.clear();
         }

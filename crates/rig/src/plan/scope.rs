@@ -14,4 +14,14 @@ pub enum Scope {
 
 impl Scope {
     pub(crate) const ALL: [Self; 4] = [Self::System, Self::Topic, Self::Producer, Self::Consumer];
+
+    /// Returns the name of the flag that sets these configs.
+    pub(crate) const fn flag(self) -> &'static str {
+        match self {
+            Self::System => "system-config",
+            Self::Topic => "topic-config",
+            Self::Producer => "producer-config",
+            Self::Consumer => "consumer-config",
+        }
+    }
 }

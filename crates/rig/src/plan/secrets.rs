@@ -56,7 +56,7 @@ fn lookup(concealed: &BTreeMap<String, Secret>, variable: &str) -> Option<Secret
 /// error would print the value.
 pub fn parse_config(config: &str) -> Result<String, Infallible> {
     Ok(match config.split_once('=') {
-        Some((name, value)) if is_secret(name) => {
+        Some((name, value)) if is_secret(name) && !name.starts_with('@') => {
             format!("{name}={}", conceal(name.trim(), value.trim()))
         }
         _ => config.to_owned(),

@@ -75,7 +75,8 @@ impl Scenario {
 /// Names a field of the plan that the file would lose, which only a program or an edited plan can
 /// set.
 pub fn scenario_file(plan: &Plan) -> Result<String, Failure> {
-    let mut stored = json!(plan);
+    // A scenario has the configs themselves, without their origins.
+    let mut stored = json!(Plan { config_files: Vec::new(), ..plan.clone() });
     if let Some(steps) = &plan.scenario {
         // An experiment's cluster also has the proxies and disks that its series needed.
         stored["cluster"] = json!(plan.clone().with_scenario(steps.clone())?.cluster);

@@ -63,6 +63,11 @@ pub trait Definition: Sync {
         true
     }
 
+    /// Returns true if the nodes implement only the broker configs of the rig's tables.
+    fn rejects_unknown_configs(&self) -> bool {
+        false
+    }
+
     /// Names the missing feature, if the system cannot provide `needs` on any host.
     fn lacks(&self, _needs: Needs) -> Option<&'static str> {
         None

@@ -69,6 +69,10 @@ impl Definition for InRepoBroker {
         }
     }
 
+    fn rejects_unknown_configs(&self) -> bool {
+        true
+    }
+
     fn check_topic_config(&self, name: &str, value: &str) -> Result<(), ConfigError> {
         let names = SETTINGS.iter().map(|config| config.name);
         let config = find(name).ok_or_else(|| no_such("topic config", name, names));

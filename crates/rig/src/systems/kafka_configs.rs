@@ -30,7 +30,7 @@ pub(crate) fn check_topic_config(name: &str, value: &str) -> Result<(), ConfigEr
     }
 }
 
-pub(super) fn check_broker_config(name: &str) -> Result<(), ConfigError> {
+pub(crate) fn check_broker_config(name: &str) -> Result<(), ConfigError> {
     // Both are valid, although each looks like a typo of the other.
     if matches!(name, "log.dir" | "log.dirs") {
         return Ok(());

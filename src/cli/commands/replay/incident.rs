@@ -13,6 +13,8 @@ use history::source::printable;
 use nemesis::internal::Program;
 use report::internal::explain::{Diagnosis, diagnose};
 use rig::internal::plan::client::ClientChoice;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::scope::Scope;
 use rig::internal::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
 use rig::internal::plan::{Plan, ScenarioPlan};
 use rig::internal::process::exit::Failure;
@@ -39,6 +41,8 @@ const LOGGED_LOSSES: [&str; 3] = ["truncation", "election", "early-deletion"];
 pub(super) struct Incident<'a> {
     pub(super) args: &'a IncidentArgs,
     given: Vec<GivenFlag>,
+    /// The user's options, with their properties files read.
+    patch: PlanPatch,
     pub(super) input: Input,
     pub(super) target: Target,
     pub(super) diagnosis: Option<Diagnosis>,
@@ -148,7 +152,19 @@ impl<'a> Incident<'a> {
                 printable(&app.file.to_string_lossy())
             )));
         }
-        Ok(Self { args, given, input, target, diagnosis, original, parameters, unsupported, notes })
+        let patch = args.test.patch.with_files_read_for(&original)?;
+        Ok(Self {
+            patch,
+            args,
+            given,
+            input,
+            target,
+            diagnosis,
+            original,
+            parameters,
+            unsupported,
+            notes,
+        })
     }
 
     pub(super) fn jobs(&self, plan: &Plan) -> usize {
@@ -221,7 +237,7 @@ impl<'a> Incident<'a> {
         let plan = self.overridden(self.original.clone())?;
         let mut recorded =
             recorded_steps(&self.original, &self.input.history, &self.partition(&plan));
-        if self.is_given("acks") || self.overrides_config("producer-config", "acks") {
+        if self.is_given("acks") || self.overrides_config(Scope::Producer, "acks") {
             override_acks(&mut recorded.program, &plan);
         }
         let replay = self.with_program(plan, &recorded.program, "Recorded faults".to_owned())?;
@@ -275,13 +291,13 @@ impl<'a> Incident<'a> {
     fn overridden(&self, mut plan: Plan) -> Result<Plan, Failure> {
         // Drop inferred topic configs that would take precedence over the user's `--system-config`.
         if self.is_inferred() {
-            plan.topic_config.retain(|name, _| !self.overrides_config("system-config", name));
+            plan.topic_config.retain(|name, _| !self.overrides_config(Scope::System, name));
         }
-        let plan = self.args.test.patch.apply(plan)?.resolve()?;
+        let plan = self.patch.apply(plan)?.resolve()?;
         // A system.toml may substitute configs into commands.
         let is_plain = |text: &str| text.chars().all(|c| c.is_alphanumeric() || "._,-".contains(c));
         let unconfirmed = plan.cluster.system_config.iter().find(|(name, value)| {
-            !(self.overrides_config("system-config", name) || is_plain(name) && is_plain(value))
+            !(self.overrides_config(Scope::System, name) || is_plain(name) && is_plain(value))
         });
         match (plan.cluster.system, unconfirmed) {
             (SystemKind::Directory(_), Some((name, value))) => Err(Failure::usage(format!(
@@ -295,9 +311,9 @@ impl<'a> Incident<'a> {
     /// Returns the parameters that are neither in `unused` nor overridden.
     fn parameters_except(&self, unused: &[&str]) -> Vec<Parameter> {
         let is_overridden = |parameter: &Parameter| match parameter.value.split_once('=') {
-            Some((name, _)) => ["topic-config", "system-config"]
+            Some((name, _)) => [Scope::Topic, Scope::System]
                 .iter()
-                .any(|flag| self.overrides_config(flag, name)),
+                .any(|scope| self.overrides_config(*scope, name)),
             None if parameter.flag.starts_with("nemesis") => {
                 self.is_given("nemesis") || self.is_given("nemesis-script")
             }
@@ -324,11 +340,8 @@ impl<'a> Incident<'a> {
         self.given.iter().any(|flag| flag.name == name)
     }
 
-    fn overrides_config(&self, flag: &str, config: &str) -> bool {
-        let flags = self.given.iter().filter(|given| given.name == flag);
-        let mut pairs =
-            flags.flat_map(|given| &given.values).filter_map(|pair| pair.split_once('='));
-        pairs.any(|(name, _)| name.trim() == config)
+    fn overrides_config(&self, scope: Scope, name: &str) -> bool {
+        self.patch.config(scope, name).is_some()
     }
 
     fn schedule_flag(&self) -> Option<&'static str> {

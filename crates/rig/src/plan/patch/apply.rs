@@ -15,8 +15,10 @@ use super::options::{
     allowed,
 };
 use crate::plan::app::AppPlan;
+use crate::plan::config_file::{Recipient, expand};
 use crate::plan::durations::{millis, millis_or_zero, small_millis};
 use crate::plan::features::{UpgradePlan, executable};
+use crate::plan::scope::Scope;
 use crate::plan::system::{KafkaHome, SystemChoice};
 use crate::plan::{ClusterPlan, Plan, all_faults, pairs};
 use crate::process::exit::Failure;
@@ -63,7 +65,12 @@ impl PlanPatch {
     }
 
     /// Applies the patch to `plan`, without validating the result.
-    pub fn apply(&self, mut plan: Plan) -> Result<Plan, Failure> {
+    pub fn apply(&self, plan: Plan) -> Result<Plan, Failure> {
+        self.with_files_read_for(&plan)?.apply_options(plan)
+    }
+
+    fn apply_options(&self, mut plan: Plan) -> Result<Plan, Failure> {
+        plan.config_files.extend_from_slice(&self.config_files);
         self.cluster.apply(&mut plan.cluster)?;
         self.workload.apply(&mut plan)?;
         self.producer.apply(&mut plan.queue.producer)?;
@@ -139,7 +146,11 @@ impl ClusterOptions {
         if let Some(upgrade) = &mut plan.upgrade {
             set(&mut upgrade.rolls_back, self.rollback.as_ref());
         }
-        extend(&mut plan.system_config, "--system-config", self.system_config.as_deref())
+        let recipient =
+            Recipient { scope: Scope::System, system: plan.system, has_java_client: false };
+        let configs = self.system_config.as_deref().unwrap_or_default();
+        plan.system_config.extend(expand(configs, recipient, &mut Vec::new())?);
+        Ok(())
     }
 }
 

@@ -62,6 +62,7 @@ impl PlanPatch {
                 keeps_acknowledged: Some(queue.keeps_acknowledged),
                 record_states: Some(plan.record_states),
             },
+            config_files: plan.config_files.clone(),
             probing: ProbeOptions {
                 probe_interval: Some(Duration::from_millis(plan.probing.interval_ms)),
                 probe_jitter: Some(plan.probing.jitter_percent),

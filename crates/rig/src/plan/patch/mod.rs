@@ -18,6 +18,7 @@
 
 mod apply;
 mod describe;
+mod files;
 pub mod options;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -43,6 +44,7 @@ use self::value::Slot;
 pub use self::value::texts;
 use super::Plan;
 use super::app::{QUEUE_RATE_PER_S, QUEUE_TOPIC};
+use super::config_file::ConfigFile;
 use super::flag::GivenFlag;
 use super::scope::Scope;
 use super::swarm::randomize;
@@ -71,11 +73,15 @@ pub struct PlanPatch {
     pub run: RunOptions,
     #[command(flatten)]
     pub probing: options::ProbeOptions,
+    /// The origins of the configs that were read from files.
+    #[arg(skip)]
+    pub config_files: Vec<ConfigFile>,
 }
 
 /// Builds and validates the plan that `patches` describe. Later patches take precedence.
 pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
-    let mut patch = patches.iter().fold(PlanPatch::default(), |all, patch| all.then(patch));
+    let merged = patches.iter().fold(PlanPatch::default(), |all, patch| all.then(patch));
+    let mut patch = merged.with_files_read()?;
     let has_app = patch.workload.app.is_some();
     if has_app {
         patch.workload.topics.get_or_insert_with(|| vec![QUEUE_TOPIC.to_owned()]);
@@ -130,6 +136,7 @@ impl PlanPatch {
         self.verdict.merge(&later.verdict);
         self.run.merge(&later.run);
         self.probing.merge(&later.probing);
+        self.config_files.extend_from_slice(&later.config_files);
         self
     }
 

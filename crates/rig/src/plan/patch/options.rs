@@ -45,8 +45,9 @@ options! {
         controllers: u32,
         /// Override a config on every node (repeatable).
         ///
-        /// Example: unclean.leader.election.enable=true. Credentials are not stored.
-        #[arg(long, alias = "broker-config", value_name = "KEY=VALUE", value_parser = secrets::parse_config.map(Config))]
+        /// Example: unclean.leader.election.enable=true. Credentials are not stored. FILE is a
+        /// server.properties, whose addresses, directories, IDs, security and plugins are not applied.
+        #[arg(long, alias = "broker-config", value_name = "KEY=VALUE|@FILE", value_parser = secrets::parse_config.map(Config))]
         system_config: Vec<Config>,
         /// Keep the system's default timeouts.
         ///
@@ -155,7 +156,7 @@ options! {
         /// Override a config of the test topics (repeatable).
         ///
         /// Example: min.insync.replicas=1.
-        #[arg(long, value_name = "KEY=VALUE")]
+        #[arg(long, value_name = "KEY=VALUE|@FILE")]
         topic_config: Vec<Config>,
         /// Number of producers.
         ///
@@ -236,7 +237,7 @@ options! {
         #[arg(long, value_name = "CODEC", value_parser = one_of::<Codec>(&Codec::ALL.map(Codec::as_str)))]
         compression: Codec,
         /// Set a producer config of the client library (repeatable).
-        #[arg(long, value_name = "KEY=VALUE")]
+        #[arg(long, value_name = "KEY=VALUE|@FILE")]
         producer_config: Vec<Config>,
     }
 }
@@ -271,7 +272,7 @@ options! {
         #[arg(long, value_name = "BOOL")]
         static_members: bool,
         /// Set a consumer config of the client library (repeatable).
-        #[arg(long, value_name = "KEY=VALUE")]
+        #[arg(long, value_name = "KEY=VALUE|@FILE")]
         consumer_config: Vec<Config>,
     }
 }

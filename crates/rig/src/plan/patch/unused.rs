@@ -10,6 +10,7 @@ use toml::Value;
 
 use super::PlanPatch;
 use crate::plan::Plan;
+use crate::plan::config_file::print_once;
 use crate::process::console::print_notice;
 
 /// The options that shape a rotation of faults.
@@ -49,6 +50,9 @@ impl PlanPatch {
     pub fn warn_of_unused(&self, plan: &Plan) {
         for Unused { name, reason } in self.unused_by(plan) {
             print_notice(&format!("--{name} has no effect {reason}"));
+        }
+        for caveat in plan.config_file_caveats() {
+            print_once(&caveat);
         }
     }
 

@@ -163,8 +163,8 @@ impl<T: OptionValue> OptionValue for Vec<T> {
     }
 }
 
-/// A config as `KEY=VALUE`. It is checked when it is applied, because a flag's parse error would
-/// print a secret.
+/// A config as `KEY=VALUE`, or `@FILE`. It is checked when it is applied, because a flag's parse
+/// error would print a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config(pub String);
 
@@ -175,6 +175,10 @@ impl Config {
 
     pub fn list(configs: &BTreeMap<String, String>) -> Vec<Self> {
         configs.iter().map(|(name, value)| Self::new(name, value)).collect()
+    }
+
+    pub(super) fn is_file(&self) -> bool {
+        self.0.starts_with('@')
     }
 
     pub(crate) fn value(&self) -> &str {

@@ -54,7 +54,7 @@ pub struct HistoryFiles {
     /// The input files. There is always at least one.
     files: Vec<InputFile>,
     is_native: bool,
-    run_dir: Option<RunDir>,
+    pub run_dir: Option<RunDir>,
     options: Options,
 }
 

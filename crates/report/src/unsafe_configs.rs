@@ -1,0 +1,116 @@
+//! Traces a loss back to the lines of the user's properties files that permitted it.
+//!
+//! A config is named only if it was in effect and is a precondition of the diagnosed cause, so a
+//! broker's bug is not blamed on it. If the cause is unknown, every such config is a candidate.
+
+use std::fmt::Write as _;
+use std::path::Path;
+
+use checkers::Verdict;
+use checkers::internal::diagnosis::causes::family_of;
+use checkers::internal::diagnosis::{Basis, Diagnosis, diagnose};
+use history::History;
+use rig::internal::plan::Plan;
+use rig::internal::plan::config_file::Applied;
+use rig::internal::run::store::RunDir;
+
+/// A way in which a config weakens durability.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Weakness {
+    LeaderAcks,
+    UncleanElections,
+    SingleInSyncReplica,
+    DeferredFlush,
+}
+
+impl Weakness {
+    fn of(config: &Applied) -> Option<Self> {
+        match (config.name.as_str(), config.value.as_str()) {
+            ("acks", "0" | "1") => Some(Self::LeaderAcks),
+            ("unclean.leader.election.enable", "true") => Some(Self::UncleanElections),
+            ("min.insync.replicas", "1") => Some(Self::SingleInSyncReplica),
+            ("flush.messages" | "log.flush.interval.messages", count) if count != "1" => {
+                Some(Self::DeferredFlush)
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns the weaknesses that make the cause of `diagnosis` possible.
+    fn permitting(diagnosis: &Diagnosis) -> &'static [Self] {
+        match family_of(&diagnosis.cause) {
+            "acks-1" => &[Self::LeaderAcks],
+            "unclean-election" | "election.outside-isr" | "election.no-eligible-replica" => {
+                &[Self::UncleanElections, Self::SingleInSyncReplica]
+            }
+            "disk.unsynced-data-lost" => &[Self::SingleInSyncReplica, Self::DeferredFlush],
+            "disk.replaced-or-corrupted" => &[Self::SingleInSyncReplica],
+            _ if diagnosis.basis == Basis::Unknown && diagnosis.lost_writes > 0 => {
+                &[Self::LeaderAcks, Self::UncleanElections, Self::SingleInSyncReplica]
+            }
+            _ => &[],
+        }
+    }
+}
+
+/// Diagnoses a history, and cites the responsible configs if it belongs to a stored run.
+pub fn diagnose_with_configs(
+    history: &History,
+    verdict: &Verdict,
+    run_dir: Option<&Path>,
+) -> Vec<Diagnosis> {
+    let mut diagnoses = diagnose(history, verdict);
+    if let Some(Ok(test)) = run_dir.map(|dir| RunDir::open(dir.to_owned()).read_test()) {
+        for diagnosis in &mut diagnoses {
+            cite_configs(diagnosis, &test.plan);
+        }
+    }
+    diagnoses
+}
+
+fn cite_configs(diagnosis: &mut Diagnosis, plan: &Plan) {
+    let weaknesses = Weakness::permitting(diagnosis);
+    let configs: Vec<String> = plan
+        .effective_file_configs()
+        .filter(|(_, config)| Weakness::of(config).is_some_and(|it| weaknesses.contains(&it)))
+        .map(|(file, config)| file.cite(config))
+        .collect();
+    if !configs.is_empty() {
+        let verb =
+            if diagnosis.basis == Basis::Unknown { "Possibly permitted" } else { "Permitted" };
+        let _ = write!(diagnosis.summary, " {verb} by {}.", configs.join(" and "));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The `config_files` of a stored plan.
+    const STORED: &str = r#"[{"path": "server.properties", "scope": "system",
+        "applied": [{"line": 7, "name": "unclean.leader.election.enable", "value": "true"}],
+        "not_applied": [{"line": 1, "name": "node.id", "reason": "the rig sets IDs and roles"}]}]"#;
+
+    #[test]
+    fn config_is_cited_only_for_its_cause_and_while_it_is_in_effect() {
+        let name = "unclean.leader.election.enable";
+        let cited = |cause: &str, basis, plan: &Plan| {
+            let mut diagnosis =
+                Diagnosis { cause: cause.into(), basis, lost_writes: 1, ..Diagnosis::default() };
+            cite_configs(&mut diagnosis, plan);
+            diagnosis.summary
+        };
+        let mut plan = Plan::default();
+        plan.config_files = serde_json::from_str(STORED).unwrap();
+        plan.cluster.system_config.insert(name.into(), "true".into());
+        assert_eq!(
+            cited("unclean-election", Basis::Observed, &plan),
+            format!(" Permitted by {name}=true (server.properties:7).")
+        );
+        assert!(cited("lost-write.unexplained", Basis::Unknown, &plan).starts_with(" Possibly"));
+        assert_eq!(cited("isr.member-lost-records", Basis::Observed, &plan), "");
+        assert_eq!(cited("acks-1.paused-leader", Basis::Observed, &plan), "");
+        plan.topic_config.insert(name.into(), "false".into());
+        assert_eq!(cited("unclean-election", Basis::Observed, &plan), "");
+    }
+}

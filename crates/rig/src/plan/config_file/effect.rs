@@ -1,0 +1,83 @@
+//! Compares a plan with its properties files, which other options may have overridden.
+
+use broker::topic_settings::find_by_broker_name;
+
+use super::record::{Applied, ConfigFile};
+use crate::plan::Plan;
+use crate::plan::scope::Scope;
+
+const MIN_ISR: &str = "min.insync.replicas";
+const INTERNAL_FACTORS: [&str; 2] =
+    ["offsets.topic.replication.factor", "transaction.state.log.replication.factor"];
+
+impl Plan {
+    /// Returns the configs from files that govern the test topics and their clients.
+    #[doc(hidden)]
+    pub fn effective_file_configs(&self) -> impl Iterator<Item = (&ConfigFile, &Applied)> {
+        self.file_configs().filter(|(file, config)| self.is_in_effect(file.scope, config))
+    }
+
+    fn file_configs(&self) -> impl Iterator<Item = (&ConfigFile, &Applied)> {
+        self.config_files.iter().flat_map(|file| file.applied.iter().map(move |it| (file, it)))
+    }
+
+    fn is_in_effect(&self, scope: Scope, Applied { name, value, .. }: &Applied) -> bool {
+        let actual = match scope {
+            Scope::System => find_by_broker_name(name)
+                .and_then(|setting| self.topic_config.get(setting.name))
+                .or(self.cluster.system_config.get(name)),
+            Scope::Topic => self.topic_config.get(name),
+            Scope::Consumer => self.queue.consumer.extra.get(name),
+            Scope::Producer => {
+                // The value may have moved to a typed field.
+                let mut producer = self.queue.producer.clone();
+                producer.extra.insert(name.clone(), value.clone());
+                return producer.settled() == self.queue.producer.clone().settled();
+            }
+        };
+        actual == Some(value)
+    }
+
+    /// Describes where the run differs from what its files suggest.
+    #[doc(hidden)]
+    pub fn config_file_caveats(&self) -> Vec<String> {
+        let mut caveats = Vec::new();
+        let replicas = self.replication_factor;
+        for (file, config) in self.file_configs() {
+            if !self.is_in_effect(file.scope, config) {
+                caveats.push(format!("{} is overridden by another option", file.cite(config)));
+            } else if config.name == "default.replication.factor"
+                && config.value.parse() != Ok(replicas)
+            {
+                caveats.push(format!(
+                    "{} does not apply to the test topics, which have --replication-factor {replicas}",
+                    file.cite(config)
+                ));
+            }
+        }
+        let has_min_isr = self.cluster.system_config.contains_key(MIN_ISR)
+            || self.topic_config.contains_key(MIN_ISR);
+        if !has_min_isr
+            && replicas > 1
+            && self.config_files.iter().any(|it| it.scope == Scope::System)
+        {
+            caveats.push(format!(
+                "no file sets {MIN_ISR}, so the run has the rig's default; to test Kafka's, add \
+                 --system-config {MIN_ISR}=1"
+            ));
+        }
+        caveats
+    }
+
+    /// Rejects the files of a larger cluster, with which this one could not create its internal topics.
+    pub(crate) fn check_config_files(&self) -> Result<(), String> {
+        for (file, config) in self.effective_file_configs() {
+            if INTERNAL_FACTORS.contains(&config.name.as_str())
+                && config.value.parse().is_ok_and(|factor: u32| factor > self.cluster.brokers)
+            {
+                return Err(format!("{} needs --brokers {}", file.cite(config), config.value));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,63 @@
+//! What a plan stores about a properties file.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use serde::{Deserialize, Serialize};
+
+use crate::plan::scope::Scope;
+
+/// The properties of one file, and what became of them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ConfigFile {
+    /// The path as the user gave it, for messages only.
+    pub path: String,
+    pub scope: Scope,
+    pub applied: Vec<Applied>,
+    pub(super) not_applied: Vec<NotApplied>,
+}
+
+/// A config that a file sets, in the spelling that the run uses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Applied {
+    pub line: usize,
+    pub name: String,
+    pub value: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct NotApplied {
+    pub(super) line: usize,
+    /// `None` if the name may be a fragment of a credential.
+    pub(super) name: Option<String>,
+    pub(super) reason: String,
+}
+
+impl ConfigFile {
+    /// Formats a config with its location, as in `acks=1 (producer.properties:4)`.
+    pub fn cite(&self, Applied { line, name, value }: &Applied) -> String {
+        format!("{name}={value} ({}:{line})", self.path)
+    }
+
+    pub fn summary(&self) -> String {
+        let applied = self.applied.len();
+        let total = applied + self.not_applied.len();
+        format!("{}: {applied} of {total} configs applied", self.path)
+    }
+
+    /// Formats the summary, and the properties that are not applied, one line per reason.
+    pub fn details(&self) -> String {
+        let mut by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for NotApplied { line, name, reason } in &self.not_applied {
+            let label = name.clone().unwrap_or_else(|| format!("line {line}"));
+            by_reason.entry(reason).or_default().push(label);
+        }
+        let mut text = self.summary();
+        for (reason, labels) in by_reason {
+            let _ = write!(text, "\n  not applied ({reason}): {}", labels.join(", "));
+        }
+        text
+    }
+}

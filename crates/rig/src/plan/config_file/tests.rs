@@ -1,0 +1,118 @@
+use super::read::parse;
+use super::*;
+use crate::plan::Plan;
+use crate::plan::flag::GivenFlag;
+use crate::plan::patch::tests::{patch, plan};
+use crate::plan::scope::Scope;
+use crate::scenario::scenario_file;
+use crate::systems::SystemKind;
+
+const SERVER: &str = "--system-config @../../docs/examples/configs/server.properties";
+const PRODUCER: &str = "--producer-config @../../docs/examples/configs/producer.properties";
+
+fn parsed(scope: Scope, text: &str) -> Result<ConfigFile, String> {
+    parse("f", text, Recipient { scope, system: SystemKind::Kafka, has_java_client: false })
+}
+
+fn cited(scope: Scope, text: &str) -> Vec<String> {
+    let file = parsed(scope, text).unwrap();
+    file.applied.iter().map(|config| file.cite(config)).collect()
+}
+
+#[test]
+fn files_give_the_plan_of_their_usable_configs() {
+    let from_files = plan(&format!("--seed 1 {SERVER} {PRODUCER}")).unwrap();
+    let flags = "--seed 1 --system-config log.retention.hours=168 \
+        --system-config default.replication.factor=3 --system-config min.insync.replicas=1 \
+        --system-config unclean.leader.election.enable=true --producer-config acks=1 \
+        --producer-config linger.ms=10 --producer-config message.max.bytes=2097152";
+    assert!(from_files.config_file_caveats().is_empty());
+    assert!(!scenario_file(&from_files).unwrap().contains(".properties"));
+    assert_eq!(Plan { config_files: Vec::new(), ..from_files }, plan(flags).unwrap());
+}
+
+#[test]
+fn kafka_and_the_java_client_get_their_own_configs() {
+    let plan = plan(&format!("--system kafka --client java {SERVER} {PRODUCER}")).unwrap();
+    assert_eq!(plan.cluster.system_config["num.replica.fetchers"], "2");
+    let names: Vec<_> = plan.queue.producer.extra.keys().collect();
+    assert_eq!(names, ["acks", "buffer.memory", "linger.ms", "max.request.size"]);
+}
+
+#[test]
+fn credentials_and_hosts_are_not_stored_under_any_name() {
+    let text = "vendor.pin=7391\nlog.shipper=host7391:9\nmetrics.login=pw7391\nssl.key.password=7391\n\
+                ssl.keystore.key=-----BEGIN\nMIIE7391\neyJ7391.eyJ\nuser_7391=\"x\";\n\
+                min.insync.replicas=${vault:7391}\nplugin.library.paths=lib7391";
+    for scope in Scope::ALL {
+        let file = parsed(scope, text).unwrap();
+        assert_eq!((file.applied.len(), file.not_applied.len()), (0, 10));
+        assert!(!format!("{file:?}").contains("7391"), "{file:?}");
+    }
+}
+
+#[test]
+fn java_syntax_is_read_with_the_line_of_the_last_value() {
+    let text =
+        "! a \\\nflush.ms=x\rflush.ms : 1\\\r\n  0 \n\npre\\u0061llocate TRUE\na.b=\\ud83d\\ude00";
+    assert_eq!(cited(Scope::Topic, text), ["flush.ms=10 (f:3)", "preallocate=true (f:6)"]);
+}
+
+#[test]
+fn tuning_that_resembles_an_owned_config_is_applied() {
+    let text = "producer.id.expiration.ms=9\nnum.recovery.threads.per.data.dir=2\nlog.dir.failure.timeout.ms=9";
+    assert_eq!(cited(Scope::System, text).len(), 3);
+}
+
+#[test]
+fn consumers_keep_the_groups_and_commits_of_the_workload() {
+    let text = "group.id=billing\nenable.auto.commit=true\nauto.offset.reset=latest\n\
+                fetch.max.wait.ms=9\n\
+                partition.assignment.strategy=org.apache.kafka.clients.consumer.RangeAssignor";
+    assert_eq!(
+        cited(Scope::Consumer, text),
+        ["fetch.wait.max.ms=9 (f:4)", "partition.assignment.strategy=range (f:5)"]
+    );
+}
+
+#[test]
+fn invalid_property_is_rejected_with_its_line() {
+    for (scope, text, expected) in [
+        (Scope::System, "\nmin.insync.replica=1", "f:2: unknown broker config"),
+        (Scope::System, "min.insync.replicas=1 # 7391", "f:1: min.insync.replicas must be"),
+        (Scope::System, "num.io.threads=many", "f:1: num.io.threads is `many`"),
+        (Scope::System, r"ssl.key.password=\ux739", r"f:1: invalid \u escape"),
+        (Scope::Producer, "acks=some", "f:1: producer setting acks=some"),
+        (Scope::Topic, r#"{"flush.ms": 7391}"#, "f has no Kafka configs"),
+    ] {
+        let error = parsed(scope, text).unwrap_err();
+        assert!(error.starts_with(expected) && !error.contains("739"), "{error}");
+    }
+    assert!(plan("--topic-config @/dev/null").unwrap_err().message.contains("not a regular file"));
+}
+
+#[test]
+fn other_options_override_a_file_with_a_caveat() {
+    for (flags, expected) in [
+        ("--acks all", "acks=1"),
+        ("--producer-config acks=all", "acks=1"),
+        ("--system-config min.insync.replicas=2", "min.insync.replicas=1"),
+        ("--topic-config min.insync.replicas=2", "min.insync.replicas=1"),
+        ("--replication-factor 2", "default.replication.factor=3"),
+    ] {
+        let caveats = plan(&format!("{SERVER} {PRODUCER} {flags}")).unwrap().config_file_caveats();
+        assert!(matches!(&caveats[..], [only] if only.starts_with(expected)), "{caveats:?}");
+    }
+}
+
+#[test]
+fn no_seed_overrides_a_file_and_its_command_does_not_need_it() {
+    let read = patch(&format!("--swarm {SERVER} {PRODUCER}")).with_files_read().unwrap();
+    let words: Vec<_> = read.inline_configs(Vec::new()).iter().flat_map(GivenFlag::words).collect();
+    for seed in 0..20 {
+        let from_files = plan(&format!("--swarm --seed {seed} {SERVER} {PRODUCER}")).unwrap();
+        assert!(from_files.config_file_caveats().is_empty(), "seed {seed}");
+        let repeated = plan(&format!("--swarm --seed {seed} {}", words.join(" "))).unwrap();
+        assert_eq!(Plan { config_files: Vec::new(), ..from_files }, repeated);
+    }
+}
