@@ -40,7 +40,8 @@ impl Weakness {
     fn permitting(diagnosis: &Diagnosis) -> &'static [Self] {
         match family_of(&diagnosis.cause) {
             "acks-1" => &[Self::LeaderAcks],
-            "unclean-election" | "election.outside-isr" | "election.no-eligible-replica" => {
+            "election.outside-isr" => &[Self::UncleanElections],
+            "unclean-election" | "election.no-eligible-replica" => {
                 &[Self::UncleanElections, Self::SingleInSyncReplica]
             }
             "disk.unsynced-data-lost" => &[Self::SingleInSyncReplica, Self::DeferredFlush],

@@ -28,7 +28,14 @@ const RHYTHMS: &[Rhythm] = &[
 ];
 
 /// The faults that incidents rely on most.
-const INCIDENT_FAULTS: &[&str] = &["kill", "stop", "partition", "intercept", "impair", "reassign"];
+const INCIDENT_FAULTS: [FaultKind; 6] = [
+    FaultKind::KILL,
+    FaultKind::STOP,
+    FaultKind::PARTITION,
+    FaultKind::INTERCEPT,
+    FaultKind::IMPAIR,
+    FaultKind::REASSIGN,
+];
 
 const TRIGGERS: [NodeEvent; 4] =
     [NodeEvent::Election, NodeEvent::IsrExpansion, NodeEvent::Truncation, NodeEvent::Snapshot];
@@ -78,7 +85,7 @@ impl Draw<'_> {
         // Iterate over the whole catalog, so that an unavailable fault does not shift the other
         // choices.
         for fault in FaultKind::scheduled().filter(|fault| !fault.changes_topics()) {
-            let is_favored = self.chose_incidents() && INCIDENT_FAULTS.contains(&fault.spec().name);
+            let is_favored = self.chose_incidents() && INCIDENT_FAULTS.contains(&fault);
             if self.rng.random_bool(if is_favored { 0.85 } else { share })
                 && self.is_possible(fault)
             {
@@ -86,7 +93,7 @@ impl Draw<'_> {
             }
         }
         if drawn.is_empty() {
-            drawn.extend("kill".parse::<FaultKind>());
+            drawn.push(FaultKind::KILL);
         }
         drawn
     }
@@ -138,7 +145,7 @@ impl Draw<'_> {
     fn can_target_single_node(&self, faults: &[FaultKind]) -> bool {
         self.tuning.tolerates_unsynced_power_off
             && !self.chose_incidents()
-            && faults.iter().all(|fault| fault.spec().name != "reassign")
+            && !faults.contains(&FaultKind::REASSIGN)
             && self.given.nemesis.target.is_none()
             && self.given.nemesis.nemesis_script.is_none()
             && !self.is_given_config_like(&[MIN_ISR])
