@@ -55,6 +55,7 @@ impl Plan {
             backend: BackendKind::default(),
             ..ClusterPlan::default()
         };
+        self.config_files.clear();
         if let ClientChoice::Exec(command) = &mut self.client {
             command.clear();
         }

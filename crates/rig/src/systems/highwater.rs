@@ -59,7 +59,7 @@ impl Definition for InRepoBroker {
             tolerates_short_timeouts: true,
             resumes_pipelined_producers: true,
             tolerates_unsynced_power_off: true,
-            fsync_config: "log.durability=fsync",
+            fsync_config: ("log.durability", "fsync"),
             extension_configs: &[
                 "eligible.leader.replicas.enable",
                 "leader.elections.per.pass",
@@ -67,6 +67,10 @@ impl Definition for InRepoBroker {
             ],
             background_configs: &[],
         }
+    }
+
+    fn rejects_unknown_configs(&self) -> bool {
+        true
     }
 
     fn check_topic_config(&self, name: &str, value: &str) -> Result<(), ConfigError> {
