@@ -16,7 +16,7 @@
 //! - Once the program has ended, no step starts. `end`, a failed step without `try`, the time limit
 //!   and an interrupt end it. The last three record an `unmet` step, so the verdict is not valid.
 //! - Only an interrupt cancels a running step, and never a timed one. A cancelled injection could
-//!   leave a fault that the runner cannot heal.
+//!   leave a fault that the runner cannot heal. The end also cuts short an incident's `try await`.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -383,6 +383,11 @@ impl<'a> Interpreter<'a> {
         self.runner.record(FaultEvent::Step(value));
     }
 
+    /// Returns true for a wait that only prepares an incident's next step.
+    fn is_dispensable(&self, step: &Step) -> bool {
+        self.mode == Mode::Incidents && step.may_fail && matches!(step.action, Action::Await(..))
+    }
+
     /// Returns `None` if the step was cancelled.
     async fn execute_unless_interrupted(
         &self,
@@ -402,6 +407,9 @@ impl<'a> Interpreter<'a> {
         tokio::select! {
             biased;
             () = self.until(|it| it.is_interrupted), if step.time().is_none() => None,
+            () = self.until(|it| it.has_ended), if self.is_dispensable(step) => {
+                Some(Ok(StepOutput::Unsatisfied("the program has ended".to_owned())))
+            }
             result = self.execute(step, logged) => Some(result),
         }
     }

@@ -12,12 +12,12 @@ use super::fault_schedule::FETCH_SIZE_CONFIGS;
 /// A config with its value for fast nodes, and for those that can pause for a second.
 type Timeout = (&'static str, &'static str, &'static str);
 
-/// A session ends well before a stalled follower leaves the ISR, so that it can be elected. A held
-/// `AlterPartition` request does not time out.
+/// A session ends before a stalled follower leaves the ISR, so that it can be elected. A held
+/// `AlterPartition` request does not time out. Each group lists the other configs that limit it.
 const TIMEOUTS: [(&[Timeout], &[&str]); 3] = [
     (
         &[
-            ("broker.session.timeout.ms", "1500", "3000"),
+            ("broker.session.timeout.ms", "2000", "3000"),
             ("broker.heartbeat.interval.ms", "200", "500"),
         ],
         &[],

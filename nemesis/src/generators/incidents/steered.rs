@@ -124,11 +124,6 @@ fn replication(leaders: impl Nodes, followers: impl Nodes) -> Messages {
     responses(Message::FETCH, leaders, followers)
 }
 
-/// Returns the fault that gets brokers fenced while they keep running and receiving metadata.
-fn lost_heartbeats(brokers: impl Nodes) -> Candidate {
-    requests(Message::BROKER_HEARTBEAT, brokers, Controllers).drop()
-}
-
 /// An injected fault. It is healed by its ID, because successive rules for a link share a label.
 struct Injected {
     id: u64,
@@ -216,8 +211,9 @@ impl Steered<'_> {
         injected
     }
 
+    /// Gets a broker fenced while it keeps running and receiving metadata.
     fn fence(&mut self, broker: &str) -> Injected {
-        self.fence_by(&lost_heartbeats(broker), broker)
+        self.fence_by(&requests(Message::BROKER_HEARTBEAT, broker, Controllers).drop(), broker)
     }
 
     /// Kills brokers, or pauses them if a restart would take longer than the incident.

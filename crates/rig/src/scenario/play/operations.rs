@@ -21,6 +21,8 @@ use crate::plan::run_config::retention_change;
 
 /// Time allowed for the cluster to accept an admin request.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(20);
+/// Time allowed for `elect all`, which is retried while any preferred replica is outside its ISR.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl Player<'_> {
     /// Sends the admin request for `action`. The inner result is the cluster's response.
@@ -69,7 +71,7 @@ impl Player<'_> {
 
     pub(super) async fn elect_all(&self) -> Result<(), StepError> {
         let (nodes, keys) = (self.cluster.nodes(), self.cluster.keys());
-        elect_preferred_leaders_of(nodes, keys, OPERATION_TIMEOUT).await.map_err(StepError::because)
+        elect_preferred_leaders_of(nodes, keys, ELECTION_TIMEOUT).await.map_err(StepError::because)
     }
 
     pub(super) async fn unregister(&self, brokers: Vec<NodeName>) -> Result<(), StepError> {

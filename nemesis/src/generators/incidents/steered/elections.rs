@@ -1,9 +1,9 @@
 //! Steered incidents about elections, leader epochs and truncation.
 
-use cluster::relay::ErrorCode;
+use cluster::relay::{ErrorCode, Message};
 use history::internal::situation::Situation as S;
 
-use super::super::faults::{block, isr_requests, on};
+use super::super::faults::{block, isr_requests, on, requests};
 use super::{MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, replication};
 use crate::partition::PartitionKind::BrokerOnly;
 use crate::program::condition::Condition::{Intercepted, IsrHas, LeaderIsNot};
@@ -61,13 +61,15 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
     let metadata = it.hold_metadata("L");
     let partition = it.inject(&block(BrokerOnly, "L", ("F", "G")));
     it.write(WRITES_MS);
-    let fenced = it.fence("L");
+    // Dropping them would close the connections on which retries are recognized.
+    let heartbeats = requests(Message::BROKER_HEARTBEAT, "L", Selector::Controllers).hold();
+    let fenced = it.fence_by(&heartbeats, "L");
     let lag_ms = it.base.config.lag_ms;
     if lag_ms <= MAX_AWAITED_LAG_MS {
         // The controller would respond the same, but only retries of injected errors are counted.
         let reject = it.then_inject(&isr_requests().reject(ErrorCode::FENCED_LEADER_EPOCH));
         it.base.then_await(Intercepted(reject.label.clone()), 2 * lag_ms);
-        it.sleep(WRITES_MS);
+        it.sleep(RETRY_MS);
         it.heal(&reject);
     }
     it.probe();

@@ -1,24 +1,24 @@
 //! Steered incidents about followers that leave and join the ISR.
 
+use std::time::Duration;
+
 use cluster::relay::{ErrorCode, Message};
 use history::internal::situation::Situation as S;
-use rand::RngExt as _;
 
-use super::super::faults::{Nodes as _, isr_requests, isr_responses, on, requests};
+use super::super::faults::{Nodes as _, isr_requests, isr_responses, on, requests, responses};
 use super::super::sleep;
-use super::{
-    MAX_AWAITED_LAG_MS, REACTION_MS, RETRY_MS, Recipe, Steered, WRITES_MS, lost_heartbeats,
-    replication,
-};
+use super::{MAX_AWAITED_LAG_MS, REACTION_MS, RETRY_MS, Recipe, Steered, WRITES_MS, replication};
 use crate::program::condition::Condition::{Alive, IsrHas, IsrLacks, LeaderIs};
 use crate::program::step::Action;
 use crate::selector::Selector::Controllers;
-use crate::steps::NodeFault::{Kill, Pause, Stop};
+use crate::steps::NodeFault::{Kill, Stop};
 
 /// Time allowed for a fast node to commit records that wait for no timeout.
 const FAST_COMMIT_MS: u64 = 1_500;
-/// Time allowed for an unfenced follower to catch up and join the ISR.
-const JOIN_MS: u64 = 10_000;
+/// Time allowed for any other expected change, beyond the timeouts that it waits for.
+const EXPECTATION_MS: u64 = 6_000;
+/// Prolongs a controlled shutdown, but is too short to time out a heartbeat.
+const HEARTBEAT_DELAY: Duration = Duration::from_millis(250);
 
 pub(super) const RECIPES: &[Recipe] = &[
     Recipe {
@@ -52,7 +52,9 @@ fn lagging_follower_is_elected(it: &mut Steered<'_>) {
     it.base.try_await(it.base.of(IsrLacks, "F"), shrink_ms);
     it.sleep(RETRY_MS);
     it.probe();
+    it.base.push(Action::Writes(false));
     it.then_expect_commit_without_f(shrink_ms + REACTION_MS);
+    it.base.push(Action::Writes(true));
     let delay = it.config.tolerable_delay;
     let slow = delay.map(|delay| it.inject(&replication("L", "F").delay(delay)));
     it.heal(&unanswered);
@@ -60,16 +62,18 @@ fn lagging_follower_is_elected(it: &mut Steered<'_>) {
         it.sleep(WRITES_MS);
         it.probe();
     }
-    expect_join(it);
     if let Some(slow) = slow {
+        it.base.try_await(Alive("F".selectors()), REACTION_MS);
+        it.base.then_expect(it.base.of(IsrHas, "F"), it.base.config.lag_ms + EXPECTATION_MS);
         it.heal(&slow);
     }
     let last = it.focus.mirror.as_ref().unwrap_or(&it.focus.partition).clone();
     let is_in_sync = IsrHas(last.clone(), "F".selectors());
     it.base.try_await(is_in_sync.clone(), REACTION_MS);
+    it.base.push(Action::Writes(false));
     it.take_down(("L", "G"));
     it.base.then_await(is_in_sync, RETRY_MS);
-    it.base.then_expect(LeaderIs(last, "F".selectors()), JOIN_MS);
+    it.base.then_expect(LeaderIs(last, "F".selectors()), EXPECTATION_MS);
 }
 
 /// `F` is fenced while it is caught up, and then stalls. `L` must not wait for it (R2, R17), nor
@@ -81,7 +85,7 @@ fn fenced_follower_returns(it: &mut Steered<'_>) {
     let stall = it.then_inject(&replication("L", "F").hold());
     it.base.then(sleep(WRITES_MS));
     let is_fast = it.config.has_fast_nodes && it.config.tolerable_delay.is_some();
-    it.then_expect_commit_without_f(if is_fast { FAST_COMMIT_MS } else { JOIN_MS });
+    it.then_expect_commit_without_f(if is_fast { FAST_COMMIT_MS } else { EXPECTATION_MS });
     it.probe();
     let lost = it.inject(&isr_requests().drop());
     it.bring_back(&fenced, "F");
@@ -92,21 +96,22 @@ fn fenced_follower_returns(it: &mut Steered<'_>) {
     let rejected = it.inject(&isr_requests().reject(ErrorCode::INELIGIBLE_REPLICA));
     it.heal(&lost);
     it.until_intercepted(&rejected);
-    it.heal(&rejected);
-    expect_join(it);
+    // The shutdown changes the partitions, which would free a leader that is stuck.
+    it.recover();
+    it.inject(&responses(Message::BROKER_HEARTBEAT, Controllers, "L").delay(HEARTBEAT_DELAY));
     it.inject(&on(Stop, "L"));
 }
 
 /// `F` stalls while its ISR expansions are pending. `L` must keep waiting for it (R9), because it is
 /// elected once the request arrives. The request of `G` arrives after that, and is stale (R35).
-/// `G` misses that election and the return to `L`, and must then fetch in the new epoch (R31, R32).
+/// Where `G` is elected, `F` misses that and the return to `L`, and must resume fetching (R31, R32).
 fn follower_stalls_while_joining(it: &mut Steered<'_>) {
     let fenced = it.fence("F");
     let pending = it.inject(&isr_requests().hold());
     let late = it.inject(&requests(Message::ALTER_PARTITION, "G", Controllers).hold());
     it.bring_back(&fenced, "F");
     it.until_intercepted(&pending);
-    it.inject(&replication("L", "F").hold());
+    let stall = it.inject(&replication("L", "F").hold());
     // Until its lag expires, the leader would wait for the follower in any case (R17).
     let lag_ms = Some(it.base.config.lag_ms).filter(|ms| *ms <= MAX_AWAITED_LAG_MS);
     it.sleep(lag_ms.unwrap_or(0) + RETRY_MS + WRITES_MS);
@@ -115,14 +120,15 @@ fn follower_stalls_while_joining(it: &mut Steered<'_>) {
     // The next request would remove the follower again.
     it.inject(&isr_requests().hold());
     it.probe();
-    it.hold_metadata("G");
+    it.hold_metadata("F");
     // A restart would give the controller another reason to reject the late request.
-    let fault = if it.base.rng.random_bool(0.3) { on(Pause, "L") } else { lost_heartbeats("L") };
-    let failed = it.fence_by(&fault, "L");
-    it.bring_back(&failed, "L");
+    let deposed = it.fence("L");
+    it.bring_back(&deposed, "L");
     it.heal(&late);
-    it.base.try_await(it.base.of(IsrHas, "L"), REACTION_MS);
-    it.base.then_attempt(Action::Elect(it.focus.partition.clone()));
+    it.heal(&stall);
+    let Some(mirror) = it.focus.mirror.clone() else { return };
+    it.base.try_await(IsrHas(mirror.clone(), "L".selectors()), REACTION_MS);
+    it.base.then_attempt(Action::Elect(mirror));
     it.base.then(sleep(RETRY_MS));
 }
 
@@ -141,18 +147,12 @@ fn follower_restarts_while_joining(it: &mut Steered<'_>) {
     it.until_intercepted(&response);
     let killed = it.fence_by(&on(Kill, "F"), "F");
     it.until(IsrLacks, "F");
+    it.inject(&replication("L", "F").hold());
+    it.sleep(WRITES_MS);
     it.heal(&response);
+    it.probe();
+    it.probe();
     it.bring_back(&killed, "F");
+    it.probe();
     it.heal(&request);
-}
-
-/// Expects `F` to join the ISR. Under a load that it may be unable to gain on, only waits for that.
-fn expect_join(it: &mut Steered<'_>) {
-    let limit_ms = JOIN_MS + it.base.config.lag_ms.min(MAX_AWAITED_LAG_MS);
-    it.base.then_await(Alive("F".selectors()), REACTION_MS);
-    if it.config.tolerable_delay.is_some() {
-        it.base.then_expect(it.base.of(IsrHas, "F"), limit_ms);
-    } else {
-        it.base.then_await(it.base.of(IsrHas, "F"), limit_ms);
-    }
 }
