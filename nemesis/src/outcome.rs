@@ -124,7 +124,10 @@ impl TargetResults {
                 true
             }
             Err(problem) => {
-                self.problems.insert(target.to_string(), problem.to_string());
+                // Backend errors start with their node, which is already the key.
+                let (target, problem) = (target.to_string(), problem.to_string());
+                let reason = problem.strip_prefix(&format!("{target}: ")).unwrap_or(&problem);
+                self.problems.insert(target, reason.to_owned());
                 false
             }
         }

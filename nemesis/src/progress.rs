@@ -1,110 +1,127 @@
-//! One-line progress messages for nemesis events. The history and `nemesis.log` have the details.
+//! One-line progress messages for faults. The history and `nemesis.log` have the details.
+//!
+//! A message names resolved nodes, never a step's aliases, so a heal reads like its injection.
 
-use std::fmt::Write as _;
+use std::collections::BTreeSet;
 
-use history::internal::fault::{FaultOutcome, FaultTargets, FaultValue};
+use history::internal::fault::{
+    FaultTargets, Link, LinkEnd, MessageAction, MessageRule, MessageSide,
+};
 
-use crate::catalog::display_name;
-use crate::outcome::format_problems;
+use crate::catalog::FaultKind;
+use crate::outcome::{Outcome, Status, format_problems};
 
 /// Maximum number of nodes or links to list before "and N more".
 const MAX_NAMES: usize = 4;
 
-/// Formats the outcome of an injection or heal. Returns `None` for other events.
-pub(crate) fn progress(name: &str, value: &FaultValue) -> Option<String> {
-    let problems = format_problems(&value.problems);
-    let healed = value.of.as_deref().unwrap_or(name);
-    let name = display_name(name);
-    Some(match value.outcome? {
-        FaultOutcome::Installed if problems.is_empty() => {
-            format!("{name} {}", format_targets(value))
-        }
-        FaultOutcome::Installed => {
-            format!("{name} {} partly failed: {problems}", format_targets(value))
-        }
-        FaultOutcome::Healed => format!("healed: {}", shorten(healed)),
-        FaultOutcome::Failed => format!("heal failed: {healed}: {problems}"),
-        FaultOutcome::Skipped => {
-            format!("{name} {} was skipped: {problems}", format_targets(value))
-        }
-        FaultOutcome::Indeterminate => {
-            format!("{name} {} was not confirmed: {problems}", format_targets(value))
-        }
-    })
-}
-
-/// Shortens the description of a healed fault: `kill minority: n1 n3` becomes `kill n1, n3`.
-fn shorten(of: &str) -> String {
-    match of.split_once(": ") {
-        Some((fault, nodes)) => {
-            let verb = fault.split(' ').next().unwrap_or(fault);
-            format!("{verb} {}", nodes.split(' ').collect::<Vec<_>>().join(", "))
-        }
-        None => of.to_owned(),
+/// Formats the outcome of an injection or heal, given the fault's [`summary`].
+pub(crate) fn progress(fault: &str, outcome: &Outcome) -> String {
+    let problems = format_problems(&outcome.problems);
+    match outcome.status {
+        Status::Installed if problems.is_empty() => fault.to_owned(),
+        Status::Installed => format!("{fault} partly failed: {problems}"),
+        Status::Healed => format!("healed: {fault}"),
+        Status::Failed => format!("heal failed: {fault}: {problems}"),
+        Status::Skipped => format!("{fault} was skipped: {problems}"),
+        Status::Indeterminate => format!("{fault} was not confirmed: {problems}"),
     }
 }
 
-/// Formats a fault's targets, abbreviated to fit on one line.
-fn format_targets(value: &FaultValue) -> String {
-    let FaultTargets { messages, by, .. } = &value.targets;
-    let mut targets = value.targets.listed().unwrap_or_default();
-    let more = targets.len().saturating_sub(MAX_NAMES);
-    targets.truncate(MAX_NAMES);
-    let mut text = targets.join(", ");
-    if more > 0 {
-        let _ = write!(text, " and {more} more");
+/// Describes a fault and its targets, abbreviated to fit on one line.
+pub(crate) fn summary(kind: FaultKind, targets: &FaultTargets) -> String {
+    if let Some(rule) = &targets.rule {
+        return format_rule(rule);
     }
-    for (field, before) in
-        [(messages, ""), (by, "by "), (&value.partition, ""), (&value.target, "")]
-    {
-        if let Some(word) = field {
-            let word = word.replacen("leader:", "leader of ", 1).replacen(
-                "followers:",
-                "followers of ",
-                1,
-            );
-            text = if text.is_empty() {
-                format!("{before}{word}")
-            } else {
-                format!("{text} ({before}{word})")
-            };
+    let nodes = targets.nodes.as_ref().filter(|nodes| !nodes.is_empty()).map(format_names);
+    let parts = [
+        Some(kind.to_string()),
+        nodes.or_else(|| targets.links.as_deref().map(format_links)),
+        targets.key.clone(),
+        targets.messages.as_ref().or(targets.by.as_ref()).map(|detail| format!("({detail})")),
+    ];
+    Vec::from_iter(parts.into_iter().flatten().filter(|part| !part.is_empty())).join(" ")
+}
+
+fn format_rule(MessageRule { action, side, api, from, to, .. }: &MessageRule) -> String {
+    let (verb, detail) = match action {
+        MessageAction::Hold => ("hold", String::new()),
+        MessageAction::Detach => ("detach", String::new()),
+        MessageAction::Drop => ("drop", String::new()),
+        MessageAction::Observe => ("observe", String::new()),
+        MessageAction::Delay { delay_ms } => ("delay", format!(" by {delay_ms} ms")),
+        MessageAction::Reject { error } => ("reject", format!(" with {error}")),
+    };
+    let side = if *side == MessageSide::Requests { "requests" } else { "responses" };
+    let [from, to] = [from, to].map(|ends| format_names(ends.iter().map(LinkEnd::as_str)));
+    format!("{verb} {api} {side} from {from} to {to}{detail}")
+}
+
+/// Joins the two directions of a link, and names a common listener once.
+fn format_links(links: &[Link]) -> String {
+    let listener = links.first().and_then(|link| link.listener.as_ref());
+    if links.iter().any(|link| link.listener.as_ref() != listener) {
+        return format_names(links);
+    }
+    let ends: BTreeSet<_> = links.iter().map(|it| (it.from.as_str(), it.to.as_str())).collect();
+    let names = ends.iter().filter_map(|&(from, to)| {
+        if ends.contains(&(to, from)) {
+            (from <= to).then(|| format!("{from}<->{to}"))
+        } else {
+            Some(format!("{from}->{to}"))
         }
+    });
+    format_names(names) + &listener.map(|name| format!(" on {name}")).unwrap_or_default()
+}
+
+fn format_names(names: impl IntoIterator<Item: ToString>) -> String {
+    let names = FaultTargets::names(names);
+    match names.len().saturating_sub(MAX_NAMES) {
+        0 => names.join(", "),
+        more => format!("{} and {more} more", names[..MAX_NAMES].join(", ")),
     }
-    text
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value as Json, json};
+    use cluster::{BackendError, NodeName};
+    use serde_json::{from_value, json};
 
     use super::*;
+    use crate::outcome::TargetResults;
 
     #[test]
-    fn only_completed_injections_and_heals_produce_messages() {
-        let message = |name, value: Json| progress(name, &serde_json::from_value(value).unwrap());
-        let kill =
-            json!({ "id": 2, "nodes": ["n3"], "phase": "asked", "target": "leader:orders-0" });
-        assert_eq!(message("kill", kill.clone()), None);
-        let mut done = kill;
-        done["phase"] = json!("done");
-        done["outcome"] = json!("installed");
-        assert_eq!(message("kill", done).unwrap(), "kill n3 (leader of orders-0)");
-        let links = ["n1->n2", "n2->n1", "n2->n3", "n3->n2", "n1->n3"];
-        let cut = json!({ "links": links, "partition": "halves", "phase": "done", "outcome": "installed" });
-        assert_eq!(
-            message("partition", cut).unwrap(),
-            "partition n1->n2, n2->n1, n2->n3, n3->n2 and 1 more (halves)"
-        );
-        let healed = json!({ "of": "kill random: n1 n3", "phase": "done", "outcome": "healed" });
-        assert_eq!(message("start", healed).unwrap(), "healed: kill n1, n3");
-        let skipped = json!({ "nodes": [], "phase": "done", "outcome": "skipped", "problems": { "n1": "it is down" } });
-        assert_eq!(message("pause", skipped).unwrap(), "pause  was skipped: n1: it is down");
+    fn summary_names_the_resolved_targets() {
+        let links = ["n1->n2:brokers", "n2->n1:brokers", "n3->n1:brokers"];
+        let rule = json!({ "action": "hold", "side": "responses", "api": "Fetch", "from": ["n1"], "to": ["n2"] });
+        for (kind, targets, expected) in [
+            ("pause", json!({ "nodes": [] }), "pause"),
+            (
+                "kill",
+                json!({ "nodes": ["n1", "n2", "n3", "n4", "n5"] }),
+                "kill n1, n2, n3, n4 and 1 more",
+            ),
+            ("partition", json!({ "links": links }), "partition n1<->n2, n3->n1 on brokers"),
+            (
+                "partition",
+                json!({ "links": [links[0], "n2->n1"] }),
+                "partition n1->n2:brokers, n2->n1",
+            ),
+            ("intercept", json!({ "rule": rule }), "hold Fetch responses from n1 to n2"),
+        ] {
+            assert_eq!(summary(kind.parse().unwrap(), &from_value(targets).unwrap()), expected);
+        }
     }
 
     #[test]
-    fn injection_reports_the_targets_that_failed() {
-        let value = json!({ "nodes": ["n1", "n2"], "outcome": "installed", "problems": { "n2": "it is down" } });
-        let message = progress("pause", &serde_json::from_value(value).unwrap());
-        assert_eq!(message.unwrap(), "pause n1, n2 partly failed: n2: it is down");
+    fn partial_injection_names_each_failed_node_once() {
+        let (mut results, node) = (TargetResults::default(), NodeName::new(2));
+        results.add(&"n1", Ok::<_, String>(json!({})));
+        results
+            .add(&node, Err(BackendError::State { node, action: "kill", reason: "gone".into() }));
+        results.add(&"n3", Err("timed out"));
+        assert_eq!(
+            progress("kill", &Outcome::of_injection(results, true)),
+            "kill partly failed: n2: cannot kill: gone; n3: timed out"
+        );
     }
 }

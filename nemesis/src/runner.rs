@@ -25,7 +25,7 @@ use crate::fault_step::{FaultStep, HealStep, HealTarget};
 use crate::hooks::{Hooked, Hooks};
 use crate::outcome::{Outcome, Status};
 use crate::program::step::{Injection, Trigger};
-use crate::progress::progress;
+use crate::progress::{progress, summary};
 use crate::selector::Names;
 use crate::situation::Situation;
 use crate::spec::{HealFallback, Sampler};
@@ -41,17 +41,23 @@ const FIRST_UPGRADE_ID: u64 = 1 << 41;
 
 type LoggedEvents = Receiver<(NodeName, NodeEvent)>;
 
-/// The currently active faults, shared with observers.
+/// The currently active faults, shared with observers. Each has its request and its summary.
 #[derive(Debug, Default)]
-pub struct ActiveFaults(Mutex<BTreeMap<u64, String>>);
+pub struct ActiveFaults(Mutex<BTreeMap<u64, (String, String)>>);
 
 impl ActiveFaults {
     /// Returns a short description of each fault, oldest first.
     pub fn list(&self) -> Vec<String> {
-        self.lock().values().cloned().collect()
+        self.lock().values().map(|(request, _)| request.clone()).collect()
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, String>> {
+    /// Like [`Self::list`], with resolved nodes in place of selectors.
+    #[doc(hidden)]
+    pub fn summaries(&self) -> Vec<String> {
+        self.lock().values().map(|(_, summary)| summary.clone()).collect()
+    }
+
+    fn lock(&self) -> std::sync::MutexGuard<'_, BTreeMap<u64, (String, String)>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -70,6 +76,15 @@ struct ActiveFault {
 }
 
 impl ActiveFault {
+    /// Describes the fault on the nodes that its next heal covers.
+    fn summary(&mut self) -> String {
+        let mut targets = self.fault.targets();
+        if let Some(nodes) = self.fault.injected().filter(|nodes| !nodes.is_empty()) {
+            targets.nodes = Some(FaultTargets::names(&*nodes));
+        }
+        summary(self.kind, &targets)
+    }
+
     /// Returns the fields that identify this fault in its heal events.
     fn heal_fields(&self) -> FaultValue {
         let heals = Some(self.kind.spec().effects.to_vec());
@@ -276,7 +291,8 @@ impl NemesisRunner {
                     continue;
                 }
             };
-            self.note_outcome(open.kind.spec().heal_name, id, &outcome, &open.heal_fields());
+            let (name, fields) = (open.kind.spec().heal_name, open.heal_fields());
+            self.note_outcome(name, id, &outcome, &fields, &open.summary());
             let problems = outcome.problems.iter();
             report.problems.extend(problems.map(|(target, why)| format!("{target}: {why}")));
             // Check the nodes again: a fault that was active until now, such as a full disk, may
@@ -491,6 +507,7 @@ impl NemesisRunner {
             ..FaultValue::default()
         };
         let FaultValue { effects, targets, .. } = affected.clone();
+        let summary = summary(kind, &targets);
         self.note_request(name, id, FaultValue { effects, targets, ..origin });
         let outcome = match fault {
             Ok(mut fault) => {
@@ -499,14 +516,14 @@ impl NemesisRunner {
                 let outcome = fault.inject(&self.cluster).await;
                 if outcome.status != Status::Skipped {
                     let text = describe(words, &affected);
-                    self.active.lock().insert(id, text.clone());
+                    self.active.lock().insert(id, (text.clone(), summary.clone()));
                     self.open.borrow_mut().insert(id, ActiveFault { kind, text, fault });
                 }
                 outcome
             }
             Err(why) => Outcome::skipped(why),
         };
-        self.note_outcome(name, id, &outcome, &affected);
+        self.note_outcome(name, id, &outcome, &affected, &summary);
         outcome
     }
 
@@ -527,9 +544,10 @@ impl NemesisRunner {
         let mut open = self.open.borrow_mut().remove(&id)?;
         let name = open.kind.spec().heal_name;
         let of = FaultValue { later: FaultTargets::names(later), ..open.heal_fields() };
+        let summary = open.summary();
         self.note_request(name, id, of.clone());
         let outcome = open.fault.heal(&self.cluster).await;
-        self.note_outcome(name, id, &outcome, &of);
+        self.note_outcome(name, id, &outcome, &of, &summary);
         match open.fault.injected() {
             Some(affected) if !later.is_empty() => {
                 affected.clone_from(later);
@@ -564,7 +582,15 @@ impl NemesisRunner {
         self.note(name, FaultValue { id: Some(id), phase: Some(FaultPhase::Requested), ..value });
     }
 
-    fn note_outcome(&self, name: &str, id: u64, outcome: &Outcome, affected: &FaultValue) {
+    fn note_outcome(
+        &self,
+        name: &str,
+        id: u64,
+        outcome: &Outcome,
+        affected: &FaultValue,
+        summary: &str,
+    ) {
+        info!(target: "nemesis", "{}", progress(summary, outcome));
         let value = FaultValue {
             id: Some(id),
             phase: Some(FaultPhase::Done),
@@ -577,15 +603,12 @@ impl NemesisRunner {
     }
 
     fn note(&self, name: &str, value: FaultValue) {
-        if let Some(progress) = progress(name, &value) {
-            info!(target: "nemesis", "{progress}");
-        }
         debug!(target: "nemesis", "{name} {}", json!(value));
         self.record(FaultEvent::Fault { name: name.to_owned(), value: Box::new(value) });
     }
 }
 
-/// Describes a fault for progress output and its heal event, such as `kill leader: n2`.
+/// Describes a fault as it was requested, for its heal event, such as `kill leader: n2`.
 fn describe(words: &str, affected: &FaultValue) -> String {
     match affected.targets.nodes.as_deref() {
         None | Some([]) => words.to_owned(),

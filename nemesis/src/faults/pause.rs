@@ -10,11 +10,11 @@ use history::Effect;
 use history::internal::fault::FaultTargets;
 use serde_json::json;
 
-use crate::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};
 use crate::fault::Fault;
 use crate::form::StepForm;
 use crate::outcome::{Outcome, TargetResults};
-use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, SampleResult, Sampler, Victims};
 
 pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "pause",
@@ -25,9 +25,16 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     victims: Victims::Target,
     healed_by: HealedBy::Nodes,
     steps: &[StepForm { pattern: "pause NODES", read: |_| Ok(shared(PauseArgs)) }],
-    by_schedule: Some(|sampler| sampler.on_nodes(PauseArgs)),
+    by_schedule: Some(sample),
     heal_fallback: HealFallback::AcceptIfHealthy,
 };
+
+/// Omits the nodes that are already down or paused, which a target such as `followers` includes.
+fn sample(sampler: &mut Sampler<'_>) -> SampleResult {
+    let mut nodes = sampler.nodes()?;
+    nodes.retain(|node| node.is_auxiliary() || sampler.situation.alive.contains(node));
+    Ok((Targets::nodes([nodes]), shared(PauseArgs)))
+}
 
 #[derive(Debug)]
 pub(crate) struct PauseArgs;
@@ -51,6 +58,9 @@ impl Fault for Pause {
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        if self.nodes.is_empty() {
+            return Outcome::skipped("the target has no running node");
+        }
         let mut results = TargetResults::default();
         let pauses = self.nodes.iter().map(|node| async { (*node, pause(cluster, *node).await) });
         for (node, paused) in join_all(pauses).await {
@@ -99,4 +109,30 @@ async fn pause(cluster: &Cluster, node: NodeName) -> Result<(), BackendError> {
         });
     }
     cluster.backend().pause(node).await
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng as _;
+    use rand_chacha::ChaCha8Rng;
+
+    use super::*;
+    use crate::situation::{Leadership, Situation};
+    use crate::target::NodeTarget;
+
+    #[test]
+    fn scheduled_pause_omits_a_follower_that_is_down() {
+        let [n1, n2, n3] = [1, 2, 3].map(NodeName::new);
+        let leadership = Leadership { leader: Some(n1), replicas: vec![n1, n2, n3] };
+        let (alive, keys) = ([n1, n3].into(), [("t-0".into(), leadership)].into());
+        let target = NodeTarget::Followers(None);
+        let sampler = Sampler {
+            target: Some(&target).into(),
+            shape: None,
+            situation: &Situation { alive, keys, ..Situation::default() },
+            has_transactions: false,
+            rng: &mut ChaCha8Rng::seed_from_u64(0),
+        };
+        assert_eq!(sampler.build(&FAULT, 1).unwrap().targets(), FaultTargets::of_nodes([n3]));
+    }
 }

@@ -171,7 +171,7 @@ function strip(parent, title, rows, items, height) {
         ctx.strokeRect(left, top + rowHeight * 0.25, width, rowHeight * 0.5);
       } else {
         ctx.globalAlpha = style.text ? 0.35 : 1;
-        ctx.fillRect(left, top + rowHeight * 0.15, width, rowHeight * 0.7);
+        ctx.fillRect(left, top + rowHeight * 0.15, style.text ? Math.max(width - devicePixelRatio, 2) : width, rowHeight * 0.7);
         ctx.globalAlpha = 1;
       }
       if (style.text && width > 18 * devicePixelRatio) {
@@ -326,7 +326,7 @@ function drawPartition(key) {
   }
   strip(parent, "Leader, ISR and consumers of " + key, rows, items);
   if (partition.last_stable) lastStable(parent, partition.last_stable, losses);
-  const replicas = partition.replicas.filter((replica) => replica.t.length > 0);
+  const replicas = partition.replicas.filter((replica) => replica.t.length > 0).sort((a, b) => a.node.localeCompare(b.node, "en", { numeric: true }));
   if (replicas.length === 0) {
     parent.append(element("p", { class: "hint" }, "No replica samples for this partition."));
     return;

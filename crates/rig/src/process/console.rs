@@ -296,9 +296,9 @@ fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<Stri
         let _ = write!(status, "; {waiting} sends outstanding");
     }
     let mut lines = vec![status];
-    let faults = watched.faults.list();
+    let faults = watched.faults.summaries();
     if !faults.is_empty() {
-        lines.push(format!("faults: {}", faults.join(", ")));
+        lines.push(format!("faults: {}", faults.join("; ")));
     }
     let mut lags: Vec<(i64, String)> = live
         .keys()
