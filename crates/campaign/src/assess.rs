@@ -5,6 +5,7 @@ use std::fs::File;
 use checkers::internal::diagnosis::{Violation, violations};
 use checkers::{Validity, Verdict};
 use history::History;
+use report::internal::explain::config_citation;
 use rig::internal::plan::ScenarioPlan;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
@@ -98,7 +99,14 @@ fn diagnose(run: &RunDir, verdict: &Verdict) -> Vec<Violation> {
         History::default()
     });
     let crashes = Crashes::new(&history, run.path());
-    violations(&history, verdict, |anomaly, example| crashes.identify(anomaly, example))
+    let mut found =
+        violations(&history, verdict, |anomaly, example| crashes.identify(anomaly, example));
+    if let Ok(test) = run.read_test() {
+        for violation in found.iter_mut().filter(|violation| violation.cause.is_some()) {
+            violation.example.extend(config_citation(violation.cause.as_deref(), &test.plan));
+        }
+    }
+    found
 }
 
 fn finding(violation: &Violation, release: &Release, known: Option<&KnownIssues>) -> Finding {

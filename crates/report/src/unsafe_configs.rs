@@ -3,7 +3,6 @@
 //! A config is named only if it was in effect and is a precondition of the diagnosed cause, so a
 //! broker's bug is not blamed on it. If the cause is unknown, every such config is a candidate.
 
-use std::fmt::Write as _;
 use std::path::Path;
 
 use checkers::Verdict;
@@ -36,9 +35,12 @@ impl Weakness {
         }
     }
 
-    /// Returns the weaknesses that make the cause of `diagnosis` possible.
-    fn permitting(diagnosis: &Diagnosis) -> &'static [Self] {
-        match family_of(&diagnosis.cause) {
+    /// Returns the weaknesses that make `cause` possible. `None` stands for an unexplained loss.
+    fn permitting(cause: Option<&str>) -> &'static [Self] {
+        let Some(cause) = cause else {
+            return &[Self::LeaderAcks, Self::UncleanElections, Self::SingleInSyncReplica];
+        };
+        match family_of(cause) {
             "acks-1" => &[Self::LeaderAcks],
             "election.outside-isr" => &[Self::UncleanElections],
             "unclean-election" | "election.no-eligible-replica" => {
@@ -46,9 +48,6 @@ impl Weakness {
             }
             "disk.unsynced-data-lost" => &[Self::SingleInSyncReplica, Self::DeferredFlush],
             "disk.replaced-or-corrupted" => &[Self::SingleInSyncReplica],
-            _ if diagnosis.basis == Basis::Unknown && diagnosis.lost_writes > 0 => {
-                &[Self::LeaderAcks, Self::UncleanElections, Self::SingleInSyncReplica]
-            }
             _ => &[],
         }
     }
@@ -70,17 +69,21 @@ pub fn diagnose_with_configs(
 }
 
 fn cite_configs(diagnosis: &mut Diagnosis, plan: &Plan) {
-    let weaknesses = Weakness::permitting(diagnosis);
+    let is_unexplained = diagnosis.basis == Basis::Unknown && diagnosis.lost_writes > 0;
+    let cause = (!is_unexplained).then_some(diagnosis.cause.as_str());
+    diagnosis.summary.extend(config_citation(cause, plan));
+}
+
+/// Returns a sentence to append to the description of `cause`, if a file of `plan` permitted it.
+pub fn config_citation(cause: Option<&str>, plan: &Plan) -> Option<String> {
+    let weaknesses = Weakness::permitting(cause);
     let configs: Vec<String> = plan
         .effective_file_configs()
         .filter(|(_, config)| Weakness::of(config).is_some_and(|it| weaknesses.contains(&it)))
         .map(|(file, config)| file.cite(config))
         .collect();
-    if !configs.is_empty() {
-        let verb =
-            if diagnosis.basis == Basis::Unknown { "Possibly permitted" } else { "Permitted" };
-        let _ = write!(diagnosis.summary, " {verb} by {}.", configs.join(" and "));
-    }
+    let verb = if cause.is_some() { "Permitted" } else { "Possibly permitted" };
+    (!configs.is_empty()).then(|| format!(" {verb} by {}.", configs.join(" and ")))
 }
 
 #[cfg(test)]

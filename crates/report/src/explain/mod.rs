@@ -34,7 +34,7 @@ pub use timeline::Context;
 use timeline::{Entry, timeline};
 use tracing::warn;
 
-pub use crate::unsafe_configs::diagnose_with_configs;
+pub use crate::unsafe_configs::{config_citation, diagnose_with_configs};
 
 /// A verdict with its diagnoses, as `--format json` prints it.
 #[derive(Serialize)]

@@ -5,7 +5,6 @@ use cluster::Role;
 use nemesis::{FaultKind, NemesisPlan};
 
 use super::*;
-use crate::plan::system::SystemKind;
 use crate::process::exit::Exit;
 
 #[derive(Parser)]

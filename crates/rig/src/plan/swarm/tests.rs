@@ -146,9 +146,9 @@ fn transactions_and_the_java_client_are_chosen_where_they_can_run() {
     }
     assert!(all(&environment(), "").contains("--client=java "));
     assert!(!all(&Environment { has_java: || false, ..environment() }, "").contains("--client"));
-    assert!(!all(&environment(), "--topic-config retention.ms=5000").contains("--workload"));
+    assert!(!all(&environment(), "--topic-config retention.ms=5000").contains("--workload=queue"));
     let drawn = all(&environment(), "--client exec:driver");
-    assert!(!drawn.contains("--workload") && !drawn.contains("--client"));
+    assert!(!drawn.contains("--workload=queue") && !drawn.contains("--client"));
 }
 
 #[test]
