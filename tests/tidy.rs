@@ -269,14 +269,13 @@ fn compat_import_is_found_directly_and_through_a_re_export() {
 /// Describes each use of a `compat` item in a crate, given the source of each of its modules.
 fn compat_imports(modules: &BTreeMap<String, String>) -> Vec<String> {
     let regex = |pattern| Regex::new(pattern).expect("a valid pattern");
-    let ignored = regex(r"//.*|#\[cfg\(test\)\]\n.*mod \w+ \{(?s:.*)");
     let reference = regex(r"\b(pub )?use ([\w\s:{},*]+);|\b(?:crate|super|compat)(?:::\w+)+");
     let item = regex(r"pub (?:const |async )?(?:struct|enum|type|trait|fn|const) (\w+)");
     let (mut frozen, mut used) = (BTreeSet::new(), Vec::new());
     for (module, text) in
         modules.iter().filter(|(path, _)| path.split("::").all(|it| it != "compat"))
     {
-        for found in reference.captures_iter(&ignored.replace_all(text, "")) {
+        for found in reference.captures_iter(&lines_with_paths(text)) {
             for leaf in use_leaves(found.get(2).map_or(&found[0], |tree| tree.as_str())) {
                 let path = absolute_path(module, leaf.split(' ').next().unwrap_or_default());
                 let name = leaf.rsplit([' ', ':']).next().unwrap_or_default();
@@ -298,6 +297,21 @@ fn compat_imports(modules: &BTreeMap<String, String>) -> Vec<String> {
         path.contains("::compat::") || frozen.iter().any(|item| path.starts_with(item))
     });
     used.iter().map(|(module, path)| format!("{module} uses {path}")).collect()
+}
+
+/// Returns the `use` statements of `source` and its other lines with a path into its own crate,
+/// without comments and tests. Matching whole files would be slow without optimization.
+fn lines_with_paths(source: &str) -> String {
+    let lines = source.lines().take_while(|line| !line.ends_with("mod tests {"));
+    let (mut kept, mut is_in_use) = (Vec::new(), false);
+    for line in lines.map(str::trim).filter(|line| !line.starts_with("//")) {
+        is_in_use |= line.split(' ').take(2).any(|word| word == "use");
+        if is_in_use || ["crate::", "super::", "compat::"].iter().any(|it| line.contains(it)) {
+            kept.push(line);
+        }
+        is_in_use &= !line.ends_with(';');
+    }
+    kept.join("\n")
 }
 
 /// Returns the part of `source` that `glob`, which is `*` or `MODULE::*`, exports.

@@ -156,7 +156,7 @@ options! {
         /// Override a config of the test topics (repeatable).
         ///
         /// Example: min.insync.replicas=1.
-        #[arg(long, value_name = "KEY=VALUE|@FILE")]
+        #[arg(long, value_name = "KEY=VAL|@FILE")]
         topic_config: Vec<Config>,
         /// Number of producers.
         ///
