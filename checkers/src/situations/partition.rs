@@ -222,9 +222,8 @@ impl Partition {
         if last.leads || last.epoch != term.epoch || !outages.is_running(term.leader) {
             return;
         }
-        let lacks_committed = self.leader().is_some_and(|Replica { last: leader, .. }| {
-            leader.received_ns <= last.requested_ns && last.log_end < leader.high_watermark
-        });
+        let committed = self.leader().and_then(|it| it.last.high_watermark_by(last.requested_ns));
+        let lacks_committed = Some(last.log_end) < committed;
         let is_fenced = term.fenced.contains(&id);
         context.reach_if(Situation::FencedFollower, is_fenced);
         context.reach_if(Situation::FollowerCatchingUp, !is_fenced && lacks_committed);

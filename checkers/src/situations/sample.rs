@@ -5,7 +5,7 @@ use super::fact::Probed;
 #[derive(Debug)]
 pub(super) struct Sample {
     pub(super) requested_ns: u64,
-    pub(super) received_ns: u64,
+    received_ns: u64,
     pub(super) epoch: i32,
     pub(super) leads: bool,
     pub(super) high_watermark: i64,
@@ -13,6 +13,8 @@ pub(super) struct Sample {
     /// True if records of the previous probe are still uncommitted. A single probe of a busy
     /// partition often has uncommitted records, which commit a moment later.
     pub(super) is_stalled: bool,
+    /// The response time and high watermark of the previous probe.
+    previous: Option<(u64, i64)>,
     /// The leader epoch cache, which may lack its oldest entries.
     epochs: Vec<(i32, i64)>,
 }
@@ -29,8 +31,17 @@ impl Sample {
             high_watermark,
             log_end,
             is_stalled: previous.is_some_and(|it| high_watermark < it.log_end.min(log_end)),
+            previous: previous.map(|it| (it.received_ns, it.high_watermark)),
             epochs: epochs.to_vec(),
         }
+    }
+
+    /// Returns a high watermark that the replica had reported by `time_ns`. The probes of different
+    /// nodes often overlap, so this may be the previous one.
+    pub(super) fn high_watermark_by(&self, time_ns: u64) -> Option<i64> {
+        let mut reports =
+            [(self.received_ns, self.high_watermark)].into_iter().chain(self.previous);
+        reports.find(|(received_ns, _)| *received_ns <= time_ns).map(|(_, offset)| offset)
     }
 
     /// Returns the start offset of the current epoch, if the cache has it.

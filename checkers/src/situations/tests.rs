@@ -110,6 +110,11 @@ const CASES: &[(S, Case)] = &[
     (S::FollowerCatchingUp, |run, hit| {
         run.assigned(1, 0, &[1, 2], &[]).follower(3, 0, pick(hit, 0, 1), ALL)
     }),
+    (S::FollowerCatchingUp, |run, hit| {
+        run.assigned(1, 0, &[1, 2], &[]).leader(1, 0, 2, &[1, 2]).with("high_watermark", json!(2));
+        // The request precedes the leader's second response.
+        run.follower(3, 0, pick(hit, 0, 1), ALL).with("asked_ns", json!(4_500_000))
+    }),
     (S::FencedFollower, |run, hit| {
         run.assigned(1, 0, &[1, 2], pick(hit, &[3], &[])).follower(3, 0, 1, ALL)
     }),

@@ -231,7 +231,13 @@ async fn draw(panel: &MultiProgress, watched: &Watched) {
     let mut ticks = tokio::time::interval(REDRAW_INTERVAL);
     loop {
         ticks.tick().await;
-        bar.set_message(describe(watched, begun.elapsed(), &mut rates).join("\n  "));
+        let mut lines = describe(watched, begun.elapsed(), &mut rates);
+        // Only the panel lists the active faults. In a log, they would repeat the lines above.
+        let faults = watched.faults.summaries();
+        if !faults.is_empty() {
+            lines.insert(1, format!("faults: {}", faults.join("; ")));
+        }
+        bar.set_message(lines.join("\n  "));
         bar.tick();
     }
 }
@@ -296,10 +302,6 @@ fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<Stri
         let _ = write!(status, "; {waiting} sends outstanding");
     }
     let mut lines = vec![status];
-    let faults = watched.faults.summaries();
-    if !faults.is_empty() {
-        lines.push(format!("faults: {}", faults.join("; ")));
-    }
     let mut lags: Vec<(i64, String)> = live
         .keys()
         .iter()

@@ -1,7 +1,8 @@
 //! Prints how the cluster reacts to faults: its elections and ISR changes.
 //!
 //! One node fault changes many partitions, which their leaders report within moments of each other.
-//! The changes of a short interval are therefore grouped by node and printed as one line.
+//! The changes of a short interval are therefore grouped by node and printed as one line. A node can
+//! take seconds to rejoin its ISRs one by one, so only its first and last joins start a line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,6 +30,8 @@ struct Changes {
     latest: BTreeMap<String, AssignmentValue>,
     /// The unprinted changes in order of first occurrence, each with its node and partitions.
     pending: Vec<(String, Change, BTreeSet<String>)>,
+    /// The nodes whose last printed change was to join an ISR.
+    rejoining: BTreeSet<String>,
 }
 
 impl Changes {
@@ -55,9 +58,22 @@ impl Changes {
         *last = next;
     }
 
-    /// Describes and clears the pending changes.
+    /// Describes and clears the pending changes, unless they only continue a node's return.
     fn take_line(&mut self) -> Option<String> {
+        let is_midway = |node: &String| {
+            let lacks = |it: &AssignmentValue| it.replicas.contains(node) && !it.isr.contains(node);
+            self.rejoining.contains(node) && self.latest.values().any(lacks)
+        };
+        if self.pending.iter().all(|(node, change, _)| *change == Change::Joined && is_midway(node))
+        {
+            return None;
+        }
         let clauses = self.pending.drain(..).map(|(node, change, partitions)| {
+            if change == Change::Joined {
+                self.rejoining.insert(node.clone());
+            } else {
+                self.rejoining.remove(&node);
+            }
             let (partitions, isrs) = match (partitions.first(), partitions.len()) {
                 (Some(only), 1) => (only.clone(), format!("the ISR of {only}")),
                 (_, count) => (format!("{count} partitions"), format!("{count} ISRs")),
@@ -71,7 +87,7 @@ impl Changes {
                 Change::Joined => format!("{node} joined {isrs}"),
             }
         });
-        Some(clauses.collect::<Vec<_>>().join("; ")).filter(|line| !line.is_empty())
+        Some(clauses.collect::<Vec<_>>().join("; "))
     }
 }
 
@@ -152,6 +168,9 @@ mod tests {
             (1, 1, &["n2"], Some("n3 left the ISR of t-0")),
             (1, 2, &["n1"], Some(unclean)),
             (1, 2, &["n1", "n3"], Some("n3 joined the ISR of t-0")),
+            (2, 1, &["n2", "n3", "n1"], Some("n1 joined the ISR of t-1")),
+            (6, 1, &["n2", "n3", "n1"], None),
+            (12, 1, &["n2", "n3", "n1"], Some("n1 joined 10 ISRs")),
         ] {
             assert_eq!(line(changes, count, epoch, isr).as_deref(), expected);
         }
