@@ -124,6 +124,10 @@ fn replication(leaders: impl Nodes, followers: impl Nodes) -> Messages {
     responses(Message::FETCH, leaders, followers)
 }
 
+fn heartbeats(broker: &str) -> Messages {
+    requests(Message::BROKER_HEARTBEAT, broker, Controllers)
+}
+
 /// An injected fault. It is healed by its ID, because successive rules for a link share a label.
 struct Injected {
     id: u64,
@@ -213,7 +217,7 @@ impl Steered<'_> {
 
     /// Gets a broker fenced while it keeps running and receiving metadata.
     fn fence(&mut self, broker: &str) -> Injected {
-        self.fence_by(&requests(Message::BROKER_HEARTBEAT, broker, Controllers).drop(), broker)
+        self.fence_by(&heartbeats(broker).drop(), broker)
     }
 
     /// Kills brokers, or pauses them if a restart would take longer than the incident.

@@ -13,7 +13,7 @@ use history::{Effect, ExtraValue, Key, PromiseValue};
 use nemesis::NemesisRunner;
 use nemesis::internal::{Action, Scope, Step, StepError, StepOutput};
 use serde_json::json;
-use tracing::warn;
+use tracing::{info, warn};
 
 use super::Player;
 use crate::plan::guarantee::changed;
@@ -70,6 +70,7 @@ impl Player<'_> {
     }
 
     pub(super) async fn elect_all(&self) -> Result<(), StepError> {
+        info!(target: "nemesis", "electing the preferred leaders");
         let (nodes, keys) = (self.cluster.nodes(), self.cluster.keys());
         elect_preferred_leaders_of(nodes, keys, ELECTION_TIMEOUT).await.map_err(StepError::because)
     }

@@ -1,10 +1,12 @@
 //! Steered incidents about elections, leader epochs and truncation.
 
-use cluster::relay::{ErrorCode, Message};
+use cluster::relay::ErrorCode;
 use history::internal::situation::Situation as S;
 
-use super::super::faults::{block, isr_requests, on, requests};
-use super::{MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, replication};
+use super::super::faults::{block, isr_requests, on};
+use super::{
+    MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, heartbeats, replication,
+};
 use crate::partition::PartitionKind::BrokerOnly;
 use crate::program::condition::Condition::{Intercepted, IsrHas, LeaderIsNot};
 use crate::selector::Selector;
@@ -61,9 +63,8 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
     let metadata = it.hold_metadata("L");
     let partition = it.inject(&block(BrokerOnly, "L", ("F", "G")));
     it.write(WRITES_MS);
-    // Dropping them would close the connections on which retries are recognized.
-    let heartbeats = requests(Message::BROKER_HEARTBEAT, "L", Selector::Controllers).hold();
-    let fenced = it.fence_by(&heartbeats, "L");
+    // Dropping heartbeats would close the connections on which retries are recognized.
+    let fenced = it.fence_by(&heartbeats("L").hold(), "L");
     let lag_ms = it.base.config.lag_ms;
     if lag_ms <= MAX_AWAITED_LAG_MS {
         // The controller would respond the same, but only retries of injected errors are counted.
@@ -106,5 +107,8 @@ fn two_leaders_fail(it: &mut Steered<'_>) {
     it.base.then_expect(it.base.of(LeaderIsNot, "L"), limit_ms);
     it.sleep(2 * RETRY_MS);
     it.probe();
+    // A controller may end the session early if its connection closes.
+    let lost = it.inject(&heartbeats("F").drop());
+    it.until_intercepted(&lost);
     it.fence_by(&on(Pause, "F"), "F");
 }
