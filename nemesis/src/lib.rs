@@ -89,6 +89,7 @@ pub mod internal {
     };
     pub use crate::program::step_error::StepError;
     pub use crate::program::upgrade::RemainingUpgrade;
+    pub use crate::progress::describe_traffic;
     pub use crate::reference::{TARGETS, shape_meaning, step_syntax};
     pub use crate::supervisor::supervise;
     pub use crate::target::NodeTarget;

@@ -42,6 +42,11 @@ pub(crate) fn summary(kind: FaultKind, targets: &FaultTargets) -> String {
     Vec::from_iter(parts.into_iter().flatten().filter(|part| !part.is_empty())).join(" ")
 }
 
+/// Describes the messages or links that a fault acts on, as its progress messages do.
+pub fn describe_traffic(targets: &FaultTargets) -> Option<String> {
+    targets.rule.as_ref().map(format_rule).or_else(|| targets.links.as_deref().map(format_links))
+}
+
 fn format_rule(MessageRule { action, side, api, from, to, .. }: &MessageRule) -> String {
     let (verb, detail) = match action {
         MessageAction::Hold => ("hold", String::new()),

@@ -31,6 +31,7 @@ use checkers::{CheckReport, Example, SHORTAGE, SituationReport, Validity, times_
 use cluster::internal::Syntax;
 use history::internal::situation::Situation;
 use lanes::{Lanes, lanes};
+use nemesis::internal::describe_traffic;
 use partitions::{Partition, partitions};
 use rates::{Rates, rates, rounded};
 use serde::Serialize;
@@ -142,6 +143,8 @@ struct ExampleView<'a> {
 struct Fault<'a> {
     name: &'a str,
     target: &'a Option<String>,
+    /// A shorter form of `target`, for a fault on messages or links.
+    label: Option<String>,
     from: f64,
     to: f64,
     healed: bool,
@@ -163,11 +166,15 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         extent: diagnosis.extent(),
         explanation: explanations.iter().find(|it| it.subject.diagnoses.first() == Some(diagnosis)),
     });
-    let examples = || verdict.anomalies.values().flat_map(|found| &found.examples);
-    let cited: BTreeSet<u64> = examples().flat_map(|example| example.ops.iter().copied()).collect();
+    let examples = verdict.anomalies.values().flat_map(|found| &found.examples);
+    let cited: BTreeSet<u64> = examples.flat_map(|example| example.ops.iter().copied()).collect();
     let explained = diagnoses.iter().take(MAX_RANGES).filter_map(|it| it.partition.clone());
-    let affected: BTreeSet<String> =
-        examples().filter_map(|it| it.key.clone()).chain(explained).collect();
+    let violated = verdict.anomalies.values().filter(|found| found.valid != Validity::True);
+    let affected: BTreeSet<String> = violated
+        .flat_map(|found| &found.examples)
+        .filter_map(|it| it.key.clone())
+        .chain(explained)
+        .collect();
     let evidence = diagnoses.iter().flat_map(|diagnosis| diagnosis.events.iter().copied());
     let times = times_of(history, cited.iter().copied().chain(evidence));
     let stats = &verdict.stats;
@@ -201,17 +208,7 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         reasons: verdict.reasons().iter().map(|reason| by_line(reason)).collect(),
         warnings: stats.warnings.iter().map(|warning| by_line(warning)).collect(),
         anomalies: anomalies(context, &explanations, &times),
-        faults: stats
-            .fault_windows
-            .iter()
-            .map(|window| Fault {
-                name: &window.fault,
-                target: &window.target,
-                from: seconds(window.start_ns),
-                to: seconds(window.end_ns),
-                healed: window.healed,
-            })
-            .collect(),
+        faults: faults(context),
         errors: errors.collect(),
         application: application(history),
         rates: rates(history),
@@ -233,6 +230,22 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
     ];
     let part = |name| parts.iter().find(|(known, _)| *known == name).map(|(_, part)| *part);
     Ok(Syntax::BRACES.expand(TEMPLATE, part))
+}
+
+fn faults<'a>(context: &Context<'a>) -> Vec<Fault<'a>> {
+    let attempts = context.history.all_faults().attempts.iter();
+    let labels: BTreeMap<String, String> = attempts
+        .filter_map(|it| it.describe_targets().zip(describe_traffic(&it.targets)))
+        .collect();
+    let faults = context.verdict.stats.fault_windows.iter().map(|window| Fault {
+        name: &window.fault,
+        target: &window.target,
+        label: window.target.as_ref().and_then(|target| labels.get(target)).cloned(),
+        from: seconds(window.start_ns),
+        to: seconds(window.end_ns),
+        healed: window.healed,
+    });
+    faults.collect()
 }
 
 fn seconds(ns: u64) -> f64 {

@@ -1,7 +1,7 @@
 "use strict";
 // Renders the data from `page/mod.rs`. History content is inserted as text, never as markup.
 
-const MAX_FAULT_ROWS = 3;
+const MAX_FAULT_ROWS = 8;
 
 const plots = [];
 let run = null;
@@ -220,12 +220,12 @@ function faultStrip(parent) {
       const free = ends.findIndex((end) => end <= fault.from);
       const row = free >= 0 ? free : Math.min(ends.length, MAX_FAULT_ROWS - 1);
       ends[row] = fault.to;
-      const text = (fault.target || fault.name) + (fault.healed ? "" : " (not healed)");
+      const text = (fault.label || fault.target || fault.name) + (fault.healed ? "" : " (not healed)");
       items.push([rows.length + row, fault.from, fault.to, text, { color: /^n\d+$/.test(fault.target) ? nodeColor(fault.target) : "faint", text: true }]);
     }
     rows.push(...ends.map((_, row) => (row === 0 ? kind : "")));
   }
-  if (rows.length > 0) strip(parent, "Faults", rows, items, 48 + rows.length * 20);
+  if (rows.length > 0) strip(parent, "Faults", rows, items, 48 + rows.length * 18);
 }
 
 function clientPlots(parent) {
