@@ -186,3 +186,9 @@ fn broker_logs_alone_give_an_overview_and_a_scenario() {
         assert!(scenario.contains(step) && scenario.contains("lost-write"), "{scenario}");
     }
 }
+
+#[test]
+fn stored_plan_of_a_default_run_stays_steered() {
+    let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/plan-c28249aa.json");
+    assert!(stdout_of(&["test", "--print-plan", "--plan"], &plan, 0).contains(" aim "));
+}

@@ -14,7 +14,7 @@ use crate::process::exit::Failure;
 /// partitions as there are producers.
 const PRODUCERS: u32 = 6;
 /// Longer than an incident stalls a partition, so that sends are retried instead of abandoned.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl NemesisOptions {
     /// Returns true if an option chooses the faults, their targets or their timing.

@@ -232,7 +232,7 @@ options! {
         /// Timeout for a send.
         ///
         /// A send that gets no response in this time is recorded as indeterminate (`info`). On an
-        /// existing cluster, the default is 30s, and in a steered run 10s.
+        /// existing cluster, the default is 30s, and in a steered run 20s.
         #[arg(long, value_name = "TIME", value_parser = duration)]
         delivery_timeout: Duration,
         /// Minimum record value size in bytes.

@@ -19,6 +19,8 @@ pub(super) const RECIPES: &[Recipe] = &[
             S::BelowMinIsr,
             S::OnlyOutOfSyncAlive,
             S::FollowerCatchingUp,
+            S::FencedFollower,
+            S::UncommittedTail,
         ],
         needs_short_lag: false,
         build: replicas_fail_in_turn,
@@ -69,7 +71,7 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
     if lag_ms <= MAX_AWAITED_LAG_MS {
         // The controller would respond the same, but only retries of injected errors are counted.
         let reject = it.then_inject(&isr_requests().reject(ErrorCode::FENCED_LEADER_EPOCH));
-        it.base.then_await(Intercepted(reject.label.clone()), 2 * lag_ms);
+        it.base.then_await(Intercepted(reject.label.clone()), lag_ms + RETRY_MS);
         it.sleep(RETRY_MS);
         it.heal(&reject);
     }
@@ -103,7 +105,7 @@ fn two_leaders_fail(it: &mut Steered<'_>) {
     it.inject(&on(Kill, "L"));
     it.heal(&controller);
     it.base.then_await(it.base.of(IsrHas, ("F", "G")), RETRY_MS);
-    let limit_ms = it.fencing_ms().saturating_add(RESTART_MS);
+    let limit_ms = it.fencing_ms().saturating_add(2 * RESTART_MS);
     it.base.then_expect(it.base.of(LeaderIsNot, "L"), limit_ms);
     it.sleep(2 * RETRY_MS);
     it.probe();
