@@ -513,6 +513,10 @@ impl NemesisRunner {
             Ok(mut fault) => {
                 let step_timeout = timeout.or(self.context.step_timeout);
                 fault.configure(&Context { step_timeout, ..self.context.clone() });
+                // The cluster reacts to a graceful shutdown long before that has an outcome.
+                if kind == FaultKind::STOP {
+                    info!(target: "nemesis", "requested: {summary}");
+                }
                 let outcome = fault.inject(&self.cluster).await;
                 if outcome.status != Status::Skipped {
                     let text = describe(words, &affected);

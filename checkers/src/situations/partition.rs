@@ -147,6 +147,19 @@ impl Partition {
         self.check_failover(context);
     }
 
+    /// Recognizes a former leader's tail that no probe saw, by its truncation to `offset`.
+    pub(super) fn truncation(&self, id: BrokerId, offset: i64, context: &mut Context<'_>) {
+        let is_former = self.term.as_ref().is_some_and(|term| term.absent == Some(id));
+        if is_former && self.leader().and_then(|it| it.last.epoch_start()) == Some(offset) {
+            (context.reach)(Situation::DivergentReplica);
+            // After an unclean election, the records may have been committed.
+            context.reach_if(
+                Situation::UncommittedTail,
+                context.promise.is_some_and(|it| !it.unclean),
+            );
+        }
+    }
+
     pub(super) fn has_simultaneous_failures(&self, outages: &Outages) -> bool {
         let Some(term) = &self.term else { return false };
         let Some(first) = outages.failure(term.leader) else { return false };

@@ -24,6 +24,12 @@ impl Fixture {
         self.observe("node-log", json!({ "node": node, "event": event, "line": 1 }))
     }
 
+    fn truncates(&mut self, node: &str, offset: i64) -> &mut Self {
+        self.node_logs(node, "truncation")
+            .with("partition", json!("t-0"))
+            .with("offset", json!(offset))
+    }
+
     fn isr_response(&mut self, answer: &str) -> &mut Self {
         let value = json!({
             "by": "n1", "controller": "n4", "topic_id": "a", "partition": 0, "isr": [],
@@ -63,6 +69,8 @@ const CASES: &[(S, Case)] = &[
         run.leader(1, 0, pick(hit, 2, 1), ALL).leader(1, 0, 2, ALL);
         run.leader(2, 1, 2, ALL).with("epochs", json!([[0, 0], [1, 2]]))
     }),
+    (S::UncommittedTail, |run, hit| run.failover().truncates(pick(hit, "n1", "n3"), 1)),
+    (S::DivergentReplica, |run, hit| run.failover().truncates("n1", pick(hit, 1, 0))),
     (S::DivergentReplica, |run, hit| {
         run.follower(3, 0, pick(hit, 2, 1), ALL).follower(3, 1, 1, ALL).failover()
     }),

@@ -189,6 +189,11 @@ impl SituationTracker {
                     self.reached.add(Situation::ControllerFailover, at, None);
                 }
             }
+            NodeEvent::Truncation => {
+                if let Some((name, offset)) = message.partition.as_ref().zip(message.offset) {
+                    self.update(at, name, |it, context| it.truncation(node, offset, context));
+                }
+            }
             NodeEvent::IsrShrink if self.outages.is_cut_off(node) => {
                 self.reached.add(Situation::IsrChangePending, at, message.partition.as_deref());
             }

@@ -47,11 +47,13 @@ situations! {
     UncommittedTail = "uncommitted-tail",
         "a leader fails with uncommitted records",
         "Its last probe as leader has records above the high watermark. Its successor lacks some \
-         of them, or the probe before had them too.";
+         of them, or the probe before had them too. \
+         Or, without unclean elections, it logs a truncation to the start of its \
+         successor's epoch.";
     DivergentReplica = "divergent-replica",
         "a follower has records that its new leader lacks",
         "Its log went past the end of that epoch in the leader's epoch cache, and it then follows \
-         that leader.";
+         that leader. Or a former leader logs a truncation to the start of its successor's epoch.";
     RepeatedFailover = "repeated-failover",
         "a second failover comes before the first leader has caught up",
         "The leader changes twice, and the first leader does not rejoin the ISR in between.";
