@@ -5,7 +5,7 @@ _default:
 
 # one checker's cases, or all
 cases name="":
-    cargo test -p highwater-checkers {{name}}
+    cargo test --test cases {{name}}
 
 # tests of one part of the broker, as in `just broker log::`
 broker part="":

@@ -40,8 +40,7 @@ class Runner:
 
     def program(self, has_seeded_bugs: bool) -> Path:
         if has_seeded_bugs not in self.programs:
-            # Building a small test reuses the dependencies that the test suite has compiled.
-            build = ["build", "--release"] if self.is_release else ["build", "--test", "rules"]
+            build = ["build", "--release"] if self.is_release else ["build"]
             features = ["--features", "seeded-bugs"] if has_seeded_bugs else []
             subprocess.run(["cargo", *build, *features, "--locked", "--quiet"], cwd=ROOT, check=True)
             built = ROOT / "target" / ("release" if self.is_release else "debug") / "highwater"

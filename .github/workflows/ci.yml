@@ -4,12 +4,16 @@ on:
   pull_request:
   push:
     branches: [main]
+  # These run all Kafka and Docker tests, of which a commit runs only one shard.
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ci-${{ github.ref }}
+  group: ci-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -41,8 +45,10 @@ jobs:
       # mount the runner's engine instead, whose containers cannot see the job's files. Disk faults
       # need the host's /dev, where new loop devices appear.
       - name: Run .ci/run
+        env:
+          HIGHWATER_TEST_SHARD: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '1/1' || '' }}
         run: >-
-          docker run --rm --privileged --init --cgroupns host
+          docker run --rm --privileged --init --cgroupns host --env HIGHWATER_TEST_SHARD
           --volume /dev:/dev --volume /var/lib/docker --volume "$PWD:/checkout:ro"
           --volume "$(go env GOROOT):/usr/local/go:ro"
           --volume "$RUNNER_TEMP/build/registry:/usr/local/cargo/registry"

@@ -21,6 +21,9 @@ macro_rules! cases {
     };
 }
 
+/// The tests mostly wait for timeouts.
+const TESTS_PER_CORE: usize = 4;
+
 fn main() {
     let arguments: Vec<String> = std::env::args().collect();
     if let [_, what, config] = &arguments[..]
@@ -66,5 +69,8 @@ fn main() {
             Ok(())
         })
     });
-    libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit();
+    let mut arguments = Arguments::from_args();
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    arguments.test_threads.get_or_insert(cores * TESTS_PER_CORE);
+    libtest_mimic::run(&arguments, trials.collect()).exit();
 }
