@@ -158,8 +158,8 @@ impl FromStr for FaultKind {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let named = Self::scheduled().find(|fault| fault.spec().name == text);
-        named.or_else(|| Self::by_verb(text)).ok_or_else(|| {
+        let by_name = Self::scheduled().find(|fault| fault.spec().name == text);
+        by_name.or_else(|| Self::by_verb(text)).ok_or_else(|| {
             if let Some(fault) = Self::all().find(|fault| fault.is_named(text)) {
                 let step = fault.spec().steps.first().map_or("", |form| form.pattern);
                 return format!("`{text}` cannot be scheduled randomly; use the step `{step}`");

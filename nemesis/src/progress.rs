@@ -39,7 +39,7 @@ pub(crate) fn summary(kind: FaultKind, targets: &FaultTargets) -> String {
         targets.key.clone(),
         targets.messages.as_ref().or(targets.by.as_ref()).map(|detail| format!("({detail})")),
     ];
-    Vec::from_iter(parts.into_iter().flatten().filter(|part| !part.is_empty())).join(" ")
+    parts.into_iter().flatten().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(" ")
 }
 
 /// Describes the messages or links that a fault acts on, as its progress messages do.

@@ -55,7 +55,7 @@ impl SituationTracker {
         let (at, function) = (Moment { index: *index, time_ns: *time_ns }, body.function.as_str());
         match (body.process, &body.value) {
             (Process::Nemesis, Value::Json(value)) => {
-                self.apply(at, Fact::Nemesis { function, value })
+                self.apply(at, Fact::Nemesis { function, value });
             }
             (Process::Observer, Value::Json(value)) => self.observe_note(at, function, value),
             (Process::Client(process), Value::Ops(ops)) if body.function == Function::Send => {
@@ -167,7 +167,7 @@ impl SituationTracker {
         match intercepted.filter(|rule| rule.api == "AlterPartition").map(|rule| rule.action) {
             None | Some(MessageAction::Observe) => {}
             Some(MessageAction::Reject { .. }) => {
-                self.reached.add(Situation::IsrChangeRejected, at, None)
+                self.reached.add(Situation::IsrChangeRejected, at, None);
             }
             Some(_) => self.reached.add(Situation::IsrChangePending, at, None),
         }

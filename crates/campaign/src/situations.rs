@@ -43,8 +43,9 @@ impl SituationCounts {
         }
         let (reached, missed): (Vec<_>, Vec<_>) = self.0.iter().partition(|(_, runs)| **runs > 0);
         document.item(&format!("{subject}: {} of {} reached", reached.len(), self.0.len()));
-        let missed = Vec::from_iter(missed.into_iter().map(|(name, _)| name.clone()));
-        let reached = Vec::from_iter(reached.iter().map(|(name, runs)| format!("{name} ({runs})")));
+        let missed: Vec<_> = missed.into_iter().map(|(name, _)| name.clone()).collect();
+        let reached: Vec<_> =
+            reached.iter().map(|(name, runs)| format!("{name} ({runs})")).collect();
         for (label, names) in [("not reached", missed), ("reached (runs)", reached)] {
             if !names.is_empty() {
                 document.detail(&format!("{label}: {}", names.join(", ")));

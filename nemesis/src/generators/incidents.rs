@@ -229,7 +229,7 @@ impl Incident<'_> {
                 14 if has_quorum => self.leader_fails(),
                 15 if has_quorum && self.config.allows_any_node() => self.controller_fails(),
                 29..=30 if can_intercept && self.config.has(FaultKind::KILL) => {
-                    self.returns_with_tail()
+                    self.returns_with_tail();
                 }
                 31..=32 if can_intercept && self.config.retries_fetch_within_lag() => {
                     self.in_sync_follower_gets_no_responses(follower);

@@ -99,12 +99,12 @@ pub fn rotation_track(
         }
         let Some(fault) = round.pop() else { break };
         id += 1;
-        let share = if rng.random_bool(OVERLAP_PROBABILITY) {
+        let fraction = if rng.random_bool(OVERLAP_PROBABILITY) {
             rng.random_range(1.1..1.7)
         } else {
             rng.random_range(0.5..0.9)
         };
-        let ends = (begins + interval * share).min(limit);
+        let ends = (begins + interval * fraction).min(limit);
         let target = choose_target(plan, fault, rng);
         let shapes = if target.as_ref().is_some_and(NodeTarget::is_auxiliary) {
             &auxiliary_shapes

@@ -233,7 +233,7 @@ async fn await_ready(
     if !topics.is_empty() {
         match plan.assignments(topics) {
             Some(all) => {
-                probe::internal::create_assigned_topics(nodes, topics, &all, limit).await?
+                probe::internal::create_assigned_topics(nodes, topics, &all, limit).await?;
             }
             None => probe::create_topics_with(nodes, topics, plan.placement(), limit).await?,
         }

@@ -154,9 +154,9 @@ impl<'a> Incident<'a> {
         }
         let patch = args.test.patch.with_files_read_for(&original)?;
         Ok(Self {
-            patch,
             args,
             given,
+            patch,
             input,
             target,
             diagnosis,

@@ -82,6 +82,7 @@ fn span_ns(timeline: &Timeline, index: usize) -> Range<u64> {
 }
 
 /// The times of the steps around one step.
+#[expect(clippy::struct_field_names, reason = "the suffix is the unit")]
 struct Neighborhood {
     /// The latest step that acts on the cluster, which may be the step itself.
     last_action_ns: Range<u64>,

@@ -33,12 +33,13 @@ impl NemesisOptions {
 impl PlanPatch {
     /// Like [`Self::draft`], with the defaults of a steered run where they apply.
     pub(super) fn draft_default_run(&self) -> Result<Plan, Failure> {
-        let plain = self.draft()?;
-        let has_controllers = plain.cluster.system.definition().topology().has_controllers;
+        let unsteered = self.draft()?;
+        let has_controllers = unsteered.cluster.system.definition().topology().has_controllers;
         if self.nemesis.chooses_faults() || self.run.swarm == Some(true) || !has_controllers {
-            return Ok(plain);
+            return Ok(unsteered);
         }
-        let partitions = plain.cluster.full_layout().div_ceil(plain.queue.topics.len().max(1));
+        let partitions =
+            unsteered.cluster.full_layout().div_ceil(unsteered.queue.topics.len().max(1));
         let mut defaults = Self::default();
         defaults.cluster.controllers = Some(1);
         defaults.cluster.varied_partitions = Some(true);
@@ -50,7 +51,7 @@ impl PlanPatch {
         defaults.nemesis.steered = Some(true);
         let mut plan = defaults.then(self).draft()?;
         if !plan.is_steered() {
-            return Ok(plain);
+            return Ok(unsteered);
         }
         plan.add_steering_configs();
         Ok(plan)
