@@ -130,7 +130,7 @@ impl Fault {
 pub(crate) fn check_completeness() -> Result<(), Failed> {
     let names: BTreeSet<&str> = FAULTS.iter().map(|fault| fault.name.as_str()).collect();
     let source = crate::source("nemesis/src/catalog.rs");
-    let listed = source.split("\n];").next().unwrap_or_default().matches("    &f::").count();
+    let listed = source.matches(" = f::").count();
     if names.len() != listed {
         return Err(
             format!("the catalog has {listed} faults, but record.sh injected {names:?}").into()
