@@ -20,7 +20,8 @@ const GROUPING_INTERVAL: Duration = Duration::from_millis(250);
 /// What happened to a node's replica of a partition.
 #[derive(Debug, PartialEq, Eq)]
 enum Change {
-    Elected { was_in_sync: bool },
+    /// Probes can miss an ISR expansion, so they do not show whether the election was clean.
+    Elected,
     Left,
     Joined,
 }
@@ -38,8 +39,7 @@ impl Changes {
     fn observe(&mut self, next: AssignmentValue) {
         let last = self.latest.entry(next.partition.clone()).or_insert_with(|| next.clone());
         if next.leader_epoch >= last.leader_epoch {
-            let election = Change::Elected { was_in_sync: last.isr.contains(&next.leader) };
-            let elected = (next.leader != last.leader).then_some((&next.leader, election));
+            let elected = (next.leader != last.leader).then_some((&next.leader, Change::Elected));
             let left = last.isr.difference(&next.isr).map(|node| (node, Change::Left));
             let joined = next.isr.difference(&last.isr).filter(|node| **node != next.leader);
             let changes =
@@ -79,10 +79,7 @@ impl Changes {
                 (_, count) => (format!("{count} partitions"), format!("{count} ISRs")),
             };
             match change {
-                Change::Elected { was_in_sync: true } => format!("{node} took over {partitions}"),
-                Change::Elected { was_in_sync: false } => {
-                    format!("{node} took over {partitions} from outside the last seen ISR")
-                }
+                Change::Elected => format!("{node} took over {partitions}"),
                 Change::Left => format!("{node} left {isrs}"),
                 Change::Joined => format!("{node} joined {isrs}"),
             }
@@ -159,7 +156,7 @@ mod tests {
     #[test]
     fn changes_are_grouped_by_node_and_stale_views_are_ignored() {
         let changes = &mut Changes::default();
-        let unclean = "n1 took over t-0 from outside the last seen ISR; n2 left the ISR of t-0";
+        let unclean = "n1 took over t-0; n2 left the ISR of t-0";
         for (count, epoch, isr, expected) in [
             (12, 0, &["n1", "n2", "n3"][..], None),
             (12, 1, &["n2", "n3"], Some("n2 took over 12 partitions; n1 left 12 ISRs")),
