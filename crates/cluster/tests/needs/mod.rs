@@ -56,7 +56,7 @@ static NEEDS: Mutex<BTreeMap<String, Vec<Need>>> = Mutex::new(BTreeMap::new());
 static QUEUE: Mutex<Option<Queue>> = Mutex::new(None);
 static QUEUE_CHANGED: Condvar = Condvar::new();
 /// Number of slowest tests to print.
-const MAX_SLOWEST: usize = 20;
+const MAX_SLOWEST: usize = 10;
 
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
