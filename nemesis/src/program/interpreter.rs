@@ -16,7 +16,7 @@
 //! - Once the program has ended, no step starts. `end`, a failed step without `try`, the time limit
 //!   and an interrupt end it. The last three record an `unmet` step, so the verdict is not valid.
 //! - Only an interrupt cancels a running step, and never a timed one. A cancelled injection could
-//!   leave a fault that the runner cannot heal. The end also cuts short an incident's `try await`.
+//!   leave a fault that the runner cannot heal. The end also cancels an incident's `try await`.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -18,7 +18,7 @@ use crate::process::text_file::written_text;
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// Parses the values of a config flag, of which later ones take precedence. Adds each `@FILE` to
-/// `files`, and tells the user which of its properties are not applied.
+/// `files`, and prints which of its properties are not applied.
 pub(crate) fn expand(
     values: &[impl AsRef<str>],
     recipient: Recipient,

@@ -40,7 +40,7 @@ impl Draw<'_> {
             && given.workload.workload.is_none()
             && given.cluster.tiered_storage != Some(true)
             && !self.is_given_config_like(&CONFLICTS)
-            // Only a running client driver can tell whether it has transactions.
+            // Only a running client driver reports whether it has transactions.
             && !matches!(given.workload.client, Some(ClientChoice::Exec(_)));
         let workload = TRANSACTIONAL.choose(&mut rng);
         let is_drawn = rng.random_bool(TRANSACTIONS_PROBABILITY) && is_possible;
