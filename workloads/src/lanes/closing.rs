@@ -50,13 +50,8 @@ impl Lane {
         for &goal in GOALS {
             let mut retry = if has_failed {
                 Retry::within(RETRY_TIMEOUT)
-            } else if goal == Goal::ShareGroup {
-                Retry::until(Deadline::after(timeout + self.share.max_lock))
-            } else if goal == Goal::Assignment {
-                // A correct coordinator may leave an assignment incomplete for that long.
-                Retry::until(Deadline::after(timeout + self.quiet_period()))
             } else {
-                Retry::until(Deadline::after(timeout))
+                Retry::until(Deadline::after(timeout + self.permitted_delay(goal)))
             };
             if goal == Goal::Leaders {
                 since_us = self.brokers.now_us();
@@ -73,6 +68,15 @@ impl Lane {
                 }
                 retry.again().await;
             }
+        }
+    }
+
+    /// Returns the time for which a correct, healthy cluster may leave `goal` unmet.
+    fn permitted_delay(&self, goal: Goal) -> Duration {
+        match goal {
+            Goal::ShareGroup => self.share.max_lock,
+            Goal::Assignment => self.quiet_period(),
+            _ => Duration::ZERO,
         }
     }
 

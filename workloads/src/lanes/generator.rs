@@ -13,6 +13,7 @@ use history::internal::lane::{
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
+use super::sampler::Sampler;
 use super::values::{
     AGES_MS, ID_SUFFIXES, ITERATIONS, KEYS, MAIN_CONFIGS, METADATA_BYTES, OTHER_CONFIGS,
     PERCENTAGES, TOPIC_SUFFIXES, VALUE_BYTES,
@@ -122,6 +123,12 @@ struct Generator {
     varies_timestamps: bool,
 }
 
+impl Sampler for Generator {
+    fn stream(&mut self) -> &mut Stream {
+        &mut self.rng
+    }
+}
+
 impl Generator {
     fn new(mut rng: Stream) -> Self {
         let (is_idempotent, varies_timestamps) = (rng.random(), rng.random());
@@ -179,14 +186,6 @@ impl Generator {
             types.push(|_| Step::Deliver);
         }
         types
-    }
-
-    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.rng.random_range(0..choices.len())]
-    }
-
-    fn one_in(&mut self, denominator: u32) -> bool {
-        self.rng.random_ratio(1, denominator)
     }
 
     /// Samples a nullable argument.

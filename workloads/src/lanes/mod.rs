@@ -2,7 +2,7 @@
 //!
 //! | part | file |
 //! |---|---|
-//! | a seed to steps | `generator.rs`, `values.rs` |
+//! | a seed to steps | `generator.rs`, `sampler.rs`, `values.rs` |
 //! | all lanes, phase by phase | `runner.rs`, `survey.rs` |
 //! | a step to requests, as a correct client sends them | `steps.rs`, `topic.rs`, `producers.rs` |
 //! | a group with several members | `consumers/` |
@@ -25,6 +25,7 @@ mod producers;
 mod reads;
 mod routes;
 mod runner;
+mod sampler;
 mod share;
 mod share_state;
 mod steps;

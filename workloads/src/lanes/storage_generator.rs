@@ -3,6 +3,7 @@
 use history::internal::lane::{Configs, LanePlan, Step};
 use rand::RngExt as _;
 
+use super::sampler::Sampler;
 use super::values::PERCENTAGES;
 use crate::rng::{Stream, stream};
 
@@ -100,6 +101,12 @@ pub(super) fn configs(pairs: &[(&str, &str)]) -> Configs {
 
 struct Generator(Stream);
 
+impl Sampler for Generator {
+    fn stream(&mut self) -> &mut Stream {
+        &mut self.0
+    }
+}
+
 impl Generator {
     fn tier(&mut self, lane: &mut LanePlan) {
         let switches = self.one_in(5);
@@ -158,13 +165,5 @@ impl Generator {
     /// Samples a partition, broker or log directory.
     fn index(&mut self) -> u8 {
         self.0.random_range(0..4)
-    }
-
-    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.0.random_range(0..choices.len())]
-    }
-
-    fn one_in(&mut self, denominator: u32) -> bool {
-        self.0.random_ratio(1, denominator)
     }
 }

@@ -11,6 +11,7 @@ use history::internal::lane::{
 };
 
 use super::Generator;
+use crate::lanes::sampler::Sampler as _;
 use crate::lanes::values::{ID_SUFFIXES, TOPIC_SUFFIXES};
 
 /// More than other lanes have, because most steps are a single heartbeat.

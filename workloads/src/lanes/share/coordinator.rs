@@ -1,6 +1,7 @@
 //! The membership, configs and start offsets of a share group.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use history::internal::lane::ShareEvent;
@@ -59,6 +60,8 @@ pub(super) fn error_of(code: Option<i16>) -> Option<String> {
 
 impl Lane {
     pub(super) async fn configure_share_group(&mut self, name: String, value: Option<String>) {
+        let brokers = Arc::clone(&self.brokers);
+        let _turn = brokers.forwarding_turn().await;
         let Ok((mut connection, _)) = self.routes.connect(Role::AnyBroker).await else { return };
         let operation = if value.is_some() { config_op::SET } else { config_op::DELETE };
         let changes = vec![requests::config_change(&name, operation, value.as_deref())];

@@ -5,6 +5,7 @@ use history::internal::lane::{
 };
 use rand::RngExt as _;
 
+use crate::lanes::sampler::Sampler;
 use crate::lanes::share_state::MEMBERS;
 use crate::lanes::values::{KEYS, PERCENTAGES};
 use crate::rng::{Stream, stream};
@@ -114,6 +115,12 @@ struct Generator {
     acks: Vec<AckType>,
 }
 
+impl Sampler for Generator {
+    fn stream(&mut self) -> &mut Stream {
+        &mut self.rng
+    }
+}
+
 impl Generator {
     fn new(seed: u64, number: usize) -> Self {
         let mut rng = stream(seed, &format!("share group {number}"));
@@ -121,14 +128,6 @@ impl Generator {
         acks.retain(|_| rng.random_ratio(2, 3));
         acks.push(AckType::Accept);
         Self { members: rng.random_range(1..=MEMBERS), rng, member: 0, acks }
-    }
-
-    fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.rng.random_range(0..choices.len())]
-    }
-
-    fn one_in(&mut self, denominator: u32) -> bool {
-        self.rng.random_ratio(1, denominator)
     }
 
     fn partition(&mut self) -> u8 {

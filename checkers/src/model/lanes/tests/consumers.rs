@@ -161,7 +161,7 @@ fn lane_is_valid_only_after_its_group_has_settled() {
 }
 
 #[test]
-fn signature_tells_a_failed_first_join_from_a_later_one() {
+fn signature_distinguishes_a_failed_first_join_from_a_later_one() {
     for (before, expected) in [(json!([]), "failed-first-join"), (group(), "static")] {
         let events = json!([before, beat("y", 0, error("UNKNOWN_SERVER_ERROR"))]);
         let failure = judge_lanes(&history(&events)).remove(0).failure.unwrap();
