@@ -306,17 +306,20 @@ async fn figures(dir: PathBuf) -> Option<Figures> {
 /// Returns the cells of each system that failed to start at least twice and never started, and each
 /// cell that did so three times.
 fn unavailable(cells: &[Cell], done: &[Entry]) -> BTreeSet<usize> {
-    let mut systems: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
+    let mut by_cell: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
     for entry in done.iter().filter(|entry| !entry.is_skipped()) {
-        let Some(cell) = cells.iter().find(|cell| cell.name() == entry.cell) else { continue };
-        systems.entry(&cell.info.system).or_default().push(entry);
+        by_cell.entry(&entry.cell).or_default().push(entry);
     }
-    systems.retain(|_, runs| runs.len() > 1 && runs.iter().all(|it| it.lacks_cluster()));
-    let is_unavailable = |cell: &Cell| {
-        let mut runs = done.iter().filter(|it| it.cell == cell.name());
-        systems.contains_key(&*cell.info.system)
-            || (runs.clone().nth(2).is_some() && runs.all(Entry::lacks_cluster))
-    };
+    let runs_of = |cell: &Cell| by_cell.get(cell.name()).map_or(&[][..], Vec::as_slice);
+    let mut by_system: BTreeMap<&str, Vec<&Entry>> = BTreeMap::new();
+    for cell in cells {
+        by_system.entry(&cell.info.system).or_default().extend(runs_of(cell));
+    }
+    let never_starts =
+        |runs: &[&Entry], min: usize| runs.len() >= min && runs.iter().all(|it| it.lacks_cluster());
+    by_system.retain(|_, runs| never_starts(runs, 2));
+    let is_unavailable =
+        |cell: &Cell| by_system.contains_key(&*cell.info.system) || never_starts(runs_of(cell), 3);
     (0..cells.len()).filter(|cell| is_unavailable(&cells[*cell])).collect()
 }
 
