@@ -8,7 +8,7 @@
 //!   continues. The runner never sees it, so a known issue in a lane excuses nothing else.
 //! - Any other anomaly or unexplained gap ends the session. Its directory is then an ordinary run
 //!   of that round, which the runner assesses and reruns like any other.
-//! - A campaign shrinks each signature once, and a known issue never.
+//! - A campaign shrinks each signature at most once, and a known issue never.
 //!
 //! | file | purpose | pure |
 //! |---|---|---|

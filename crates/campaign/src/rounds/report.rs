@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::time::Duration;
 
 use checkers::{Class, Validity};
 use rig::internal::run::store::{list, read_json, write_json};
@@ -25,6 +26,9 @@ pub(crate) struct SessionReport {
     /// By signature.
     pub(super) failures: BTreeMap<String, LaneFinding>,
     pub(super) situations: SituationCounts,
+    /// The time spent on rerunning and shrinking failed lanes.
+    #[serde(default)]
+    pub(super) reduction_time: Duration,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

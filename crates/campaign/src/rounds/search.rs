@@ -47,6 +47,9 @@ const OPTIONS: [&str; 19] = [
 ];
 /// The duration of a session, in typical random runs. Longer ones save starts, but try fewer configs.
 const SESSION_RUNS: u64 = 3;
+/// The fraction of a campaign's budget for shrinking. One failure takes about six rounds, so a
+/// system with many defects would otherwise leave no time to search.
+const REDUCTION_SHARE: f64 = 0.1;
 /// The probed partitions are mostly idle, and incidents take their own samples.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -83,6 +86,8 @@ pub struct Search {
     seen: BTreeMap<String, bool>,
     /// The signatures that had been seen when each running session started, by its seed.
     running: BTreeMap<u64, BTreeSet<String>>,
+    /// The time that remains for shrinking. `None` before the first session.
+    reduction_budget: Option<Duration>,
 }
 
 impl Search {
@@ -116,6 +121,7 @@ impl Search {
             store: Store::read(&path)?,
             seen: BTreeMap::new(),
             running: BTreeMap::new(),
+            reduction_budget: None,
             flags,
             known,
             shard,
@@ -172,7 +178,9 @@ impl Search {
         self.check_tiered_storage(seed);
         let name = self.path.with_extension("claims");
         let claims = Some(Claims(dir.with_file_name(name.file_name()?)));
-        let job = self.session(seed, goal, left).and_then(|it| Session { claims, ..it }.job(dir));
+        let reduction_budget = *self.reduction_budget.get_or_insert(left.mul_f64(REDUCTION_SHARE));
+        let session = self.session(seed, goal, left);
+        let job = session.and_then(|it| Session { claims, reduction_budget, ..it }.job(dir));
         let job = job.inspect_err(|error| warn!("cannot plan the rounds: {error}")).ok()?;
         self.running.insert(seed, self.seen.keys().cloned().collect());
         Some(job)
@@ -189,6 +197,8 @@ impl Search {
             *is_confirmed = failure.has_recurred;
         }
         report.add_to(record);
+        self.reduction_budget =
+            self.reduction_budget.map(|it| it.saturating_sub(report.reduction_time));
         for (class, tally) in report.classes {
             self.store.classes.entry(class).or_default().add(tally);
         }

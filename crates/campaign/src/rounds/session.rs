@@ -33,6 +33,9 @@ pub struct Session {
     pub(super) attempts: BTreeMap<String, u64>,
     /// `None` if failures are only rerun, and not shrunk.
     pub(super) claims: Option<Claims>,
+    /// No further failure is shrunk once reductions have taken this long.
+    #[serde(default)]
+    pub(super) reduction_budget: Duration,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +52,16 @@ impl Session {
     /// Creates a session that knows of no other.
     pub(crate) fn new(base: Plan, goal: Goal, budget: Duration, known: KnownIssues) -> Self {
         let limit = budget + Duration::from_millis(base.recovery_limit_ms) * MAX_OVERTIME;
-        Self { base, goal, budget, limit, known, attempts: BTreeMap::new(), claims: None }
+        Self {
+            base,
+            goal,
+            budget,
+            limit,
+            known,
+            attempts: BTreeMap::new(),
+            claims: None,
+            reduction_budget: limit,
+        }
     }
 
     /// Returns the session in `file`, unless it holds something else.

@@ -79,6 +79,23 @@ fn only_a_session_that_starts_later_confirms_a_missed_deadline() {
 }
 
 #[test]
+fn sessions_share_one_budget_for_shrinking() {
+    let root = tempfile::tempdir().unwrap();
+    let search = Search::open(&PlanPatch::default(), KnownIssues::default(), root.path(), None);
+    let mut search = search.unwrap().unwrap();
+    let budgets = [1, 2, 3].map(|seed: u64| {
+        let dir = root.path().join(seed.to_string());
+        search.next_job(seed, Goal::AllFindings, dir.clone(), Duration::from_secs(1_000 / seed));
+        let session = Session::read(&dir.join("plan.json")).unwrap();
+        let reduction_time = Duration::from_secs(70);
+        SessionReport { reduction_time, ..SessionReport::default() }.write(&dir).unwrap();
+        search.finish(seed, &mut RunRecord { dir, ..record(&[]) }).unwrap();
+        session.reduction_budget.as_secs()
+    });
+    assert_eq!(budgets, [100, 30, 0]);
+}
+
+#[test]
 fn signature_is_reduced_once_and_retried_once_if_it_does_not_recur() {
     let dir = tempfile::tempdir().unwrap();
     let claims = Claims(dir.path().join("claims"));

@@ -7,7 +7,7 @@
 //! controller places their replicas differently, so a fault meets each in another role.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use history::internal::lane::{LanePlan, Step};
 use rig::internal::plan::Plan;
@@ -57,6 +57,12 @@ impl Driver<'_, '_> {
             return Ok(());
         };
         if !claims.claim(signature) {
+            return Ok(());
+        }
+        if self.report.reduction_time >= session.reduction_budget {
+            if !found.is_confirmed() && !self.recurs(target, &lane.phases, faults).await? {
+                claims.release(signature);
+            }
             return Ok(());
         }
         info!("reducing {} for {signature}", lane.name);
@@ -157,7 +163,9 @@ impl Driver<'_, '_> {
         let lanes = candidates.into_iter().enumerate();
         let lanes = lanes.map(|(index, phases)| LanePlan { name: name(index), phases });
         let plan = self.plan(faults)?.with_lanes(lanes.collect());
+        let start = Instant::now();
         let played = self.play(&plan, false).await?;
+        self.report.reduction_time += start.elapsed();
         let played = self.conclude(played)?;
         let fails = |lane: &LanePlan| {
             played.failure(&lane.name).is_some_and(|it| signature_of(it) == target.signature)
