@@ -61,6 +61,8 @@ pub struct Cluster {
     pub(crate) upgrade: Option<UpgradeTarget>,
     /// Nodes that had a process killed externally, with a description of each incident.
     killed_by_others: Mutex<BTreeMap<NodeName, String>>,
+    /// The position in each log before which a shortage belongs to an earlier run.
+    pub(crate) shortages_from: Mutex<BTreeMap<NodeName, u64>>,
 }
 
 /// The release to upgrade to, and the nodes that start with it.
@@ -138,6 +140,7 @@ impl Cluster {
             proxies: Proxies::default(),
             upgrade: None,
             killed_by_others,
+            shortages_from: Mutex::default(),
         })
     }
 
@@ -160,6 +163,7 @@ impl Cluster {
             proxies: Proxies::default(),
             upgrade: None,
             killed_by_others,
+            shortages_from: Mutex::default(),
         }
     }
 

@@ -5,8 +5,9 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader};
+use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom};
 use std::path::Path;
+use std::sync::PoisonError;
 
 use history::{LogMeaning, LogPattern, Resource, ShortageValue};
 
@@ -29,12 +30,13 @@ fn match_line(line: &str, patterns: &[LogPattern]) -> Option<(Resource, String)>
 
 /// Scans a log for resource exhaustion. Returns the first matching excerpt for each resource.
 pub fn scan_log_for_exhaustion(path: &Path) -> io::Result<BTreeMap<Resource, String>> {
-    scan(path, &log_patterns::all())
+    scan(path, 0, &log_patterns::all())
 }
 
-fn scan(path: &Path, patterns: &[LogPattern]) -> io::Result<BTreeMap<Resource, String>> {
-    let mut excerpts = BTreeMap::new();
-    for line in BufReader::new(File::open(path)?).split(b'\n') {
+fn scan(path: &Path, from: u64, patterns: &[LogPattern]) -> io::Result<BTreeMap<Resource, String>> {
+    let (mut file, mut excerpts) = (File::open(path)?, BTreeMap::new());
+    file.seek(SeekFrom::Start(from))?;
+    for line in BufReader::new(file).split(b'\n') {
         if let Some((resource, excerpt)) = match_line(&String::from_utf8_lossy(&line?), patterns) {
             excerpts.entry(resource).or_insert(excerpt);
         }
@@ -60,15 +62,28 @@ impl Cluster {
         }
     }
 
+    /// Excludes the logs so far from [`Self::shortages`]. The next run on this cluster does not
+    /// know the faults of this one, and would blame the host for a disk that they filled.
+    #[doc(hidden)]
+    pub fn dismiss_logged_shortages(&self) {
+        let ends = self
+            .nodes()
+            .iter()
+            .map(|node| (node.name, fs::metadata(node.stdout_log()).map_or(0, |file| file.len())));
+        *self.shortages_from.lock().unwrap_or_else(PoisonError::into_inner) = ends.collect();
+    }
+
     /// Returns the resource exhaustion that the nodes have encountered so far.
     pub async fn shortages(&self) -> Vec<ShortageValue> {
         let patterns = self.system().log_patterns();
+        let starts = self.shortages_from.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut found = Vec::new();
         for node in self.nodes() {
             self.note_killed_by_others(node.name).await;
             let killed = self.killed_by_others().get(&node.name).cloned();
+            let from = starts.get(&node.name).copied().unwrap_or(0);
             // Treat an unreadable log as empty: a node that was never started has none.
-            let mut excerpts = scan(&node.stdout_log(), &patterns).unwrap_or_default();
+            let mut excerpts = scan(&node.stdout_log(), from, &patterns).unwrap_or_default();
             if let Some(killed) = killed {
                 excerpts.entry(Resource::Memory).or_insert(killed);
             }
@@ -102,5 +117,15 @@ mod tests {
         let threads = "java.lang.OutOfMemoryError: unable to create native thread";
         let expected = [(Resource::OpenFiles, lines[2]), (Resource::Threads, threads)];
         assert_eq!(excerpts, expected.map(|(of, line)| (of, line.to_owned())).into());
+    }
+
+    #[test]
+    fn shortage_of_an_earlier_run_is_not_reported() {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let earlier = "No space left on device\n";
+        fs::write(&log, [earlier, "Too many open files\n"].concat()).unwrap();
+        let found = |from| scan(log.path(), from, &log_patterns::all()).unwrap();
+        assert_eq!(found(0).len(), 2);
+        assert_eq!(Vec::from_iter(found(earlier.len() as u64).into_keys()), [Resource::OpenFiles]);
     }
 }

@@ -52,10 +52,13 @@ impl Host {
         *self.partitions.lock().unwrap_or_else(PoisonError::into_inner) = partitions;
     }
 
-    /// Makes later runs check the records and guarantees of the latest one.
+    /// Makes later runs check the records and guarantees of the latest one, but not its logs.
     pub(super) fn carry(&mut self, history: &History, steps: &[Step]) {
         let partitions = self.partitions.get_mut().unwrap_or_else(PoisonError::into_inner);
         self.carried.add(history, steps, partitions);
+        if let Some(cluster) = self.cluster.get() {
+            cluster.dismiss_logged_shortages();
+        }
     }
 
     pub(super) fn set_successor(&self, cluster: Option<Arc<Cluster>>) {
