@@ -104,6 +104,7 @@ pub(super) fn replay<'a>(
     for &event in &events[..finished.unwrap_or(events.len())] {
         (now.index, now.time_ns, now.wall_ms) = (event.index, event.time_ns, event.value.wall_ms);
         now.skew_ms = conditions.skew_ms(event.time_ns);
+        now.has_skew = conditions.has_had(&[Effect::ClockSkew], event.time_ns);
         lane.apply(&event.value.event, conditions, &mut now);
         for (rule, earlier, text) in std::mem::take(&mut now.broken) {
             if let Some(permission) = lane.permission(rule, conditions, &now) {
@@ -399,6 +400,17 @@ impl<'a> Lane<'a> {
             }
             (Rule::UncommittedRecord | Rule::HiddenRecord, _) => {
                 markers.or(self.late.clone()).or(stored)
+            }
+            (
+                Rule::DeletedEarly
+                | Rule::EmptyLookup
+                | Rule::WrongLookup
+                | Rule::WrongMaxTimestamp,
+                _,
+            ) if self.metadata.is_synced()
+                && conditions.has_had(&[Effect::UnsyncedDataLoss], now.time_ns) =>
+            {
+                Some("synced-power-loss".to_owned())
             }
             (Rule::DeletedEarly | Rule::Unreadable, _) if self.metadata.is_tiered_again() => {
                 Some("tiered-again".to_owned())

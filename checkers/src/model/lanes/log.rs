@@ -19,6 +19,9 @@ use super::transactions::{Transactions, TxnState};
 use crate::verdict::guarantees::VisibilityEvidence;
 use crate::verdict::ledger::RecordState;
 
+/// A broker on another host has its own clock, which may even be set to the wrong time zone.
+const MAX_CLOCK_OFFSET_MS: i64 = 86_400_000;
+
 #[derive(Debug)]
 struct Sent {
     record: SentRecord,
@@ -37,6 +40,15 @@ impl Sent {
     /// Returns the earliest timestamp under either `message.timestamp.type`.
     fn earliest_ms(&self) -> i64 {
         self.record.time_ms.min(self.wall_ms)
+    }
+
+    fn allows_timestamp(&self, record: ReadRecord, now: &Now) -> bool {
+        if !record.append_time {
+            return record.time_ms == self.record.time_ms;
+        }
+        let earliest = self.wall_ms.saturating_sub(MAX_CLOCK_OFFSET_MS);
+        let latest = now.wall_ms.saturating_add(MAX_CLOCK_OFFSET_MS);
+        now.has_skew || (earliest..=latest).contains(&record.time_ms)
     }
 }
 
@@ -345,9 +357,7 @@ impl Log {
         if offset >= read.high_watermark {
             now.report(Rule::AboveHighWatermark, None, text("is not below the high watermark"));
         }
-        if record.digest != sent.record.digest
-            || !(record.append_time || record.time_ms == sent.record.time_ms)
-        {
+        if record.digest != sent.record.digest || !sent.allows_timestamp(record, now) {
             now.report(Rule::AlteredRecord, Some(sent.index), text("differs from what was sent"));
         }
         // A second copy may belong to a later transaction.

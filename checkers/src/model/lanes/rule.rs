@@ -171,6 +171,8 @@ pub(super) struct Now {
     pub(super) wall_ms: i64,
     /// The most by which clock faults can have increased the apparent age of data.
     pub(super) skew_ms: i64,
+    /// True after a clock fault in either direction.
+    pub(super) has_skew: bool,
     /// True after the last fault.
     pub(super) is_closing: bool,
     /// Each rule with the index of the event that this one contradicts, and an explanation.

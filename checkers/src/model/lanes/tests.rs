@@ -123,6 +123,10 @@ fn flatten(events: &Json) -> Vec<&Json> {
 /// Returns a history in which a lane creates a topic, followed by `events`, which may be nested.
 fn history(events: &Json) -> History {
     let defaults = json!({"cleanup.policy": "delete", "delete.retention.ms": "86400000"});
+    history_with_defaults(&defaults, events)
+}
+
+fn history_with_defaults(defaults: &Json, events: &Json) -> History {
     let started = json!({"started": {"topic": "t", "brokers": [1]}});
     let all = json!([started, {"defaults": defaults}, create(), {"created": {"id": "a"}}, events]);
     let lines = flatten(&all).into_iter().enumerate().map(|(index, event)| {
@@ -174,14 +178,15 @@ fn metadata_cases() -> Vec<Case> {
     ]
 }
 
+fn power_off(node: &str) -> Json {
+    json!([
+        {"power-off": {"id": 1, "phase": "asked", "nodes": [node]}},
+        {"power-off": {"id": 1, "phase": "done", "nodes": [node], "outcome": "installed"}},
+    ])
+}
+
 fn log_cases() -> Vec<Case> {
     let first = || produce(1, at(0));
-    let power_off = |node: &str| {
-        json!([
-            {"power-off": {"id": 1, "phase": "asked", "nodes": [node]}},
-            {"power-off": {"id": 1, "phase": "done", "nodes": [node], "outcome": "installed"}},
-        ])
-    };
     let edited = |pointer: &str, value: i64| json!([first(), with(read(&[1]), pointer, value)]);
     let compact = || configure("cleanup.policy", "compact", DONE);
     vec![
@@ -215,6 +220,11 @@ fn log_cases() -> Vec<Case> {
         }),
         case(Rule::AboveHighWatermark, (0, 1), |it| edited("/high_watermark", it)),
         case(Rule::AlteredRecord, (1, 0), |it| edited("/records/0/digest", it)),
+        case(Rule::AlteredRecord, (NOW_MS * 1_000, NOW_MS + 60_000), |time_ms| {
+            let mut log = with(read(&[1]), "/records/0/time_ms", time_ms);
+            log["log"]["records"][0]["append_time"] = true.into();
+            json!([first(), log])
+        }),
         case(Rule::UnorderedRead, (0, 1), |it| {
             json!([first(), produce(2, LOST), with(read(&[1, 2]), "/records/1/offset", it)])
         }),
@@ -425,6 +435,20 @@ fn loss_is_attributed_to_a_former_config_only_if_that_explains_it() {
         let lane = judge_lanes(&history(&json!([start, read(&ids), next]))).remove(0);
         let signature = lane.failure.unwrap().signature.to_string();
         assert_eq!(signature, format!("lane.lost-record.{context}"), "{ids:?} {next}");
+    }
+}
+
+#[test]
+fn signature_names_a_power_loss_only_for_a_deletion_from_a_synced_log() {
+    let defaults = json!({"cleanup.policy": "delete", "log.flush.interval.messages": "1"});
+    for (fault, log_start, signature) in [
+        (power_off("n1"), 1, "lane.deleted-early.synced-power-loss"),
+        (power_off("n1"), 0, "lane.lost-record"),
+        (json!([]), 1, "lane.deleted-early"),
+    ] {
+        let events = json!([produce(1, at(0)), fault, with(read(&[0]), "/log_start", log_start)]);
+        let lane = judge_lanes(&history_with_defaults(&defaults, &events)).remove(0);
+        assert_eq!(lane.failure.unwrap().signature.to_string(), signature);
     }
 }
 
