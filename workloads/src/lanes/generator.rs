@@ -15,8 +15,8 @@ use rand::seq::SliceRandom as _;
 
 use super::sampler::Sampler;
 use super::values::{
-    AGES_MS, ID_SUFFIXES, ITERATIONS, KEYS, MAIN_CONFIGS, METADATA_BYTES, OTHER_CONFIGS,
-    PERCENTAGES, TOPIC_SUFFIXES, VALUE_BYTES,
+    AGES_MS, ConfigChoices, ID_SUFFIXES, ITERATIONS, KEYS, MAIN_CONFIGS, METADATA_BYTES,
+    OTHER_CONFIGS, PERCENTAGES, TOPIC_SUFFIXES, VALUE_BYTES,
 };
 use crate::rng::{Stream, stream};
 
@@ -64,6 +64,8 @@ const SUBJECTS: &[Subject] = &[
         ],
         delayed: &[],
     },
+    // One config, which keeps changing while the log is in use.
+    Subject { essential: &[|it| it.change(it.config)], optional: &[Generator::read], delayed: &[] },
     // Replicas.
     Subject {
         essential: &[|it| {
@@ -119,6 +121,7 @@ struct Generator {
     partition: u8,
     /// A lane delays only one API, so that a known defect of one does not hide those of others.
     delayed: DelayedApi,
+    config: ConfigChoices,
     is_idempotent: bool,
     varies_timestamps: bool,
 }
@@ -133,7 +136,15 @@ impl Generator {
     fn new(mut rng: Stream) -> Self {
         let (is_idempotent, varies_timestamps) = (rng.random(), rng.random());
         let partition = rng.random_range(0..MAX_PARTITIONS);
-        Self { rng, partition, delayed: DelayedApi::Produce, is_idempotent, varies_timestamps }
+        let config = MAIN_CONFIGS[rng.random_range(0..MAIN_CONFIGS.len())];
+        Self {
+            rng,
+            partition,
+            config,
+            delayed: DelayedApi::Produce,
+            is_idempotent,
+            varies_timestamps,
+        }
     }
 
     fn phases(&mut self, count: usize) -> Vec<Vec<Step>> {
@@ -172,7 +183,7 @@ impl Generator {
         let mut delayed = Vec::new();
         let main = self.rng.random_range(0..SUBJECTS.len());
         for (index, subject) in SUBJECTS.iter().enumerate() {
-            if index == main || self.one_in(4) {
+            if index == main || self.one_in(5) {
                 types.extend(subject.essential.repeat(2));
                 optional.extend(subject.optional);
                 delayed.extend_from_slice(subject.delayed);
@@ -230,7 +241,11 @@ impl Generator {
 
     fn configure(&mut self) -> Step {
         let table = self.pick(&[MAIN_CONFIGS, OTHER_CONFIGS]);
-        let (name, values) = self.pick(table);
+        let config = self.pick(table);
+        self.change(config)
+    }
+
+    fn change(&mut self, (name, values): ConfigChoices) -> Step {
         Step::Configure { name: name.to_owned(), value: self.mostly(values).map(str::to_owned) }
     }
 

@@ -1,13 +1,13 @@
 //! The boundary values and legal oddities from which the generator samples arguments.
 
-/// Topic configs, with values in the form that `DescribeConfigs` returns.
-type ConfigValues = &'static [(&'static str, &'static [&'static str])];
+/// A topic config, with values in the form that `DescribeConfigs` returns.
+pub(super) type ConfigChoices = (&'static str, &'static [&'static str]);
 
 const MAX_LONG: &str = "9223372036854775807";
 
 /// The configs that decide whether a short log rolls, is indexed, is cleaned or accepts writes at
 /// all. The others have little effect without them, so these are sampled more often.
-pub(super) const MAIN_CONFIGS: ConfigValues = &[
+pub(super) const MAIN_CONFIGS: &[ConfigChoices] = &[
     ("cleanup.policy", &["compact", "compact", "delete", "compact,delete"]),
     ("index.interval.bytes", &["0", "1", "200"]),
     ("min.insync.replicas", &["1", "2", "3"]),
@@ -15,7 +15,7 @@ pub(super) const MAIN_CONFIGS: ConfigValues = &[
     ("segment.ms", &["1", "1", "500", MAX_LONG]),
 ];
 
-pub(super) const OTHER_CONFIGS: ConfigValues = &[
+pub(super) const OTHER_CONFIGS: &[ConfigChoices] = &[
     ("compression.gzip.level", &["1", "9"]),
     ("compression.lz4.level", &["1", "17"]),
     ("compression.type", &["uncompressed", "gzip", "snappy", "lz4", "zstd", "producer"]),
@@ -55,6 +55,14 @@ pub(super) const AGES_MS: &[i32] = &[-1_800_000, -5_000, 1, 5_000, 7_200_000, 70
 
 /// Lengths of commit metadata, around the default `offset.metadata.max.bytes`.
 pub(super) const METADATA_BYTES: &[u16] = &[0, 0, 0, 1, 10, 127, 4_096, 4_097];
+
+/// Returns commit metadata of this length. Kafka applies its limit to characters, so only values
+/// far below it have multibyte ones.
+pub(super) fn commit_metadata(bytes: usize) -> String {
+    const MAX_MULTIBYTE_LENGTH: usize = 1_024;
+    let pairs = if bytes <= MAX_MULTIBYTE_LENGTH { bytes / 2 } else { 0 };
+    "ä".repeat(pairs) + &"m".repeat(bytes - 2 * pairs)
+}
 
 /// SCRAM iteration counts, around Kafka's limits.
 pub(super) const ITERATIONS: &[i32] = &[4_095, 4_096, 4_097, 8_192, 16_384];

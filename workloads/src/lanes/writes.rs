@@ -19,6 +19,7 @@ use wire::{Connection, WireError, versions};
 
 use super::batches;
 use super::routes::Names;
+use super::values::commit_metadata;
 use crate::admin::scram_users::alter_credential;
 use crate::protocol::client::send;
 use crate::protocol::observe::omitted;
@@ -215,7 +216,7 @@ async fn group(connection: &mut Connection, names: &Names, request: &GroupReques
     let code = match request {
         &GroupRequest::Commit { partition, value, ref member, txn } => {
             let Committed { offset, leader_epoch, metadata_bytes } = value;
-            let (member, metadata) = (identity(member.as_ref()), &"m".repeat(metadata_bytes));
+            let (member, metadata) = (identity(member.as_ref()), &commit_metadata(metadata_bytes));
             let commit = Commit { topic: &names.topic, partition, offset, leader_epoch, metadata };
             if let Some(txn) = txn {
                 let request = txn_offset_commit(names, txn, member, commit);

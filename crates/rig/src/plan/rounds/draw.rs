@@ -27,6 +27,8 @@ const RATE_PER_S: f64 = 200.0;
 const CONFIG_PROBABILITY: f64 = 0.25;
 /// The probability that a timer that lanes rely on is short.
 const SHORT_TIMER_PROBABILITY: f64 = 0.75;
+/// The probability that a given feature has an older level.
+const OLD_LEVEL_PROBABILITY: f64 = 0.12;
 
 /// Limits at their bounds, and the synonyms of configs in other units.
 const CONFIGS: [(&str, &[&str]); 13] = [
@@ -277,7 +279,8 @@ impl Draw {
         }
         // The levels of features depend on each other.
         if levels.iter().all(|(name, _)| !cluster.system_config.contains_key(*name))
-            && let Some((name, level)) = self.value("feature", 0.35, &levels)
+            && let Some((name, level)) =
+                self.value("feature", OLD_LEVEL_PROBABILITY * levels.len() as f64, &levels)
         {
             add_config(cluster, name, &level);
         }
