@@ -1,5 +1,6 @@
 //! Copies or compresses a job's directory, or strips it down to its verdict.
 
+use std::collections::BTreeMap;
 use std::fs::{self, DirEntry, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt as _, symlink};
@@ -49,16 +50,20 @@ pub(crate) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
 
 /// Returns the disk space that [`strip`] would free. Counts blocks, as disk images are sparse.
 pub(super) fn artifact_bytes(dir: &Path) -> u64 {
-    let bytes = |entry: DirEntry| {
-        if is_dir(&entry) {
-            artifact_bytes(&entry.path())
-        } else if is_artifact(&entry) {
-            entry.metadata().map_or(0, |metadata| metadata.blocks() * BLOCK_BYTES)
-        } else {
-            0
+    // The kept rounds of a cluster share its logs through hard links.
+    let (mut blocks_by_inode, mut pending) = (BTreeMap::new(), vec![dir.to_owned()]);
+    while let Some(dir) = pending.pop() {
+        for entry in entries(&dir) {
+            if is_dir(&entry) {
+                pending.push(entry.path());
+            } else if is_artifact(&entry)
+                && let Ok(file) = entry.metadata()
+            {
+                blocks_by_inode.insert((file.dev(), file.ino()), file.blocks());
+            }
         }
-    };
-    entries(dir).map(bytes).sum()
+    }
+    blocks_by_inode.values().sum::<u64>() * BLOCK_BYTES
 }
 
 /// Compresses the history and the nodes' data of every run under `dir`. Node logs stay
@@ -193,6 +198,15 @@ pub(super) mod tests {
             tar::Archive::new(data.as_slice()).unpack(run.join("n1")).unwrap();
             assert_eq!(fs::read(run.join("n1/data/t-0/0.log")).unwrap(), b"n1/data/t-0/0.log");
         }
+    }
+
+    #[test]
+    fn hard_link_takes_no_further_space() {
+        let root = tempfile::tempdir().unwrap();
+        let bytes = artifact_bytes(&stored_run(root.path(), "a"));
+        copy_tree(&root.path().join("a"), &root.path().join("linked")).unwrap();
+        stored_run(root.path(), "b");
+        assert_eq!(artifact_bytes(root.path()), 2 * bytes);
     }
 
     #[test]
