@@ -157,7 +157,7 @@ impl<'a> Builder<'a> {
         let recipes: [(u32, bool, Recipe<'a>); 8] = [
             (8, config.brokers.len() > 1, Self::outage),
             (4, true, Self::restart),
-            (5, has_controller && config.brokers.len() > 1, Self::cascade),
+            (8, has_controller && config.brokers.len() > 1, Self::cascade),
             (4, allows_incident, Self::incident),
             (1, has(FaultKind::RECONFIGURE), Self::reconfiguration),
             (1, has_controller && !config.is_sequential, Self::interrupted_start),
@@ -233,7 +233,9 @@ impl<'a> Builder<'a> {
             }
             active.push(fault);
         }
-        active.shuffle(self.rng);
+        // Once the last broker in service is back, the controller has nothing to decide.
+        let shuffled = active.len() - usize::from(self.rng.random_bool(0.75));
+        active[..shuffled].shuffle(self.rng);
         for (position, fault) in active.iter().enumerate() {
             self.heal_and_await(slice::from_ref(fault), &fault.nodes);
             if position == 0 {
