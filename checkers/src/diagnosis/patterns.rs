@@ -121,6 +121,18 @@ impl Symptom<'_> {
         untruncated_follower(self.history, &probes, *self.example.offsets.first()?)
     }
 
+    pub(super) fn epoch_lost_in_move(&self) -> Option<Conclusion> {
+        let probe = self.history.probes.iter().find(|it| self.example.ops.contains(&it.index))?;
+        let leader = self.history.probed.get(probe.node);
+        let fault = self.faults.iter().rfind(|it| {
+            it.has_any(&[Effect::LogDirMove])
+                && it.affects(Some(leader))
+                && self.follows(it.requested.index)
+        })?;
+        let text = "the copy in another log directory has only the epochs of its records";
+        Some(inferred(Cause::LeaderEpochLostInMove, text).citing([fault.requested.index]))
+    }
+
     pub(super) fn follows(&self, index: u64) -> bool {
         self.example.ops.last().is_some_and(|last| index < *last)
     }

@@ -344,6 +344,20 @@ fn deletion_explains_an_empty_lookup_only_if_it_succeeded_on_that_partition() {
 }
 
 #[test]
+fn missing_leader_epoch_is_explained_only_by_a_move_on_that_leader() {
+    for (effect, node, cause) in [
+        ("log-dir-move", "n1", "leader.epoch-lost-in-move"),
+        ("log-dir-move", "n2", "missing-leader-epoch.unexplained"),
+        ("shutdown", "n1", "missing-leader-epoch.unexplained"),
+    ] {
+        let mut fixture = Fixture::default();
+        fixture.fault("move-log-dir", node).with("effects", json!([effect]));
+        fixture.leader(1, 2, 1, &[1]).with("epochs", json!([[0, 0]]));
+        assert_eq!(fixture.cause_of("missing-leader-epoch"), cause, "{effect} {node}");
+    }
+}
+
+#[test]
 fn lost_time_index_needs_a_power_loss_and_a_late_but_intact_record() {
     let record = |value| json!([{ "offset": 8, "value": value, "time_ms": 70 }]);
     for (fault, from, value, cause) in [

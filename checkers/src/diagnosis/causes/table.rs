@@ -250,6 +250,9 @@ causes! {
     /// A leader did not serve its partition after an I/O error while it opened its log.
     LeaderStoppedAfterIoError = "leader.stopped-after-io-error",
         recognizer(&[A::StuckHw, A::Unavailable], |it| it.leader_after_io_error());
+    /// A leader lost its own epoch when its replica moved to another log directory.
+    LeaderEpochLostInMove = "leader.epoch-lost-in-move",
+        recognizer(&[A::MissingLeaderEpoch], |it| it.epoch_lost_in_move());
     /// A partition had no leader, because no eligible replica was available.
     PartitionOffline = "partition.offline",
         replay(Replay::Outage(Outage::Offline)),

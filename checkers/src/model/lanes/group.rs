@@ -26,6 +26,8 @@ struct Proposal {
 struct Offset {
     register: Register<Option<Committed>>,
     proposals: Vec<Proposal>,
+    /// The values of all commits that may have taken effect.
+    sent: Vec<Committed>,
     /// The index of the last proposal that took effect.
     transactional: Option<u64>,
 }
@@ -33,6 +35,7 @@ struct Offset {
 impl Offset {
     fn write(&mut self, value: Option<Committed>, certainty: Certainty, index: u64) {
         self.register.write(&value, certainty, index);
+        self.sent.extend(value.filter(|_| certainty != Certainty::Rejected));
         for proposal in &mut self.proposals {
             proposal.is_last &= certainty != Certainty::Applied;
         }
@@ -154,6 +157,9 @@ impl<'a> Group<'a> {
         }
         let Err(expected) = offset.register.read(&found, now.index) else { return };
         let rule = match found {
+            Some(it) if expected.iter().all(Option::is_none) && offset.sent.contains(&it) => {
+                Rule::RevivedOffset
+            }
             Some(_) => Rule::WrongOffset,
             None if offset.transactional >= offset.register.written
                 && offset.transactional.is_some() =>

@@ -79,6 +79,8 @@ struct Lane<'a> {
     consumers: Consumers<'a>,
     /// The context of the last late request that a broker did not reject.
     late: Option<String>,
+    /// True once a broker has rejected a late batch of an older producer epoch.
+    has_fenced_batch: bool,
     has_v1: bool,
     /// The brokers with a final view.
     surveyed: BTreeSet<i32>,
@@ -237,6 +239,8 @@ impl<'a> Lane<'a> {
         match &write.request {
             Request::Admin(request) => self.admin(request, write, conditions, now),
             Request::Produce(batch) => {
+                self.has_fenced_batch |=
+                    write.late && write.outcome.is_error(&["INVALID_PRODUCER_EPOCH"]);
                 self.logs.entry(batch.partition).or_default().produce(
                     batch,
                     write,
@@ -391,7 +395,8 @@ impl<'a> Lane<'a> {
         match (rule, rule.area()) {
             (_, Area::Share) => self.share.context(rule, compacted).or(reassigned).or(recreated),
             _ if self.share.has_event(now) => markers.or(Some("share".to_owned())),
-            (Rule::EndlessRebalance | Rule::LookupAtDeleted, _) | (_, Area::Metadata) => None,
+            (Rule::EndlessRebalance | Rule::LookupAtDeleted | Rule::RevivedOffset, _)
+            | (_, Area::Metadata) => None,
             (Rule::WrongLogDir | Rule::StuckLogDirMove, _) => {
                 named(self.metadata.is_tiered(), "tiered")
             }
@@ -412,12 +417,14 @@ impl<'a> Lane<'a> {
             {
                 Some("synced-power-loss".to_owned())
             }
+            (Rule::WrongEpochEnd, _) if has_moves => Some("moved".to_owned()),
             (Rule::DeletedEarly | Rule::Unreadable, _) if self.metadata.is_tiered_again() => {
                 Some("tiered-again".to_owned())
             }
             // The controller decides these without regard to storage.
             (Rule::WrongReplicas | Rule::Leaderless, _) => reassigned.or(recreated),
             (_, Area::Replicas | Area::Log | Area::Lookup) if stored.is_some() => stored,
+            (Rule::RejectedSequence, _) if self.has_fenced_batch => Some("fenced-batch".to_owned()),
             (Rule::DuplicateRecord | Rule::RejectedSequence, _) => self.late.clone().or(compacted),
             (Rule::DeletedEarly | Rule::ForeignRecord | Rule::StuckReplica, _) => {
                 recreated.or(reassigned)

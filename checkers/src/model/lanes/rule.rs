@@ -118,6 +118,7 @@ rules! {
         LostOffset = "lost-offset", OffsetCommitLost;
         LostTxnOffset = "lost-txn-offset", OffsetCommitLost;
         WrongOffset = "wrong-offset", OffsetCommitLost;
+        RevivedOffset = "revived-offset", OffsetCommitLost;
         UncommittedOffset = "uncommitted-offset", TornTxn;
         FencedCommit = "fenced-commit", FencedCommit;
         WrongAssignment = "wrong-assignment", WrongAssignment;

@@ -325,6 +325,9 @@ fn coordinator_cases() -> Vec<Case> {
             |it| json!([init(1), {"transactional": {"producer": producer(it)}}]),
         ),
         case(Rule::LostOffset, (DONE, LOST), |it| json!([commit(5, it), offset(None)])),
+        case(Rule::RevivedOffset, (DONE, LOST), |it| {
+            json!([commit(1, DONE), write(json!({"group": "delete"}), it), offset(Some(1))])
+        }),
         case(Rule::WrongOffset, (DONE, LOST), |it| {
             json!([commit(5, it), commit(6, DONE), offset(Some(5))])
         }),
@@ -448,6 +451,19 @@ fn signature_names_a_power_loss_only_for_a_deletion_from_a_synced_log() {
     ] {
         let events = json!([produce(1, at(0)), fault, with(read(&[0]), "/log_start", log_start)]);
         let lane = judge_lanes(&history_with_defaults(&defaults, &events)).remove(0);
+        assert_eq!(lane.failure.unwrap().signature.to_string(), signature);
+    }
+}
+
+#[test]
+fn signature_of_a_rejected_sequence_names_an_earlier_fenced_batch() {
+    for (error, signature) in [
+        ("INVALID_PRODUCER_EPOCH", "lane.rejected-sequence.fenced-batch"),
+        ("MESSAGE_TOO_LARGE", "lane.rejected-sequence"),
+    ] {
+        let late = with(produce(2, error), "/late", true);
+        let events = json!([late, idempotent("OUT_OF_ORDER_SEQUENCE_NUMBER")]);
+        let lane = judge_lanes(&history(&events)).remove(0);
         assert_eq!(lane.failure.unwrap().signature.to_string(), signature);
     }
 }
