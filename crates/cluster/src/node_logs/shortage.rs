@@ -126,6 +126,9 @@ mod tests {
         fs::write(&log, [earlier, "Too many open files\n"].concat()).unwrap();
         let found = |from| scan(log.path(), from, &log_patterns::all()).unwrap();
         assert_eq!(found(0).len(), 2);
-        assert_eq!(Vec::from_iter(found(earlier.len() as u64).into_keys()), [Resource::OpenFiles]);
+        assert_eq!(
+            found(earlier.len() as u64).into_keys().collect::<Vec<_>>(),
+            [Resource::OpenFiles]
+        );
     }
 }
