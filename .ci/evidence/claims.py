@@ -28,7 +28,8 @@ SEARCH_BUDGETS = {
     "highwater": "15m",
     "kafka:3.5.2": "30m",
     "kafka:4.0.0": "30m",
-    "kafka:4.4.0": "30m",
+    "kafka:4.2.0": "30m",
+    "kafka:4.4.0": "90m",
 }
 # The anomaly that each example must show, if any.
 APPLICATIONS = {
