@@ -29,7 +29,7 @@ SEARCH_BUDGETS = {
     "kafka:3.5.2": "30m",
     "kafka:4.0.0": "30m",
     "kafka:4.2.0": "30m",
-    "kafka:4.4.0": "90m",
+    "kafka:4.4.0": "30m",
 }
 # The anomaly that each example must show, if any.
 APPLICATIONS = {
