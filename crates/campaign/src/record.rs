@@ -130,9 +130,12 @@ impl Finding {
     }
 
     /// Returns true if the finding needs no rerun, because its proof does not rest on a timeout.
-    /// The checkers report a node's exit only if CPU starvation does not explain it.
+    /// The checkers report a node's exit only if CPU starvation does not explain it. A lane's model
+    /// allows for any delay, so a response that contradicts it is wrong on a busy host too.
     pub(super) fn is_conclusive(&self) -> bool {
-        (self.class == Class::Safety && !self.is_gap()) || self.anomaly == "node-crash"
+        (self.class == Class::Safety && !self.is_gap())
+            || (self.class == Class::Conformance && self.is_of_lane())
+            || self.anomaly == "node-crash"
     }
 
     /// Returns true if the finding is missing evidence, which leaves its class unknown.
@@ -321,7 +324,7 @@ impl RunRecord {
     }
 
     /// Removes the results of lanes, which their session has reported. It has not seen those of a
-    /// stopped round, whose safety violations therefore stay.
+    /// stopped round, whose conclusive findings therefore stay.
     pub(super) fn discard_lanes(&mut self) {
         let (assessment, was_stopped) = (&mut self.assessment, self.interrupted);
         assessment.findings.retain(|it| !it.is_of_lane() || (was_stopped && it.is_conclusive()));

@@ -29,6 +29,7 @@ fn failed_lane_decides_the_outcome_even_if_a_later_round_was_stopped() {
     for (report, expected) in [
         (report("lost-write", false, false), "lost-write (lane.a)"),
         (report("lost-write", true, false), "known: lost-write (lane.a)"),
+        (report("wrong-topic", false, false), "wrong-topic (lane.a)"),
         (report("stuck-hw", false, false), "unconfirmed: stuck-hw (lane.a)"),
         (report("stuck-hw", false, true), "stuck-hw (lane.a)"),
     ] {
@@ -37,6 +38,13 @@ fn failed_lane_decides_the_outcome_even_if_a_later_round_was_stopped() {
             report.add_to(&mut run);
             assert_eq!(run.to_string(), expected);
         }
+    }
+}
+
+#[test]
+fn wrong_response_needs_confirmation_unless_a_lane_got_it() {
+    for (violation, expected) in [("wrong-answer/lane.a", true), ("wrong-answer/admin.a", false)] {
+        assert_eq!(record(&[violation]).assessment.findings[0].is_conclusive(), expected);
     }
 }
 
