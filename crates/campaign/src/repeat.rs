@@ -13,12 +13,21 @@ use super::{Job, RunRecord, Runner};
 /// # Errors
 /// A job could not be built or started, its verdict could not be read, or `count` failed.
 pub async fn repeat<T: Send + 'static>(
-    mut jobs: impl Iterator<Item = Result<(T, Job), Failure>>,
+    jobs: impl Iterator<Item = Result<(T, Job), Failure>>,
     concurrency: usize,
     interrupts: &Interrupts,
+    count: impl FnMut(T, RunRecord) -> Result<ControlFlow<()>, Failure>,
+) -> Result<(), Failure> {
+    repeat_on(Runner::fixed(concurrency, interrupts), jobs, count).await
+}
+
+/// Like [`repeat`], with a runner that the caller has configured.
+pub(crate) async fn repeat_on<T: Send + 'static>(
+    mut runner: Runner<T>,
+    mut jobs: impl Iterator<Item = Result<(T, Job), Failure>>,
     mut count: impl FnMut(T, RunRecord) -> Result<ControlFlow<()>, Failure>,
 ) -> Result<(), Failure> {
-    let (mut runner, mut result) = (Runner::fixed(concurrency, interrupts), Ok(()));
+    let mut result = Ok(());
     while let Some((tag, record)) = runner
         .next(|| result.is_ok().then(|| jobs.next())??.map_err(|it| result = Err(it)).ok())
         .await?

@@ -113,7 +113,7 @@ pub(super) fn control_of_round(context: &Context, case: &Case, dir: &Path) -> Re
     Session::new(plan, Goal::Repeat, Duration::ZERO, built_in_issues()?).job(run)
 }
 
-fn built_in_issues() -> Result<KnownIssues, Failure> {
+pub(super) fn built_in_issues() -> Result<KnownIssues, Failure> {
     // Without a start time, no issue has expired.
     Ok(KnownIssues::new(load(&[BUILT_IN_NAME.to_owned()], &[])?, ""))
 }
@@ -128,6 +128,9 @@ pub(super) fn describe(record: &RunRecord, black_box_only: bool) -> String {
             "no verdict: only gray-box anomalies were found".to_owned()
         }
         Outcome::Failed => format!("no verdict: {}", record.last_line),
+        Outcome::Unknown if record.is_stopped() || !record.assessment.unconfirmed.is_empty() => {
+            format!("no verdict: {record}")
+        }
         Outcome::Unknown | Outcome::Unavailable => {
             format!("no verdict: {}", record.assessment.reason())
         }
@@ -163,7 +166,7 @@ fn slug(course: &TestKind) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{caused_by, record};
+    use crate::fixtures::{caused_by, record, rerun};
 
     #[test]
     fn catch_is_known_only_if_every_finding_is() {
@@ -173,6 +176,12 @@ mod tests {
         assert_eq!(signatures_if_known(&findings, &known), [cause.to_owned()].into());
         findings.extend(caused_by("transaction.wrong-marker", &["G1a"]).assessment.findings);
         assert!(signatures_if_known(&findings, &known).is_empty());
+    }
+
+    #[test]
+    fn unconfirmed_finding_is_named() {
+        let record = rerun(&["stuck-hw"], &[]);
+        assert_eq!(describe(&record, false), "no verdict: unconfirmed: stuck-hw");
     }
 
     #[test]

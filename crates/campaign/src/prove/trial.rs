@@ -17,12 +17,14 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tracing::info;
 
 use super::attempt::{
-    Context, TestKind, accepting_issues, anomalies, control_of_round, describe, job,
+    Context, TestKind, accepting_issues, anomalies, built_in_issues, control_of_round, describe,
+    job,
 };
 use super::case::{Case, HUNT_FLAGS};
 use super::table::{Attempt, BugResult, Control, Detection, Proof};
+use crate::repeat::repeat_on;
 use crate::rounds::SessionReport;
-use crate::{Outcome, Timeout, repeat, run_one};
+use crate::{Outcome, Runner, Timeout, run_one};
 
 /// Timeout for a control run, to which the budget does not apply.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(180);
@@ -113,15 +115,19 @@ async fn trial(
     let started = Instant::now();
     let budget = Duration::from_millis(settings.budget_ms);
     // Random mode runs attempts concurrently. Scenarios run in order, most effective first.
-    let (scenarios, random, concurrency) = if settings.random {
-        (&[][..], HUNT_FLAGS.to_owned(), settings.jobs.max(1))
+    let (scenarios, generated, runner) = if settings.random {
+        // As in a hunt, most jobs are rounds, and a run that the budget stops is still checked.
+        let random = TestKind::Random(HUNT_FLAGS.to_owned());
+        let runner = Runner::fixed(settings.jobs.max(1), &context.interrupts)
+            .with_known_issues(built_in_issues()?)
+            .with_budget(budget);
+        (&[][..], vec![TestKind::Rounds, random, TestKind::Rounds], runner)
     } else {
-        (case.scenarios, case.random.to_owned(), 1)
+        let random = TestKind::Random(case.random.to_owned());
+        (case.scenarios, vec![random], Runner::fixed(1, &context.interrupts))
     };
     let written = scenarios.iter().cloned().map(TestKind::Scenario);
-    let generated = settings.random.then_some(TestKind::Rounds).into_iter();
-    let generated = generated.chain([TestKind::Random(random)]).cycle();
-    let courses = (first_seed..).zip(written.chain(generated));
+    let courses = (first_seed..).zip(written.chain(generated.into_iter().cycle()));
     let jobs = courses.map_while(|(seed, course)| {
         let timeout = Timeout::Budget(budget.checked_sub(started.elapsed())?);
         Some(
@@ -129,7 +135,7 @@ async fn trial(
                 .map(|it| ((seed, course), it)),
         )
     });
-    repeat(jobs, concurrency, &context.interrupts, |(seed, course), mut record| {
+    repeat_on(runner, jobs, |(seed, course), mut record| {
         if course == TestKind::Rounds {
             SessionReport::read(&record.dir).add_to(&mut record);
         }
