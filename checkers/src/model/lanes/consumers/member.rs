@@ -110,6 +110,14 @@ impl<'a> Member<'a> {
         if joins_or_leaves || request.api == MemberApi::LeaveGroup {
             self.forget();
         }
+        // A consumer group admits a classic member with any ID. After a timeout, the member can thus
+        // join the successor of its group, whose epochs start again.
+        if request.api == MemberApi::JoinGroup
+            && self.may_be_removed(timeouts, now)
+            && let Some(session) = &mut self.session
+        {
+            session.epoch = 0;
+        }
         match outcome {
             MemberOutcome::NoResponse => {}
             MemberOutcome::Error(name) => {

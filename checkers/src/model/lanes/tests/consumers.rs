@@ -128,6 +128,13 @@ pub(super) fn membership_cases() -> Vec<Case> {
             json!([start(SHORT, LONG), join("x", &[0]), described(&[]), beat("x", it, ok(2, &[]))])
         }),
         case(Rule::GroupEpochRegressed, (2, 0), |it| json!([group(), beat("x", it, ok(1, &[]))])),
+        case(Rule::GroupEpochRegressed, (LONG, SHORT), |it| {
+            let classic = |api: &str, epoch| {
+                with(beat("y", epoch, ok(epoch, &[])), "/exchange/request/api", api)
+            };
+            let rejoin = [classic("JoinGroup", 3), classic("SyncGroup", 3)];
+            json!([start(it, LONG), classic("SyncGroup", 12), rejoin])
+        }),
         case(Rule::GroupEpochRegressed, (4, 6), |it| json!([group(), listed, edited("epoch", it)])),
         unless(Rule::WrongMember, failed(), &edited("members/x/epoch", 3)),
         unless(Rule::WrongMember, failed(), &edited("members/x/subscription/regex", "t")),
