@@ -321,6 +321,15 @@ fn uuid_in(name: &str) -> Option<Range<usize>> {
     })
 }
 
+/// Returns the position of the Base64 UUID in `OFFSET_UUID.SUFFIX`, which is how Kafka names the
+/// cached indexes of a remote segment.
+fn segment_id_in(name: &str) -> Option<Range<usize>> {
+    const LENGTH: usize = 22;
+    let (stem, _) = name.split_once('.')?;
+    let (offset, id) = stem.split_once('_')?;
+    (offset.parse::<u64>().is_ok() && id.len() == LENGTH).then(|| offset.len() + 1..stem.len())
+}
+
 /// Normalizes a file name to its kind. Numbers and a UUID become `*`, and the topic in a partition
 /// directory becomes `TOPIC`.
 pub fn kind_of(path: &str) -> String {
@@ -328,7 +337,7 @@ pub fn kind_of(path: &str) -> String {
     const UNLINKED: &str = " (deleted)";
     let name = path.rsplit('/').next().unwrap_or_default();
     let name = name.strip_suffix(UNLINKED).unwrap_or(name);
-    let uuid = uuid_in(name).unwrap_or_default();
+    let uuid = uuid_in(name).or_else(|| segment_id_in(name)).unwrap_or_default();
     let mut kind = String::with_capacity(name.len());
     for (position, letter) in name.char_indices() {
         if !(letter.is_ascii_digit() || uuid.contains(&position)) {
@@ -365,6 +374,8 @@ mod tests {
         assert_eq!(kind_of("/data/t-0/00000000000000000042.log"), "*.log");
         assert_eq!(kind_of("/data/t-0/00000000000000000042.log (deleted)"), "*.log");
         assert_eq!(kind_of("/data/snapshot-7-12.json"), "snapshot-*-*.json");
+        assert_eq!(kind_of("/data/7_3GPgeQx4Q_OwQoTv-mvSpw.index.tmp"), "*_*.index.tmp");
+        assert_eq!(kind_of("/data/7_short.index"), "*_short.index");
         assert_eq!(kind_of("/data/my.topic-12"), "TOPIC-*");
         assert_eq!(kind_of("/data/__consumer_offsets-12"), "__consumer_offsets-*");
         let deleted = "/data/t-0.8faf8a73e5414a058cc399cdd8200866-delete";
