@@ -8,6 +8,7 @@ use super::register::{Certainty, Register, alternatives};
 use super::rule::{Now, Rule};
 
 const REMOTE_STORAGE: &str = "remote.storage.enable";
+const MIN_ISR: &str = "min.insync.replicas";
 
 #[derive(Debug, Default)]
 pub(super) struct Metadata<'a> {
@@ -38,6 +39,8 @@ pub(super) struct Metadata<'a> {
     /// The number of reassignments of each partition.
     pub(super) moves: BTreeMap<i32, usize>,
     pub(super) has_stuck_move: bool,
+    /// The start and end of each request that may have written this topic's `min.insync.replicas`.
+    pub(super) min_isr_changes: Vec<(u64, u64)>,
     credentials: BTreeMap<i8, Register<Option<i32>>>,
 }
 
@@ -92,6 +95,19 @@ impl<'a> Metadata<'a> {
                 self.credentials.entry(*mechanism).or_default().write(iterations, certainty, index);
             }
             AdminRequest::Validate(_) | AdminRequest::Elect { .. } | AdminRequest::NewProducer => {}
+        }
+    }
+
+    /// Returns true if `request` sets the topic's `min.insync.replicas`, or may delete it.
+    pub(super) fn writes_min_isr(&self, request: &AdminRequest) -> bool {
+        match request {
+            AdminRequest::Configure { name, .. } => name == MIN_ISR,
+            AdminRequest::ReplaceConfigs(configs) => {
+                let register = self.configs.get(MIN_ISR);
+                configs.contains_key(MIN_ISR)
+                    || register.is_some_and(|it| it.possible().any(Option::is_some))
+            }
+            _ => false,
         }
     }
 
@@ -163,6 +179,7 @@ impl<'a> Metadata<'a> {
         (self.live, self.is_creating) = (Some(id), false);
         self.incarnations += 1;
         self.moves.clear();
+        self.min_isr_changes.clear();
         for &new in &candidates {
             self.track(&new.configs);
             for partition in (0..).take(new.replicas.len()) {
@@ -293,7 +310,7 @@ impl<'a> Metadata<'a> {
 
     /// Returns the fewest replicas that may have held an acknowledged record.
     pub(super) fn min_copies(&self) -> usize {
-        let min_isr = self.lowest("min.insync.replicas").and_then(|it| it.try_into().ok());
+        let min_isr = self.lowest(MIN_ISR).and_then(|it| it.try_into().ok());
         let assignments = self.replicas.values().flat_map(Register::ever).flatten();
         assignments.map(Vec::len).fold(min_isr.unwrap_or(1), usize::min)
     }

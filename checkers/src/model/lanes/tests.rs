@@ -131,7 +131,7 @@ fn history_with_defaults(defaults: &Json, events: &Json) -> History {
     let all = json!([started, {"defaults": defaults}, create(), {"created": {"id": "a"}}, events]);
     let lines = flatten(&all).into_iter().enumerate().map(|(index, event)| {
         let lane = ("observer", "lane", json!({"lane": "x", "wall_ms": NOW_MS, "event": event}));
-        let fault = ["power-off", "reassign"].into_iter().find_map(|f| Some(("nemesis", f, event.get(f)?.clone())));
+        let fault = ["power-off", "reassign", "kill", "start"].into_iter().find_map(|f| Some(("nemesis", f, event.get(f)?.clone())));
         let (process, f, value) = fault.unwrap_or(lane);
         json!({"index": index, "time": index, "process": process, "type": "info", "f": f, "value": value})
     });
@@ -438,6 +438,32 @@ fn loss_is_attributed_to_a_former_config_only_if_that_explains_it() {
         let lane = judge_lanes(&history(&json!([start, read(&ids), next]))).remove(0);
         let signature = lane.failure.unwrap().signature.to_string();
         assert_eq!(signature, format!("lane.lost-record.{context}"), "{ids:?} {next}");
+    }
+}
+
+#[test]
+fn signature_names_the_minimum_isr_only_if_it_changed_during_a_fault() {
+    let outage = |events: Json| {
+        json!([
+            {"kill": {"id": 1, "phase": "asked", "nodes": ["n1"]}},
+            {"kill": {"id": 1, "phase": "done", "nodes": ["n1"], "outcome": "installed"}},
+            events,
+            {"start": {"id": 1, "phase": "done", "nodes": ["n1"], "outcome": "installed"}},
+        ])
+    };
+    let change = |outcome| configure("min.insync.replicas", "1", outcome);
+    let reset = || write(json!({"admin": {"replace-configs": {}}}), DONE);
+    let unmet = json!({"unmet": {"goal": "leaders", "expiry": "elapsed", "state": ""}});
+    for (events, context) in [
+        (outage(change(DONE)), Some("min-isr-changed")),
+        (json!([change(DONE), outage(reset())]), Some("min-isr-changed")),
+        (outage(reset()), None),
+        (outage(change("INVALID_CONFIG")), None),
+        (json!([change(DONE), outage(json!([]))]), None),
+        (json!([outage(change(DONE)), recreate()]), Some("recreated")),
+    ] {
+        let lane = judge_lanes(&history(&json!([events, unmet]))).remove(0);
+        assert_eq!(lane.failure.unwrap().signature.context.as_deref(), context, "{events}");
     }
 }
 
