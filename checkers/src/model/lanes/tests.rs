@@ -448,7 +448,8 @@ fn signature_names_the_minimum_isr_only_if_it_changed_during_a_fault() {
             {"kill": {"id": 1, "phase": "asked", "nodes": ["n1"]}},
             {"kill": {"id": 1, "phase": "done", "nodes": ["n1"], "outcome": "installed"}},
             events,
-            {"start": {"id": 1, "phase": "done", "nodes": ["n1"], "outcome": "installed"}},
+            {"start": {"id": 1, "phase": "asked", "heals": ["crash"]}},
+            {"start": {"id": 1, "phase": "done", "heals": ["crash"], "outcome": "healed"}},
         ])
     };
     let change = |outcome| configure("min.insync.replicas", "1", outcome);
