@@ -488,8 +488,8 @@ fn signature_of_a_rejected_sequence_names_an_earlier_fenced_batch() {
         ("INVALID_PRODUCER_EPOCH", "lane.rejected-sequence.fenced-batch"),
         ("MESSAGE_TOO_LARGE", "lane.rejected-sequence"),
     ] {
-        let late = with(produce(2, error), "/late", true);
-        let events = json!([late, idempotent("OUT_OF_ORDER_SEQUENCE_NUMBER")]);
+        let delayed = with(produce(2, error), "/late", true);
+        let events = json!([delayed, idempotent("OUT_OF_ORDER_SEQUENCE_NUMBER")]);
         let lane = judge_lanes(&history(&events)).remove(0);
         assert_eq!(lane.failure.unwrap().signature.to_string(), signature);
     }
