@@ -75,6 +75,8 @@ pub(super) struct Context {
     pub(super) black_box_only: bool,
     /// Broker config overrides, as `KEY=VALUE`.
     pub(super) system_config: Vec<String>,
+    /// The built-in known issues.
+    pub(super) known: KnownIssues,
     /// The interrupt signals, which are forwarded to the runs.
     pub(super) interrupts: Interrupts,
 }
@@ -97,7 +99,7 @@ pub(super) fn job(
     if *course != TestKind::Rounds {
         return Ok(template.job(seed, run, timeout));
     }
-    let search = Search::open(&template.patch, built_in_issues()?, &context.results, None)?;
+    let search = Search::open(&template.patch, context.known.clone(), &context.results, None)?;
     let mut session =
         search.map_err(Failure::usage)?.session(seed, Goal::FirstFinding, timeout.wall_time())?;
     session.budget = session.budget.min(SESSION_BUDGET);
@@ -110,7 +112,7 @@ pub(super) fn control_of_round(context: &Context, case: &Case, dir: &Path) -> Re
     let mut plan = store::find(dir, &dir.to_string_lossy())?.read_test()?.plan;
     plan.cluster.system_config.remove(SEEDED_BUGS);
     let run = context.results.join(format!("{}-control-{}-rounds", case.bug, plan.seed));
-    Session::new(plan, Goal::Repeat, Duration::ZERO, built_in_issues()?).job(run)
+    Session::new(plan, Goal::Repeat, Duration::ZERO, context.known.clone()).job(run)
 }
 
 pub(super) fn built_in_issues() -> Result<KnownIssues, Failure> {
@@ -147,10 +149,12 @@ pub(super) fn anomalies(record: &RunRecord, black_box_only: bool) -> Vec<String>
 
 /// Returns the signatures of the built-in known issues that together accept every finding of the
 /// runs in `dir`. Empty if a finding remains, so that a night would fail. Blocks the thread.
-pub(super) fn accepting_issues(dir: &Path) -> Result<BTreeSet<String>, Failure> {
-    let known = built_in_issues()?;
-    let assessed = assess(&store::list(dir)?, Some(&known))?;
-    Ok(signatures_if_known(&assessed.assessment.findings, &known))
+pub(super) fn accepting_issues(
+    dir: &Path,
+    known: &KnownIssues,
+) -> Result<BTreeSet<String>, Failure> {
+    let assessed = assess(&store::list(dir)?, Some(known))?;
+    Ok(signatures_if_known(&assessed.assessment.findings, known))
 }
 
 fn signatures_if_known(findings: &[Finding], known: &KnownIssues) -> BTreeSet<String> {
@@ -170,7 +174,7 @@ mod tests {
 
     #[test]
     fn catch_is_known_only_if_every_finding_is() {
-        let known = KnownIssues::new(load(&[BUILT_IN_NAME.to_owned()], &[]).unwrap(), "");
+        let known = built_in_issues().unwrap();
         let cause = "transaction.delayed-end-txn";
         let mut findings = caused_by(cause, &["lost-write", "torn-txn"]).assessment.findings;
         assert_eq!(signatures_if_known(&findings, &known), [cause.to_owned()].into());

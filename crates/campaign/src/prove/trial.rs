@@ -1,6 +1,7 @@
 //! Schedules the attempts and the control run for each bug.
 
 use std::collections::BTreeMap;
+use std::future::pending;
 use std::ops::ControlFlow::{Break, Continue};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,9 +23,11 @@ use super::attempt::{
 };
 use super::case::{Case, HUNT_FLAGS};
 use super::table::{Attempt, BugResult, Control, Detection, Proof};
+use crate::known::KnownIssues;
+use crate::process::execute;
 use crate::repeat::repeat_on;
 use crate::rounds::SessionReport;
-use crate::{Outcome, Runner, Timeout, run_one};
+use crate::{Outcome, Runner, Timeout};
 
 /// Timeout for a control run, to which the budget does not apply.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(180);
@@ -66,6 +69,7 @@ pub async fn prove(
         results: settings.results.clone(),
         black_box_only: settings.black_box_only,
         system_config: settings.system_config.clone(),
+        known: built_in_issues()?,
         interrupts: interrupts.clone(),
     });
     // In random mode, one bug at a time uses all job slots.
@@ -119,7 +123,7 @@ async fn trial(
         // As in a hunt, most jobs are rounds, and a run that the budget stops is still checked.
         let random = TestKind::Random(HUNT_FLAGS.to_owned());
         let runner = Runner::fixed(settings.jobs.max(1), &context.interrupts)
-            .with_known_issues(built_in_issues()?)
+            .with_known_issues(context.known.clone())
             .with_budget(budget);
         (&[][..], vec![TestKind::Rounds, random, TestKind::Rounds], runner)
     } else {
@@ -158,16 +162,18 @@ async fn trial(
         Ok(Break(()))
     })
     .await?;
-    if let Some(attempt) = line.tries.last().filter(|_| line.caught.is_some()) {
-        let dir = attempt.run.clone();
-        let accepting = spawn_blocking(move || accepting_issues(&dir)).await;
+    let catching = line.tries.last().filter(|_| line.caught.is_some());
+    // In random mode, the runner has already set the known issues aside.
+    if let Some(attempt) = catching.filter(|_| !settings.random) {
+        let (dir, known) = (attempt.run.clone(), context.known.clone());
+        let accepting = spawn_blocking(move || accepting_issues(&dir, &known)).await;
         line.known_as = accepting.map_err(|error| Failure::internal(error.to_string()))??;
     }
     // In random mode, release the permit so that the next bug starts during the control run.
     let _permit = permit.filter(|_| !settings.random);
-    let catching = line.tries.last().filter(|_| line.caught.is_some());
     if let Some(attempt) = catching.filter(|_| !context.interrupts.is_stopped()) {
-        line.control = control(context, case, attempt).await?;
+        let known = settings.random.then(|| Arc::new(context.known.clone()));
+        line.control = control(context, case, attempt, known).await?;
     }
     line.cut_short = line.control.is_none() && context.interrupts.is_stopped();
     Ok(line)
@@ -178,12 +184,13 @@ async fn control(
     context: &Context,
     case: &Case,
     Attempt { course, seed, run, .. }: &Attempt,
+    known: Option<Arc<KnownIssues>>,
 ) -> Result<Option<Control>, Failure> {
     let job = match course {
         TestKind::Rounds => control_of_round(context, case, run)?,
         _ => job(context, case, None, course, *seed, Timeout::Hang(CONTROL_TIMEOUT))?,
     };
-    let mut record = run_one(&job, &context.interrupts).await?;
+    let mut record = execute(&job, known, &context.interrupts, pending()).await?;
     if job.is_session {
         SessionReport::read(&record.dir).add_to(&mut record);
     }
@@ -192,7 +199,7 @@ async fn control(
     if record.interrupted && anomalies(&record, context.black_box_only).is_empty() {
         return Ok(None);
     }
-    // Only a lane can be known here, and such a lane did not count as a catch.
+    // What is known here would not have counted as a catch either.
     let clean = matches!(record.outcome, Outcome::Passed | Outcome::Known);
     Ok(Some(Control { clean, found, run: record.dir }))
 }
