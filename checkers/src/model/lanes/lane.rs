@@ -13,7 +13,7 @@ use super::conditions::Conditions;
 use super::consumers::Consumers;
 use super::group::Group;
 use super::log::Log;
-use super::metadata::Metadata;
+use super::metadata::{MIN_ISR, Metadata};
 use super::register::Certainty;
 use super::rule::{Area, LaneSignature, Now, Rule};
 use super::share::{ShareGroup, Surroundings};
@@ -266,9 +266,9 @@ impl<'a> Lane<'a> {
         // A broker may forward a request twice, so a deletion can fail because it has succeeded.
         let is_absent = write.outcome.is_error(&["RESOURCE_NOT_FOUND", "UNKNOWN_TOPIC_ID"]);
         let certainty = if is_absent { Certainty::Applied } else { Certainty::of(write) };
-        if certainty != Certainty::Rejected && self.metadata.writes_min_isr(request) {
-            self.metadata.min_isr_changes.push((write.sent_ns, now.time_ns));
-        }
+        self.metadata.has_disturbed_min_isr |= certainty != Certainty::Rejected
+            && self.metadata.writes_min_isr(request)
+            && conditions.is_disturbed(write.sent_ns, now.time_ns);
         self.metadata.write(request, certainty, now.index);
         if conditions.may_repeat(write.sent_ns, now.time_ns) {
             self.metadata.write(request, Certainty::Unknown, now.index);
@@ -345,11 +345,7 @@ impl<'a> Lane<'a> {
         conditions: Conditions<'_>,
         now: &Now,
     ) -> Option<Arc<Permission>> {
-        let default = self
-            .metadata
-            .defaults
-            .iter()
-            .filter_map(|it| it.get("min.insync.replicas")?.parse().ok());
+        let default = self.metadata.defaults.iter().filter_map(|it| it.get(MIN_ISR)?.parse().ok());
         let coordinators = default.fold(COORDINATOR_COPIES.min(self.brokers.len()), usize::min);
         let copies = match rule.area() {
             Area::Metadata | Area::Lookup => return None,
@@ -395,7 +391,6 @@ impl<'a> Lane<'a> {
         let has_moves =
             self.storage.has_moves || conditions.has_had(&[Effect::LogDirMove], now.time_ns);
         let stored = named(self.metadata.is_tiered(), "tiered").or(named(has_moves, "moved"));
-        let is_disturbed = |&(from, to): &(u64, u64)| conditions.is_disturbed(from, to);
         match (rule, rule.area()) {
             (_, Area::Share) => self.share.context(rule, compacted).or(reassigned).or(recreated),
             _ if self.share.has_event(now) => markers.or(Some("share".to_owned())),
@@ -425,7 +420,7 @@ impl<'a> Lane<'a> {
             (Rule::DeletedEarly | Rule::Unreadable, _) if self.metadata.is_tiered_again() => {
                 Some("tiered-again".to_owned())
             }
-            (Rule::Leaderless, _) if self.metadata.min_isr_changes.iter().any(is_disturbed) => {
+            (Rule::Leaderless, _) if self.metadata.has_disturbed_min_isr => {
                 Some("min-isr-changed".to_owned())
             }
             // The controller decides these without regard to storage.

@@ -8,7 +8,7 @@ use super::register::{Certainty, Register, alternatives};
 use super::rule::{Now, Rule};
 
 const REMOTE_STORAGE: &str = "remote.storage.enable";
-const MIN_ISR: &str = "min.insync.replicas";
+pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
 #[derive(Debug, Default)]
 pub(super) struct Metadata<'a> {
@@ -39,8 +39,8 @@ pub(super) struct Metadata<'a> {
     /// The number of reassignments of each partition.
     pub(super) moves: BTreeMap<i32, usize>,
     pub(super) has_stuck_move: bool,
-    /// The start and end of each request that may have written this topic's `min.insync.replicas`.
-    pub(super) min_isr_changes: Vec<(u64, u64)>,
+    /// True if this topic's `min.insync.replicas` may have been written during a fault.
+    pub(super) has_disturbed_min_isr: bool,
     credentials: BTreeMap<i8, Register<Option<i32>>>,
 }
 
@@ -179,7 +179,7 @@ impl<'a> Metadata<'a> {
         (self.live, self.is_creating) = (Some(id), false);
         self.incarnations += 1;
         self.moves.clear();
-        self.min_isr_changes.clear();
+        self.has_disturbed_min_isr = false;
         for &new in &candidates {
             self.track(&new.configs);
             for partition in (0..).take(new.replicas.len()) {
