@@ -24,12 +24,13 @@ SAMPLED_BUGS = """
     metadata-length-in-chars left-before-sync snapshot-lacks-producer-ids only-first-may-exceed
     resent-gets-newest-offset delete-retention-as-time heartbeat-ignores-instance
 """
-SEARCH_BUDGETS = {
-    "highwater": "15m",
-    "kafka:3.5.2": "30m",
-    "kafka:4.0.0": "30m",
-    "kafka:4.2.0": "30m",
-    "kafka:4.4.0": "30m",
+# The generators were developed with the first seeds on Kafka 4.4.0, so the later searches use others.
+SEARCHES = {
+    "highwater": "--budget 15m --seed 1",
+    "kafka:3.5.2": "--budget 30m --seed 1",
+    "kafka:4.0.0": "--budget 30m --seed 1",
+    "kafka:4.2.0": "--budget 30m --seed 101",
+    "kafka:4.4.0": "--budget 90m --seed 201",
 }
 # The anomaly that each example must show, if any.
 APPLICATIONS = {
@@ -147,8 +148,8 @@ def measurements() -> list[Claim]:
         read = functools.partial(results.checker_speed, operations)
         setup = f"{example} {operations} 1 {path}"
         claims.append(Claim("checkers", str(operations), f"check {path}", read, setup))
-    for system, budget in SEARCH_BUDGETS.items():
-        run = f"hunt --system {system} --budget {budget} --seed 1 --known-issues builtin"
+    for system, flags in SEARCHES.items():
+        run = f"hunt --system {system} {flags} --known-issues builtin"
         read = functools.partial(results.search, system)
         claims.append(Claim("search", system, run, read, is_long=True))
     return claims
