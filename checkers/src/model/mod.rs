@@ -5,6 +5,7 @@ pub(crate) mod capabilities;
 pub(crate) mod cleanup_configs;
 pub(crate) mod cursor;
 pub(crate) mod delivery;
+pub(crate) mod downtime;
 pub(crate) mod epoch_bumps;
 pub(crate) mod held_requests;
 pub(crate) mod lanes;

@@ -1,6 +1,9 @@
 //! Checks that committed records were on at least `min.insync.replicas` replicas (R19). Reports
 //! `ack-under-replicated` for an acknowledgement, and `hw-violation` for any other claim.
 //!
+//! A replica lacked a record if a later probe shows a shorter log, or if its node was down from the
+//! send until the acknowledgement. A restarted replica often catches up before its first probe.
+//!
 //! Before Kafka 3.7, the high watermark also advanced with a smaller ISR (KAFKA-15583). Claims other
 //! than acknowledgements are therefore checked only if every probe comes from a broker that reports
 //! eligible leader replicas (KIP-966), which depend on that fix, or partition epochs.
@@ -18,7 +21,8 @@ use crate::verdict::findings::Findings;
 
 /// The evidence that too few replicas had a record.
 struct Shortfall<'a> {
-    lacking: Vec<(&'a str, &'a Probe)>,
+    /// Each such node, with the index of the event that shows it.
+    lacking: BTreeMap<&'a str, u64>,
     required: usize,
     replicas: usize,
 }
@@ -35,13 +39,13 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
         else {
             continue;
         };
-        let nodes = lacking.iter().map(|(node, _)| *node).collect::<Vec<_>>().join(" and ");
-        let events = lacking.iter().map(|(_, probe)| probe.index).chain([claim.index]);
+        let nodes = lacking.keys().copied().collect::<Vec<_>>().join(" and ");
+        let events = lacking.values().copied().chain([claim.index]);
         let offset = claim.last();
         if let Source::Acknowledgement { op, value } = claim.source {
             findings.add(AckUnderReplicated, Validity::False, || {
                 let text = format!(
-                    "value {value} at offset {offset} was acknowledged but later missing from \
+                    "value {value} at offset {offset} was acknowledged while it was missing from \
                      {nodes}; acks=all requires {required} of {replicas} replicas"
                 );
                 partition
@@ -69,16 +73,25 @@ fn shortfall<'a>(
     min_isr: &MinIsr,
     claim: &Claim<'_>,
 ) -> Option<Shortfall<'a>> {
-    let mut lacking: Vec<_> =
-        partition.log_ends.lacking(claim.end, (claim.since_ns, claim.time_ns)).collect();
-    lacking.first()?;
+    let exit = |node: &str| match claim.source {
+        Source::Acknowledgement { .. } => {
+            partition.downtime.exit_before(node, claim.since_ns, claim.time_ns)
+        }
+        _ => None,
+    };
+    let known = partition.log_ends.probed_before(claim.since_ns);
+    let mut lacking: BTreeMap<_, _> = known.filter_map(|it| Some((it, exit(it)?.index))).collect();
+    let behind = partition.log_ends.lacking(claim.end, (claim.since_ns, claim.time_ns));
+    lacking.extend(behind.map(|(node, probe)| (node, probe.index)));
+    lacking.first_key_value()?;
+    let may_lead = |node| exit(partition.history.probed.get(node)).is_none();
     let since_ns = uncommitted_ns(partition, claim);
     let (mut required, mut replicas) =
-        (min_isr.min_since(since_ns, claim.index), min_isr.replicas());
+        (min_isr.min_since(since_ns, claim.index, may_lead), min_isr.replicas());
     let assignments = &partition.timeline.log.assignments;
     match assignments.during(since_ns, claim.time_ns) {
         Some(assigned) => {
-            lacking.retain(|(node, _)| assigned.nodes.contains(node));
+            lacking.retain(|node, _| assigned.nodes.contains(node));
             (required, replicas) = (required.min(assigned.min_count), assigned.nodes.len());
         }
         None if assignments.has_moved(claim.time_ns) => return None,

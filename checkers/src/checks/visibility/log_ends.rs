@@ -13,6 +13,7 @@ use crate::permissions::{Act, Periods, Permissions, Subject};
 
 /// The probes of one replica.
 struct Replica<'a> {
+    first_probed_ns: u64,
     periods: Periods<'a>,
     /// For each period, the request times in order, each with the shortest log from then on.
     shortest: BTreeMap<usize, Vec<(u64, &'a Probe)>>,
@@ -25,6 +26,7 @@ impl<'a> LogEnds<'a> {
         let mut replicas = BTreeMap::new();
         for (node, probe) in log.probes_from(0) {
             let replica = replicas.entry(node).or_insert_with(|| Replica {
+                first_probed_ns: probe.answered_ns,
                 periods: permissions
                     .periods(&Act::LOSSES, Subject::Replica { partition: log.name, node }),
                 shortest: BTreeMap::new(),
@@ -47,6 +49,11 @@ impl<'a> LogEnds<'a> {
     /// Returns the number of probes that can show a missing record.
     pub(super) fn count(&self) -> usize {
         self.0.values().flat_map(|replica| replica.shortest.values()).map(Vec::len).sum()
+    }
+
+    /// Returns the nodes that had reported a replica before `time_ns`.
+    pub(super) fn probed_before(&self, time_ns: u64) -> impl Iterator<Item = &'a str> {
+        self.0.iter().filter(move |(_, it)| it.first_probed_ns < time_ns).map(|(node, _)| *node)
     }
 
     /// Returns the nodes whose log ends below `end` in a probe that was requested after the interval

@@ -29,6 +29,7 @@ use rustc_hash::FxHashMap;
 
 use super::checker::{Checker, gray_box};
 use crate::algorithms::parallel::map_parallel;
+use crate::model::downtime::Downtime;
 use crate::model::order::Orders;
 use crate::model::replicas::min_isr::MinIsr;
 use crate::model::replicas::{Response, Sample};
@@ -55,7 +56,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         findings.skipped("under-replicated", Class::Safety, reason);
     }
     let (timelines, shrinks) = (Timelines::new(history), isr::Shrinks::new(history));
-    let permissions = &*orders.permissions;
+    let (permissions, downtime) = (&*orders.permissions, &Downtime::new(history));
     let results = map_parallel(&orders.replicas, |log| {
         let (mut timeline, mut findings) = (timelines.of(log), Findings::default());
         let mut losses = LossIndex::new(permissions, log.name);
@@ -63,6 +64,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         let partition = Partition {
             history,
             permissions,
+            downtime,
             timeline,
             log_ends: LogEnds::new(log, permissions),
             min_isr: MinIsr::new(history, log.name, &log.probes),
@@ -94,6 +96,7 @@ fn is_credible<'a>(claim: &Claim<'a>, losses: &mut LossIndex<'a>, findings: &mut
 struct Partition<'a> {
     history: &'a History,
     permissions: &'a Permissions<'a>,
+    downtime: &'a Downtime<'a>,
     timeline: Timeline<'a>,
     log_ends: LogEnds<'a>,
     min_isr: Option<MinIsr>,

@@ -58,13 +58,20 @@ impl MinIsr {
         requested.map(|(_, value)| *value).min()
     }
 
-    /// Returns the lowest value that may have been in effect from `since_ns` until event `until`.
-    pub(crate) fn min_since(&self, since_ns: u64, until: u64) -> usize {
+    /// Returns the lowest value that a node which `may_lead` may have applied from `since_ns` until
+    /// event `until`.
+    pub(crate) fn min_since(
+        &self,
+        since_ns: u64,
+        until: u64,
+        may_lead: impl Fn(NameId) -> bool,
+    ) -> usize {
         let count = self.changes.partition_point(|(index, _)| *index < until).max(1);
-        let observed = self.observed.values().map(|of_node| {
-            let before = of_node.partition_point(|(time_ns, _)| *time_ns <= since_ns);
-            before.checked_sub(1).map_or(0, |last| of_node[last].1)
-        });
+        let observed =
+            self.observed.iter().filter(|(node, _)| may_lead(**node)).map(|(_, of_node)| {
+                let before = of_node.partition_point(|(time_ns, _)| *time_ns <= since_ns);
+                before.checked_sub(1).map_or(0, |last| of_node[last].1)
+            });
         // Rule out older values only if every replica reported its value. One that did not may be
         // the leader and may not have applied any change.
         let all = self.observed.len() == self.replicas;

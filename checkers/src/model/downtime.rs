@@ -1,0 +1,74 @@
+//! Finds the intervals in which a node certainly had no process.
+//!
+//! An interval starts when a fault reports the node's exit code. It ends at the first event that may
+//! start the node: a heal of that fault, another fault on the node, or a `boot` step. There is none
+//! if an earlier fault on the node was still active, because its heal may start the node, or if the
+//! node responded to a probe meanwhile, as it does if a supervisor restarts it.
+
+use std::collections::BTreeMap;
+
+use history::internal::fault::{Fault, Moment};
+use history::{Effect, History};
+
+#[derive(Clone, Copy)]
+struct Interval {
+    exited: Moment,
+    until_ns: u64,
+}
+
+/// The disjoint intervals of each node, by their start times.
+pub(crate) struct Downtime<'a>(BTreeMap<&'a str, BTreeMap<u64, Interval>>);
+
+impl<'a> Downtime<'a> {
+    pub(crate) fn new(history: &'a History) -> Self {
+        let mut faults: BTreeMap<&str, Vec<&Fault>> = BTreeMap::new();
+        for fault in history.faults().possible() {
+            for node in fault.nodes() {
+                faults.entry(node).or_default().push(fault);
+            }
+        }
+        let boots_ns: Vec<u64> = history.faults().boots().map(|step| step.time_ns).collect();
+        let by_node =
+            faults.iter().map(|(node, faults)| (*node, intervals(node, faults, &boots_ns)));
+        let mut downtime = Self(by_node.collect());
+        for probe in &history.probes {
+            let node = history.probed.get(probe.node);
+            if let Some(exited) = downtime.exit_before(node, probe.asked_ns, probe.answered_ns) {
+                downtime.0.entry(node).or_default().remove(&exited.time_ns);
+            }
+        }
+        downtime
+    }
+
+    /// Returns the event that reports the exit of `node`, if it was down from `from_ns` to `to_ns`.
+    pub(crate) fn exit_before(&self, node: &str, from_ns: u64, to_ns: u64) -> Option<Moment> {
+        let (_, interval) = self.0.get(node)?.range(..from_ns).next_back()?;
+        (to_ns < interval.until_ns).then_some(interval.exited)
+    }
+}
+
+/// `faults` are those on `node`, in the order of their requests.
+fn intervals(node: &str, faults: &[&Fault], boots_ns: &[u64]) -> BTreeMap<u64, Interval> {
+    let (mut intervals, mut active_until) = (BTreeMap::new(), None);
+    for (position, fault) in faults.iter().enumerate() {
+        if let Some(exited) = exit(node, fault).filter(|_| active_until < Some(fault.requested)) {
+            // Without its request, a heal may have started at any time.
+            let heal = fault.heal_requested.or(fault.heals.first().map(|_| exited));
+            let next = faults.get(position + 1).map(|it| it.requested);
+            let boot_ns =
+                boots_ns.get(boots_ns.partition_point(|it| *it < fault.requested.time_ns));
+            let ends_ns = heal.into_iter().chain(next).map(|it| it.time_ns).chain(boot_ns.copied());
+            let until_ns = ends_ns.min().unwrap_or(u64::MAX);
+            intervals.insert(exited.time_ns, Interval { exited, until_ns });
+        }
+        active_until = active_until.max(Some(fault.end()));
+    }
+    intervals
+}
+
+fn exit(node: &str, fault: &Fault) -> Option<Moment> {
+    let stays_down = fault.has_any(&[Effect::Crash, Effect::Shutdown])
+        && !fault.has_any(&[Effect::RollingRestart]);
+    let report = fault.injection.as_ref().filter(|_| stays_down)?;
+    report.evidence.get(node)?.code.map(|_| report.at)
+}
