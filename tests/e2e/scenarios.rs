@@ -88,6 +88,11 @@ pub(crate) fn trials() -> Vec<Trial> {
         expectations_are_reported_as_checks,
     ));
     trials.push(trial(
+        "scenarios::optional_wait_ends_when_its_node_crashes",
+        &[Need::Namespaces],
+        optional_wait_ends_when_its_node_crashes,
+    ));
+    trials.push(trial(
         "scenarios::transactional_workloads_are_valid",
         &[Need::Namespaces],
         transactional_workloads_are_valid,
@@ -175,6 +180,16 @@ fn expectations_are_reported_as_checks() {
     ] {
         assert_eq!(verdict["checks"][check]["status"], status, "{check}: {}", output_text(&output));
     }
+}
+
+fn optional_wait_ends_when_its_node_crashes() {
+    let test_dir = TestDir::new();
+    let crash = "track\nfail n1 create of t-0/*.log with EIO\ntrack\ndelete t\ncreate t\njoin";
+    let steps = format!("{crash}\nawait n1 is fenced\ntry await n1 responds\nheal");
+    let (file, results) = (written(&test_dir, &steps), test_dir.path().display().to_string());
+    let output = highwater(&["scenario", "run", &file, "--results", &results]);
+    let history = fs::read_to_string(test_dir.path().join("latest/history.jsonl")).unwrap();
+    assert!(history.contains("n1 has exited with code"), "{}", output_text(&output));
 }
 
 /// Deleting a topic on purpose is not reported as data loss.

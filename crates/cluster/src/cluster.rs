@@ -640,19 +640,21 @@ impl Cluster {
         }));
         tokio::select! {
             wait = &mut wait => return wait,
-            () = self.first_crash() => has_crashed.store(true, Ordering::Relaxed),
+            _ = self.first_crash(|_| true) => has_crashed.store(true, Ordering::Relaxed),
         }
         wait.await
     }
 
-    /// Waits until a node has exited with a code that neither SIGKILL nor SIGTERM causes.
-    async fn first_crash(&self) {
+    /// Waits until a watched node has exited with a code that neither SIGKILL nor SIGTERM causes.
+    #[doc(hidden)]
+    pub async fn first_crash(&self, is_watched: impl Fn(NodeName) -> bool) -> (NodeName, i32) {
         loop {
             for node in &self.nodes {
-                if let Ok(Status::Exited { code }) = self.backend.status(node.name).await
+                if is_watched(node.name)
+                    && let Ok(Status::Exited { code }) = self.backend.status(node.name).await
                     && ![0, 137, 143].contains(&code)
                 {
-                    return;
+                    return (node.name, code);
                 }
             }
             sleep(POLL_INTERVAL).await;

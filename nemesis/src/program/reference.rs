@@ -435,7 +435,10 @@ const NODES: &[Row] = &[
 ];
 
 const PREFIXES: &[Row] = &[
-    (&["try"], "continues even if the step fails"),
+    (
+        &["try"],
+        "continues even if the step fails. A wait for nodes to respond or be alive then also ends if one of them exits with an error",
+    ),
     (&["then"], "skips the step if the previous one failed or was skipped"),
     (
         &["at 4s:"],

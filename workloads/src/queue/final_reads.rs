@@ -22,6 +22,9 @@ const POLL_RECORDS: usize = 5_000;
 const POLL_WAIT: Duration = Duration::from_millis(200);
 /// Backoff before replacing a failed client.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
+/// Time without a new record after which a read gives up on an unavailable partition. With the
+/// full timeout, it would leave no time for the reader's other topics.
+const UNAVAILABLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Partitions that were not read to the end, with the reason.
 pub type UnreadKeys = BTreeMap<Key, String>;
@@ -37,10 +40,13 @@ enum Target {
     Empty,
     /// Neither the leader's offsets nor a closing write are available.
     Unknown,
+    /// The closing write has failed, and no leader has reported its offsets.
+    Unavailable,
 }
 
 impl Target {
-    fn new(bounds: Option<&LogBoundsValue>, closing: Option<&ClosingWrite>) -> Self {
+    fn new(bounds: Option<&LogBoundsValue>, result: Option<&Result<ClosingWrite, String>>) -> Self {
+        let closing = result.and_then(|it| it.as_ref().ok());
         // Prefer the closing write if a broker was unreachable, because the bounds may then come
         // from a deposed leader.
         match (bounds.filter(|bounds| bounds.unreachable.is_empty() || closing.is_none()), closing)
@@ -48,6 +54,7 @@ impl Target {
             (Some(bounds), _) if bounds.log_start >= bounds.high_watermark => Self::Empty,
             (Some(bounds), _) => Self::HighWatermark(bounds.high_watermark),
             (None, Some(write)) => Self::ClosingWrite(write.value),
+            (None, None) if result.is_some() => Self::Unavailable,
             (None, None) => Self::Unknown,
         }
     }
@@ -66,7 +73,8 @@ struct Progress {
 
 impl Progress {
     const fn is_over(&self) -> bool {
-        let is_reached = self.target_seen || matches!(self.target, Target::Empty | Target::Unknown);
+        let is_reached = self.target_seen
+            || matches!(self.target, Target::Empty | Target::Unknown | Target::Unavailable);
         self.unreadable || (self.at_end && is_reached)
     }
 }
@@ -106,9 +114,10 @@ impl QueueClients {
                 unread.insert(key.clone(), "it is not of the form topic-partition".to_owned());
                 continue;
             };
-            let closing = closing.get(key).and_then(|result| result.as_ref().ok());
+            let closing = closing.get(key);
             // The last offset may hold a transaction marker, which consumers do not return.
-            let bounds = bounds.get(key).filter(|_| closing.is_none() || !has_transactions);
+            let bounds =
+                bounds.get(key).filter(|_| closing.is_none_or(Result::is_err) || !has_transactions);
             topics.entry(topic.to_owned()).or_default().insert(
                 partition,
                 Progress {
@@ -156,6 +165,7 @@ struct TopicReader<'a> {
     client: Option<Box<dyn Consumer>>,
     incarnation: u32,
     last_error: Option<String>,
+    unavailable_deadline: Deadline,
 }
 
 impl<'a> TopicReader<'a> {
@@ -168,14 +178,19 @@ impl<'a> TopicReader<'a> {
             client: None,
             incarnation: 0,
             last_error: None,
+            unavailable_deadline: Deadline::after(UNAVAILABLE_TIMEOUT),
         }
     }
 
+    fn is_over(&self) -> bool {
+        let has_expired = self.unavailable_deadline.expiry().is_some();
+        self.keys
+            .values()
+            .all(|it| it.is_over() || (has_expired && it.target == Target::Unavailable))
+    }
+
     fn read(mut self, deadline: &Deadline, stop: &Stop) -> UnreadKeys {
-        while !self.keys.values().all(Progress::is_over)
-            && deadline.expiry().is_none()
-            && !stop.is_stopped()
-        {
+        while !self.is_over() && deadline.expiry().is_none() && !stop.is_stopped() {
             if (self.client.is_some() || self.assign()) && self.poll(deadline) {
                 continue;
             }
@@ -190,7 +205,9 @@ impl<'a> TopicReader<'a> {
         for (partition, progress) in &self.keys {
             let why = match progress.target {
                 _ if progress.unreadable => "it has a record that is not an integer".to_owned(),
-                Target::Unknown => "no high watermark or closing write marks its end".to_owned(),
+                Target::Unknown | Target::Unavailable => {
+                    "no high watermark or closing write marks its end".to_owned()
+                }
                 _ if progress.is_over() => continue,
                 Target::HighWatermark(end) => format!("offset {end} was not reached: {reason}"),
                 Target::ClosingWrite(_) | Target::Empty => {
@@ -296,11 +313,12 @@ impl<'a> TopicReader<'a> {
             if highest > progress.highest_offset {
                 progress.highest_offset = highest;
                 deadline.progress();
+                self.unavailable_deadline.progress();
             }
             progress.target_seen |= pairs.iter().any(|(offset, value)| match progress.target {
                 Target::HighWatermark(end) => *offset >= end - 1,
                 Target::ClosingWrite(closing) => *value == closing,
-                Target::Empty | Target::Unknown => false,
+                Target::Empty | Target::Unknown | Target::Unavailable => false,
             });
         }
         for partition in &batch.at_end {
@@ -308,5 +326,16 @@ impl<'a> TopicReader<'a> {
                 progress.at_end = true;
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_failed_closing_write_makes_a_partition_unavailable() {
+        assert_eq!(Target::new(None, Some(&Err("timed out".to_owned()))), Target::Unavailable);
+        assert_eq!(Target::new(None, None), Target::Unknown);
     }
 }

@@ -38,7 +38,18 @@ impl Player<'_> {
         limit: Duration,
     ) -> Result<StepOutput, StepError> {
         let start = if step.may_fail { Deadline::for_attempt } else { Deadline::after };
-        let Waited { mismatch, timing, .. } = self.wait(scope, condition, || start(limit)).await?;
+        let needed = match condition {
+            Condition::Respond(_) | Condition::Alive(_) if step.may_fail => {
+                scope.nodes(condition.who()).await?
+            }
+            _ => BTreeSet::new(),
+        };
+        let Waited { mismatch, timing, .. } = tokio::select! {
+            waited = self.wait(scope, condition, || start(limit)) => waited?,
+            (node, code) = self.cluster.first_crash(|it| needed.contains(&it)) => {
+                return Err(StepError(format!("{node} has exited with code {code}")));
+            }
+        };
         let Timing { waited_ms, starved_ms, .. } = timing;
         match mismatch {
             None => Ok(StepOutput::Satisfied(json!({ "waited_ms": waited_ms }))),
