@@ -59,7 +59,7 @@ use plan_job::{JobTemplate, plan_job};
 use record::fixtures;
 use record::{Assessment, Finding, Outcome, Release, RunRecord, labels};
 use repeat::repeat;
-use runner::{Runner, run_one};
+use runner::Runner;
 use shard::{Seeds, Shard};
 
 /// Items that only Highwater's own crates use.
