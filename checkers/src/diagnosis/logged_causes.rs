@@ -54,13 +54,24 @@ fn last_fault<'a>(
 
 /// Explains why retention deleted the lost records, which end at offset `last`.
 pub(super) fn undated_segment(loss_case: &Case, last: i64) -> Option<Conclusion> {
-    let mut deletions = messages(loss_case.history, loss_case.loss.partition).filter(|message| {
+    let Case { history, faults, loss, .. } = loss_case;
+    let later = messages(history, loss.partition).filter(|it| it.index >= loss.first_sent);
+    undated_deletion(later, faults, last, &loss_case.records())
+}
+
+/// Finds the deletion of a segment that starts at or below offset `last`, and its trigger.
+fn undated_deletion<'a>(
+    messages: impl Iterator<Item = &'a Message>,
+    faults: &[&Fault],
+    last: i64,
+    records: &str,
+) -> Option<Conclusion> {
+    let mut deletions = messages.filter(|message| {
         message.value.event == NodeEvent::UndatedSegmentDeletion
             && message.value.offset.is_some_and(|base| base <= last)
-            && message.index >= loss_case.loss.first_sent
     });
     deletions.find_map(|deletion| {
-        let fault = |effects| last_fault(loss_case.faults, effects, deletion);
+        let fault = |effects| last_fault(faults, effects, deletion);
         let failed_close = || {
             let (error, stop) = fault(&[Effect::DiskError]).zip(fault(CLEAN_STOP))?;
             error.overlaps(stop.requested.time_ns, stop.end().time_ns).then_some(error)
@@ -73,9 +84,8 @@ pub(super) fn undated_segment(loss_case: &Case, last: i64) -> Option<Conclusion>
         };
         let text = format!(
             "After {trigger}, {} loaded a segment with a largest timestamp of 0, and retention \
-             deleted {}.",
-            deletion.value.node,
-            loss_case.records()
+             deleted {records}.",
+            deletion.value.node
         );
         let events = [fault.injected().index, deletion.index];
         Some(Conclusion::new(cause, Basis::Observed, text).citing(events))
@@ -90,6 +100,28 @@ fn timestamp_lost() -> Conclusion {
 }
 
 impl Symptom<'_> {
+    /// Matches a read of the `log` workload whose log start offset has passed an undated segment, and
+    /// also the cited write, if there is one.
+    pub(super) fn read_after_undated_segment(&self) -> Option<Conclusion> {
+        let extra = &self.history.extra;
+        let positions =
+            self.example.ops.iter().map(|op| extra.binary_search_by_key(op, |it| it.index));
+        let mut cited = positions.filter_map(|it| extra.get(it.ok()?));
+        let ExtraValue::Read { partition, log_start, .. } = &cited.next_back()?.value else {
+            return None;
+        };
+        let (since, last) = match cited.next() {
+            None => (0, log_start.saturating_sub(1)),
+            Some(At { index, value: ExtraValue::Wrote { records, .. }, .. }) => {
+                (*index, records.last().filter(|it| it.offset < *log_start)?.offset)
+            }
+            Some(_) => return None,
+        };
+        let between = messages(self.history, partition)
+            .filter(|it| it.index > since && self.follows(it.index));
+        undated_deletion(between, self.faults, last, "it")
+    }
+
     /// Matches only if every replica outside the ISR logged the error after a disk fault, and has
     /// not become a leader or a follower since.
     pub(super) fn follower_after_io_error(&self) -> Option<Conclusion> {

@@ -594,6 +594,27 @@ fn early_retention_needs_an_undated_segment_and_its_trigger_on_the_same_node() {
 }
 
 #[test]
+fn early_deletion_in_the_log_workload_needs_an_undated_segment_below_its_log_start() {
+    for (fault, base, cause) in [
+        ("power-off", 0, "retention.time-index-lost"),
+        ("power-off", 3, "wrong-deletion.unexplained"),
+        ("kill", 0, "wrong-deletion.unexplained"),
+    ] {
+        let read = json!({
+            "did": "read", "partition": "t-0", "asked_ns": 0, "from": "beginning",
+            "log_start": 3, "high_watermark": 3, "records": [],
+        });
+        let mut fixture = Fixture::default();
+        fixture.fault(fault, "n1").heal().log("n1", "undated-segment-deletion", base);
+        assert_eq!(
+            fixture.observe("extra", read).cause_of("wrong-deletion"),
+            cause,
+            "{fault} {base}"
+        );
+    }
+}
+
+#[test]
 fn lookup_after_truncation_must_be_empty_and_follow_a_clean_restart_of_that_node() {
     let record = json!([{ "offset": 8, "value": 1, "time_ms": 70 }]);
     for (fault, node, records, cause) in [
