@@ -392,6 +392,19 @@ impl<'a> Lane<'a> {
             self.storage.has_moves || conditions.has_had(&[Effect::LogDirMove], now.time_ns);
         let stored = named(self.metadata.is_tiered(), "tiered").or(named(has_moves, "moved"));
         match (rule, rule.area()) {
+            (Rule::ShareStuck, _)
+                if self.metadata.is_tiered() && self.share.may_start_by_duration() =>
+            {
+                Some("tiered-by-duration".to_owned())
+            }
+            (Rule::ShareStuck, _) if self.metadata.is_tiered_again() => {
+                Some("tiered-again".to_owned())
+            }
+            (Rule::CoordinatorError, _)
+                if self.metadata.has_shrunk() && self.consumers.has_had_classic_member() =>
+            {
+                Some("shrunk-topic".to_owned())
+            }
             (_, Area::Share) => self.share.context(rule, compacted).or(reassigned).or(recreated),
             _ if self.share.has_event(now) => markers.or(Some("share".to_owned())),
             (Rule::EndlessRebalance | Rule::LookupAtDeleted | Rule::RevivedOffset, _)

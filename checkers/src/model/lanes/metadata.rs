@@ -32,6 +32,8 @@ pub(super) struct Metadata<'a> {
     /// Each value of `remote.storage.enable` that was requested for the topic, in order.
     tiering: Vec<bool>,
     partitions: Register<usize>,
+    /// The most partitions that a deleted topic with this name may have had.
+    former_partitions: usize,
     /// The target replicas. `None` if the controller chose them.
     replicas: BTreeMap<i32, Register<Option<Vec<i32>>>>,
     /// The partitions with a cancelled reassignment, which restores the replicas in any order.
@@ -127,6 +129,11 @@ impl<'a> Metadata<'a> {
         );
     }
 
+    /// Returns true if the topic was recreated with fewer partitions.
+    pub(super) fn has_shrunk(&self) -> bool {
+        self.partitions.ever().any(|it| *it < self.former_partitions)
+    }
+
     pub(super) fn is_tiered(&self) -> bool {
         self.values(REMOTE_STORAGE).contains(&"true")
     }
@@ -199,6 +206,8 @@ impl<'a> Metadata<'a> {
                 .map(|it| it.replicas.get(usize::try_from(*partition).ok()?).cloned());
             register.reset(assigned, index);
         }
+        self.former_partitions =
+            self.partitions.ever().copied().fold(self.former_partitions, usize::max);
         self.partitions.reset(candidates.iter().map(|it| it.replicas.len()), index);
         self.tiering = vec![self.is_tiered()];
     }

@@ -132,6 +132,10 @@ impl<'a> Consumers<'a> {
         }
     }
 
+    pub(super) fn has_had_classic_member(&self) -> bool {
+        self.features.contains(&Feature::Classic)
+    }
+
     /// Returns the most unusual feature that the group has used.
     pub(super) fn context(&self) -> Option<&'static str> {
         let contexts: [(&[Feature], _); 5] = [

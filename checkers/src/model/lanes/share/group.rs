@@ -214,6 +214,11 @@ impl<'a> ShareGroup<'a> {
         self.index == Some(now.index)
     }
 
+    pub(in super::super) fn may_start_by_duration(&self) -> bool {
+        let mut strategies = self.configs.iter().filter(|it| it.0 == "share.auto.offset.reset");
+        strategies.any(|it| it.1.is_some_and(|value| value.starts_with("by_duration")))
+    }
+
     pub(in super::super) fn context(
         &self,
         rule: Rule,

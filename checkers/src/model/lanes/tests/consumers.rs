@@ -2,7 +2,7 @@
 
 use serde_json::{Value as Json, json};
 
-use super::{Case, DONE, LOST, case, commit, history, recreate, view, with};
+use super::{Case, DONE, LOST, case, commit, history, recreate, view, with, write};
 use crate::Validity;
 use crate::model::lanes::{Rule, judge_lanes};
 
@@ -171,6 +171,21 @@ fn lane_is_valid_only_after_its_group_has_settled() {
 fn signature_distinguishes_a_failed_first_join_from_a_later_one() {
     for (before, expected) in [(json!([]), "failed-first-join"), (group(), "static")] {
         let events = json!([before, beat("y", 0, error("UNKNOWN_SERVER_ERROR"))]);
+        let failure = judge_lanes(&history(&events)).remove(0).failure.unwrap();
+        assert_eq!(failure.signature.context.as_deref(), Some(expected));
+    }
+}
+
+#[test]
+fn signature_names_a_topic_that_shrank_under_a_classic_member() {
+    let classic = with(beat("x", 0, ok(1, &[])), "/exchange/request/api", "JoinGroup");
+    let grown = write(json!({"admin": {"add-partitions": {"total": 4}}}), DONE);
+    for (before, expected) in [
+        (json!([classic, grown]), "shrunk-topic"),
+        (classic, "failed-first-join"),
+        (grown, "failed-first-join"),
+    ] {
+        let events = json!([before, recreate(), beat("y", 0, error("UNKNOWN_SERVER_ERROR"))]);
         let failure = judge_lanes(&history(&events)).remove(0).failure.unwrap();
         assert_eq!(failure.signature.context.as_deref(), Some(expected));
     }

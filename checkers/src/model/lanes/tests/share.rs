@@ -169,3 +169,19 @@ fn share_group_is_valid_only_if_it_was_drained() {
     assert_eq!(valid(json!([])), Validity::Unknown);
     assert_eq!(valid(json!({"share": "unsupported"})), Validity::Unknown);
 }
+
+#[test]
+fn signature_of_a_stuck_group_names_remote_storage_only_with_its_trigger() {
+    let tiering = |value| configure("remote.storage.enable", value, DONE);
+    let by_duration = set("auto.offset.reset", "by_duration:PT2S");
+    let unmet = json!({"unmet": {"goal": "share-group", "expiry": "elapsed", "state": ""}});
+    for (events, context) in [
+        (json!([tiering("true"), by_duration]), Some("tiered-by-duration")),
+        (json!([tiering("true"), tiering("false"), tiering("true")]), Some("tiered-again")),
+        (tiering("true"), None),
+        (by_duration, None),
+    ] {
+        let lane = judge_lanes(&history(&json!([group(0), events, unmet]))).remove(0);
+        assert_eq!(lane.failure.unwrap().signature.context.as_deref(), context, "{events}");
+    }
+}
