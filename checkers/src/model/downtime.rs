@@ -55,9 +55,10 @@ fn intervals(node: &str, faults: &[&Fault], boots_ns: &[u64]) -> BTreeMap<u64, I
             // Without its request, a heal may have started at any time.
             let heal = fault.heal_requested.or(fault.heals.first().map(|_| exited));
             let next = faults.get(position + 1).map(|it| it.requested);
-            let boot_ns =
+            let started_ns =
                 boots_ns.get(boots_ns.partition_point(|it| *it < fault.requested.time_ns));
-            let ends_ns = heal.into_iter().chain(next).map(|it| it.time_ns).chain(boot_ns.copied());
+            let ends_ns =
+                heal.into_iter().chain(next).map(|it| it.time_ns).chain(started_ns.copied());
             let until_ns = ends_ns.min().unwrap_or(u64::MAX);
             intervals.insert(exited.time_ns, Interval { exited, until_ns });
         }
