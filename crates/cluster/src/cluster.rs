@@ -1,10 +1,11 @@
 //! The rig's handle to a cluster: a system's nodes on a backend, and the network between them.
 
+mod auxiliary;
+mod health;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::pin::pin;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -14,13 +15,12 @@ use history::{IsrChangeValue, Key};
 use serde_json::{Value, json};
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
 use tracing::{debug, info, warn};
 use wire::security::{HIDDEN, is_secret};
 
-use crate::auxiliary::node::{AuxiliaryNode, AuxiliarySpec, SERVICE_PREFIX};
+use crate::auxiliary::node::{AuxiliarySpec, SERVICE_PREFIX};
 use crate::auxiliary::nodes::AuxiliaryNodes;
-use crate::backend::{Backend, BackendError, Output, Signal, Status};
+use crate::backend::{Backend, BackendError, Signal, Status};
 use crate::config::node_secrets;
 use crate::deadline::{hard_limit, watch_process};
 use crate::external::unmanaged::Unmanaged;
@@ -28,7 +28,6 @@ use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::network::Network;
 use crate::node::{CLIENT_PORT, Launch, NodeName, NodeSpec, OBSERVER_PORT, Role};
 use crate::node_logs::log_excerpt::excerpt;
-use crate::probe::{self, RecoveryReport, RecoveryWait, Replication, View};
 use crate::relay::{ClientRules, Proxies, ProxyRule, Rule, Stopped, Traffic};
 use crate::storage::corruption::Corruption;
 use crate::storage::disk::{DiskFault, Disks};
@@ -36,12 +35,8 @@ use crate::system::{System, SystemError};
 
 /// Timeout for a killed process to exit. Tearing down a large address space takes time.
 pub const KILL_TIMEOUT: Duration = Duration::from_secs(20);
-/// Polling interval for detecting an unexpected exit.
-const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Timeout for formatting a node's storage. Three JVMs may be starting at once on a busy host.
 const FORMAT_TIMEOUT: Duration = Duration::from_secs(120);
-/// Timeout for each step of the startup of an application's instances.
-const INSTANCE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A cluster under test.
 pub struct Cluster {
@@ -578,104 +573,6 @@ impl Cluster {
         }
     }
 
-    /// Waits for any node to exit. Returns a message with its name, exit code and log tail.
-    pub async fn first_exit(&self) -> String {
-        loop {
-            if let Some((node, how)) = self.ended().await.pop_first() {
-                return format!("{node}: {how}");
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Returns the nodes that have exited, each with its exit code and log tail.
-    pub async fn ended(&self) -> BTreeMap<NodeName, String> {
-        let mut ended = BTreeMap::new();
-        for node in &self.nodes {
-            if let Ok(Status::Exited { code }) = self.backend.status(node.name).await {
-                let tail = probe::log_tail(&self.nodes, node.name);
-                ended.insert(node.name, format!("its process exited with code {code}{tail}"));
-            }
-        }
-        ended
-    }
-
-    pub fn replication(&self) -> Replication {
-        Replication::of(self.system.capabilities())
-    }
-
-    /// Waits until `keys` have leaders and, if the system has ISRs, all their replicas are in sync.
-    pub async fn await_partitions(&self, keys: &[Key], timeout: Duration) -> Result<(), String> {
-        match self.replication() {
-            Replication::Isr => probe::await_full_isr(&self.nodes, keys, timeout).await,
-            Replication::Opaque => probe::await_leaders(&self.nodes, keys, timeout).await,
-        }
-    }
-
-    /// Runs [`probe::watch_recovery`], and adds the nodes that have exited to its last sample.
-    pub async fn watch_recovery(
-        &self,
-        budget: Duration,
-        is_done: impl Fn(&View, &RecoveryReport) -> bool,
-    ) -> RecoveryWait {
-        let mut wait = probe::watch_recovery(
-            &self.nodes,
-            &self.observed_keys(),
-            self.replication(),
-            budget,
-            is_done,
-        )
-        .await;
-        let exited = self.ended().await.into_iter();
-        wait.observed.exited = exited.map(|(node, how)| (node.to_string(), how)).collect();
-        wait
-    }
-
-    /// Waits for a full recovery, which is impossible once a node has crashed. Returns early then.
-    #[doc(hidden)]
-    pub async fn await_recovery(&self, budget: Duration) -> RecoveryWait {
-        let has_crashed = AtomicBool::new(false);
-        let mut wait = pin!(self.watch_recovery(budget, |_, report| {
-            report.is_recovered() || has_crashed.load(Ordering::Relaxed)
-        }));
-        tokio::select! {
-            wait = &mut wait => return wait,
-            _ = self.first_crash(|_| true) => has_crashed.store(true, Ordering::Relaxed),
-        }
-        wait.await
-    }
-
-    /// Waits until a watched node has exited with a code that neither SIGKILL nor SIGTERM causes.
-    #[doc(hidden)]
-    pub async fn first_crash(&self, is_watched: impl Fn(NodeName) -> bool) -> (NodeName, i32) {
-        loop {
-            for node in &self.nodes {
-                if is_watched(node.name)
-                    && let Ok(Status::Exited { code }) = self.backend.status(node.name).await
-                    && ![0, 137, 143].contains(&code)
-                {
-                    return (node.name, code);
-                }
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Returns the leaders, ISRs and controller reported by the brokers that respond.
-    pub async fn view(&self) -> View {
-        probe::cluster_view(&self.nodes, &self.observed_keys()).await
-    }
-
-    /// Like [`Cluster::view`], but does not wait for slow brokers.
-    pub async fn quick_view(&self) -> View {
-        probe::quick_view(&self.nodes, &self.observed_keys()).await
-    }
-
-    /// Like [`Cluster::quick_view`], but queries only leaders and ISRs.
-    pub async fn glance(&self) -> View {
-        probe::glance(&self.nodes, &self.observed_keys()).await
-    }
-
     /// Collects backend diagnostics into the node directories, then tears the cluster down.
     /// Continues after an error and returns the first one.
     pub async fn destroy(&self) -> Result<(), BackendError> {
@@ -704,62 +601,6 @@ impl Cluster {
             action: "use",
             reason: "no such node in this cluster".into(),
         })
-    }
-}
-
-/// The auxiliary nodes.
-#[doc(hidden)]
-impl Cluster {
-    /// Returns the instances and the services.
-    pub fn auxiliary(&self) -> &[AuxiliaryNode] {
-        self.auxiliary.all()
-    }
-
-    /// Starts the services `names`, and waits until they are ready and set up. `timeout` applies to
-    /// each step.
-    pub async fn start_services(
-        &self,
-        names: &BTreeSet<NodeName>,
-        timeout: Duration,
-    ) -> Result<(), BackendError> {
-        self.auxiliary.bring_up(|name| names.contains(&name), timeout).await
-    }
-
-    pub async fn start_instances(&self) -> Result<(), BackendError> {
-        self.auxiliary.bring_up(NodeName::is_instance, INSTANCE_TIMEOUT).await
-    }
-
-    /// Kills the instances. Neither the supervisor nor a heal restarts them.
-    pub async fn stop_instances(&self) -> Result<(), BackendError> {
-        let mut kills = Vec::new();
-        for node in self.auxiliary().iter().filter(|node| node.name.is_instance()) {
-            kills.push(self.auxiliary.retire(node.name));
-        }
-        join_all(kills).await.into_iter().collect()
-    }
-
-    /// Resumes or starts an auxiliary node that a fault has left paused or down.
-    pub async fn restore_auxiliary(&self, node: NodeName) -> Result<(), BackendError> {
-        self.auxiliary.restore(node).await
-    }
-
-    /// Restarts each auxiliary node that exits by itself, after reporting its exit code to
-    /// `on_exit`. Runs until it is dropped.
-    pub async fn supervise(&self, on_exit: &(dyn Fn(NodeName, i32) + Sync)) {
-        self.auxiliary.supervise(on_exit).await;
-    }
-
-    /// Runs the declared query, from an address that no fault affects.
-    ///
-    /// # Errors
-    /// Kills it and fails if it exceeds `timeout` or the limit on its output.
-    pub async fn run_query(&self, timeout: Duration) -> Result<Output, BackendError> {
-        self.auxiliary.run_query(timeout).await
-    }
-
-    /// Fills in the placeholders of the application's file.
-    pub fn expand(&self, text: &str) -> String {
-        self.auxiliary.expand(text)
     }
 }
 

@@ -34,6 +34,8 @@ pub(super) struct Poller<'a> {
     pub(super) cluster: &'a Cluster,
     /// Records each replica sample, since the awaited state may be short-lived.
     pub(super) recorder: &'a dyn Record,
+    /// Whether a wait for nodes to respond or be alive fails as soon as one of them crashes.
+    pub(super) is_optional: bool,
 }
 
 /// The result of waiting for a condition.
@@ -88,6 +90,12 @@ impl Poller<'_> {
             let mismatch = mismatch(condition, &nodes, &seen);
             if mismatch.is_none() || expiry.is_some() {
                 return Ok(Waited { nodes, seen, mismatch, timing: deadline.timing(expiry) });
+            }
+            if self.is_optional
+                && matches!(condition, Condition::Respond(_) | Condition::Alive(_))
+                && let Some((node, code)) = self.cluster.crashed(|it| nodes.contains(&it)).await
+            {
+                return Err(StepError(format!("{node} has exited with code {code}")));
             }
             sleep(POLL_INTERVAL).await;
         }

@@ -38,18 +38,8 @@ impl Player<'_> {
         limit: Duration,
     ) -> Result<StepOutput, StepError> {
         let start = if step.may_fail { Deadline::for_attempt } else { Deadline::after };
-        let needed = match condition {
-            Condition::Respond(_) | Condition::Alive(_) if step.may_fail => {
-                scope.nodes(condition.who()).await?
-            }
-            _ => BTreeSet::new(),
-        };
-        let Waited { mismatch, timing, .. } = tokio::select! {
-            waited = self.wait(scope, condition, || start(limit)) => waited?,
-            (node, code) = self.cluster.first_crash(|it| needed.contains(&it)) => {
-                return Err(StepError(format!("{node} has exited with code {code}")));
-            }
-        };
+        let Waited { mismatch, timing, .. } =
+            self.wait(scope, condition, step.may_fail, || start(limit)).await?;
         let Timing { waited_ms, starved_ms, .. } = timing;
         match mismatch {
             None => Ok(StepOutput::Satisfied(json!({ "waited_ms": waited_ms }))),
@@ -67,7 +57,7 @@ impl Player<'_> {
         condition: &Condition,
         limit: Duration,
     ) -> Result<StepOutput, StepError> {
-        let waited = self.wait(scope, condition, || Deadline::after(limit)).await?;
+        let waited = self.wait(scope, condition, false, || Deadline::after(limit)).await?;
         self.record_condition(step, condition, &waited)
     }
 
@@ -81,7 +71,7 @@ impl Player<'_> {
         let period = Deadline::after(length);
         loop {
             let mut waited =
-                self.wait(scope, condition, || Deadline::after(Duration::ZERO)).await?;
+                self.wait(scope, condition, false, || Deadline::after(Duration::ZERO)).await?;
             // Measure the period in wall-clock time. If CPU starvation extended it, a broker
             // timeout could expire and legitimately make the condition false.
             if waited.mismatch.is_some() || period.elapsed() >= length {
@@ -103,13 +93,14 @@ impl Player<'_> {
         &self,
         scope: &Scope<'_>,
         condition: &Condition,
+        is_optional: bool,
         start: impl FnOnce() -> Deadline,
     ) -> Result<Waited, StepError> {
         let subject = match condition {
             Condition::Intercepted(label) => Subject::Messages(scope.fault(label)?),
             _ => Subject::Nodes(scope.nodes(condition.who()).await?),
         };
-        let poller = Poller { cluster: self.cluster, recorder: &*self.recorder };
+        let poller = Poller { cluster: self.cluster, recorder: &*self.recorder, is_optional };
         poller.wait(condition, &subject, &start()).await
     }
 
