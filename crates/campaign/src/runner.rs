@@ -71,8 +71,8 @@ impl<T: Send + 'static> Runner<T> {
     }
 
     /// Diagnoses findings, and sets aside those that match `known`.
-    pub(crate) fn with_known_issues(self, known: KnownIssues) -> Self {
-        Self { known: Some(Arc::new(known)), ..self }
+    pub(crate) fn with_known_issues(self, known: impl Into<Arc<KnownIssues>>) -> Self {
+        Self { known: Some(known.into()), ..self }
     }
 
     /// Ends all runs and reruns within `budget` from now. See [`RunRecord::is_stopped`].

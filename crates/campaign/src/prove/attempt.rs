@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use checkers::is_gray_box;
@@ -76,7 +77,7 @@ pub(super) struct Context {
     /// Broker config overrides, as `KEY=VALUE`.
     pub(super) system_config: Vec<String>,
     /// The built-in known issues.
-    pub(super) known: KnownIssues,
+    pub(super) known: Arc<KnownIssues>,
     /// The interrupt signals, which are forwarded to the runs.
     pub(super) interrupts: Interrupts,
 }
@@ -99,7 +100,7 @@ pub(super) fn job(
     if *course != TestKind::Rounds {
         return Ok(template.job(seed, run, timeout));
     }
-    let search = Search::open(&template.patch, context.known.clone(), &context.results, None)?;
+    let search = Search::open(&template.patch, (*context.known).clone(), &context.results, None)?;
     let mut session =
         search.map_err(Failure::usage)?.session(seed, Goal::FirstFinding, timeout.wall_time())?;
     session.budget = session.budget.min(SESSION_BUDGET);
@@ -112,7 +113,7 @@ pub(super) fn control_of_round(context: &Context, case: &Case, dir: &Path) -> Re
     let mut plan = store::find(dir, &dir.to_string_lossy())?.read_test()?.plan;
     plan.cluster.system_config.remove(SEEDED_BUGS);
     let run = context.results.join(format!("{}-control-{}-rounds", case.bug, plan.seed));
-    Session::new(plan, Goal::Repeat, Duration::ZERO, context.known.clone()).job(run)
+    Session::new(plan, Goal::Repeat, Duration::ZERO, (*context.known).clone()).job(run)
 }
 
 pub(super) fn built_in_issues() -> Result<KnownIssues, Failure> {

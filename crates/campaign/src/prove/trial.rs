@@ -69,7 +69,7 @@ pub async fn prove(
         results: settings.results.clone(),
         black_box_only: settings.black_box_only,
         system_config: settings.system_config.clone(),
-        known: built_in_issues()?,
+        known: Arc::new(built_in_issues()?),
         interrupts: interrupts.clone(),
     });
     // In random mode, one bug at a time uses all job slots.
@@ -123,7 +123,7 @@ async fn trial(
         // As in a hunt, most jobs are rounds, and a run that the budget stops is still checked.
         let random = TestKind::Random(HUNT_FLAGS.to_owned());
         let runner = Runner::fixed(settings.jobs.max(1), &context.interrupts)
-            .with_known_issues(context.known.clone())
+            .with_known_issues(Arc::clone(&context.known))
             .with_budget(budget);
         (&[][..], vec![TestKind::Rounds, random, TestKind::Rounds], runner)
     } else {
@@ -165,14 +165,14 @@ async fn trial(
     let catching = line.tries.last().filter(|_| line.caught.is_some());
     // In random mode, the runner has already set the known issues aside.
     if let Some(attempt) = catching.filter(|_| !settings.random) {
-        let (dir, known) = (attempt.run.clone(), context.known.clone());
+        let (dir, known) = (attempt.run.clone(), Arc::clone(&context.known));
         let accepting = spawn_blocking(move || accepting_issues(&dir, &known)).await;
         line.known_as = accepting.map_err(|error| Failure::internal(error.to_string()))??;
     }
     // In random mode, release the permit so that the next bug starts during the control run.
     let _permit = permit.filter(|_| !settings.random);
     if let Some(attempt) = catching.filter(|_| !context.interrupts.is_stopped()) {
-        let known = settings.random.then(|| Arc::new(context.known.clone()));
+        let known = settings.random.then(|| Arc::clone(&context.known));
         line.control = control(context, case, attempt, known).await?;
     }
     line.cut_short = line.control.is_none() && context.interrupts.is_stopped();
