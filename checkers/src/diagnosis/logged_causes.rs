@@ -170,8 +170,8 @@ impl Symptom<'_> {
             .then(|| inferred(Cause::LeaderStoppedAfterIoError, text).citing([error.index]))
     }
 
-    /// Matches only a node without a fatal fault of its own, if a controller has failed to handle a
-    /// registration since that node's unclean stop.
+    /// Matches only if, between the node's unclean stop and its exit, a controller failed to handle a
+    /// registration and the node had no fatal fault of its own.
     pub(super) fn failed_registration(&self) -> Option<Conclusion> {
         let (node, logs) = (self.example.key.as_deref()?, &self.history.node_logs);
         let failure = logs
@@ -180,8 +180,10 @@ impl Symptom<'_> {
         let stop = self.faults.iter().rfind(|it| {
             it.has_any(STOPPING) && it.affects(Some(node)) && it.injected().index < failure.index
         })?;
-        let has_own_fault =
-            logs.iter().any(|it| it.value.node == node && it.value.event == NodeEvent::FatalFault);
+        let has_own_fault = logs
+            .iter()
+            .filter(|it| it.index > stop.injected().index && self.follows(it.index))
+            .any(|it| it.value.node == node && it.value.event == NodeEvent::FatalFault);
         let text = "the controller failed on each registration of this broker, because it still \
                     listed the broker in the ELR of a deleted topic";
         (!stop.has_any(CLEAN_STOP) && !has_own_fault)

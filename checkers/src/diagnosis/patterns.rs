@@ -70,7 +70,8 @@ fn dropped_user() -> Conclusion {
 fn full_index() -> Conclusion {
     inferred(
         Cause::FollowerIndexOverflow,
-        "a follower appended more batches than its segment's indexes can hold",
+        "a segment has more batches than its indexes can hold, because a follower appended them at \
+         once or `segment.index.bytes` was lowered",
     )
 }
 

@@ -534,6 +534,25 @@ fn crash_is_a_failed_registration_only_after_that_nodes_unclean_stop() {
 }
 
 #[test]
+fn only_a_fatal_fault_of_the_same_start_rules_out_a_failed_registration() {
+    for (when, is_registration) in [("earlier", true), ("same", false), ("later", true)] {
+        let start = |fixture: &mut Fixture, name| {
+            if name == when {
+                fixture.log("n2", "fatal-fault", 0);
+            }
+        };
+        let mut fixture = Fixture::default();
+        start(&mut fixture, "earlier");
+        fixture.fault("kill", "n2").heal().log("n3", "registration-fault", 0);
+        start(&mut fixture, "same");
+        fixture.wait(&json!({ "exited": { "n2": "CancellationException" } }));
+        start(&mut fixture, "later");
+        let found = signatures_of(&fixture);
+        assert_eq!(found.contains(&Some("elr.stale-index".into())), is_registration, "{when}");
+    }
+}
+
+#[test]
 fn fatal_fault_shares_the_index_overflow_of_its_own_node_only() {
     for (node, is_explained) in [("n2", true), ("n1", false)] {
         let mut fixture = Fixture::default();
