@@ -93,6 +93,16 @@ pub(crate) fn trials() -> Vec<Trial> {
         optional_wait_ends_when_its_node_crashes,
     ));
     trials.push(trial(
+        "scenarios::full_disk_is_recorded_during_its_fault",
+        &[Need::Namespaces],
+        full_disk_is_recorded_during_its_fault,
+    ));
+    trials.push(trial(
+        "scenarios::kafka_heal_restores_an_offline_log_directory",
+        &[Need::Namespaces, Need::Kafka],
+        kafka_heal_restores_an_offline_log_directory,
+    ));
+    trials.push(trial(
         "scenarios::transactional_workloads_are_valid",
         &[Need::Namespaces],
         transactional_workloads_are_valid,
@@ -192,6 +202,32 @@ fn optional_wait_ends_when_its_node_crashes() {
     assert!(history.contains("n1 has exited with code"), "{}", output_text(&output));
 }
 
+/// At the end of a long run, the fault would no longer excuse it.
+fn full_disk_is_recorded_during_its_fault() {
+    let test_dir = TestDir::new();
+    let crash = "track\nfail n1 create of t-0/*.log with ENOSPC\ntrack\ndelete t\ncreate t\njoin";
+    let steps = format!("{crash}\nawait n1 is fenced\nsend 1 to t-0 acks=all\nheal");
+    has_expected_outcome_in("highwater", &written(&test_dir, &steps), &test_dir);
+    let history = fs::read_to_string(test_dir.path().join("latest/history.jsonl")).unwrap();
+    let events = history.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
+    assert!(events.take_while(|it| it["f"] != "wait").any(|it| it["f"] == "shortage"));
+}
+
+/// A broker with another log directory survives the error, but needs a restart.
+fn kafka_heal_restores_an_offline_log_directory() {
+    const SCENARIO: &str = r#"
+        title = "An I/O error in one of two log directories"
+        about = ""
+        steps = "send 1 to t-0 acks=all\nload on\nfail n1 sync of t-0/*.log with EIO\nheal"
+        cluster = { brokers = 1, controllers = 0, log-dirs = 2 }
+        topic.config = { "flush.messages" = "20" }
+    "#;
+    let test_dir = TestDir::new();
+    let file = test_dir.path().join("offline.toml");
+    fs::write(&file, SCENARIO).expect("a scenario");
+    has_expected_outcome_in("kafka", &file.display().to_string(), &test_dir);
+}
+
 /// Deleting a topic on purpose is not reported as data loss.
 fn deleting_a_topic_is_not_data_loss() {
     let ends_between =
@@ -236,20 +272,15 @@ fn the_active_controller_is_found_behind_relays() {
 }
 
 fn has_expected_outcome(system: &str, name: &str) {
-    let test_dir = TestDir::new();
+    has_expected_outcome_in(system, name, &TestDir::new());
+}
+
+fn has_expected_outcome_in(system: &str, name: &str, test_dir: &TestDir) {
     let lines = play(system, name, test_dir.path());
     assert!(!lines.is_empty(), "no scenario ran");
-    // The scenarios run with the built-in client and on one release.
-    let needs_flag = |line: &&Value| {
-        let reason = line["outcome"]["unsupported"].as_str();
-        matches!(reason, Some("it needs --client java" | "it needs --upgrade-to"))
-            || reason.is_some_and(|it| {
-                it.contains("needs --system kafka")
-                    || it.ends_with("dynamic-quorum")
-                    || it.ends_with("share-groups")
-            })
-    };
-    for line in lines.iter().filter(|line| name != "all" || !needs_flag(line)) {
+    // A unit test in `rig::scenario::support` lists the scenarios that may be unsupported.
+    let is_supported = |line: &&Value| line["expected"].get("unsupported").is_none();
+    for line in lines.iter().filter(|line| name != "all" || is_supported(line)) {
         assert_eq!(line["outcome"], "as-expected", "{line}");
     }
 }

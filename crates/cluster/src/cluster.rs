@@ -56,7 +56,7 @@ pub struct Cluster {
     pub(crate) upgrade: Option<UpgradeTarget>,
     /// Nodes that had a process killed externally, with a description of each incident.
     killed_by_others: Mutex<BTreeMap<NodeName, String>>,
-    /// The position in each log before which a shortage belongs to an earlier run.
+    /// The position in each log before which the shortages have been taken.
     pub(crate) shortages_from: Mutex<BTreeMap<NodeName, u64>>,
 }
 
@@ -332,8 +332,8 @@ impl Cluster {
         broken.map_err(|error| state_error(error.to_string()))?
     }
 
-    /// Heals a disk fault, preserving the data. Restarts the node if it has exited or its file
-    /// system must be remounted.
+    /// Heals a disk fault, preserving the data. Restarts the node if it has exited, has an offline log
+    /// directory, or its file system must be remounted.
     pub async fn repair_disk(
         &self,
         node: NodeName,
@@ -345,18 +345,21 @@ impl Cluster {
             Status::Exited { code } => Some(code),
             _ => None,
         };
-        match fault {
-            DiskFault::Full(_) => disks.free(node)?,
-            DiskFault::Slow => disks.remove_latency(node)?,
+        let was_killed = match fault {
+            DiskFault::Full(_) => {
+                disks.free(node)?;
+                self.kill_if_log_dir_is_offline(node).await
+            }
+            DiskFault::Slow => disks.remove_latency(node).map(|()| false)?,
             DiskFault::Failing => {
                 if status.is_alive() {
                     self.kill(node).await?;
                 }
-                disks.unmount(node)?;
+                disks.unmount(node).map(|()| true)?
             }
-        }
+        };
         let evidence = Evidence { ended_by_itself: Some(ended.is_some()), ..Evidence::default() };
-        if ended.is_none() && fault != DiskFault::Failing {
+        if ended.is_none() && !was_killed {
             return Ok(json!(evidence));
         }
         Ok(evidence.with_details(self.start(node).await?))

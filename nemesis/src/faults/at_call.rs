@@ -134,6 +134,7 @@ impl FaultArgs for AtCallArgs {
             args: self.clone(),
             rng: ChaCha8Rng::seed_from_u64(resolved.seed),
             injected: BTreeSet::new(),
+            failed: BTreeSet::new(),
             all_done: None,
         }))
     }
@@ -145,6 +146,8 @@ struct AtCalls {
     args: AtCallArgs,
     rng: ChaCha8Rng,
     injected: BTreeSet<NodeName>,
+    /// The nodes on which a call may have failed.
+    failed: BTreeSet<NodeName>,
     /// Time by which all delayed calls have been released.
     all_done: Option<Instant>,
 }
@@ -196,10 +199,11 @@ impl Fault for AtCalls {
         let injections = actions.iter().map(|(node, action, second)| {
             inject_and_verify(cluster, *node, action, second.as_ref(), timeout)
         });
-        for ((node, ..), seen) in actions.iter().zip(join_all(injections).await) {
+        for ((node, (_, action), _), seen) in actions.iter().zip(join_all(injections).await) {
             // Mark the node for healing even if the injection failed, because it may have exited or
             // may exit later.
             self.injected.insert(*node);
+            self.failed.extend(matches!(action, CallAction::Fail(_)).then_some(*node));
             results.add(node, seen);
         }
         if let AtCallArgs::Named { action: CallAction::BeginDelay(delay), .. } = self.args {
@@ -215,6 +219,9 @@ impl Fault for AtCalls {
             && is_any_alive(cluster, &self.injected).await
         {
             sleep_until(all_done).await;
+        }
+        for node in self.failed.intersection(&self.injected) {
+            cluster.kill_if_log_dir_is_offline(*node).await;
         }
         restart_nodes(cluster, &self.injected).await
     }

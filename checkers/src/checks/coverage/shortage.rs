@@ -1,6 +1,7 @@
 //! Resource exhaustion on the host: open files, memory, disk space or threads. It makes liveness,
 //! conformance and performance findings unknown. It never excuses a safety anomaly.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use history::{At, History, Resource, ShortageValue};
@@ -15,9 +16,13 @@ use crate::verdict::findings::Findings;
 pub(crate) const CHECKER: Checker = overall(SHORTAGE, &[], check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let mut reported = BTreeSet::new();
     for shortage @ At { index, value, .. } in &history.shortages {
         if let Some(permission) = injected(&orders.permissions, shortage) {
             findings.waivers.add(permission, SHORTAGE, 1);
+            continue;
+        }
+        if !reported.insert((&value.node, value.of)) {
             continue;
         }
         let reason = format!(

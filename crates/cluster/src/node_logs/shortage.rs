@@ -30,18 +30,39 @@ fn match_line(line: &str, patterns: &[LogPattern]) -> Option<(Resource, String)>
 
 /// Scans a log for resource exhaustion. Returns the first matching excerpt for each resource.
 pub fn scan_log_for_exhaustion(path: &Path) -> io::Result<BTreeMap<Resource, String>> {
-    scan(path, 0, &log_patterns::all())
+    scan(path, &mut 0, &log_patterns::all())
 }
 
-fn scan(path: &Path, from: u64, patterns: &[LogPattern]) -> io::Result<BTreeMap<Resource, String>> {
-    let (mut file, mut excerpts) = (File::open(path)?, BTreeMap::new());
-    file.seek(SeekFrom::Start(from))?;
-    for line in BufReader::new(file).split(b'\n') {
-        if let Some((resource, excerpt)) = match_line(&String::from_utf8_lossy(&line?), patterns) {
+/// Scans from `position`, and advances it past the complete lines.
+fn scan(
+    path: &Path,
+    position: &mut u64,
+    patterns: &[LogPattern],
+) -> io::Result<BTreeMap<Resource, String>> {
+    let (mut file, mut excerpts) = (BufReader::new(File::open(path)?), BTreeMap::new());
+    file.seek(SeekFrom::Start(*position))?;
+    loop {
+        let mut line = Vec::new();
+        file.read_until(b'\n', &mut line)?;
+        if let Some((resource, excerpt)) = match_line(&String::from_utf8_lossy(&line), patterns) {
             excerpts.entry(resource).or_insert(excerpt);
         }
+        if !line.ends_with(b"\n") {
+            return Ok(excerpts);
+        }
+        *position += line.len() as u64;
     }
-    Ok(excerpts)
+}
+
+fn events(
+    node: NodeName,
+    excerpts: BTreeMap<Resource, String>,
+) -> impl Iterator<Item = ShortageValue> {
+    excerpts.into_iter().map(move |(of, told_by)| ShortageValue {
+        node: node.to_string(),
+        of,
+        told_by,
+    })
 }
 
 /// Returns the number of OOM kills since boot.
@@ -62,15 +83,17 @@ impl Cluster {
         }
     }
 
-    /// Excludes the logs so far from [`Self::shortages`]. The next run on this cluster does not
-    /// know the faults of this one, and would blame the host for a disk that they filled.
+    /// Returns the shortages that were logged since the last call, and excludes them from
+    /// [`Self::shortages`].
     #[doc(hidden)]
-    pub fn dismiss_logged_shortages(&self) {
-        let ends = self
-            .nodes()
-            .iter()
-            .map(|node| (node.name, fs::metadata(node.stdout_log()).map_or(0, |file| file.len())));
-        *self.shortages_from.lock().unwrap_or_else(PoisonError::into_inner) = ends.collect();
+    pub fn take_logged_shortages(&self) -> Vec<ShortageValue> {
+        let patterns = self.system().log_patterns();
+        let mut positions = self.shortages_from.lock().unwrap_or_else(PoisonError::into_inner);
+        let found = self.nodes().iter().flat_map(|node| {
+            let position = positions.entry(node.name).or_default();
+            events(node.name, scan(&node.stdout_log(), position, &patterns).unwrap_or_default())
+        });
+        found.collect()
     }
 
     /// Returns the resource exhaustion that the nodes have encountered so far.
@@ -81,17 +104,13 @@ impl Cluster {
         for node in self.nodes() {
             self.note_killed_by_others(node.name).await;
             let killed = self.killed_by_others().get(&node.name).cloned();
-            let from = starts.get(&node.name).copied().unwrap_or(0);
+            let mut from = starts.get(&node.name).copied().unwrap_or(0);
             // Treat an unreadable log as empty: a node that was never started has none.
-            let mut excerpts = scan(&node.stdout_log(), from, &patterns).unwrap_or_default();
+            let mut excerpts = scan(&node.stdout_log(), &mut from, &patterns).unwrap_or_default();
             if let Some(killed) = killed {
                 excerpts.entry(Resource::Memory).or_insert(killed);
             }
-            found.extend(excerpts.into_iter().map(|(of, told_by)| ShortageValue {
-                node: node.name.to_string(),
-                of,
-                told_by,
-            }));
+            found.extend(events(node.name, excerpts));
         }
         found
     }
@@ -120,15 +139,12 @@ mod tests {
     }
 
     #[test]
-    fn shortage_of_an_earlier_run_is_not_reported() {
-        let log = tempfile::NamedTempFile::new().unwrap();
-        let earlier = "No space left on device\n";
-        fs::write(&log, [earlier, "Too many open files\n"].concat()).unwrap();
-        let found = |from| scan(log.path(), from, &log_patterns::all()).unwrap();
-        assert_eq!(found(0).len(), 2);
-        assert_eq!(
-            found(earlier.len() as u64).into_keys().collect::<Vec<_>>(),
-            [Resource::OpenFiles]
-        );
+    fn scan_resumes_after_the_last_complete_line() {
+        let (log, mut position) = (tempfile::NamedTempFile::new().unwrap(), 0);
+        for (end, expected) in [("", Resource::DiskSpace), (" files\n", Resource::OpenFiles)] {
+            fs::write(&log, format!("No space left on device\nToo many open{end}")).unwrap();
+            let found = scan(log.path(), &mut position, &log_patterns::all()).unwrap();
+            assert_eq!(found.into_keys().collect::<Vec<_>>(), [expected]);
+        }
     }
 }

@@ -58,6 +58,14 @@ fn swap(dir: &Path) -> io::Result<()> {
     Ok(renameat2(AT_FDCWD, dir, AT_FDCWD, &hidden(dir), RenameFlags::RENAME_EXCHANGE)?)
 }
 
+/// Returns the path of a log directory that `broker` reports as offline.
+async fn offline_log_dir(broker: &NodeSpec) -> Result<Option<String>, String> {
+    let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
+    let response = send(broker, 1..=4, &request, REQUEST_TIMEOUT).await;
+    let dirs = response.map_err(|error| error.to_string())?.results;
+    Ok(dirs.iter().find(|dir| dir.error_code != 0).map(|dir| dir.log_dir.to_string()))
+}
+
 impl Cluster {
     /// Replaces one of the node's log directories with a file: the one that holds `partition`, or
     /// else the one that `choice` selects. Returns its path.
@@ -94,18 +102,31 @@ impl Cluster {
         timeout: Duration,
     ) -> Result<Value, String> {
         let spec = self.spec(node).map_err(|error| error.to_string())?;
-        let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
         let mut retries = Retries::new(std::slice::from_ref(spec), timeout);
         while let Some(broker) = retries.next_broker().await {
-            retries.last_error = match send(broker, 1..=4, &request, REQUEST_TIMEOUT).await {
-                Ok(response) => match response.results.iter().find(|dir| dir.error_code != 0) {
-                    Some(dir) => return Ok(json!({ "offline": dir.log_dir.rsplit('/').next() })),
-                    None => "every log directory is online".to_owned(),
-                },
-                Err(error) => error.to_string(),
+            retries.last_error = match offline_log_dir(broker).await {
+                Ok(Some(dir)) => return Ok(json!({ "offline": dir.rsplit('/').next() })),
+                Ok(None) => "every log directory is online".to_owned(),
+                Err(error) => error,
             };
         }
         Err(retries.timed_out("the wait for an offline log directory").to_string())
+    }
+
+    /// Kills a running broker with several log directories, unless it reports all of them as online.
+    /// It survives an I/O error in one, which then stays offline until a restart. Returns true if the
+    /// caller must start it.
+    #[doc(hidden)]
+    pub async fn kill_if_log_dir_is_offline(&self, node: NodeName) -> bool {
+        let Ok(spec) = self.spec(node) else { return false };
+        let is_affected = spec.role.is_broker()
+            && spec.numbered_log_dirs().count() > 1
+            && offline_log_dir(spec).await != Ok(None);
+        if is_affected {
+            // The signal fails harmlessly if the process has exited.
+            let _ = self.kill(node).await;
+        }
+        is_affected
     }
 
     /// Restores the node's failed log directories and restarts it, without which they stay offline.

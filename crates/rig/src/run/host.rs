@@ -57,7 +57,8 @@ impl Host {
         let partitions = self.partitions.get_mut().unwrap_or_else(PoisonError::into_inner);
         self.carried.add(history, steps, partitions);
         if let Some(cluster) = self.cluster.get() {
-            cluster.dismiss_logged_shortages();
+            // The next run does not know these faults, and would blame the host for a full disk.
+            cluster.take_logged_shortages();
         }
     }
 

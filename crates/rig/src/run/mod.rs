@@ -30,6 +30,7 @@ mod recovery;
 mod reference;
 pub mod series;
 pub mod shared_cluster;
+mod shortages;
 mod sites;
 pub mod store;
 mod topic_configs;

@@ -23,20 +23,20 @@ use std::time::Duration;
 
 use checkers::GapOrigin;
 use checkers::internal::Verdict;
+use cluster::Cluster;
 use cluster::deadline::Stopwatch;
 use cluster::docker::Lifetime;
 use cluster::internal::Operator;
 use cluster::probe::{self, CoordinatorKind, Replication};
-use cluster::{Cluster, scan_log_for_exhaustion};
 use futures_util::future::join_all;
 use history::internal::ObserverEvent;
-use history::{Capability, Key, PromiseValue, Record, Resource, ShortageValue};
+use history::{Capability, Key, PromiseValue, Record};
 use nemesis::internal::{Interpreter, Mode, Program, RemainingUpgrade, supervise};
 use nemesis::{ActiveFaults, NemesisRunner};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tracing::{info, warn};
+use tracing::warn;
 use workloads::internal::{Application, ClientSet, RecordVerifier};
 use workloads::registry::with_queue;
 use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Setup, Workload};
@@ -59,6 +59,7 @@ use super::read_back::ReadBack;
 use super::records::start_verifying;
 use super::recovery::Recovery;
 use super::reference;
+use super::shortages;
 use super::transactions;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
@@ -267,7 +268,7 @@ impl Run<'_> {
         self.read_disks(&cluster, Arc::clone(&verifier)).await;
         verifier.finish();
         self.store_file_calls(&cluster);
-        self.record_shortages(&cluster).await;
+        shortages::record_remaining(&cluster, self.stored.path(), &*self.recorder).await;
         drop(panel);
         let Self { plan, stored, host, interrupts, .. } = self;
         Box::pin(reference::run_all(replay, plan, &prepared, stored, host, interrupts)).await;
@@ -472,6 +473,7 @@ impl Run<'_> {
         let mut watching = JoinSet::new();
         watching.spawn(watch_starvation(Arc::clone(&self.recorder) as Arc<dyn Record>));
         watching.spawn(supervise(Arc::clone(cluster), self.recorder.clone()));
+        watching.spawn(shortages::watch(Arc::clone(cluster), self.recorder.clone()));
         let probing = &self.plan.probing;
         if probing.interval_ms == 0 {
             return watching;
@@ -644,26 +646,6 @@ impl Run<'_> {
         }
         if self.host.is_shared {
             disks::set_paused(cluster, false).await;
-        }
-    }
-
-    /// Records host resource exhaustion that affected the nodes or the driver.
-    async fn record_shortages(&self, cluster: &Cluster) {
-        let mut shortages = cluster.shortages().await;
-        let own =
-            scan_log_for_exhaustion(&self.stored.path().join("driver.log")).unwrap_or_default();
-        // Count only open files and threads for the driver. Its log also mentions resources that
-        // faults exhaust on purpose.
-        let own =
-            own.into_iter().filter(|(of, _)| matches!(of, Resource::OpenFiles | Resource::Threads));
-        shortages.extend(own.map(|(of, told_by)| ShortageValue {
-            node: "driver".to_owned(),
-            of,
-            told_by,
-        }));
-        for shortage in shortages {
-            info!("{} ran out of {}: {}", shortage.node, shortage.of, shortage.told_by);
-            self.recorder.record(ObserverEvent::Shortage(shortage).into());
         }
     }
 }
