@@ -45,8 +45,8 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
         if let Source::Acknowledgement { op, value } = claim.source {
             findings.add(AckUnderReplicated, Validity::False, || {
                 let text = format!(
-                    "value {value} at offset {offset} was acknowledged while it was missing from \
-                     {nodes}; acks=all requires {required} of {replicas} replicas"
+                    "value {value} at offset {offset} was acknowledged, but was then or later \
+                     missing from {nodes}; acks=all requires {required} of {replicas} replicas"
                 );
                 partition
                     .example(&text, events)
