@@ -20,6 +20,8 @@ const CLEAN_STOP: &[Effect] = &[Effect::Shutdown, Effect::RollingRestart];
 const DISK_FAILURE: &[Effect] = &[Effect::DiskError, Effect::DiskFull];
 /// A message can be recorded this long after the fault that caused it was healed.
 const MAX_LOG_DELAY_NS: u64 = 2_000_000_000;
+/// The time after which a deletion of remote segments counts as blocked.
+const MIN_BLOCKED_NS: u64 = 10_000_000_000;
 
 /// Returns the name by which the nodes know a partition of a recreated topic. A history's operations
 /// call that topic `NAME.INCARNATION`.
@@ -188,6 +190,31 @@ impl Symptom<'_> {
                     listed the broker in the ELR of a deleted topic";
         (!stop.has_any(CLEAN_STOP) && !has_own_fault)
             .then(|| inferred(Cause::ElrStaleIndex, text).citing([failure.index]))
+    }
+
+    /// Matches only if a replica's broker began to delete remote segments long before the wait ended,
+    /// and has since neither finished, nor applied a leader change, nor been stopped.
+    pub(super) fn blocked_by_remote_deletion(&self) -> Option<Conclusion> {
+        use NodeEvent::{Election, Following, RemoteDeletion, RemoteStop};
+        let wait = self.history.waits.iter().rfind(|it| self.example.ops.contains(&it.index))?;
+        let deletion = self.partition_state()?.replicas.iter().find_map(|node| {
+            let last = self.history.node_logs.iter().rfind(|it| {
+                it.value.node == *node
+                    && it.index < wait.index
+                    && matches!(it.value.event, Election | Following | RemoteDeletion | RemoteStop)
+            })?;
+            let mut stops = self.faults.iter().filter(|it| it.has_any(STOPPING));
+            (last.value.event == RemoteDeletion
+                && wait.time_ns.saturating_sub(last.time_ns) >= MIN_BLOCKED_NS
+                && !stops
+                    .any(|it| it.affects(Some(node)) && it.overlaps(last.time_ns, wait.time_ns)))
+            .then_some(last)
+        })?;
+        let text = format!(
+            "{} applied no metadata while it waited to delete the remote segments of another topic",
+            deletion.value.node
+        );
+        Some(inferred(Cause::BlockedByRemoteDeletion, &text).citing([deletion.index]))
     }
 
     /// Matches only a timestamp lookup that found nothing.

@@ -553,6 +553,25 @@ fn only_a_fatal_fault_of_the_same_start_rules_out_a_failed_registration() {
 }
 
 #[test]
+fn only_a_long_unfinished_remote_deletion_blocks_a_replica() {
+    for (node, next, killed, ms, is_blocked) in [
+        ("n1", "snapshot", "n2", 20_000, true),
+        ("n3", "snapshot", "n2", 20_000, false),
+        ("n1", "remote-stop", "n2", 20_000, false),
+        ("n1", "election", "n2", 20_000, false),
+        ("n1", "snapshot", "n1", 20_000, false),
+        ("n1", "snapshot", "n2", 1_000, false),
+    ] {
+        let mut fixture = Fixture::default();
+        fixture.log(node, "remote-deletion", 0).log(node, next, 0).fault("kill", killed).heal();
+        let state = json!({ "leader": "n1", "replicas": ["n1", "n2"], "isr": ["n1"] });
+        fixture.wait_ms(ms).wait(&json!({ "partitions": { "t-0": state } }));
+        let is_found = fixture.cause_of("stuck-replica") == "broker.blocked-by-remote-deletion";
+        assert_eq!(is_found, is_blocked, "{node} {next} {killed} {ms}");
+    }
+}
+
+#[test]
 fn fatal_fault_shares_the_index_overflow_of_its_own_node_only() {
     for (node, is_explained) in [("n2", true), ("n1", false)] {
         let mut fixture = Fixture::default();

@@ -230,6 +230,10 @@ causes! {
     /// A broker stayed out of the ISR after its registration request arrived later than the retry.
     LateRegistration = "broker.late-registration",
         recognizer(&[A::StuckReplica], |it| it.late_registration());
+    /// A broker applied no metadata, because the deletion of a tiered topic blocked its thread.
+    BlockedByRemoteDeletion = "broker.blocked-by-remote-deletion",
+        recognizer(&[A::StuckReplica, A::StuckHw, A::Leaderless],
+            |it| it.blocked_by_remote_deletion());
     /// A crashed broker could not register, because the controller's ELR index named a deleted topic.
     ElrStaleIndex = "elr.stale-index",
         recognizer(&[A::NodeCrash], |it| it.failed_registration());

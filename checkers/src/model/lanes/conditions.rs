@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use history::internal::fault::Fault;
-use history::{Effect, History};
+use history::{Effect, History, NodeEvent};
 
 use crate::permissions::{Act, Permission, Permissions, Scope, Subject};
 
@@ -59,6 +59,15 @@ impl<'a> Conditions<'a> {
     /// Returns true if a fault with one of `effects` had started by `time_ns`.
     pub(super) fn has_had(self, effects: &[Effect], time_ns: u64) -> bool {
         self.history.faults().with_effects(effects).any(|it| it.requested.time_ns <= time_ns)
+    }
+
+    /// Returns true if a node logged `event` shortly before `time_ns`.
+    pub(super) fn has_just_logged(self, event: NodeEvent, time_ns: u64) -> bool {
+        let recent = time_ns.saturating_sub(SETTLE_NS)..=time_ns;
+        self.history
+            .node_logs
+            .iter()
+            .any(|it| it.value.event == event && recent.contains(&it.time_ns))
     }
 
     pub(super) fn skew_ms(self, time_ns: u64) -> i64 {

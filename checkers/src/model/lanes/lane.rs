@@ -6,7 +6,7 @@ use std::sync::Arc;
 use history::internal::lane::{
     AdminRequest, DelayedApi, Goal, LaneEvent, LaneValue, Request, Write,
 };
-use history::{At, Effect, Expiry};
+use history::{At, Effect, Expiry, NodeEvent};
 use serde::{Deserialize, Serialize};
 
 use super::conditions::Conditions;
@@ -396,6 +396,12 @@ impl<'a> Lane<'a> {
                 if self.metadata.is_tiered() && self.share.may_start_by_duration() =>
             {
                 Some("tiered-by-duration".to_owned())
+            }
+            (Rule::ShareStuck, _)
+                if self.share.has_deleted_state()
+                    && conditions.has_just_logged(NodeEvent::FencedShareState, now.time_ns) =>
+            {
+                Some("fenced-state".to_owned())
             }
             (Rule::ShareStuck, _) if self.metadata.is_tiered_again() => {
                 Some("tiered-again".to_owned())

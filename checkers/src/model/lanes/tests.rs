@@ -132,7 +132,8 @@ fn history_with_defaults(defaults: &Json, events: &Json) -> History {
     let lines = flatten(&all).into_iter().enumerate().map(|(index, event)| {
         let lane = ("observer", "lane", json!({"lane": "x", "wall_ms": NOW_MS, "event": event}));
         let fault = ["power-off", "reassign", "kill", "start"].into_iter().find_map(|f| Some(("nemesis", f, event.get(f)?.clone())));
-        let (process, f, value) = fault.unwrap_or(lane);
+        let logged = event.get("node-log").map(|it| ("observer", "node-log", it.clone()));
+        let (process, f, value) = fault.or(logged).unwrap_or(lane);
         json!({"index": index, "time": index, "process": process, "type": "info", "f": f, "value": value})
     });
     let text: String = lines.map(|line| line.to_string() + "\n").collect();

@@ -43,6 +43,12 @@ pub enum NodeEvent {
     ControllerElection = 15,
     /// The active controller resigned, because its state was inconsistent when a broker registered.
     RegistrationFault = 16,
+    /// The broker began to delete the remote segments of a deleted partition.
+    RemoteDeletion = 17,
+    /// The broker stopped tracking the remote segments of a partition, which ends their deletion.
+    RemoteStop = 18,
+    /// The share coordinator rejected an initialization with `FENCED_STATE_EPOCH`.
+    FencedShareState = 19,
     /// An event recorded by a later release. It keeps its released discriminant.
     #[serde(other)]
     Unknown = 11,

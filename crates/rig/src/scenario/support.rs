@@ -88,3 +88,36 @@ fn capability(step: &Step) -> Option<Capability> {
         _ => None,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::plan::patch::PlanPatch;
+    use crate::scenario::{Expectation, find, plan_all};
+
+    /// The end-to-end test of the library skips only these, and those for the Java client.
+    #[test]
+    fn in_repo_broker_runs_all_but_the_listed_scenarios() {
+        const UNSUPPORTED: &[&str] = &[
+            "broker-knows-only-its-leader",
+            "late-share-state",
+            "moved-leader-forgets-its-epoch",
+            "moved-log-dir",
+            "remote-store-outage",
+            "removed-voter-responds",
+            "replaced-controller",
+            "rolling-upgrade",
+            "share-by-duration-on-tiered-topic",
+            "share-start-compacted-away",
+            "share-start-in-aborted-batch",
+            "tiered-deletion-during-failover",
+            "tiered-max-timestamp",
+            "tiered-replica-forgets-producers",
+            "tiered-storage-enabled-again",
+        ];
+        let mut scenarios = find(&["all".to_owned()]).unwrap();
+        scenarios.retain(|it| !it.needs_java_client);
+        let mut planned = plan_all(&scenarios, &PlanPatch::default()).unwrap();
+        planned.retain(|it| matches!(it.expected, Expectation::Unsupported(_)));
+        assert_eq!(planned.iter().map(|it| &it.name).collect::<Vec<_>>(), UNSUPPORTED);
+    }
+}

@@ -23,6 +23,9 @@ const FETCH_REJECTIONS: [&str; 4] = [
     "UNKNOWN_TOPIC_OR_PARTITION",
 ];
 
+/// The context after a deletion of the group or its offsets.
+const STATE_DELETED: &str = "state-deleted";
+
 /// The other models of the lane.
 pub(in super::super) struct Surroundings<'a> {
     pub(in super::super) metadata: &'a Metadata<'a>,
@@ -137,7 +140,7 @@ impl<'a> ShareGroup<'a> {
             }
             ShareEvent::Reset { start, error } => {
                 self.is_uncertain |= error.is_some();
-                self.reset = Some(if start.is_some() { "offset-altered" } else { "state-deleted" });
+                self.reset = Some(if start.is_some() { "offset-altered" } else { STATE_DELETED });
                 if let Some((partition, offset)) = *start {
                     self.partitions.entry(partition).or_default().reset(Some((offset, now.index)));
                 } else {
@@ -212,6 +215,10 @@ impl<'a> ShareGroup<'a> {
     /// Returns true if the current event is one of the share group's.
     pub(in super::super) fn has_event(&self, now: &Now) -> bool {
         self.index == Some(now.index)
+    }
+
+    pub(in super::super) fn has_deleted_state(&self) -> bool {
+        self.reset == Some(STATE_DELETED)
     }
 
     pub(in super::super) fn may_start_by_duration(&self) -> bool {

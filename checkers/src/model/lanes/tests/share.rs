@@ -171,7 +171,9 @@ fn share_group_is_valid_only_if_it_was_drained() {
 }
 
 #[test]
-fn signature_of_a_stuck_group_names_remote_storage_only_with_its_trigger() {
+fn signature_of_a_stuck_group_names_a_defect_only_with_its_trigger() {
+    let deleted = share("reset", json!({"start": null, "error": null}));
+    let fenced = json!({"node-log": {"node": "n1", "event": "fenced-share-state", "line": 7}});
     let tiering = |value| configure("remote.storage.enable", value, DONE);
     let by_duration = set("auto.offset.reset", "by_duration:PT2S");
     let unmet = json!({"unmet": {"goal": "share-group", "expiry": "elapsed", "state": ""}});
@@ -180,6 +182,9 @@ fn signature_of_a_stuck_group_names_remote_storage_only_with_its_trigger() {
         (json!([tiering("true"), tiering("false"), tiering("true")]), Some("tiered-again")),
         (tiering("true"), None),
         (by_duration, None),
+        (json!([deleted, fenced]), Some("fenced-state")),
+        (deleted, Some("state-deleted")),
+        (fenced, None),
     ] {
         let lane = judge_lanes(&history(&json!([group(0), events, unmet]))).remove(0);
         assert_eq!(lane.failure.unwrap().signature.context.as_deref(), context, "{events}");

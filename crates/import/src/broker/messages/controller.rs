@@ -23,8 +23,6 @@ pub(super) const RULES: &[Rule] = &[
     ("unclean leader election for offline partition ", |it| {
         if it.has("Cannot") { it.of_next([Change::Offline { epoch: None }]) } else { routine(it) }
     }),
-    ("Successfully wrote snapshot", |_| Some(Meaning::Snapshot)),
-    ("Creating a new snapshot", |_| Some(Meaning::Snapshot)),
     // ZooKeeper mode. Before 2.6, partitions are logged only at level TRACE, the default then.
     ("Changed partition ", changed_state),
     ("Sending become-leader LeaderAndIsr request ", requested_state),

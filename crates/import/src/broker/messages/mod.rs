@@ -20,6 +20,7 @@ mod tests;
 use std::sync::LazyLock;
 
 use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
+use history::NodeEvent;
 use history::broker::BrokerChange;
 use history::internal::{Complaint, Symptom};
 
@@ -47,8 +48,15 @@ const ALARMS: &str = "WARN ERROR FATAL SEVERE Exception Error \"warn \"error\" \
 const METADATA_LOGS: [&str; 2] = ["__cluster_metadata-0", "@metadata-0"];
 
 static RULES: LazyLock<Vec<Rule>> = LazyLock::new(|| {
-    let tables =
-        [replica::RULES, controller::RULES, node::RULES, configs::RULES, client::RULES, KEYWORDS];
+    let tables = [
+        replica::RULES,
+        controller::RULES,
+        node::RULES,
+        configs::RULES,
+        client::RULES,
+        node_events::RULES,
+        KEYWORDS,
+    ];
     let symptom = |phrase| -> Rule { (phrase, |_| Some(Meaning::Symptom)) };
     tables.concat().into_iter().chain(symptoms::phrases().map(symptom)).collect()
 });
@@ -77,8 +85,8 @@ pub(super) enum Meaning {
     Unrecognized,
     /// The line has the phrase of a symptom, whose meaning may depend on the stack trace.
     Symptom,
-    /// The node wrote a metadata snapshot, which only runs record.
-    Snapshot,
+    /// An event that only runs record.
+    Event(NodeEvent),
     /// Changes, and the partition that the message is about.
     Changes(Option<String>, Vec<BrokerChange>),
     /// The message supplies what another one lacks: the id of the node that logs the change or, for

@@ -4,7 +4,24 @@ use history::NodeEvent;
 use history::broker::BrokerChange as Change;
 
 use super::replica::ISR_UPDATED;
-use super::{Meaning, first_match, symptoms};
+use super::{Meaning, Rule, first_match, routine, symptoms};
+
+/// The messages that imports ignore.
+pub(super) const RULES: &[Rule] = &[
+    ("Successfully wrote snapshot", |_| Some(Meaning::Event(NodeEvent::Snapshot))),
+    ("Creating a new snapshot", |_| Some(Meaning::Event(NodeEvent::Snapshot))),
+    ("Deleting the remote log segments task", |_| Some(Meaning::Event(NodeEvent::RemoteDeletion))),
+    ("Updating assignments for partitions added", |it| {
+        if it.has("removed: []") {
+            routine(it)
+        } else {
+            Some(Meaning::Event(NodeEvent::RemoteStop))
+        }
+    }),
+    ("Initialize request state epoch is smaller", |_| {
+        Some(Meaning::Event(NodeEvent::FencedShareState))
+    }),
+];
 
 /// Returns the event that a line of Kafka's log reports, with its partition and offset.
 pub fn kafka_node_event(line: &str) -> Option<(NodeEvent, Option<String>, Option<i64>)> {
@@ -13,7 +30,7 @@ pub fn kafka_node_event(line: &str) -> Option<(NodeEvent, Option<String>, Option
             let (event, offset) = changes.iter().find_map(|change| event_of(change, phrase))?;
             Some((event, partition, offset))
         }
-        (Meaning::Snapshot, _) => Some((NodeEvent::Snapshot, None, None)),
+        (Meaning::Event(event), _) => Some((event, None, None)),
         (Meaning::Symptom, _) => {
             let sign = symptoms::find(line, None)?;
             Some((sign.event?, sign.partition.map(str::to_owned), None))

@@ -191,6 +191,10 @@ fn each_event_of_a_run_comes_from_a_rule_for_imports() {
         Uncaught exception in thread 'a' => thread-death
         Encountered fatal fault: x => fatal-fault
         Encountered quorum controller fault: registerBroker: event failed with RuntimeException => registration-fault
+        Deleting the remote log segments task for partition: x:t-0 => remote-deletion
+        Updating assignments for partitions added: [] and removed: [x:t-0] => remote-stop
+        Updating assignments for partitions added: [x:t-0] and removed: [] =>
+        Initialize request state epoch is smaller than last recorded current: 5 => fenced-share-state
         Exiting Kafka due to fatal exception =>";
     for (line, expected) in cases.lines().filter_map(|case| case.split_once("=>")) {
         let found = node_events::kafka_node_event(line).map(|(event, partition, offset)| {
