@@ -23,10 +23,19 @@ pub(super) struct Entry {
 #[derive(Debug, Deserialize)]
 pub(super) struct Case {
     pub(super) scenario: String,
-    field: Field,
-    /// The exact value by system name, so that an entry cannot hide another difference.
+    pub(super) field: Field,
+    /// The exact value by system name, so that an entry cannot hide another difference. Empty for a
+    /// verdict, which the scenario's expectations describe.
     #[serde(flatten)]
-    values: BTreeMap<String, String>,
+    pub(super) values: BTreeMap<String, String>,
+}
+
+/// The two runs of a scenario that are compared.
+pub(super) struct Runs<'a> {
+    pub(super) scenario: &'a str,
+    pub(super) systems: [&'a str; 2],
+    /// True if the scenario expects another result of each system, and each run has only that one.
+    pub(super) differ_as_expected: bool,
 }
 
 impl Deliberate {
@@ -35,11 +44,14 @@ impl Deliberate {
     }
 
     /// Returns the reason for the difference in `cell`, if it is documented.
-    pub(super) fn reason(&self, scenario: &str, systems: [&str; 2], cell: &Cell) -> Option<&str> {
+    pub(super) fn reason(&self, runs: &Runs<'_>, cell: &Cell) -> Option<&str> {
         let matches = |case: &Case| {
-            case.scenario == scenario
+            case.scenario == runs.scenario
                 && case.field == cell.field
-                && systems.map(|system| case.values.get(system).cloned()) == cell.values
+                && match case.field {
+                    Field::Verdict => runs.differ_as_expected,
+                    _ => runs.systems.map(|it| case.values.get(it).cloned()) == cell.values,
+                }
         };
         let entry = self.difference.iter().find(|entry| entry.cases.iter().any(matches))?;
         Some(&entry.reason)

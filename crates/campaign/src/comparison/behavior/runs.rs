@@ -15,11 +15,11 @@ use rig::internal::plan::Plan;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::store::{self, RunDir};
-use rig::internal::scenario::Expectation;
+use rig::internal::scenario::{self, Expectation, compare_run};
 use tracing::info;
 
 use super::align::align;
-use super::deliberate::Deliberate;
+use super::deliberate::{Deliberate, Runs};
 use super::report::{Compared, Difference, Outcome, Report};
 use super::timeline::Timeline;
 use crate::record::findings_of;
@@ -68,8 +68,20 @@ fn is_same_test(stored: &Plan, plan: &Plan) -> bool {
         && stored.queue == plan.queue
 }
 
+fn expected(plan: &Plan) -> Option<&Expectation> {
+    Some(&plan.scenario.as_ref()?.expected)
+}
+
+fn is_as_expected(plan: &Plan, run: Option<&RunDir>) -> bool {
+    let outcome = || {
+        let run = run?;
+        Some(compare_run(expected(plan)?, &run.read_verdict().ok()??, &run.history()))
+    };
+    outcome() == Some(scenario::Outcome::AsExpected)
+}
+
 fn unsupported(plan: &Plan) -> Option<&str> {
-    match &plan.scenario.as_ref()?.expected {
+    match expected(plan)? {
         Expectation::Unsupported(reason) => Some(reason),
         _ => None,
     }
@@ -167,10 +179,14 @@ fn compare(sides: [&Side; 2], index: usize, deliberate: &Deliberate) -> Result<C
         compared.steps = align(&steps, timelines.each_ref());
     }
     compared.differences = Difference::find_all(&compared.steps);
-    let systems = plans.map(|plan| plan.cluster.system.name());
+    let pair = Runs {
+        scenario: &scenario.name,
+        systems: plans.map(|plan| plan.cluster.system.name()),
+        differ_as_expected: expected(plans[0]) != expected(plans[1])
+            && plans.iter().zip(&runs).all(|(plan, run)| is_as_expected(plan, run.as_ref())),
+    };
     for difference in &mut compared.differences {
-        let reason = deliberate.reason(&scenario.name, systems, &difference.cell);
-        difference.deliberate = reason.map(str::to_owned);
+        difference.deliberate = deliberate.reason(&pair, &difference.cell).map(str::to_owned);
     }
     compared.outcome = if compared.differences.iter().any(|it| it.deliberate.is_none()) {
         Outcome::Different

@@ -6,7 +6,7 @@ use rig::internal::scenario::{Expectation, find};
 use serde_json::json;
 
 use super::align::{Cell, Field, Status, align};
-use super::deliberate::Deliberate;
+use super::deliberate::{Deliberate, Runs};
 use super::report::{Compared, Difference, Outcome, Report};
 use super::timeline::Timeline;
 
@@ -230,17 +230,36 @@ fn deliberate_differences_name_existing_scenarios_and_match_exact_values() {
     let scenarios = find(&["all".to_owned()]).unwrap();
     for case in deliberate.difference.iter().flat_map(|entry| &entry.cases) {
         assert!(scenarios.iter().any(|it| it.name == case.scenario), "{}", case.scenario);
+        assert_eq!(case.values.is_empty(), case.field == Field::Verdict, "{}", case.scenario);
     }
     let is_documented = |systems, values: [&str; 2]| {
-        let values = values.map(|value| Some(value.to_owned()));
-        let cell =
-            Cell { partition: None, field: Field::Verdict, values, status: Status::Different };
-        deliberate.reason("lookup-after-deletion", systems, &cell).is_some()
+        let runs = Runs { scenario: "lookup-after-deletion", systems, differ_as_expected: true };
+        deliberate.reason(&runs, &different(Field::Result, values)).is_some()
     };
-    assert!(is_documented(["highwater", "kafka"], ["valid", "wrong-lookup"]));
-    assert!(is_documented(["kafka", "highwater"], ["wrong-lookup", "valid"]));
-    assert!(!is_documented(["kafka", "kafka"], ["valid", "wrong-lookup"]));
-    assert!(!is_documented(["highwater", "kafka"], ["valid", "lost-write"]));
+    assert!(is_documented(["highwater", "kafka"], ["ok", "not satisfied"]));
+    assert!(is_documented(["kafka", "highwater"], ["not satisfied", "ok"]));
+    assert!(!is_documented(["kafka", "kafka"], ["ok", "not satisfied"]));
+    assert!(!is_documented(["highwater", "kafka"], ["ok", "timed out"]));
+}
+
+fn different(field: Field, values: [&str; 2]) -> Cell {
+    let values = values.map(|value| Some(value.to_owned()));
+    Cell { partition: None, field, values, status: Status::Different }
+}
+
+#[test]
+fn verdicts_differ_deliberately_only_if_both_are_as_a_documented_scenario_expects() {
+    let deliberate = Deliberate::built_in().unwrap();
+    for (scenario, anomalies, differ_as_expected, is_documented) in [
+        ("rejected-expansion-arrives", "lost-write", true, true),
+        ("rejected-expansion-arrives", "lost-write, realtime-order", true, true),
+        ("rejected-expansion-arrives", "lost-write", false, false),
+        ("calm", "lost-write", true, false),
+    ] {
+        let runs = Runs { scenario, systems: ["highwater", "kafka"], differ_as_expected };
+        let reason = deliberate.reason(&runs, &different(Field::Verdict, ["valid", anomalies]));
+        assert_eq!(reason.is_some(), is_documented, "{scenario}: {anomalies}");
+    }
 }
 
 #[test]
