@@ -58,12 +58,13 @@ fn last_fault<'a>(
 pub(super) fn undated_segment(loss_case: &Case, last: i64) -> Option<Conclusion> {
     let Case { history, faults, loss, .. } = loss_case;
     let later = messages(history, loss.partition).filter(|it| it.index >= loss.first_sent);
-    undated_deletion(later, faults, last, &loss_case.records())
+    undated_deletion(later, history, faults, last, &loss_case.records())
 }
 
 /// Finds the deletion of a segment that starts at or below offset `last`, and its trigger.
 fn undated_deletion<'a>(
     messages: impl Iterator<Item = &'a Message>,
+    history: &History,
     faults: &[&Fault],
     last: i64,
     records: &str,
@@ -78,19 +79,21 @@ fn undated_deletion<'a>(
             let (error, stop) = fault(&[Effect::DiskError]).zip(fault(CLEAN_STOP))?;
             error.overlaps(stop.requested.time_ns, stop.end().time_ns).then_some(error)
         };
-        let (cause, trigger, fault) = match fault(&[Effect::UnsyncedDataLoss]) {
-            Some(fault) => (Cause::RetentionTimeIndexLost, "a power loss", fault),
-            None => {
-                (Cause::RetentionIndexNotClosed, "an I/O error during shutdown", failed_close()?)
-            }
+        let (cause, trigger, index) = if let Some(fault) = fault(&[Effect::UnsyncedDataLoss]) {
+            (Cause::RetentionTimeIndexLost, "a power loss", fault.injected().index)
+        } else if let Some(fault) = failed_close() {
+            (Cause::RetentionIndexNotClosed, "an I/O error during shutdown", fault.injected().index)
+        } else {
+            let mut earlier = history.earlier_power_losses.iter();
+            let event = earlier.find(|it| it.value == deletion.value.node)?;
+            (Cause::RetentionTimeIndexLost, "a power loss in an earlier run", event.index)
         };
         let text = format!(
             "After {trigger}, {} loaded a segment with a largest timestamp of 0, and retention \
              deleted {records}.",
             deletion.value.node
         );
-        let events = [fault.injected().index, deletion.index];
-        Some(Conclusion::new(cause, Basis::Observed, text).citing(events))
+        Some(Conclusion::new(cause, Basis::Observed, text).citing([index, deletion.index]))
     })
 }
 
@@ -121,7 +124,7 @@ impl Symptom<'_> {
         };
         let between = messages(self.history, partition)
             .filter(|it| it.index > since && self.follows(it.index));
-        undated_deletion(between, self.faults, last, "it")
+        undated_deletion(between, self.history, self.faults, last, "it")
     }
 
     /// Matches only if every replica outside the ISR logged the error after a disk fault, and has

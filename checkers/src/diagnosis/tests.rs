@@ -621,13 +621,26 @@ fn early_retention_needs_an_undated_segment_and_its_trigger_on_the_same_node() {
             fixture.fault(fault, "n1");
         }
         fixture.heal().log(node, "undated-segment-deletion", base);
-        fixture.send(3, 13).leader(1, 0, 4, &[1, 2]).with("log_start", json!(3));
-        let history = fixture.history();
-        let logs = BrokerLogs::new(&history);
-        let loss = Loss { partition: "t-0", offsets: Some((0, 2)), ..Loss::default() };
-        let found =
-            Incident::new(&Case::new(&history, &logs, &super::faults(&history), &loss)).diagnosis;
-        assert_eq!(found.cause, cause, "{faults:?} {node} {base}");
+        assert_eq!(cause_of_deletion(&mut fixture), cause, "{faults:?} {node} {base}");
+    }
+}
+
+/// Advances the log start offset to 3, and diagnoses the loss of the records below it.
+fn cause_of_deletion(fixture: &mut Fixture) -> String {
+    fixture.send(3, 13).leader(1, 0, 4, &[1, 2]).with("log_start", json!(3));
+    let history = fixture.history();
+    let logs = BrokerLogs::new(&history);
+    let loss = Loss { partition: "t-0", offsets: Some((0, 2)), ..Loss::default() };
+    Incident::new(&Case::new(&history, &logs, &super::faults(&history), &loss)).diagnosis.cause
+}
+
+#[test]
+fn power_loss_in_an_earlier_run_explains_an_undated_segment_on_that_node_only() {
+    for (node, cause) in [("n1", "retention.time-index-lost"), ("n2", "log.start-offset-advanced")]
+    {
+        let mut fixture = start("all", false);
+        fixture.observe("earlier-power-loss", json!(node)).commit(&[1, 2]);
+        assert_eq!(cause_of_deletion(fixture.log("n1", "undated-segment-deletion", 0)), cause);
     }
 }
 

@@ -180,6 +180,7 @@ observer_events! {
     UncheckedCommitted(Json) = "unchecked-committed", "the committed offsets of a watch";
     Lane(LaneValue) = "lane", "a request or observation of a lane";
     Operator(OperatorValue) = "operator", "a request or observation of an operator";
+    EarlierPowerLoss(String) = "earlier-power-loss", "a node's name";
 }
 
 impl ObserverKind {

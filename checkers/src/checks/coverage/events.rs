@@ -91,6 +91,7 @@ const fn use_of(kind: Kind) -> Use {
         }
         Kind::Broker => Use::Harmless("imported log lines explain a finding, but prove none"),
         Kind::TxnLog => Use::Harmless("markers explain a finding; the reads show their effect"),
+        Kind::EarlierPowerLoss => Use::Harmless("it explains a finding, but permits none"),
         Kind::WorkloadStopped => Use::Harmless("it marks where the final reads of a watch start"),
         Kind::BrokerState => Use::Harmless("`compare` compares it between systems"),
         Kind::MetadataChange => Use::Harmless("leaders and ISRs may change at any time"),

@@ -409,6 +409,9 @@ pub struct History {
     /// `operator` events.
     #[doc(hidden)]
     pub operator: Vec<At<OperatorValue>>,
+    /// The nodes that lost power during an earlier run on the same cluster.
+    #[doc(hidden)]
+    pub earlier_power_losses: Vec<At<String>>,
     /// The position of every known observer event, except `txn-end` and those that describe the
     /// disks of stopped nodes, whose time says nothing about when a state arose.
     #[doc(hidden)]

@@ -129,6 +129,7 @@ pub(super) fn store(
         Event::Application(value) => push(&mut history.application, at, value),
         Event::Lane(value) => push(&mut history.lanes, at, value),
         Event::Operator(value) => push(&mut history.operator, at, value),
+        Event::EarlierPowerLoss(node) => push(&mut history.earlier_power_losses, at, node),
         Event::TxnInit(value) => push(&mut history.transactions.inits, at, value),
         Event::TxnLog(value) => push(&mut history.transactions.logs, at, value),
         Event::Lso(value) => push(&mut history.transactions.lso_samples, at, value),

@@ -9,6 +9,9 @@
 //! Invariant: nothing that the series has requested may remove a carried record, so no permission
 //! needs to be carried. This excludes records with a shared key, and all records of a member that
 //! limits retention or deletes records.
+//!
+//! A power loss can damage an index without any effect until retention next runs. The history
+//! therefore also names the nodes that have lost power, which only the diagnosis uses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,7 +22,7 @@ use cluster::probe::internal::scan_log;
 use cluster::probe::log_bounds;
 use history::internal::ObserverEvent;
 use history::{
-    Draft, Function, History, Key, Kind, LogBoundsValue, MicroOp, Outcome, Pair, Process,
+    Draft, Effect, Function, History, Key, Kind, LogBoundsValue, MicroOp, Outcome, Pair, Process,
     PromiseValue, Record, Retention, TopicPromise, Value,
 };
 use nemesis::internal::{Action, Step};
@@ -39,6 +42,8 @@ pub(super) struct Carried {
     /// The value at each offset, by the partition's name in the cluster.
     records: BTreeMap<Key, BTreeMap<i64, i64>>,
     guarantees: BTreeMap<String, TopicPromise>,
+    /// The nodes that have lost power.
+    powered_off: BTreeSet<String>,
 }
 
 impl Carried {
@@ -50,6 +55,8 @@ impl Carried {
         steps: &[Step],
         partitions: &BTreeMap<Key, Key>,
     ) {
+        let power_losses = history.faults().with_effects(&[Effect::UnsyncedDataLoss]);
+        self.powered_off.extend(power_losses.flat_map(|fault| fault.nodes().iter().cloned()));
         let is_kept = !may_remove_records(history, steps);
         for (key, name) in partitions {
             let guarantee = history.promises.iter().rev().find_map(|it| it.value.of(key.as_str()));
@@ -67,8 +74,11 @@ impl Carried {
         own
     }
 
-    /// Records the sends of the carried records.
-    pub(super) fn record_sends(&self, recorder: &dyn Record) {
+    /// Records the earlier power losses, and the sends of the carried records.
+    pub(super) fn record(&self, recorder: &dyn Record) {
+        for node in &self.powered_off {
+            recorder.record(ObserverEvent::EarlierPowerLoss(node.clone()).into());
+        }
         for (key, records) in &self.records {
             for (&offset, &value) in records {
                 for (kind, op) in [
@@ -163,6 +173,7 @@ fn durable_records(history: &History, partition: &str) -> BTreeMap<i64, i64> {
 mod tests {
     use history::{At, KeyedRecordsValue, RetentionValue};
     use nemesis::internal::parse_steps;
+    use serde_json::json;
 
     use super::*;
 
@@ -210,6 +221,21 @@ mod tests {
             };
             assert_eq!(carried("read t-0", |it| it.retention.push(change)).records.len(), expected);
         }
+    }
+
+    #[test]
+    fn power_loss_is_carried_but_a_kill_is_not() {
+        let mut text = MEMBER.to_owned();
+        for (index, f, node) in [(7, "power-off", "n1"), (8, "kill", "n2")] {
+            let value = json!({ "id": index, "outcome": "installed", "nodes": [node] });
+            let event = json!({
+                "index": index, "time": index, "process": "nemesis", "type": "info", "f": f,
+                "value": value,
+            });
+            text += &(event.to_string() + "\n");
+        }
+        let carried = carried("read t-0", |it| *it = History::read(text.as_bytes()).unwrap());
+        assert_eq!(carried.powered_off, ["n1".to_owned()].into());
     }
 
     #[test]

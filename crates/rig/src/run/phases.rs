@@ -205,7 +205,7 @@ impl Run<'_> {
         recorder.record(ObserverEvent::System(cluster.system().describe()).into());
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref());
-        self.host.carried.record_sends(&*recorder);
+        self.host.carried.record(&*recorder);
         let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
         let mut nemesis_runner = self.nemesis_runner(&cluster, Arc::clone(&faults))?;
         let rounds = Rounds::new();
