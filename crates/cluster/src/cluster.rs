@@ -340,15 +340,16 @@ impl Cluster {
         fault: DiskFault,
     ) -> Result<Value, BackendError> {
         let Some(disks) = &self.disks else { return Ok(Value::Null) };
-        let status = self.backend.status(node).await?;
-        let ended = match status {
-            Status::Exited { code } => Some(code),
-            _ => None,
-        };
+        let mut status = self.backend.status(node).await?;
         let was_killed = match fault {
             DiskFault::Full(_) => {
                 disks.free(node)?;
-                self.kill_if_log_dir_is_offline(node).await
+                let was_killed = self.kill_if_log_dir_is_offline(node).await?;
+                if !was_killed {
+                    // It may have exited while it was queried.
+                    status = self.backend.status(node).await?;
+                }
+                was_killed
             }
             DiskFault::Slow => disks.remove_latency(node).map(|()| false)?,
             DiskFault::Failing => {
@@ -358,8 +359,9 @@ impl Cluster {
                 disks.unmount(node).map(|()| true)?
             }
         };
-        let evidence = Evidence { ended_by_itself: Some(ended.is_some()), ..Evidence::default() };
-        if ended.is_none() && !was_killed {
+        let has_exited = matches!(status, Status::Exited { .. });
+        let evidence = Evidence { ended_by_itself: Some(has_exited), ..Evidence::default() };
+        if !has_exited && !was_killed {
             return Ok(json!(evidence));
         }
         Ok(evidence.with_details(self.start(node).await?))

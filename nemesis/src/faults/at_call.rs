@@ -18,7 +18,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
-use super::restart_nodes::restart_nodes;
+use super::restart_nodes::start_if_down;
 use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
 use crate::fault::Fault;
 use crate::form::Matches;
@@ -220,10 +220,17 @@ impl Fault for AtCalls {
         {
             sleep_until(all_done).await;
         }
-        for node in self.failed.intersection(&self.injected) {
-            cluster.kill_if_log_dir_is_offline(*node).await;
+        let mut results = TargetResults::default();
+        for node in &self.injected {
+            let healed = async {
+                if self.failed.contains(node) {
+                    cluster.kill_if_log_dir_is_offline(*node).await?;
+                }
+                start_if_down(cluster, *node).await
+            };
+            results.add(node, healed.await);
         }
-        restart_nodes(cluster, &self.injected).await
+        Outcome::of_heal(results)
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {

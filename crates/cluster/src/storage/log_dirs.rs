@@ -21,6 +21,8 @@ use crate::probe::retries::Retries;
 /// mistaken for a partition.
 const PREFIX: &str = "disk";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time after which a broker that does not respond is assumed to have an offline log directory.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the configs for `count` log directories. The metadata log gets another one, because its
 /// failure stops the node.
@@ -114,19 +116,29 @@ impl Cluster {
     }
 
     /// Kills a running broker with several log directories, unless it reports all of them as online.
-    /// It survives an I/O error in one, which then stays offline until a restart. Returns true if the
-    /// caller must start it.
+    /// It survives an I/O error in one, which then stays offline until a restart. Returns true if it
+    /// was killed.
     #[doc(hidden)]
-    pub async fn kill_if_log_dir_is_offline(&self, node: NodeName) -> bool {
-        let Ok(spec) = self.spec(node) else { return false };
-        let is_affected = spec.role.is_broker()
-            && spec.numbered_log_dirs().count() > 1
-            && offline_log_dir(spec).await != Ok(None);
-        if is_affected {
-            // The signal fails harmlessly if the process has exited.
-            let _ = self.kill(node).await;
+    pub async fn kill_if_log_dir_is_offline(&self, node: NodeName) -> Result<bool, BackendError> {
+        let spec = self.spec(node)?;
+        if !spec.role.is_broker() || spec.numbered_log_dirs().count() < 2 {
+            return Ok(false);
         }
-        is_affected
+        let is_alive = || async { self.backend().status(node).await.map(|it| it.is_alive()) };
+        let mut retries = Retries::new(std::slice::from_ref(spec), REPORT_TIMEOUT);
+        while let Some(broker) = retries.next_broker().await {
+            match offline_log_dir(broker).await {
+                Ok(None) => return Ok(false),
+                Ok(Some(_)) => break,
+                Err(_) if is_alive().await? => {}
+                Err(_) => return Ok(false),
+            }
+        }
+        match self.kill(node).await {
+            // A broker exits by itself when its last log directory fails.
+            Err(_) if !is_alive().await? => Ok(false),
+            killed => killed.map(|_| true),
+        }
     }
 
     /// Restores the node's failed log directories and restarts it, without which they stay offline.
