@@ -1,0 +1,78 @@
+//! The proxies that intercept individual messages, and their rules.
+
+use history::IsrChangeValue;
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use super::Cluster;
+use crate::backend::BackendError;
+use crate::relay::{ClientRules, ProxyRule, Rule, Stopped, Traffic};
+
+impl Cluster {
+    /// Installs proxies between the nodes so that individual messages can be intercepted. Call it
+    /// before the first start.
+    ///
+    /// # Errors
+    /// Returns [`BackendError::Unsupported`] if the backend cannot proxy traffic.
+    pub async fn give_relays(&mut self) -> Result<(), BackendError> {
+        self.proxies.install(Traffic::Nodes, &self.backend, &self.nodes, &[]).await
+    }
+
+    /// Installs proxies between clients and brokers. Call it before any client connects.
+    ///
+    /// # Errors
+    /// Returns [`BackendError::Unsupported`] if the backend cannot proxy traffic.
+    pub async fn install_client_proxies(&mut self) -> Result<(), BackendError> {
+        self.proxies
+            .install(Traffic::Clients, &self.backend, &self.nodes, self.auxiliary.all())
+            .await
+    }
+
+    /// Returns the interception rules for client connections. Fails if they are not proxied.
+    pub fn client_rules(&self) -> Result<&ClientRules, BackendError> {
+        self.proxies.rules(Traffic::Clients)
+    }
+
+    /// Subscribes to the controller's responses to ISR changes. Supports one subscriber. Returns
+    /// `None` if no proxies are installed.
+    pub fn isr_changes(&self) -> Option<UnboundedReceiver<IsrChangeValue>> {
+        self.proxies.isr_changes()
+    }
+
+    /// Adds an interception rule under `id`. Fails if no proxies are installed.
+    pub fn intercept(&self, id: u64, rule: Rule) -> Result<(), BackendError> {
+        self.intercept_first(id, rule, None)
+    }
+
+    /// Like [`Cluster::intercept`], for at most `limit` messages.
+    pub fn intercept_first(
+        &self,
+        id: u64,
+        rule: Rule,
+        limit: Option<u64>,
+    ) -> Result<(), BackendError> {
+        let mut rule = ProxyRule::from(rule);
+        rule.limit = limit;
+        self.add_node_rule(id, rule)
+    }
+
+    /// Like [`Cluster::intercept`], with any action.
+    #[doc(hidden)]
+    pub fn add_node_rule(&self, id: u64, rule: ProxyRule) -> Result<(), BackendError> {
+        self.proxies.rules(Traffic::Nodes)?.insert(id, rule);
+        Ok(())
+    }
+
+    /// Returns the number of messages that rule `id` has intercepted. Fails if no proxies are
+    /// installed.
+    pub fn intercepted(&self, id: u64) -> Result<Stopped, BackendError> {
+        Ok(self.client_rules().or_else(|_| self.proxies.rules(Traffic::Nodes))?.counters(id))
+    }
+
+    /// Removes rule `id` and returns the number of messages it intercepted. Fails if no proxies are
+    /// installed.
+    pub fn let_through(&self, id: u64) -> Result<Stopped, BackendError> {
+        let rules = self.proxies.rules(Traffic::Nodes)?;
+        rules.deactivate(id);
+        Ok(rules.counters(id))
+    }
+}
