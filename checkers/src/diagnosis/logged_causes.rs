@@ -199,7 +199,7 @@ impl Symptom<'_> {
     /// and has since neither finished, nor applied a leader change, nor been stopped.
     pub(super) fn blocked_by_remote_deletion(&self) -> Option<Conclusion> {
         use NodeEvent::{Election, Following, RemoteDeletion, RemoteStop};
-        let wait = self.history.waits.iter().rfind(|it| self.example.ops.contains(&it.index))?;
+        let wait = self.wait()?;
         let deletion = self.partition_state()?.replicas.iter().find_map(|node| {
             let last = self.history.node_logs.iter().rfind(|it| {
                 it.value.node == *node
@@ -227,7 +227,7 @@ impl Symptom<'_> {
         let is_empty = match read.map(|event| &event.value) {
             Some(ExtraValue::Read { from: ReadFrom::Time(_), records, .. }) => records.is_empty(),
             Some(_) => false,
-            None => matches!(self.wait()?.observed.response, Some(Response::Offset(..0))),
+            None => matches!(self.wait()?.value.observed.response, Some(Response::Offset(..0))),
         };
         let partition = example.key.as_deref().filter(|_| is_empty)?;
         Some(timestamp_lost().citing(self.truncation_after_restart(partition, 0)?))

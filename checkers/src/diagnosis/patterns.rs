@@ -157,14 +157,12 @@ impl Symptom<'_> {
         is_later.then(|| conclusion.citing([restart.injected().index]))
     }
 
-    pub(super) fn wait(&self) -> Option<&WaitValue> {
-        let wait =
-            self.history.waits.iter().rfind(|wait| self.example.ops.contains(&wait.index))?;
-        Some(&wait.value)
+    pub(super) fn wait(&self) -> Option<&At<WaitValue>> {
+        self.history.waits.iter().rfind(|wait| self.example.ops.contains(&wait.index))
     }
 
     pub(super) fn partition_state(&self) -> Option<&PartitionState> {
-        self.wait()?.observed.partitions.get(self.example.key.as_ref()?)
+        self.wait()?.value.observed.partitions.get(self.example.key.as_ref()?)
     }
 
     pub(super) fn lookup_after_deletion(&self) -> Option<Conclusion> {
@@ -173,7 +171,7 @@ impl Symptom<'_> {
             let StepKind::DeleteRecords { partition, .. } = &step.value.kind else { return false };
             partition == key && self.follows(step.index)
         })?;
-        matches!(self.wait()?.observed.response, Some(Response::Offset(..0)))
+        matches!(self.wait()?.value.observed.response, Some(Response::Offset(..0)))
             .then(|| empty_lookup().citing([deletion.index]))
     }
 
@@ -193,7 +191,7 @@ impl Symptom<'_> {
                 })
             }
             Some(_) => false,
-            None => matches!(self.wait()?.observed.response, Some(Response::Offset(1..))),
+            None => matches!(self.wait()?.value.observed.response, Some(Response::Offset(1..))),
         };
         let text = "ListOffsets skipped closed segments whose time indexes were not synced";
         let cause = || inferred(Cause::ListOffsetsTimeIndexLost, text);
@@ -296,7 +294,7 @@ impl Symptom<'_> {
     }
 
     pub(super) fn crash_on_full_index(&self) -> Option<Conclusion> {
-        exited_on_full_index(self.wait()?, self.example.key.as_ref()?).then(full_index)
+        exited_on_full_index(&self.wait()?.value, self.example.key.as_ref()?).then(full_index)
     }
 
     /// The logged line lacks the exception, so this needs the exit that followed as evidence.

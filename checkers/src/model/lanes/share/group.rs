@@ -23,8 +23,21 @@ const FETCH_REJECTIONS: [&str; 4] = [
     "UNKNOWN_TOPIC_OR_PARTITION",
 ];
 
-/// The context after a deletion of the group or its offsets.
-const STATE_DELETED: &str = "state-deleted";
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reset {
+    OffsetAltered,
+    /// The group or its offsets were deleted.
+    StateDeleted,
+}
+
+impl Reset {
+    const fn context(self) -> &'static str {
+        match self {
+            Self::OffsetAltered => "offset-altered",
+            Self::StateDeleted => "state-deleted",
+        }
+    }
+}
 
 /// The other models of the lane.
 pub(in super::super) struct Surroundings<'a> {
@@ -59,8 +72,8 @@ pub(in super::super) struct ShareGroup<'a> {
     internal_errors: usize,
     /// An overloaded host can cause a failover without any fault.
     may_have_failed_over: bool,
-    /// The context of the last reset, and whether any reset had no definite result.
-    reset: Option<&'static str>,
+    last_reset: Option<Reset>,
+    /// True if any reset had no definite result.
     is_uncertain: bool,
     /// The index of the last event.
     index: Option<u64>,
@@ -140,7 +153,8 @@ impl<'a> ShareGroup<'a> {
             }
             ShareEvent::Reset { start, error } => {
                 self.is_uncertain |= error.is_some();
-                self.reset = Some(if start.is_some() { "offset-altered" } else { STATE_DELETED });
+                self.last_reset =
+                    Some(if start.is_some() { Reset::OffsetAltered } else { Reset::StateDeleted });
                 if let Some((partition, offset)) = *start {
                     self.partitions.entry(partition).or_default().reset(Some((offset, now.index)));
                 } else {
@@ -218,7 +232,7 @@ impl<'a> ShareGroup<'a> {
     }
 
     pub(in super::super) fn has_deleted_state(&self) -> bool {
-        self.reset == Some(STATE_DELETED)
+        self.last_reset == Some(Reset::StateDeleted)
     }
 
     pub(in super::super) fn may_start_by_duration(&self) -> bool {
@@ -234,7 +248,7 @@ impl<'a> ShareGroup<'a> {
         let filters = self.configs.contains(&("share.isolation.level", Some("read_committed")));
         let error =
             (filters && self.internal_errors > 0).then(|| "read-committed-error".to_owned());
-        let reset = self.reset.map(str::to_owned);
+        let reset = self.last_reset.map(|it| it.context().to_owned());
         // Progress depends on the log's current gaps, and the other rules on the group's past.
         error.or(if rule == Rule::ShareStuck { compacted.or(reset) } else { reset.or(compacted) })
     }

@@ -37,9 +37,8 @@ impl Player<'_> {
         condition: &Condition,
         limit: Duration,
     ) -> Result<StepOutput, StepError> {
-        let start = if step.may_fail { Deadline::for_attempt } else { Deadline::after };
         let Waited { mismatch, timing, .. } =
-            self.wait(scope, condition, step.may_fail, || start(limit)).await?;
+            self.wait(scope, condition, step.may_fail, limit).await?;
         let Timing { waited_ms, starved_ms, .. } = timing;
         match mismatch {
             None => Ok(StepOutput::Satisfied(json!({ "waited_ms": waited_ms }))),
@@ -57,7 +56,7 @@ impl Player<'_> {
         condition: &Condition,
         limit: Duration,
     ) -> Result<StepOutput, StepError> {
-        let waited = self.wait(scope, condition, false, || Deadline::after(limit)).await?;
+        let waited = self.wait(scope, condition, false, limit).await?;
         self.record_condition(step, condition, &waited)
     }
 
@@ -70,8 +69,7 @@ impl Player<'_> {
     ) -> Result<StepOutput, StepError> {
         let period = Deadline::after(length);
         loop {
-            let mut waited =
-                self.wait(scope, condition, false, || Deadline::after(Duration::ZERO)).await?;
+            let mut waited = self.wait(scope, condition, false, Duration::ZERO).await?;
             // Measure the period in wall-clock time. If CPU starvation extended it, a broker
             // timeout could expire and legitimately make the condition false.
             if waited.mismatch.is_some() || period.elapsed() >= length {
@@ -94,14 +92,15 @@ impl Player<'_> {
         scope: &Scope<'_>,
         condition: &Condition,
         is_optional: bool,
-        start: impl FnOnce() -> Deadline,
+        limit: Duration,
     ) -> Result<Waited, StepError> {
         let subject = match condition {
             Condition::Intercepted(label) => Subject::Messages(scope.fault(label)?),
             _ => Subject::Nodes(scope.nodes(condition.who()).await?),
         };
         let poller = Poller { cluster: self.cluster, recorder: &*self.recorder, is_optional };
-        poller.wait(condition, &subject, &start()).await
+        let start = if is_optional { Deadline::for_attempt } else { Deadline::after };
+        poller.wait(condition, &subject, &start(limit)).await
     }
 
     fn record_condition(
