@@ -65,7 +65,8 @@ fn with_subcommands(command: &Command) -> Vec<&Command> {
 
 /// Converts a heading of the help, such as `Producers`, to a title, such as `Producer options`.
 fn group_title(heading: &str) -> String {
-    let singular = heading.strip_suffix('s').filter(|_| heading != "Nemesis");
+    let singular =
+        heading.strip_suffix('s').filter(|_| !["Nemesis", "Kubernetes"].contains(&heading));
     format!("{} options", singular.unwrap_or(heading))
 }
 
