@@ -263,7 +263,11 @@ pub(super) fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
             loss_case.faults_on(Some(node), &[Effect::Crash]).any(|crash| {
                 // Recovery runs when the node starts, so the disk must still be failing then.
                 let start = crash.heal_requested.unwrap_or_else(|| crash.end());
+                let mut boots = loss_case.history.faults().boots();
                 disk.overlaps(start.time_ns, crash.end().time_ns)
+                    || boots.any(|boot| {
+                        [crash, disk].iter().all(|it| it.overlaps(boot.time_ns, boot.time_ns))
+                    })
             })
         })?;
     let text = format!(

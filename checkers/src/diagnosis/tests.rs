@@ -173,6 +173,20 @@ fn disk_fault_explains_a_loss_only_if_it_targeted_the_new_leader() {
 }
 
 #[test]
+fn full_disk_that_is_healed_before_the_crash_explains_a_loss_only_with_a_boot() {
+    for (action, cause) in
+        [("boot", "recovery.truncated-after-io-error"), ("other", "isr.member-lost-records")]
+    {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).follower(2, 0, 3, &[1, 2]).fault("kill", "n2");
+        fixture.fault("disk-full", "n2");
+        fixture.nemesis("step", json!({ "kind": { "action": action }, "result": "satisfied" }));
+        fixture.heal().heal().with("id", json!(1));
+        assert_eq!(fixture.fail_over().cause, cause, "{action}");
+    }
+}
+
+#[test]
 fn hole_explains_a_loss_only_on_the_faulted_replica_and_if_another_has_the_records() {
     for (faulted, holders, log_end, is_hole) in [
         ("n2", &["n1"][..], 3, true),
