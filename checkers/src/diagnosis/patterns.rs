@@ -294,7 +294,23 @@ impl Symptom<'_> {
     }
 
     pub(super) fn crash_on_full_index(&self) -> Option<Conclusion> {
-        exited_on_full_index(&self.wait()?.value, self.example.key.as_ref()?).then(full_index)
+        let node = self.example.key.as_ref()?;
+        let wait = self.wait().or_else(|| self.wait_since_last_start(node))?;
+        exited_on_full_index(&wait.value, node).then(|| full_index().citing([wait.index]))
+    }
+
+    /// Returns the last wait before the symptom, unless `node` may have been started after it. Only a
+    /// wait records the log of a node that has exited, but the nemesis reports the same exit again.
+    fn wait_since_last_start(&self, node: &str) -> Option<&At<WaitValue>> {
+        let wait = self.history.waits.iter().rfind(|it| self.follows(it.index))?;
+        let faults = self.history.faults();
+        let on_node = self.faults.iter().filter(|it| it.affects(Some(node)));
+        let restarts = faults.crashes.iter().filter(|it| it.value.node == node);
+        let mut starts = on_node
+            .flat_map(|it| [it.injected().index, it.last().index])
+            .chain(restarts.map(|it| it.index))
+            .chain(faults.boots().map(|it| it.index));
+        (!starts.any(|index| index > wait.index && self.follows(index))).then_some(wait)
     }
 
     /// The logged line lacks the exception, so this needs the exit that followed as evidence.

@@ -596,6 +596,18 @@ fn fatal_fault_shares_the_index_overflow_of_its_own_node_only() {
 }
 
 #[test]
+fn exit_found_by_the_nemesis_shares_the_index_overflow_unless_the_node_was_restarted() {
+    let crashed = json!({ "node": "n2", "exit_code": 1, "found": "" });
+    for (restarted, cause) in [("n1", "follower.index-overflow"), ("n2", "node-crash.unexplained")]
+    {
+        let mut fixture = Fixture::default();
+        fixture.wait(&json!({ "exited": { "n2": "Attempt to append to a full index" } }));
+        fixture.fault("kill", restarted).heal().nemesis("crashed", crashed.clone());
+        assert_eq!(fixture.cause_on("n2", "node-crash"), cause, "{restarted}");
+    }
+}
+
+#[test]
 fn truncation_below_the_high_watermark_shares_the_cause_of_the_loss_that_it_made() {
     for (offset, is_explained) in [(0, true), (99, false)] {
         let mut fixture = start("all", false);
