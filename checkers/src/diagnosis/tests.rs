@@ -657,7 +657,7 @@ fn cause_of_deletion(fixture: &mut Fixture) -> String {
     let history = fixture.history();
     let logs = BrokerLogs::new(&history);
     let loss = Loss { partition: "t-0", offsets: Some((0, 2)), ..Loss::default() };
-    Incident::new(&Case::new(&history, &logs, &super::faults(&history), &loss)).diagnosis.cause
+    Incident::new(&Case::new(&history, &logs, &faults(&history), &loss)).diagnosis.cause
 }
 
 #[test]
