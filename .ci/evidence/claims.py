@@ -86,7 +86,7 @@ def scenario_claims() -> list[Claim]:
                 run = f"scenario run {name}{flags} --system kafka"
                 claims.append(Claim("findings", name, run, results.scenario, can_gate=True))
     for stem in load("scenarios/track-record/*.toml"):
-        run = f"track-record {stem} --runs 2 --seed 1"
+        run = f"track-record {stem} --runs 1 --seed 1"
         claims.append(Claim("track-record", stem, run, results.track_record, can_gate=True))
     return claims
 

@@ -48,7 +48,7 @@ PAGES = {
         Table(
             "track-record",
             "Fixed Kafka bugs",
-            "Each scenario runs on an affected release and on a release with the fix.",
+            "Each scenario runs once on an affected release and once on a release with the fix.",
             "bug|defect|affected|fixed|anomaly|reproduced|valid with the fix|caught by",
         )
     ],
