@@ -105,6 +105,10 @@ pub(crate) fn untested_shards_do_not_merge_into_a_passing_night() {
         preview.contains("highwater pause (required)") && !preview.contains("kill"),
         "{preview}"
     );
+    assert!(
+        preview.contains("runs: 0, cells: 0, time with --jobs 1: 0s, cells that would not run: 1"),
+        "{preview}"
+    );
     nightly("suite.toml --budget=1s --seed=7 --shard=1/2 --results=a", 2);
     assert!(nightly("merge a b", 2).contains("shard 2/2 is missing"));
     nightly("suite.toml --budget=1s --seed=7 --shard=2/2 --results=b", 2);

@@ -206,7 +206,9 @@ fn expected_ms(cell: &Cell, nights: &[Vec<Entry>]) -> u64 {
     match cell.kind {
         Kind::Bug => 60_000,
         Kind::Experiments => as_millis(session_duration(cell.system_kind())),
-        Kind::Test | Kind::Scenario => cell.system_kind().tuning().typical_run_ms,
+        Kind::Test | Kind::Scenario => {
+            cell.system_kind().tuning().typical_run_ms.max(cell.time_limit_ms)
+        }
     }
 }
 
@@ -228,6 +230,16 @@ mod tests {
     fn next_runs(agenda: &mut Agenda, cells: &[Cell], count: usize) -> Vec<(String, u64, Why)> {
         let next = (0..count).map_while(|_| agenda.next(1_000_000));
         next.map(|one| (cells[one.cell].info.name.clone(), one.seed, one.why)).collect()
+    }
+
+    #[test]
+    fn new_cell_starts_only_if_its_time_limit_fits_the_budget() {
+        let text = "systems = [\"highwater\"]\n[faults]\nlong = \"--time-limit 10m\"";
+        let cells = cells(text, &[]).unwrap();
+        for (left_ms, expected) in [(599_000, None), (601_000, Some(600_000))] {
+            let mut agenda = Agenda::new(&cells, &[], &[], Shard::WHOLE.seeds(1));
+            assert_eq!(agenda.next(left_ms).map(|it| it.expected_ms), expected);
+        }
     }
 
     #[test]

@@ -56,6 +56,8 @@ pub struct Cell {
     pub(super) software: Software,
     /// The timeout of a run, if its plan is known in advance.
     pub(super) timeout: Option<Timeout>,
+    /// The time limit of a run's load, or 0 if the cell has none.
+    pub(super) time_limit_ms: u64,
     /// The cluster, with the prerequisites that every run of the cell has.
     pub(super) cluster: ClusterPlan,
     pub(super) client: ClientChoice,

@@ -1,6 +1,8 @@
 //! `highwater nightly --dry-run`.
 
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::time::Duration;
 
 use campaign::internal::night::Night;
 use report::internal::plain_text::{sanitized, wrapped};
@@ -69,10 +71,11 @@ fn preview(night: &Night) -> Preview<'_> {
 }
 
 fn text(preview: &Preview<'_>) -> String {
-    let mut text = format!("{:>8}  {:<44} {:<22} why\n", "takes", "cell", "seed");
+    let width = preview.runs.iter().map(|run| run.cell.chars().count()).max().unwrap_or(0).max(4);
+    let mut text = format!("{:>8}  {:<width$} {:<22} why\n", "takes", "cell", "seed");
     for Run { cell, seed, why, expected_ms } in &preview.runs {
         let (seconds, cell) = (expected_ms / 1000, sanitized(cell));
-        let _ = writeln!(text, "{seconds:>6} s  {cell:<44} {seed:<22} {why}");
+        let _ = writeln!(text, "{seconds:>6} s  {cell:<width$} {seed:<22} {why}");
     }
     for group in preview.not_run.chunk_by(|a, b| a.reason == b.reason) {
         let _ = writeln!(text, "\n{}", wrapped(&group[0].reason, 0));
@@ -81,8 +84,18 @@ fn text(preview: &Preview<'_>) -> String {
             let _ = writeln!(text, "  {} ({kind})", sanitized(cell));
         }
     }
+    let cells: BTreeSet<_> = preview.runs.iter().map(|run| run.cell).collect();
+    let seconds = preview.runs.iter().map(|run| run.expected_ms).sum::<u64>() / 1000;
+    let _ = writeln!(
+        text,
+        "\nruns: {}, cells: {}, time with --jobs 1: {}, cells that would not run: {}",
+        preview.runs.len(),
+        cells.len(),
+        humantime::format_duration(Duration::from_secs(seconds)),
+        preview.not_run.len()
+    );
     if preview.not_run.iter().any(|cell| !cell.optional) {
-        text.push_str("\nThe night cannot pass unless every required cell gets a verdict.\n");
+        text.push_str("The night cannot pass unless every required cell gets a verdict.\n");
     }
     text
 }
