@@ -24,6 +24,8 @@ const COMMAND_LINES: &[Case] = &[
     ),
     ("mistyped_fault", "test --nemesis kil", 64, &["did you mean `kill`?"]),
     ("mistyped_system", "test --system kafak", 64, &["did you mean `kafka`?"]),
+    ("version_without_a_colon", "test --system kafka-4.1.1", 64, &["did you mean `kafka:4.1.1`?"]),
+    ("existing_suite", "nightly init /dev/null", 64, &["the file exists", "nightly init FILE"]),
     ("mistyped_scenario", "scenario run clam", 64, &["did you mean `calm`?"]),
     ("unknown_target", "test --target everyone", 64, &["unknown target `everyone`", "minority"]),
     (

@@ -25,6 +25,15 @@ pub fn parse_system(text: &str) -> Result<(SystemKind, String), Failure> {
                 "unknown system `{text}`; did you mean `./{text}`?"
             )));
         }
+        if let Some(system) = SystemKind::ALL.into_iter().find(|it| it.accepts(SystemFlag::Version))
+            && let Some(rest) = text.strip_prefix(system.name())
+            && let version = rest.trim_start_matches(['-', '_', '@', '=', ' '])
+            && version.starts_with(|c: char| c.is_ascii_digit())
+        {
+            return Err(Failure::usage(format!(
+                "unknown system `{text}`; did you mean `{system}:{version}`?"
+            )));
+        }
         return Err(Failure::usage(no_such("system", name, SystemKind::ALL.map(SystemKind::name))));
     };
     let default_version = system.definition().default_version();

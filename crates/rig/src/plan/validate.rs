@@ -271,7 +271,7 @@ fn check_targets(
                 if !keys.contains(key) =>
             {
                 return Err(Failure::usage(format!(
-                    "--target {target}: this run has no partition `{key}`; its first is `{}`",
+                    "fault target {target}: this run has no partition `{key}`; its first is `{}`",
                     keys.first().map(ToString::to_string).unwrap_or_default()
                 )));
             }
@@ -280,7 +280,7 @@ fn check_targets(
                 let unknown = members.find(|node| !nodes.iter().any(|(name, _)| name == *node));
                 if let Some(unknown) = unknown {
                     return Err(Failure::usage(format!(
-                        "--target {target}: this cluster has no node {unknown}; it has {} to {}",
+                        "fault target {target}: this cluster has no node {unknown}; it has {} to {}",
                         nodes[0].0,
                         nodes[nodes.len() - 1].0
                     )));

@@ -183,7 +183,15 @@ fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
 }
 
 fn init(file: &Path) -> Result<Exit, Failure> {
-    let wrong = |error: std::io::Error| Failure::usage(format!("{}: {error}", file.display()));
+    let wrong = |error: std::io::Error| {
+        let reason = match error.kind() {
+            std::io::ErrorKind::AlreadyExists => {
+                "the file exists; remove it, or use `highwater nightly init FILE`".to_owned()
+            }
+            _ => error.to_string(),
+        };
+        Failure::usage(format!("{}: {reason}", file.display()))
+    };
     // Never overwrite an existing suite.
     File::create_new(file)
         .and_then(|mut file| file.write_all(BUILT_IN.as_bytes()))

@@ -84,7 +84,7 @@ pub(super) fn resolve(
         Ok(run) => Some(run),
         Err(_) if path.is_dir() => None,
         Err(error) if name == "latest" => return Err(Failure::bad_data(format!("{error:#}"))),
-        Err(error) => return Err(bad_data(&name, format!("no such file, and {error:#}"))),
+        Err(error) => return Err(Failure::bad_data(format!("no such file, and {error:#}"))),
     };
     let history = run.clone().unwrap_or_else(|| RunDir::open(path.to_owned())).history();
     if history.exists() {
@@ -96,7 +96,11 @@ pub(super) fn resolve(
         paths.sort();
     }
     if paths.is_empty() {
-        return Err(bad_data(&name, "the directory has no history.jsonl or history.jsonl.zst"));
+        let reason = match run {
+            Some(_) => "the run has no history.jsonl or history.jsonl.zst",
+            None => "the directory has no files; expected a run, or the logs of brokers or clients",
+        };
+        return Err(bad_data(&name, reason));
     }
     Ok((paths.into_iter().map(InputFile::discovered).collect(), run))
 }
