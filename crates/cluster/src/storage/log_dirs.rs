@@ -128,10 +128,9 @@ impl Cluster {
         let mut retries = Retries::new(std::slice::from_ref(spec), REPORT_TIMEOUT);
         while let Some(broker) = retries.next_broker().await {
             match offline_log_dir(broker).await {
-                Ok(None) => return Ok(false),
                 Ok(Some(_)) => break,
                 Err(_) if is_alive().await? => {}
-                Err(_) => return Ok(false),
+                Ok(None) | Err(_) => return Ok(false),
             }
         }
         match self.kill(node).await {
