@@ -213,7 +213,7 @@ fn broken_histories() -> Vec<Trial> {
     trials.push(trial("bad_input::directory_without_history", &[], || {
         let test_dir = tempfile::tempdir().expect("a directory");
         let output = run(&["check", &test_dir.path().to_string_lossy()], &[]);
-        rejected(&output, 65, &["no history.jsonl"]);
+        rejected(&output, 65, &["the directory has no files; expected a run"]);
     }));
     trials
 }
