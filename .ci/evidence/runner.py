@@ -12,15 +12,11 @@ from pathlib import Path
 import selection
 from claims import ROOT, Claim
 from records import Record
-from results import Output, Result
+from results import NoResult, Output, Result
 
 WORK = ROOT / "target" / "evidence"
 # The part of a timeout that a command gets to stop its cluster, between SIGTERM and SIGKILL.
 STOP_SECONDS = 5.0
-
-
-class NoResult(Exception):
-    """The command tested nothing, so it neither confirms nor contradicts its claim."""
 
 
 def git(*arguments: str) -> str:
