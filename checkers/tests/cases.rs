@@ -4,8 +4,8 @@
 //! permits, and a `near-miss-*` history narrowly avoids it. Every anomaly needs a positive case and
 //! a near miss. `coverage` has histories with and without enough evidence.
 //!
-//! The `.json` file next to each history gives the expected verdict and the event indices of every
-//! example, in order. No other anomaly may be found.
+//! Each directory's `expected.json` maps the name of each history, without `.jsonl`, to its verdict
+//! and the event indices of every example, in order. No other anomaly may be found.
 //!
 //! `verdicts.txt` is a snapshot of all messages, with their offsets, values and times. To update
 //! it, run
@@ -13,7 +13,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
+use std::fmt;
 use std::fs::{self, File};
+use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -21,11 +23,15 @@ use checkers::internal::Verdict;
 use checkers::internal::diagnosis::diagnose;
 use checkers::{ANOMALIES, Example, Validity};
 use libtest_mimic::{Arguments, Failed, Trial};
-use serde::Deserialize;
+use serde::de::{self, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 
 /// The environment variable that regenerates `verdicts.txt`.
 const WRITE: &str = "HIGHWATER_WRITE_VERDICTS";
+
+/// The file with the expectations for all cases of its directory.
+const EXPECTED: &str = "expected.json";
 
 /// A field of events, and a prefix and a suffix that do not change what it means to a checker.
 const REWORDINGS: [[&str; 3]; 5] = [
@@ -40,7 +46,37 @@ const REWORDINGS: [[&str; 3]; 5] = [
 #[serde(deny_unknown_fields)]
 struct Expected {
     valid: Validity,
-    anomalies: BTreeMap<String, Vec<Vec<u64>>>,
+    anomalies: UniqueKeys<Vec<Vec<u64>>>,
+}
+
+/// A JSON object that rejects a repeated key, of which a plain map would keep only the last value.
+struct UniqueKeys<V>(BTreeMap<String, V>);
+
+impl<'de, V: Deserialize<'de>> Deserialize<'de> for UniqueKeys<V> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(UniqueKeysVisitor(PhantomData))
+    }
+}
+
+struct UniqueKeysVisitor<V>(PhantomData<V>);
+
+impl<'de, V: Deserialize<'de>> Visitor<'de> for UniqueKeysVisitor<V> {
+    type Value = UniqueKeys<V>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let mut entries = BTreeMap::new();
+        while let Some(key) = map.next_key::<String>()? {
+            if entries.contains_key(&key) {
+                return Err(de::Error::custom(format!("duplicate key `{key}`")));
+            }
+            entries.insert(key, map.next_value::<V>()?);
+        }
+        Ok(UniqueKeys(entries))
+    }
 }
 
 fn main() -> Result<ExitCode, Box<dyn Error>> {
@@ -48,7 +84,7 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cases");
     let mut trials = vec![Trial::test("every_anomaly_has_a_case_and_a_near_miss", {
         let root = root.clone();
-        move || check_completeness(&root).map_err(Failed::from)
+        move || check_completeness(&root).and_then(|()| check_layout(&root)).map_err(Failed::from)
     })];
     trials.push(Trial::test("messages_match_snapshot", {
         let root = root.clone();
@@ -65,18 +101,59 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
     Ok(libtest_mimic::run(&arguments, trials).exit_code())
 }
 
-fn histories(root: &Path) -> Result<Vec<PathBuf>, Box<dyn Error>> {
+/// Returns the paths in `directory`, sorted.
+fn list(directory: &Path) -> Result<Vec<PathBuf>, String> {
+    let text = |error: &dyn Error| format!("{}: {error}", directory.display());
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(directory).map_err(|error| text(&error))? {
+        paths.push(entry.map_err(|error| text(&error))?.path());
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+fn is_history(path: &Path) -> bool {
+    path.extension().is_some_and(|end| end == "jsonl")
+}
+
+fn histories(root: &Path) -> Result<Vec<PathBuf>, String> {
     let mut found = Vec::new();
-    for directory in fs::read_dir(root)? {
-        for file in fs::read_dir(directory?.path())? {
-            let path = file?.path();
-            if path.extension().is_some_and(|end| end == "jsonl") {
-                found.push(path);
+    for directory in list(root)?.iter().filter(|path| path.is_dir()) {
+        found.extend(list(directory)?.into_iter().filter(|path| is_history(path)));
+    }
+    Ok(found)
+}
+
+/// Reads an [`EXPECTED`] file.
+fn read_expectations(file: &Path) -> Result<BTreeMap<String, Expected>, String> {
+    let text = |error: &dyn Error| format!("{}: {error}", file.display());
+    let bytes = fs::read(file).map_err(|error| text(&error))?;
+    let UniqueKeys(cases) =
+        serde_json::from_slice::<UniqueKeys<Expected>>(&bytes).map_err(|error| text(&error))?;
+    Ok(cases)
+}
+
+/// Rejects the files and entries that no test would read.
+fn check_layout(root: &Path) -> Result<(), String> {
+    let mut problems = Vec::new();
+    for directory in list(root)? {
+        if !directory.is_dir() {
+            problems.push(format!("{} is not in an anomaly's directory", directory.display()));
+            continue;
+        }
+        let file = directory.join(EXPECTED);
+        for path in list(&directory)? {
+            if path != file && path.extension().is_some_and(|end| end == "json") {
+                problems.push(format!("{} is not read; move it into {EXPECTED}", path.display()));
+            }
+        }
+        for name in read_expectations(&file)?.keys() {
+            if !directory.join(format!("{name}.jsonl")).is_file() {
+                problems.push(format!("{}: `{name}` has no history {name}.jsonl", file.display()));
             }
         }
     }
-    found.sort();
-    Ok(found)
+    if problems.is_empty() { Ok(()) } else { Err(problems.join("\n")) }
 }
 
 fn check_completeness(root: &Path) -> Result<(), String> {
@@ -85,7 +162,7 @@ fn check_completeness(root: &Path) -> Result<(), String> {
         let files = fs::read_dir(root.join(anomaly)).into_iter().flatten();
         let names: Vec<String> = files
             .filter_map(|entry| Some(entry.ok()?.file_name().to_string_lossy().into_owned()))
-            .filter(|name| Path::new(name).extension().is_some_and(|end| end == "jsonl"))
+            .filter(|name| is_history(Path::new(name)))
             .collect();
         let caught =
             names.iter().any(|name| name.starts_with("caught-") || name.starts_with("allowed-"));
@@ -102,7 +179,7 @@ fn check_completeness(root: &Path) -> Result<(), String> {
 /// Compares all messages with `verdicts.txt`, or regenerates it if [`WRITE`] is set.
 fn compare_snapshot(root: &Path) -> Result<(), String> {
     let mut all = Vec::new();
-    for path in histories(root).map_err(|error| error.to_string())? {
+    for path in histories(root)? {
         let verdict = verdict_of(&path)?;
         let name = path.strip_prefix(root).unwrap_or(&path).with_extension("");
         all.push(name.display().to_string());
@@ -170,12 +247,14 @@ fn verdict_of(path: &Path) -> Result<Verdict, String> {
 }
 
 fn check_case(path: &Path) -> Result<(), String> {
-    let text = |path: &Path, error: &dyn Error| format!("{}: {error}", path.display());
     let verdict = verdict_of(path)?;
-    let expected = path.with_extension("json");
-    let wanted = fs::read(&expected).map_err(|error| text(&expected, &error))?;
-    let wanted: Expected =
-        serde_json::from_slice(&wanted).map_err(|error| text(&expected, &error))?;
+    let file = path.with_file_name(EXPECTED);
+    let case = path.file_stem().unwrap_or_default().to_string_lossy();
+    let Some(Expected { valid, anomalies: UniqueKeys(anomalies) }) =
+        read_expectations(&file)?.remove(&*case)
+    else {
+        return Err(format!("{} has no entry for `{case}`", file.display()));
+    };
     let found: BTreeMap<String, Vec<Vec<u64>>> = verdict
         .anomalies
         .iter()
@@ -184,11 +263,11 @@ fn check_case(path: &Path) -> Result<(), String> {
             (name.clone(), ops.collect())
         })
         .collect();
-    if (verdict.valid, &found) != (wanted.valid, &wanted.anomalies) {
+    if (verdict.valid, &found) != (valid, &anomalies) {
         let shown = serde_json::to_string_pretty(&verdict).unwrap_or_default();
         return Err(format!(
-            "{shown}\nexpected {} with {:?}\nfound {} with {found:?}",
-            wanted.valid, wanted.anomalies, verdict.valid
+            "{shown}\nexpected {valid} with {anomalies:?}\nfound {} with {found:?}",
+            verdict.valid
         ));
     }
     consistent(path, &verdict)
