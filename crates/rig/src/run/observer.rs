@@ -273,12 +273,16 @@ impl Observer {
         Ok(())
     }
 
-    async fn probe(&mut self, recorder: &dyn Record) {
+    /// Returns the partitions whose replicas are probed.
+    fn replica_keys(&self) -> Vec<Key> {
         // One partition selects its whole topic.
         let internal = COORDINATOR_TOPICS.iter().filter(|_| self.own.is_some());
         let internal = internal.map(|topic| Key::new(topic, 0));
-        let keys: Vec<Key> = self.probed_keys.iter().cloned().chain(internal).collect();
-        self.method.record_replicas(&self.node, &keys, &self.assignment, recorder).await;
+        self.probed_keys.iter().cloned().chain(internal).collect()
+    }
+
+    async fn probe(&mut self, replica_keys: &[Key], recorder: &dyn Record) {
+        self.method.record_replicas(&self.node, replica_keys, &self.assignment, recorder).await;
         let mut served = self.fetch(recorder, true).await;
         // Repeat a suspicious fetch immediately, so that a second response can confirm it.
         if served.iter().any(FetchValue::is_suspicious) {
@@ -298,6 +302,7 @@ impl Observer {
         let leadership = (self.own.is_some()).then(|| {
             follow_leadership(&node, &keys, interval.max(MIN_LEADERSHIP_INTERVAL), &*recorder)
         });
+        let replica_keys = self.replica_keys();
         let probes = async {
             loop {
                 let requested = async { self.rounds.as_mut()?.recv().await.ok() };
@@ -305,7 +310,7 @@ impl Observer {
                     () = sleep(self.probing.next(self.rng.random())) => None,
                     Some(request) = requested => Some(request),
                 };
-                self.probe(&*recorder).await;
+                self.probe(&replica_keys, &*recorder).await;
                 drop(request);
             }
         };
