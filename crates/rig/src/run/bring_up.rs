@@ -1,9 +1,12 @@
 //! Starts the cluster of a plan and waits until it is ready.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use checkers::GapOrigin;
+use cluster::deadline::Stopwatch;
 use cluster::docker::{
     Docker, Engine, ImageChoice, Lifetime, Sweep, ensure_image, remove_leftovers,
 };
@@ -11,20 +14,33 @@ use cluster::internal::AuxiliarySpec;
 use cluster::namespaces::Namespaces;
 use cluster::probe::{self, TopicSpec};
 use cluster::{Backend, BackendError, Cluster};
+use futures_util::future::join_all;
 use history::{Capability, Key};
 use nemesis::Needs;
+use serde_json::json;
 use tracing::{info, warn};
+use workloads::{Setup, Workload};
 
+use super::attachment::Attachment;
 use super::auxiliary::{Auxiliary, start_services};
 use super::extensions::Extensions;
-use crate::plan::ClusterPlan;
+use super::host::Host;
+use super::store::{RunDir, TestFile};
+use super::transactions;
 use crate::plan::preflight;
 use crate::plan::system::BackendKind;
-use crate::process::exit::Failure;
+use crate::plan::{ClusterPlan, Plan};
+use crate::process::exit::{Exit, Failure};
 use crate::systems::Installation;
 
 /// The directory in a run that has a directory for each reference run.
 pub(super) const REFERENCE_DIR: &str = "reference-runs";
+/// Timeout for fetching a ready node's configs.
+const DESCRIBE_CONFIGS_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for creating the workloads' topics on a ready cluster.
+const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_secs(30);
+/// The least CPU starvation that can make a starting node time out.
+const MIN_STARTUP_STARVATION: Duration = Duration::from_secs(2);
 
 /// The software that a cluster runs. It must be resolved before entering the sandbox, which has no
 /// network for downloads.
@@ -69,6 +85,103 @@ pub fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
     let upgrade = plan.upgraded().map(|plan| plan.install()).transpose()?;
     Auxiliary::locate(plan)?;
     Ok(Prepared { installation, upgrade, image, extensions: Extensions::default() })
+}
+
+/// The first phase of a run.
+pub(super) struct Startup<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) workloads: &'a [&'static dyn Workload],
+    pub(super) stored: &'a RunDir,
+    pub(super) attachment: Option<&'a Attachment>,
+    pub(super) host: &'a Host,
+}
+
+impl Startup<'_> {
+    /// Brings the cluster up. If its nodes fail, stores whether the host explains that.
+    pub(super) async fn start_cluster(
+        &self,
+        prepared: Prepared,
+        test: &mut TestFile,
+    ) -> Result<Arc<Cluster>, Failure> {
+        let stopwatch = Stopwatch::start();
+        let started = self.provide_cluster(prepared, test).await;
+        if started.as_ref().is_err_and(|failure| failure.exit == Exit::Unavailable)
+            && let Some(cluster) = self.host.cluster.get()
+        {
+            let is_starved =
+                stopwatch.starved() >= MIN_STARTUP_STARVATION.max(stopwatch.elapsed() / 2);
+            let by_host = is_starved || !cluster.shortages().await.is_empty();
+            test.startup_failure = Some(if by_host { GapOrigin::Host } else { GapOrigin::Cluster });
+            self.stored.write_test(test)?;
+        }
+        started
+    }
+
+    /// Returns the existing cluster, the host's or a new one, with the topics of the run.
+    async fn provide_cluster(
+        &self,
+        prepared: Prepared,
+        test: &mut TestFile,
+    ) -> Result<Arc<Cluster>, Failure> {
+        if let Some(attachment) = self.attachment {
+            return Ok(Arc::new(attachment.cluster(self.plan, self.stored.path())));
+        }
+        let topics = self.plan.topics();
+        if let Some(cluster) = self.host.cluster.get() {
+            replace_topics(cluster, &self.plan.cluster, &topics).await?;
+            self.create_workload_topics(cluster).await?;
+            return Ok(Arc::clone(cluster));
+        }
+        let dir: &Path = self.stored.path();
+        let written = |cluster: &Arc<Cluster>| {
+            let _ = self.host.cluster.set(Arc::clone(cluster));
+            test.settings = json!(cluster.settings());
+            self.stored.write_test(test).map_err(Failure::from)
+        };
+        let options = BringUp {
+            plan: &self.plan.cluster,
+            seed: self.plan.seed,
+            dir,
+            topics: &topics,
+            lifetime: Lifetime::Driver,
+        };
+        let (cluster, took) = bring_up(&options, prepared, written).await?;
+        self.create_workload_topics(&cluster).await?;
+        test.ready_ms = u64::try_from(took.as_millis()).ok();
+        test.effective_settings = effective_settings(&cluster).await;
+        self.stored.write_test(test)?;
+        Ok(cluster)
+    }
+
+    async fn create_workload_topics(&self, cluster: &Cluster) -> Result<(), Failure> {
+        let setup = Setup {
+            seed: self.plan.seed,
+            replication_factor: i16::try_from(self.plan.replication_factor).unwrap_or(i16::MAX),
+            capabilities: cluster.system().capabilities(),
+        };
+        let mut names = BTreeSet::new();
+        let topics = self.workloads.iter().flat_map(|workload| workload.topics(&setup));
+        let topics: Vec<_> = topics.filter(|topic| names.insert(topic.name.clone())).collect();
+        if !topics.is_empty() {
+            probe::create_topics(cluster.nodes(), &topics, CREATE_TOPICS_TIMEOUT).await?;
+        }
+        if let Some(id) = self.plan.transactional_ids().first() {
+            transactions::await_coordinator(cluster, id).await;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the effective configs that each node reports, or the error for that node.
+async fn effective_settings(cluster: &Cluster) -> serde_json::Value {
+    let requests = cluster.nodes().iter().map(|node| async move {
+        let configs = match probe::effective_settings(node, DESCRIBE_CONFIGS_TIMEOUT).await {
+            Ok(settings) => json!(settings),
+            Err(error) => json!({ "unknown": error.to_string() }),
+        };
+        (node.name.to_string(), configs)
+    });
+    join_all(requests).await.into_iter().collect::<serde_json::Map<_, _>>().into()
 }
 
 /// Parameters of [`bring_up`].
@@ -219,7 +332,7 @@ async fn containers(
 }
 
 /// Creates the topics of the next run on `cluster`, and waits until they have full ISRs.
-pub(super) async fn replace_topics(
+async fn replace_topics(
     cluster: &Cluster,
     plan: &ClusterPlan,
     topics: &[TopicSpec],

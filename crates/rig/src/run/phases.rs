@@ -16,19 +16,13 @@
 //! On an existing cluster, phases 1, 8 and 9 are omitted. In a [series](super::series), later runs only
 //! create their topics in phase 1, phase 8 only pauses the nodes, and the series ends with phase 9.
 
-use std::collections::BTreeSet;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checkers::GapOrigin;
 use checkers::internal::Verdict;
 use cluster::Cluster;
-use cluster::deadline::Stopwatch;
-use cluster::docker::Lifetime;
 use cluster::internal::Operator;
-use cluster::probe::{self, CoordinatorKind, Replication};
-use futures_util::future::join_all;
+use cluster::probe::{CoordinatorKind, Replication};
 use history::internal::ObserverEvent;
 use history::{Capability, Key, PromiseValue, Record};
 use nemesis::internal::{Interpreter, Mode, Program, RemainingUpgrade, supervise};
@@ -39,11 +33,11 @@ use tokio::task::JoinSet;
 use tracing::warn;
 use workloads::internal::{Application, ClientSet, RecordVerifier};
 use workloads::registry::with_queue;
-use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Setup, Workload};
+use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Workload};
 
 use super::application;
 use super::attachment::{Assignment, Attachment};
-use super::bring_up::{BringUp, Prepared, bring_up, replace_topics};
+use super::bring_up::{Prepared, Startup};
 use super::client_driver;
 use super::disks;
 use super::feedback::Feedback;
@@ -66,7 +60,7 @@ use crate::plan::guarantee::promise;
 use crate::plan::run_config::run_config;
 use crate::plan::system::BackendKind;
 use crate::process::console::{Console, Watched};
-use crate::process::exit::{Exit, Failure};
+use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
 use crate::run::recorder::Recorder;
 use crate::run::store::{FileCallsSeen, RunDir, TestFile};
@@ -74,16 +68,10 @@ use crate::scenario::Player;
 
 /// Timeout for writing one record to each partition of a healed cluster, including retries.
 const CLOSING_TIMEOUT: Duration = Duration::from_secs(60);
-/// Timeout for fetching a ready node's configs.
-const DESCRIBE_CONFIGS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout for retention to delete expired records, given a 500 ms check interval.
 const RETENTION_TIMEOUT: Duration = Duration::from_secs(20);
-/// Timeout for creating the workloads' topics on a ready cluster.
-const CREATE_TOPICS_TIMEOUT: Duration = Duration::from_secs(30);
 /// Timeout for the final reads of all partitions.
 const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(120);
-/// The least CPU starvation that can make a starting node time out.
-const MIN_STARTUP_STARVATION: Duration = Duration::from_secs(2);
 
 /// The way in which a run ended.
 #[derive(Debug)]
@@ -182,7 +170,8 @@ impl Run<'_> {
         let starting = async {
             let driver = self.start_client_driver().await?;
             test.versions.extend(driver.iter().map(|driver| ("client".to_owned(), driver.name())));
-            Ok::<_, Failure>((driver, self.start_cluster(prepared.clone(), test).await?))
+            let cluster = self.startup().start_cluster(prepared.clone(), test).await?;
+            Ok::<_, Failure>((driver, cluster))
         };
         let (driver, cluster) = tokio::select! {
             biased;
@@ -273,6 +262,16 @@ impl Run<'_> {
         let Self { plan, stored, host, interrupts, .. } = self;
         Box::pin(reference::run_all(replay, plan, &prepared, stored, host, interrupts)).await;
         result
+    }
+
+    fn startup(&self) -> Startup<'_> {
+        Startup {
+            plan: self.plan,
+            workloads: &self.workloads,
+            stored: self.stored,
+            attachment: self.attachment.as_deref(),
+            host: self.host,
+        }
     }
 
     /// Starts the application, if there is one, and returns the program to run. The program is empty
@@ -388,79 +387,6 @@ impl Run<'_> {
         for slo in &self.plan.slos {
             self.recorder.record(ObserverEvent::Slo(slo.clone()).into());
         }
-    }
-
-    /// Brings the cluster up. If its nodes fail, stores whether the host explains that.
-    async fn start_cluster(
-        &self,
-        prepared: Prepared,
-        test: &mut TestFile,
-    ) -> Result<Arc<Cluster>, Failure> {
-        let stopwatch = Stopwatch::start();
-        let started = self.bring_up(prepared, test).await;
-        if started.as_ref().is_err_and(|failure| failure.exit == Exit::Unavailable)
-            && let Some(cluster) = self.host.cluster.get()
-        {
-            let is_starved =
-                stopwatch.starved() >= MIN_STARTUP_STARVATION.max(stopwatch.elapsed() / 2);
-            let by_host = is_starved || !cluster.shortages().await.is_empty();
-            test.startup_failure = Some(if by_host { GapOrigin::Host } else { GapOrigin::Cluster });
-            self.stored.write_test(test)?;
-        }
-        started
-    }
-
-    async fn bring_up(
-        &self,
-        prepared: Prepared,
-        test: &mut TestFile,
-    ) -> Result<Arc<Cluster>, Failure> {
-        if let Some(attachment) = &self.attachment {
-            return Ok(Arc::new(attachment.cluster(self.plan, self.stored.path())));
-        }
-        let topics = self.plan.topics();
-        if let Some(cluster) = self.host.cluster.get() {
-            replace_topics(cluster, &self.plan.cluster, &topics).await?;
-            self.create_workload_topics(cluster).await?;
-            return Ok(Arc::clone(cluster));
-        }
-        let dir: &Path = self.stored.path();
-        let written = |cluster: &Arc<Cluster>| {
-            let _ = self.host.cluster.set(Arc::clone(cluster));
-            test.settings = json!(cluster.settings());
-            self.stored.write_test(test).map_err(Failure::from)
-        };
-        let options = BringUp {
-            plan: &self.plan.cluster,
-            seed: self.plan.seed,
-            dir,
-            topics: &topics,
-            lifetime: Lifetime::Driver,
-        };
-        let (cluster, took) = bring_up(&options, prepared, written).await?;
-        self.create_workload_topics(&cluster).await?;
-        test.ready_ms = u64::try_from(took.as_millis()).ok();
-        test.effective_settings = effective_settings(&cluster).await;
-        self.stored.write_test(test)?;
-        Ok(cluster)
-    }
-
-    async fn create_workload_topics(&self, cluster: &Cluster) -> Result<(), Failure> {
-        let setup = Setup {
-            seed: self.plan.seed,
-            replication_factor: i16::try_from(self.plan.replication_factor).unwrap_or(i16::MAX),
-            capabilities: cluster.system().capabilities(),
-        };
-        let mut names = BTreeSet::new();
-        let topics = self.workloads.iter().flat_map(|workload| workload.topics(&setup));
-        let topics: Vec<_> = topics.filter(|topic| names.insert(topic.name.clone())).collect();
-        if !topics.is_empty() {
-            probe::create_topics(cluster.nodes(), &topics, CREATE_TOPICS_TIMEOUT).await?;
-        }
-        if let Some(id) = self.plan.transactional_ids().first() {
-            transactions::await_coordinator(cluster, id).await;
-        }
-        Ok(())
     }
 
     /// Spawns the observer tasks. Dropping the returned set stops them.
@@ -648,16 +574,4 @@ impl Run<'_> {
             disks::set_paused(cluster, false).await;
         }
     }
-}
-
-/// Returns the effective configs that each node reports, or the error for that node.
-async fn effective_settings(cluster: &Cluster) -> serde_json::Value {
-    let requests = cluster.nodes().iter().map(|node| async move {
-        let configs = match probe::effective_settings(node, DESCRIBE_CONFIGS_TIMEOUT).await {
-            Ok(settings) => json!(settings),
-            Err(error) => json!({ "unknown": error.to_string() }),
-        };
-        (node.name.to_string(), configs)
-    });
-    join_all(requests).await.into_iter().collect::<serde_json::Map<_, _>>().into()
 }
