@@ -18,7 +18,7 @@ use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
-use super::restart_nodes::start_if_down;
+use super::restart_nodes::restart_after_io_errors;
 use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, shared};
 use crate::fault::Fault;
 use crate::form::Matches;
@@ -220,17 +220,7 @@ impl Fault for AtCalls {
         {
             sleep_until(all_done).await;
         }
-        let mut results = TargetResults::default();
-        for node in &self.injected {
-            let healed = async {
-                if self.failed.contains(node) {
-                    cluster.kill_if_log_dir_is_offline(*node).await?;
-                }
-                start_if_down(cluster, *node).await
-            };
-            results.add(node, healed.await);
-        }
-        Outcome::of_heal(results)
+        restart_after_io_errors(cluster, &self.injected, &self.failed).await
     }
 
     fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {

@@ -9,9 +9,25 @@ use crate::outcome::{Outcome, TargetResults};
 
 /// Restarts `nodes` sequentially.
 pub(super) async fn restart_nodes(cluster: &Cluster, nodes: &BTreeSet<NodeName>) -> Outcome {
+    restart_after_io_errors(cluster, nodes, &BTreeSet::new()).await
+}
+
+/// Like [`restart_nodes`], but first kills a node in `failed` if it runs with an offline log
+/// directory, which only a restart brings back.
+pub(super) async fn restart_after_io_errors(
+    cluster: &Cluster,
+    nodes: &BTreeSet<NodeName>,
+    failed: &BTreeSet<NodeName>,
+) -> Outcome {
     let mut results = TargetResults::default();
     for node in nodes {
-        results.add(node, start_if_down(cluster, *node).await);
+        let restarted = async {
+            if failed.contains(node) {
+                cluster.kill_if_log_dir_is_offline(*node).await?;
+            }
+            start_if_down(cluster, *node).await
+        };
+        results.add(node, restarted.await);
     }
     Outcome::of_heal(results)
 }
