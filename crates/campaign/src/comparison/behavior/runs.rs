@@ -5,7 +5,7 @@ use std::fs::File;
 use std::ops::ControlFlow::Continue;
 use std::path::PathBuf;
 
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use checkers::Validity;
 use checkers::internal::Verdict;
 use checkers::internal::diagnosis::history_lines::by_line;
@@ -72,11 +72,17 @@ fn expected(plan: &Plan) -> Option<&Expectation> {
     Some(&plan.scenario.as_ref()?.expected)
 }
 
-fn is_as_expected(plan: &Plan, run: Option<&RunDir>) -> bool {
-    let outcome = || {
-        let run = run?;
-        Some(compare_run(expected(plan)?, &run.read_verdict().ok()??, &run.history()))
-    };
+/// The verdict of a side's run, or the reason why there is none.
+type StoredVerdict = Result<Verdict, String>;
+
+fn read_verdict(run: Option<&RunDir>) -> StoredVerdict {
+    let stored =
+        run.map_or(Ok(None), RunDir::read_verdict).map_err(|error| format!("{error:#}"))?;
+    stored.ok_or_else(|| "the run ended without a verdict".to_owned())
+}
+
+fn is_as_expected(plan: &Plan, run: Option<&RunDir>, verdict: &StoredVerdict) -> bool {
+    let outcome = || Some(compare_run(expected(plan)?, verdict.as_ref().ok()?, &run?.history()));
     outcome() == Some(scenario::Outcome::AsExpected)
 }
 
@@ -166,11 +172,12 @@ fn compare(sides: [&Side; 2], index: usize, deliberate: &Deliberate) -> Result<C
     }
     let steps = parse_steps(&scenario.steps).map_err(Failure::bad_data)?;
     let mut timelines = [Timeline::default(), Timeline::default()];
-    for ((side, run), timeline) in sides.iter().zip(&runs).zip(&mut timelines) {
-        let verdict = run.as_ref().and_then(|run| run.read_verdict().ok().flatten());
+    let verdicts = runs.each_ref().map(|run| read_verdict(run.as_ref()));
+    let stored = || runs.iter().map(Option::as_ref).zip(&verdicts);
+    for ((side, (run, verdict)), timeline) in sides.iter().zip(stored()).zip(&mut timelines) {
         let warnings = verdict.iter().flat_map(|verdict| &verdict.stats.warnings);
         compared.warnings.extend(warnings.map(|text| format!("{}: {}", side.name, by_line(text))));
-        if let Err(error) = load(run.as_ref(), &steps, timeline) {
+        if let Err(error) = load(run, verdict, &steps, timeline) {
             timeline.keep_satisfied_steps();
             compared.problems.push(format!("{}: {error:#}", side.name));
         }
@@ -183,7 +190,7 @@ fn compare(sides: [&Side; 2], index: usize, deliberate: &Deliberate) -> Result<C
         scenario: &scenario.name,
         systems: plans.map(|plan| plan.cluster.system.name()),
         differ_as_expected: expected(plans[0]) != expected(plans[1])
-            && plans.iter().zip(&runs).all(|(plan, run)| is_as_expected(plan, run.as_ref())),
+            && plans.iter().zip(stored()).all(|(plan, (run, it))| is_as_expected(plan, run, it)),
     };
     for difference in &mut compared.differences {
         difference.deliberate = deliberate.reason(&pair, &difference.cell).map(str::to_owned);
@@ -209,18 +216,23 @@ fn anomalies(verdict: &Verdict) -> String {
 }
 
 /// Reads as much of `run` into `timeline` as possible. Fails unless the run is complete.
-fn load(run: Option<&RunDir>, steps: &[Step], timeline: &mut Timeline) -> anyhow::Result<()> {
+fn load(
+    run: Option<&RunDir>,
+    verdict: &StoredVerdict,
+    steps: &[Step],
+    timeline: &mut Timeline,
+) -> anyhow::Result<()> {
     let run = run.context("no stored run has these steps and configs")?;
     let read = || -> anyhow::Result<Timeline> {
         Ok(Timeline::new(steps, &Event::read_all(File::open(run.history())?)?)?)
     };
     *timeline = read().with_context(|| format!("cannot read {}", run.history().display()))?;
-    let verdict = run.read_verdict()?.context("the run ended without a verdict")?;
+    let verdict = verdict.as_ref().map_err(|reason| anyhow!("{reason}"))?;
     ensure!(verdict.valid != Validity::Unknown, "{}", by_line(&verdict.reasons().join("; ")));
     if let Some(step) = timeline.missed_interception(steps) {
         bail!("`{step}` saw no such message");
     }
-    let anomalies = anomalies(&verdict);
+    let anomalies = anomalies(verdict);
     timeline.verdict = Some(if anomalies.is_empty() { "valid".to_owned() } else { anomalies });
     ensure!(!timeline.partitions.is_empty(), "no broker reported a partition state");
     Ok(())
