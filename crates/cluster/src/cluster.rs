@@ -54,8 +54,6 @@ pub struct Cluster {
     pub(crate) upgrade: Option<UpgradeTarget>,
     /// Nodes that had a process killed externally, with a description of each incident.
     killed_by_others: Mutex<BTreeMap<NodeName, String>>,
-    /// The position in each log before which the shortages have been taken.
-    pub(crate) shortages_from: Mutex<BTreeMap<NodeName, u64>>,
 }
 
 /// The release to upgrade to, and the nodes that start with it.
@@ -133,7 +131,6 @@ impl Cluster {
             proxies: Proxies::default(),
             upgrade: None,
             killed_by_others,
-            shortages_from: Mutex::default(),
         })
     }
 
@@ -156,7 +153,6 @@ impl Cluster {
             proxies: Proxies::default(),
             upgrade: None,
             killed_by_others,
-            shortages_from: Mutex::default(),
         }
     }
 

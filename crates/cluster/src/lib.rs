@@ -89,6 +89,8 @@ pub mod internal {
     pub use crate::faulty_clients::stalled_clients::{Stall, StalledClients};
     pub use crate::file_calls::kind_of as file_kind;
     pub use crate::host::proc_stat::{cpu_time, pids_in_namespace_of};
+    pub use crate::node_logs::log_tail::{take_final_shortages, take_shortages};
+    pub use crate::node_logs::shortage::external_kills;
     pub use crate::operator::brokers::Evacuation;
     pub use crate::operator::handle::Operator;
     pub use crate::storage::corruption::Damage;

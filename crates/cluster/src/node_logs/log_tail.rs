@@ -1,11 +1,14 @@
 //! Follows a node's log and converts the messages with a known meaning to history events.
+//!
+//! The log is read once. Its events and its shortages are each kept until they are taken.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 
-use history::{LogMeaning, LogPattern, NodeEvent, NodeLogValue};
+use history::{LogMeaning, LogPattern, NodeEvent, NodeLogValue, Resource, ShortageValue};
 
+use super::shortage::{note_exhaustion, shortage_values};
 use crate::node::NodeSpec;
 
 const MAX_MESSAGE_CHARS: usize = 400;
@@ -25,11 +28,17 @@ pub struct LogTail {
     line_number: u64,
     /// Partitions with a pending ISR shrink. Kafka logs its completion like an expansion.
     shrinking: BTreeSet<Option<String>>,
+    events: Vec<NodeLogValue>,
+    exhaustion_patterns: Vec<LogPattern>,
+    /// The first excerpt for each resource since the shortages were last taken.
+    shortages: BTreeMap<Resource, String>,
 }
 
 impl LogTail {
-    /// Creates a reader that starts at the first line and uses the event patterns of `patterns`.
+    /// Creates a reader that starts at the first line and recognizes `patterns`.
     pub fn new(node: NodeSpec, patterns: &[LogPattern]) -> Self {
+        let is_exhaustion = |it: &&LogPattern| matches!(it.meaning, LogMeaning::Exhausted { .. });
+        let exhaustion_patterns = patterns.iter().filter(is_exhaustion).cloned().collect();
         let patterns = patterns.iter().filter_map(|pattern| match pattern.meaning {
             LogMeaning::Event { event } => Some((pattern.text.clone(), event)),
             _ => None,
@@ -43,6 +52,9 @@ impl LogTail {
             line,
             line_number: 0,
             shrinking,
+            events: Vec::new(),
+            exhaustion_patterns,
+            shortages: BTreeMap::new(),
         }
     }
 
@@ -55,21 +67,37 @@ impl LogTail {
 
     /// Returns the events of the lines that were completed since the last call.
     pub fn poll(&mut self) -> io::Result<Vec<NodeLogValue>> {
-        let mut events = Vec::new();
-        while self.parser.is_some() || !self.patterns.is_empty() {
+        if self.parser.is_some() || !self.patterns.is_empty() {
+            self.read()?;
+        }
+        Ok(std::mem::take(&mut self.events))
+    }
+
+    /// Reads the lines that were completed since the last call.
+    fn read(&mut self) -> io::Result<()> {
+        loop {
             let file = match &mut self.file {
                 Some(file) => file,
                 None => self.file.insert(BufReader::new(File::open(self.node.stdout_log())?)),
             };
             file.read_until(b'\n', &mut self.line)?;
             if self.line.last() != Some(&b'\n') {
-                break;
+                return Ok(());
             }
             self.line_number += 1;
             let line = std::mem::take(&mut self.line);
-            events.extend(self.event_of(String::from_utf8_lossy(&line).trim_end()));
+            let line = String::from_utf8_lossy(&line);
+            note_exhaustion(&line, &self.exhaustion_patterns, &mut self.shortages);
+            let event = self.event_of(line.trim_end());
+            self.events.extend(event);
         }
-        Ok(events)
+    }
+
+    fn read_shortages(&mut self) {
+        if !self.exhaustion_patterns.is_empty() {
+            // Treat an unreadable log as empty: a node that was never started has none.
+            let _ = self.read();
+        }
     }
 
     fn event_of(&mut self, line: &str) -> Option<NodeLogValue> {
@@ -96,6 +124,21 @@ impl LogTail {
             message: (!event.is_routine()).then(|| message.collect()),
         })
     }
+}
+
+/// Returns one shortage per resource in the lines that were completed since the last call.
+pub fn take_shortages(tail: &mut LogTail) -> Vec<ShortageValue> {
+    tail.read_shortages();
+    shortage_values(tail.node.name, std::mem::take(&mut tail.shortages), None)
+}
+
+/// Like [`take_shortages`] at the end of a run. Includes the unfinished last line, which a dying
+/// node can leave, and the description of an external `kill`.
+pub fn take_final_shortages(tail: &mut LogTail, kill: Option<String>) -> Vec<ShortageValue> {
+    tail.read_shortages();
+    let unfinished = String::from_utf8_lossy(&tail.line);
+    note_exhaustion(&unfinished, &tail.exhaustion_patterns, &mut tail.shortages);
+    shortage_values(tail.node.name, std::mem::take(&mut tail.shortages), kill)
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -133,15 +176,49 @@ mod tests {
     use std::io::Write as _;
 
     use super::*;
-    use crate::node_logs::log_patterns::kafka_events;
+    use crate::node_logs::log_patterns::{kafka_events, libc};
+
+    fn empty_log(dir: &tempfile::TempDir, patterns: &[LogPattern]) -> (File, LogTail) {
+        let node = NodeSpec::sample(2, dir.path());
+        std::fs::create_dir_all(node.logs_dir()).unwrap();
+        (File::create(node.stdout_log()).unwrap(), LogTail::new(node, patterns))
+    }
+
+    fn resources(shortages: Vec<ShortageValue>) -> Vec<Resource> {
+        shortages.into_iter().map(|shortage| shortage.of).collect()
+    }
+
+    #[test]
+    fn shortage_is_taken_once_its_line_is_complete_even_without_event_patterns() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut log, mut tail) = empty_log(&dir, &libc());
+        log.write_all(b"No space left on device\nToo many open files").unwrap();
+        assert_eq!(resources(take_shortages(&mut tail)), [Resource::DiskSpace]);
+        assert!(take_shortages(&mut tail).is_empty());
+        log.write_all(b"\nDisk quota exceeded").unwrap();
+        assert_eq!(resources(take_shortages(&mut tail)), [Resource::OpenFiles]);
+        assert_eq!(resources(take_final_shortages(&mut tail, None)), [Resource::DiskSpace]);
+    }
+
+    #[test]
+    fn events_and_shortages_are_taken_independently() {
+        let dir = tempfile::tempdir().unwrap();
+        let (mut log, mut tail) = empty_log(&dir, &[libc(), kafka_events()].concat());
+        let lines = b"Creating a new snapshot\nNo space left on device\n";
+        log.write_all(lines).unwrap();
+        assert_eq!(resources(take_shortages(&mut tail)), [Resource::DiskSpace]);
+        assert_eq!(tail.poll().unwrap().len(), 1);
+        log.write_all(lines).unwrap();
+        assert_eq!(tail.poll().unwrap().len(), 1);
+        assert_eq!(resources(take_shortages(&mut tail)), [Resource::DiskSpace]);
+        let killed = take_final_shortages(&mut tail, Some("killed".to_owned()));
+        assert_eq!(resources(killed), [Resource::Memory]);
+    }
 
     #[test]
     fn complete_lines_with_known_messages_become_events() {
         let dir = tempfile::tempdir().unwrap();
-        let node = NodeSpec::sample(2, dir.path());
-        std::fs::create_dir_all(node.logs_dir()).unwrap();
-        let mut log = File::create(node.stdout_log()).unwrap();
-        let mut tail = LogTail::new(node, &kafka_events());
+        let (mut log, mut tail) = empty_log(&dir, &kafka_events());
         let mut append = |text: &str| {
             log.write_all(text.as_bytes()).unwrap();
             let events = tail.poll().unwrap().into_iter();

@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, BufRead as _, BufReader, Seek as _, SeekFrom};
+use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
-use std::sync::PoisonError;
 
 use history::{LogMeaning, LogPattern, Resource, ShortageValue};
 
@@ -28,41 +27,49 @@ fn match_line(line: &str, patterns: &[LogPattern]) -> Option<(Resource, String)>
     })
 }
 
-/// Scans a log for resource exhaustion. Returns the first matching excerpt for each resource.
-pub fn scan_log_for_exhaustion(path: &Path) -> io::Result<BTreeMap<Resource, String>> {
-    scan(path, &mut 0, &log_patterns::all())
-}
-
-/// Scans from `position`, and advances it past the complete lines.
-fn scan(
-    path: &Path,
-    position: &mut u64,
+/// Adds the excerpt of `line` to `excerpts`, if it is the first to report its resource.
+pub(super) fn note_exhaustion(
+    line: &str,
     patterns: &[LogPattern],
-) -> io::Result<BTreeMap<Resource, String>> {
-    let (mut file, mut excerpts) = (BufReader::new(File::open(path)?), BTreeMap::new());
-    file.seek(SeekFrom::Start(*position))?;
-    loop {
-        let mut line = Vec::new();
-        file.read_until(b'\n', &mut line)?;
-        if let Some((resource, excerpt)) = match_line(&String::from_utf8_lossy(&line), patterns) {
-            excerpts.entry(resource).or_insert(excerpt);
-        }
-        if !line.ends_with(b"\n") {
-            return Ok(excerpts);
-        }
-        *position += line.len() as u64;
+    excerpts: &mut BTreeMap<Resource, String>,
+) {
+    if let Some((resource, excerpt)) = match_line(line, patterns) {
+        excerpts.entry(resource).or_insert(excerpt);
     }
 }
 
-fn events(
+/// Scans a log for resource exhaustion. Returns the first matching excerpt for each resource.
+pub fn scan_log_for_exhaustion(path: &Path) -> io::Result<BTreeMap<Resource, String>> {
+    scan(path, &log_patterns::all())
+}
+
+fn scan(path: &Path, patterns: &[LogPattern]) -> io::Result<BTreeMap<Resource, String>> {
+    let mut excerpts = BTreeMap::new();
+    for line in BufReader::new(File::open(path)?).split(b'\n') {
+        note_exhaustion(&String::from_utf8_lossy(&line?), patterns, &mut excerpts);
+    }
+    Ok(excerpts)
+}
+
+/// Converts a node's excerpts to events. An external `kill` counts as a lack of memory.
+pub(super) fn shortage_values(
     node: NodeName,
-    excerpts: BTreeMap<Resource, String>,
-) -> impl Iterator<Item = ShortageValue> {
-    excerpts.into_iter().map(move |(of, told_by)| ShortageValue {
-        node: node.to_string(),
-        of,
-        told_by,
-    })
+    mut excerpts: BTreeMap<Resource, String>,
+    kill: Option<String>,
+) -> Vec<ShortageValue> {
+    if let Some(kill) = kill {
+        excerpts.entry(Resource::Memory).or_insert(kill);
+    }
+    let value = |(of, told_by)| ShortageValue { node: node.to_string(), of, told_by };
+    excerpts.into_iter().map(value).collect()
+}
+
+/// Returns a description for each node of which a process was killed externally.
+pub async fn external_kills(cluster: &Cluster) -> BTreeMap<NodeName, String> {
+    for node in cluster.nodes() {
+        cluster.note_killed_by_others(node.name).await;
+    }
+    cluster.killed_by_others().clone()
 }
 
 /// Returns the number of OOM kills since boot.
@@ -83,36 +90,16 @@ impl Cluster {
         }
     }
 
-    /// Returns the shortages that were logged since the last call, and excludes them from
-    /// [`Self::shortages`].
-    #[doc(hidden)]
-    pub fn take_logged_shortages(&self) -> Vec<ShortageValue> {
-        let patterns = self.system().log_patterns();
-        let mut positions = self.shortages_from.lock().unwrap_or_else(PoisonError::into_inner);
-        let found = self.nodes().iter().flat_map(|node| {
-            let position = positions.entry(node.name).or_default();
-            events(node.name, scan(&node.stdout_log(), position, &patterns).unwrap_or_default())
-        });
-        found.collect()
-    }
-
     /// Returns the resource exhaustion that the nodes have encountered so far.
     pub async fn shortages(&self) -> Vec<ShortageValue> {
+        let mut kills = external_kills(self).await;
         let patterns = self.system().log_patterns();
-        let starts = self.shortages_from.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let mut found = Vec::new();
-        for node in self.nodes() {
-            self.note_killed_by_others(node.name).await;
-            let killed = self.killed_by_others().get(&node.name).cloned();
-            let mut from = starts.get(&node.name).copied().unwrap_or(0);
+        let found = self.nodes().iter().flat_map(|node| {
             // Treat an unreadable log as empty: a node that was never started has none.
-            let mut excerpts = scan(&node.stdout_log(), &mut from, &patterns).unwrap_or_default();
-            if let Some(killed) = killed {
-                excerpts.entry(Resource::Memory).or_insert(killed);
-            }
-            found.extend(events(node.name, excerpts));
-        }
-        found
+            let excerpts = scan(&node.stdout_log(), &patterns).unwrap_or_default();
+            shortage_values(node.name, excerpts, kills.remove(&node.name))
+        });
+        found.collect()
     }
 }
 
@@ -136,15 +123,5 @@ mod tests {
         let threads = "java.lang.OutOfMemoryError: unable to create native thread";
         let expected = [(Resource::OpenFiles, lines[2]), (Resource::Threads, threads)];
         assert_eq!(excerpts, expected.map(|(of, line)| (of, line.to_owned())).into());
-    }
-
-    #[test]
-    fn scan_resumes_after_the_last_complete_line() {
-        let (log, mut position) = (tempfile::NamedTempFile::new().unwrap(), 0);
-        for (end, expected) in [("", Resource::DiskSpace), (" files\n", Resource::OpenFiles)] {
-            fs::write(&log, format!("No space left on device\nToo many open{end}")).unwrap();
-            let found = scan(log.path(), &mut position, &log_patterns::all()).unwrap();
-            assert_eq!(found.into_keys().collect::<Vec<_>>(), [expected]);
-        }
     }
 }

@@ -110,7 +110,7 @@ impl Startup<'_> {
         {
             let is_starved =
                 stopwatch.starved() >= MIN_STARTUP_STARVATION.max(stopwatch.elapsed() / 2);
-            let by_host = is_starved || !cluster.shortages().await.is_empty();
+            let by_host = is_starved || !self.host.new_shortages(cluster).await.is_empty();
             test.startup_failure = Some(if by_host { GapOrigin::Host } else { GapOrigin::Cluster });
             self.stored.write_test(test)?;
         }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use cluster::{Cluster, NodeSpec};
-use history::{History, Key, Record};
+use history::{History, Key, Record, ShortageValue};
 use nemesis::internal::Step;
 use tracing::warn;
 
@@ -48,6 +48,18 @@ impl Host {
         logs
     }
 
+    fn latest_logs(&self) -> Option<Arc<NodeLogs>> {
+        self.logs.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns the shortages of `cluster`, except those that earlier runs logged.
+    pub(super) async fn new_shortages(&self, cluster: &Cluster) -> Vec<ShortageValue> {
+        match self.latest_logs() {
+            Some(logs) => logs.take_final_shortages(cluster).await,
+            None => cluster.shortages().await,
+        }
+    }
+
     pub(super) fn set_partitions(&self, partitions: BTreeMap<Key, Key>) {
         *self.partitions.lock().unwrap_or_else(PoisonError::into_inner) = partitions;
     }
@@ -56,9 +68,9 @@ impl Host {
     pub(super) fn carry(&mut self, history: &History, steps: &[Step]) {
         let partitions = self.partitions.get_mut().unwrap_or_else(PoisonError::into_inner);
         self.carried.add(history, steps, partitions);
-        if let Some(cluster) = self.cluster.get() {
+        if let Some(logs) = self.latest_logs() {
             // The next run does not know these faults, and would blame the host for a full disk.
-            cluster.take_logged_shortages();
+            logs.take_shortages();
         }
     }
 

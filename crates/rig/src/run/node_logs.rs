@@ -1,17 +1,22 @@
 //! Records the messages with a known meaning in the nodes' logs, as they are written.
 
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use cluster::internal::{external_kills, take_final_shortages, take_shortages};
 use cluster::{Cluster, LogTail, NodeName, NodeSpec, log_patterns};
 use history::internal::ObserverEvent;
-use history::{LogPattern, NodeEvent, Record};
+use history::{LogPattern, NodeEvent, Record, ShortageValue};
 use import::internal::kafka_node_event;
 use tokio::sync::broadcast::{Receiver, Sender};
 use tracing::debug;
 
+use super::shortages;
+
 /// Short enough for a triggered fault to start while the event's effects still spread.
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
+/// A node with a full disk reports it continuously, so its shortages are recorded less often.
+const SHORTAGE_INTERVAL: Duration = Duration::from_secs(1);
 /// A step that waits for one kind of event may miss it in a larger burst of others.
 const MAX_UNREAD_EVENTS: usize = 4096;
 
@@ -67,10 +72,31 @@ impl NodeLogs {
         }
     }
 
-    /// Polls until dropped.
+    /// Returns the shortages that were logged since the last call.
+    pub(super) fn take_shortages(&self) -> Vec<ShortageValue> {
+        let mut tails = self.tails.lock().unwrap_or_else(PoisonError::into_inner);
+        tails.iter_mut().flat_map(|(_, tail)| take_shortages(tail)).collect()
+    }
+
+    /// Like [`Self::take_shortages`], with unfinished lines and externally killed processes.
+    pub(super) async fn take_final_shortages(&self, cluster: &Cluster) -> Vec<ShortageValue> {
+        let mut kills = external_kills(cluster).await;
+        let mut tails = self.tails.lock().unwrap_or_else(PoisonError::into_inner);
+        tails
+            .iter_mut()
+            .flat_map(|(node, tail)| take_final_shortages(tail, kills.remove(&*node)))
+            .collect()
+    }
+
+    /// Records messages and shortages until dropped.
     pub(super) async fn follow(self: Arc<Self>) {
+        let mut shortages_due = Instant::now();
         loop {
             self.poll();
+            if Instant::now() >= shortages_due {
+                shortages::record(self.take_shortages(), &*self.recorder);
+                shortages_due = Instant::now() + SHORTAGE_INTERVAL;
+            }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

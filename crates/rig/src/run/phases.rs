@@ -257,7 +257,8 @@ impl Run<'_> {
         self.read_disks(&cluster, Arc::clone(&verifier)).await;
         verifier.finish();
         self.store_file_calls(&cluster);
-        shortages::record_remaining(&cluster, self.stored.path(), &*self.recorder).await;
+        let of_nodes = node_logs.take_final_shortages(&cluster).await;
+        shortages::record_final(of_nodes, self.stored.path(), &*self.recorder);
         drop(panel);
         let Self { plan, stored, host, interrupts, .. } = self;
         Box::pin(reference::run_all(replay, plan, &prepared, stored, host, interrupts)).await;
@@ -399,7 +400,6 @@ impl Run<'_> {
         let mut watching = JoinSet::new();
         watching.spawn(watch_starvation(Arc::clone(&self.recorder) as Arc<dyn Record>));
         watching.spawn(supervise(Arc::clone(cluster), self.recorder.clone()));
-        watching.spawn(shortages::watch(Arc::clone(cluster), self.recorder.clone()));
         let probing = &self.plan.probing;
         if probing.interval_ms == 0 {
             return watching;

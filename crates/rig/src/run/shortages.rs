@@ -4,27 +4,14 @@
 //! after it is logged.
 
 use std::path::Path;
-use std::sync::Arc;
-use std::time::Duration;
 
-use cluster::{Cluster, scan_log_for_exhaustion};
+use cluster::scan_log_for_exhaustion;
 use history::internal::ObserverEvent;
 use history::{Record, Resource, ShortageValue};
 use tracing::debug;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Records the nodes' messages until dropped.
-pub(super) async fn watch(cluster: Arc<Cluster>, recorder: Arc<dyn Record>) {
-    loop {
-        record(cluster.take_logged_shortages(), &*recorder);
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-/// Records what [`watch`] has not, and the shortages of the driver of the run in `dir`.
-pub(super) async fn record_remaining(cluster: &Cluster, dir: &Path, recorder: &dyn Record) {
-    let mut shortages = cluster.shortages().await;
+/// Records the nodes' last `shortages`, and those of the driver of the run in `dir`.
+pub(super) fn record_final(mut shortages: Vec<ShortageValue>, dir: &Path, recorder: &dyn Record) {
     let own = scan_log_for_exhaustion(&dir.join("driver.log")).unwrap_or_default();
     // Count only open files and threads for the driver. Its log also mentions resources that
     // faults exhaust on purpose.
@@ -38,7 +25,7 @@ pub(super) async fn record_remaining(cluster: &Cluster, dir: &Path, recorder: &d
     record(shortages, recorder);
 }
 
-fn record(shortages: Vec<ShortageValue>, recorder: &dyn Record) {
+pub(super) fn record(shortages: Vec<ShortageValue>, recorder: &dyn Record) {
     for shortage in shortages {
         // Quoting the message would make it look like a shortage of the driver.
         debug!("{} ran out of {}", shortage.node, shortage.of);
