@@ -76,8 +76,8 @@ def targeted_detection(output: Output) -> Result:
 def track_record(output: Output) -> Result:
     (bug,) = output.json()
     releases = [bug["affected"], bug["fixed"]]
-    if all(it["unknown"] == len(it["runs"]) for it in releases):
-        raise NoResult("no run had a verdict, as on a host that lacks a prerequisite")
+    if all(it["missing_prerequisite"] == len(it["runs"]) for it in releases):
+        raise NoResult("this host lacks a prerequisite of the scenario")
     rates = [f"{it['as_expected']} of {len(it['runs'])}" for it in releases]
     checker = "a general checker" if bug["by_general_checker"] else "the scenario's `expect`"
     row = [bug["bug"], bug["title"], *(it["version"] for it in releases), names([bug["anomaly"]])]

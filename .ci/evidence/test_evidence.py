@@ -87,15 +87,17 @@ class Evidence(unittest.TestCase):
             current = dataclasses.replace(current, streak=selection.next_streak(current, holds, 1))
             self.assertEqual(selection.is_gate(claim, {claim.name: current}), is_gate)
 
-    def test_fixed_bug_without_any_verdict_is_not_recorded_as_missed(self):
-        def read(unknown):
+    def test_fixed_bug_has_no_result_only_if_a_prerequisite_is_missing(self):
+        def read(unknown, missing):
             release = {"version": "1", "runs": ["r"], "as_expected": 0, "unknown": unknown}
+            release["missing_prerequisite"] = missing
             bug = {"bug": "b", "title": "t", "anomaly": "a", "by_general_checker": False}
             bug |= {"affected": release, "fixed": release}
             return results.track_record(results.Output(json.dumps([bug]), 2, 0, 0))
 
-        self.assertFalse(read(0).holds)
-        self.assertRaises(results.NoResult, read, 1)
+        self.assertFalse(read(0, 0).holds)
+        self.assertFalse(read(1, 0).holds)
+        self.assertRaises(results.NoResult, read, 1, 1)
 
     def test_detection_needs_a_valid_control(self):
         for clean in (True, False):

@@ -53,6 +53,13 @@ impl Assessment {
     pub(crate) fn lacks_cluster(&self) -> bool {
         self.reasons.contains_key(UNAVAILABLE)
     }
+
+    /// Returns true if the host kept the cluster from starting, as one without a prerequisite does.
+    pub(crate) fn lacks_prerequisite(&self) -> bool {
+        self.gaps
+            .iter()
+            .any(|(source, _, origin)| source == UNAVAILABLE && *origin == GapOrigin::Host)
+    }
 }
 
 impl RunRecord {

@@ -43,6 +43,8 @@ pub(super) struct Tally {
     as_expected: usize,
     /// The number of runs without a definite verdict.
     unknown: usize,
+    /// The number of unknown runs whose cluster this host could not start.
+    missing_prerequisite: usize,
 }
 
 impl Row {
@@ -72,6 +74,7 @@ impl Row {
         runs.runs.push(record.dir.clone());
         runs.as_expected += usize::from(is_expected);
         runs.unknown += usize::from(!record.outcome.is_judged());
+        runs.missing_prerequisite += usize::from(record.assessment.lacks_prerequisite());
     }
 
     /// Returns valid if the bug was reproduced and the fixed release was only ever valid.
@@ -158,8 +161,11 @@ pub fn page(before: &str, row: &Row) -> String {
 
 #[cfg(test)]
 mod tests {
+    use checkers::GapOrigin;
+
     use super::*;
-    use crate::fixtures::record;
+    use crate::fixtures::{record, undecided};
+    use crate::inconclusive::UNAVAILABLE;
 
     fn row(name: &str, affected: &[&str], fixed: Outcome) -> Row {
         let (affected_version, anomaly) = ("1".to_owned(), "lost-write".to_owned());
@@ -180,6 +186,26 @@ mod tests {
             ("lost-write", Outcome::Unknown, Validity::Unknown),
         ] {
             assert_eq!(row("a", &[found], fixed).validity(), expected, "{found}, {fixed:?}");
+        }
+    }
+
+    #[test]
+    fn prerequisite_is_missing_only_if_the_host_kept_the_cluster_from_starting() {
+        let unavailable = |origin| {
+            let mut run = RunRecord { outcome: Outcome::Unavailable, ..record(&[]) };
+            run.assessment.add_gap(UNAVAILABLE, origin, String::new());
+            run
+        };
+        for (run, expected) in [
+            (unavailable(GapOrigin::Host), 1),
+            (unavailable(GapOrigin::Cluster), 0),
+            (undecided(GapOrigin::Host), 0),
+        ] {
+            let mut row = row("a", &["lost-write"], Outcome::Passed);
+            row.add(false, &run);
+            let json = serde_json::to_value(&row).unwrap();
+            assert_eq!(json["fixed"]["unknown"], 1);
+            assert_eq!(json["fixed"]["missing_prerequisite"], expected);
         }
     }
 
