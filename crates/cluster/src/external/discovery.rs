@@ -120,6 +120,11 @@ async fn metadata(address: &str, timeout: Duration) -> Result<(MetadataResponse,
 /// Adds the likely cause if the server accepted the TCP connection, but not the first request.
 fn explain_handshake(error: WireError) -> WireError {
     let WireError::Broken { address, reason } = &error else { return error };
+    // The start of an HTTP status line is read as the length of a frame.
+    if reason.contains(&format!("frame of {} bytes", u32::from_be_bytes(*b"HTTP"))) {
+        let reason = "the server responds with HTTP; use the address of a Kafka listener";
+        return WireError::disconnected(address, &reason);
+    }
     let was_accepted = ["frame of", "closed by", "reset by", "alert", "Broken pipe", "eof"]
         .iter()
         .any(|symptom| reason.contains(symptom));
@@ -138,5 +143,23 @@ fn explain_handshake(error: WireError) -> WireError {
         WireError::rejected(address, &reason)
     } else {
         WireError::disconnected(address, &reason)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn explain_response(mut response: &[u8]) -> String {
+        let error = wire::frame::read(&mut response, 1024).await.unwrap_err();
+        explain_handshake(WireError::disconnected("host:1", &error)).to_string()
+    }
+
+    #[tokio::test]
+    async fn http_listener_is_not_mistaken_for_tls() {
+        let of_http = explain_response(b"HTTP/1.1 400 Bad Request\r\n").await;
+        assert!(of_http.contains("responds with HTTP") && !of_http.contains("TLS"), "{of_http}");
+        let of_tls_alert = explain_response(&[0x15, 3, 3, 0, 2, 2, 0x50]).await;
+        assert!(of_tls_alert.contains("if the listener uses TLS"), "{of_tls_alert}");
     }
 }
