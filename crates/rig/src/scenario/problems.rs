@@ -54,7 +54,7 @@ pub fn problems(text: &str) -> Vec<Problem> {
     if problems.is_empty()
         && let Err(what) = Scenario::parse("", text)
     {
-        problems.push(Problem { line: None, what });
+        problems.push(Problem { line: line_of_unknown_name(text, &what), what });
     }
     problems.sort_by_key(|problem| problem.line);
     problems
@@ -90,6 +90,25 @@ pub fn system_problems(
         Ok((system, scenario.variants().iter().filter_map(check).collect()))
     };
     names.into_iter().map(on_system).collect()
+}
+
+/// Returns the line of the cause or anomaly that `error` reports as unknown.
+fn line_of_unknown_name(text: &str, error: &str) -> Option<usize> {
+    let (kind, rest) = error.strip_prefix("unknown ")?.split_once(" `")?;
+    let name = rest.split_once('`')?.0;
+    let keys: &[&str] = match kind {
+        "cause" => &["causes"],
+        "anomaly" => &["anomalies", "anomaly"],
+        _ => return None,
+    };
+    let quoted = [format!("\"{name}\""), format!("'{name}'")];
+    // The name can follow its key on a later line of an array.
+    (1..)
+        .zip(text.lines())
+        .filter(|(_, line)| !line.trim_start().starts_with('#'))
+        .skip_while(|(_, line)| !keys.iter().any(|key| line.contains(*key)))
+        .find(|(_, line)| quoted.iter().any(|it| line.contains(it.as_str())))
+        .map(|(number, _)| number)
 }
 
 /// Returns the number of the line before the first line of `steps`.
@@ -148,6 +167,19 @@ mod tests {
         assert_eq!(lines, [Some(5), Some(6), Some(7)], "{errors:?}");
         assert!(errors[0].1.contains("did you mean `attempt`?"), "{errors:?}");
         assert!(errors[1].1.contains('M') && errors[2].1.contains("zz-0"), "{errors:?}");
+    }
+
+    #[test]
+    fn unknown_cause_or_anomaly_is_reported_with_its_line() {
+        for (expectation, line, message) in [
+            ("anomalies = ['lost-write']\ncauses = [\n  \"nothing\",\n]", 7, "unknown cause"),
+            ("anomalies = ['lost-writes']", 5, "unknown anomaly"),
+        ] {
+            let text = format!("title='x'\nabout='y'\nsteps='heal'\n[expect.kafka]\n{expectation}");
+            let errors = errors(&text);
+            assert_eq!(errors[0].0, Some(line), "{errors:?}");
+            assert!(errors[0].1.contains(message), "{errors:?}");
+        }
     }
 
     #[test]

@@ -121,6 +121,8 @@ struct Known<'a> {
     labels: BTreeSet<&'a str>,
     /// Numbers of earlier fault steps.
     ids: BTreeSet<u64>,
+    /// The nodes that a fault may have terminated.
+    faulted: Vec<Selector>,
     /// Topics that are deleted, with their partitions.
     deleted: BTreeMap<String, BTreeSet<Key>>,
     /// The number of the step that deleted a topic last.
@@ -161,6 +163,7 @@ impl<'a> Known<'a> {
                 .is_some_and(|value| value == "true"),
             labels: BTreeSet::new(),
             ids: BTreeSet::new(),
+            faulted: Vec::new(),
             deleted: BTreeMap::new(),
             deleted_at: BTreeMap::new(),
             is_combined: scenario.cluster.controllers == 0,
@@ -187,8 +190,25 @@ impl<'a> Known<'a> {
         Err(format!("unknown node {node}; the cluster has n{first} to n{last}"))
     }
 
+    /// Notes the nodes that `step` may terminate. That is any node if it names none, or if it starts
+    /// a track, which runs concurrently with later steps.
+    fn note_faulted(&mut self, step: &Step) {
+        if step.fault().is_some() || step.action == Action::Track {
+            let who = references(&step.action).who;
+            self.faulted.extend(if who.is_empty() { vec![Selector::All] } else { who });
+        }
+    }
+
+    /// Returns true if no fault can have terminated the nodes of `selector`.
+    fn is_running(&self, selector: &Selector) -> bool {
+        self.faulted.iter().all(|faulted| {
+            matches!((faulted, selector), (Selector::Node(a), Selector::Node(b)) if a != b)
+        })
+    }
+
     /// Validates a step and applies its effect on the state.
     fn take(&mut self, step: &'a Step) -> Result<(), String> {
+        self.note_faulted(step);
         if matches!(step.start, Start::Logged(..)) {
             self.scope.names.insert(LOGGER.to_owned());
         }
@@ -318,6 +338,9 @@ impl<'a> Known<'a> {
             }
             Action::HealStep(_) if self.labels.is_empty() && self.ids.is_empty() => {
                 "no earlier step injects a fault that this step could heal".into()
+            }
+            Action::Unregister(nodes) if nodes.iter().any(|it| self.is_running(it)) => {
+                "a running broker cannot be unregistered; add `stop` or `kill` first".into()
             }
             Action::Reassign(_, nodes)
             | Action::Await(Condition::IsrIs(_, nodes) | Condition::IsrHas(_, nodes), _)
@@ -489,6 +512,8 @@ mod tests {
             ("kill Logger", "", "Logger is not defined"),
             ("await progress", "", "add `load on` first"),
             ("start n1", "", "no earlier step injects"),
+            ("unregister leader of t-0", "", "a running broker"),
+            ("stop n1\nunregister n2", "", "a running broker"),
             ("reassign t-0 to n1,n4", "", "dedicated controller"),
             ("let F,G,H = followers of t-0", "", "3 names to 2 nodes"),
             ("heal", "[cluster]\nbrokers=61", "at most 60"),
@@ -520,6 +545,8 @@ mod tests {
         let steps = "let L,F = leader of t-1, n2\ncut L from F\nreconnect L from F\nkill L";
         parse(steps, "[topic]\npartitions=2").unwrap();
         parse("attempt 5 to t-0 acks=0\ntry start n1\nlet F,G = followers of t-0", "").unwrap();
+        parse("stop n1\nunregister n1\ntry unregister n2", "").unwrap();
+        parse("kill leader of t-0\nunregister n2", "").unwrap();
         parse("load on\nload off\ndelete t\ncreate t\nread t-0\nload on", "").unwrap();
     }
 }
