@@ -72,6 +72,11 @@ impl Cell {
         &self.info.name
     }
 
+    /// Returns the flags that select the software under test.
+    pub fn software_flags(&self) -> String {
+        self.software.name()
+    }
+
     /// Returns the command-line arguments of a run with `seed`.
     pub(super) fn words(&self, seed: u64) -> Vec<String> {
         let mut words = self.words.clone();

@@ -25,6 +25,8 @@ struct Run<'a> {
     seed: u64,
     why: &'static str,
     expected_ms: u64,
+    /// The flags that select the software under test, such as `--program`.
+    software: String,
 }
 
 #[derive(Serialize)]
@@ -53,6 +55,7 @@ fn preview(night: &Night) -> Preview<'_> {
             seed: planned.seed,
             why: planned.why.words(),
             expected_ms: planned.expected_ms,
+            software: night.cells[planned.cell].software_flags(),
         });
     }
     for (index, cell) in night.cells.iter().enumerate() {
@@ -73,9 +76,16 @@ fn preview(night: &Night) -> Preview<'_> {
 fn text(preview: &Preview<'_>) -> String {
     let width = preview.runs.iter().map(|run| run.cell.chars().count()).max().unwrap_or(0).max(4);
     let mut text = format!("{:>8}  {:<width$} {:<22} why\n", "takes", "cell", "seed");
-    for Run { cell, seed, why, expected_ms } in &preview.runs {
+    for Run { cell, seed, why, expected_ms, .. } in &preview.runs {
         let (seconds, cell) = (expected_ms / 1000, sanitized(cell));
         let _ = writeln!(text, "{seconds:>6} s  {cell:<width$} {seed:<22} {why}");
+    }
+    let software: BTreeSet<&str> = preview.runs.iter().map(|run| run.software.as_str()).collect();
+    if !software.is_empty() {
+        text.push('\n');
+    }
+    for flags in software {
+        let _ = writeln!(text, "software: {}", sanitized(flags));
     }
     for group in preview.not_run.chunk_by(|a, b| a.reason == b.reason) {
         let _ = writeln!(text, "\n{}", wrapped(&group[0].reason, 0));
@@ -98,4 +108,18 @@ fn text(preview: &Preview<'_>) -> String {
         text.push_str("The night cannot pass unless every required cell gets a verdict.\n");
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn preview_names_each_program_once() {
+        let flags = "--system highwater --program=./patched";
+        let run =
+            |seed| Run { cell: "a", seed, why: "new", expected_ms: 0, software: flags.into() };
+        let text = text(&Preview { runs: vec![run(1), run(2)], not_run: Vec::new() });
+        assert_eq!(text.matches(&format!("software: {flags}\n")).count(), 1, "{text}");
+    }
 }
