@@ -108,6 +108,16 @@ impl<'a> Permissions<'a> {
         act: Act,
         subject: Subject<'_>,
     ) -> impl Iterator<Item = &'s Arc<Permission>> {
+        self.started_by(act, subject, u64::MAX)
+    }
+
+    /// Like [`Self::all`], but leaves each list at its first permission that starts after `to_ns`.
+    fn started_by<'s>(
+        &'s self,
+        act: Act,
+        subject: Subject<'_>,
+        to_ns: u64,
+    ) -> impl Iterator<Item = &'s Arc<Permission>> {
         let lists = self.by_partition.get(&act);
         let own = lists.and_then(|lists| by_broker_name(lists, subject.partition()?));
         let others = lists.filter(|_| matches!(subject, Subject::Cluster));
@@ -117,7 +127,9 @@ impl<'a> Permissions<'a> {
             .into_iter()
             .chain(own)
             .chain(others.into_iter().flat_map(BTreeMap::values));
-        lists.flatten().filter(move |permission| self.covers(&permission.scope, subject))
+        let started =
+            lists.flat_map(move |list| list.iter().take_while(move |it| it.from_ns <= to_ns));
+        started.filter(move |permission| self.covers(&permission.scope, subject))
     }
 
     /// Returns the earliest permission for `act` that covers `subject` at some time in `during_ns`.
@@ -138,9 +150,8 @@ impl<'a> Permissions<'a> {
         during_ns: RangeInclusive<u64>,
     ) -> Option<&Arc<Permission>> {
         let (from_ns, to_ns) = during_ns.into_inner();
-        acts.iter().find_map(|act| {
-            self.all(*act, subject).find(|it| it.from_ns <= to_ns && from_ns <= it.until_ns)
-        })
+        acts.iter()
+            .find_map(|act| self.started_by(*act, subject, to_ns).find(|it| from_ns <= it.until_ns))
     }
 
     /// Returns the periods in which `subject` has no permission for any of `acts`.
