@@ -103,5 +103,9 @@ impl Ledger {
 
 /// Formats `count` with `noun` in the singular or the plural.
 pub fn counted(count: u64, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+    match count {
+        1 => format!("1 {noun}"),
+        _ if noun.ends_with("sh") || noun.ends_with("ch") => format!("{count} {noun}es"),
+        _ => format!("{count} {noun}s"),
+    }
 }

@@ -13,11 +13,7 @@ use history::internal::LogLevel;
 const MAX_NAMES: usize = 9;
 
 pub(super) fn counted(count: usize, noun: &str) -> String {
-    match count {
-        1 => format!("1 {noun}"),
-        _ if noun.ends_with("sh") || noun.ends_with("ch") => format!("{count} {noun}es"),
-        _ => format!("{count} {noun}s"),
-    }
+    checkers::internal::counted(count as u64, noun)
 }
 
 pub(super) fn names(nodes: &BTreeSet<String>) -> String {
