@@ -31,6 +31,18 @@ impl<'a> Conditions<'a> {
         self.faults(from_ns, to_ns).next().is_some()
     }
 
+    /// Returns those of `brokers` that a fault involved during the interval, or shortly before it.
+    pub(super) fn disturbed_brokers(
+        self,
+        brokers: &[i32],
+        from_ns: u64,
+        to_ns: u64,
+    ) -> BTreeSet<i32> {
+        let nodes: BTreeSet<&str> =
+            self.faults(from_ns, to_ns).flat_map(Fault::involved_nodes).collect();
+        brokers.iter().copied().filter(|id| nodes.contains(format!("n{id}").as_str())).collect()
+    }
+
     /// Returns true if a copy of a forwarded request may still be in flight after its response.
     pub(super) fn may_repeat(self, sent_ns: u64, received_ns: u64) -> bool {
         let mut faults = self.history.faults().with_effects(&[Effect::InterceptedRequests]);

@@ -266,9 +266,11 @@ impl<'a> Lane<'a> {
         // A broker may forward a request twice, so a deletion can fail because it has succeeded.
         let is_absent = write.outcome.is_error(&["RESOURCE_NOT_FOUND", "UNKNOWN_TOPIC_ID"]);
         let certainty = if is_absent { Certainty::Applied } else { Certainty::of(write) };
-        self.metadata.has_disturbed_min_isr |= certainty != Certainty::Rejected
-            && self.metadata.writes_min_isr(request)
-            && conditions.is_disturbed(write.sent_ns, now.time_ns);
+        if certainty != Certainty::Rejected && self.metadata.writes_min_isr(request) {
+            // No probes show a lane's leaders, so only faults can suggest an offline partition.
+            let disturbed = conditions.disturbed_brokers(self.brokers, write.sent_ns, now.time_ns);
+            self.metadata.has_changed_min_isr_offline |= self.metadata.may_depend_on(&disturbed);
+        }
         self.metadata.write(request, certainty, now.index);
         if conditions.may_repeat(write.sent_ns, now.time_ns) {
             self.metadata.write(request, Certainty::Unknown, now.index);
@@ -439,7 +441,7 @@ impl<'a> Lane<'a> {
             (Rule::DeletedEarly | Rule::Unreadable, _) if self.metadata.is_tiered_again() => {
                 Some("tiered-again".to_owned())
             }
-            (Rule::Leaderless, _) if self.metadata.has_disturbed_min_isr => {
+            (Rule::Leaderless, _) if self.metadata.has_changed_min_isr_offline => {
                 Some("min-isr-changed".to_owned())
             }
             // The controller decides these without regard to storage.

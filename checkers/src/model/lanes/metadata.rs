@@ -41,8 +41,9 @@ pub(super) struct Metadata<'a> {
     /// The number of reassignments of each partition.
     pub(super) moves: BTreeMap<i32, usize>,
     pub(super) has_stuck_move: bool,
-    /// True if this topic's `min.insync.replicas` may have been written during a fault.
-    pub(super) has_disturbed_min_isr: bool,
+    /// True if this topic's `min.insync.replicas` may have been written while one of its partitions
+    /// was offline.
+    pub(super) has_changed_min_isr_offline: bool,
     credentials: BTreeMap<i8, Register<Option<i32>>>,
 }
 
@@ -111,6 +112,21 @@ impl<'a> Metadata<'a> {
             }
             _ => false,
         }
+    }
+
+    /// Returns true if some partition may have no in-sync replica outside `brokers`. A former
+    /// assignment counts too, because the new replicas may not have caught up.
+    pub(super) fn may_depend_on(&self, brokers: &BTreeSet<i32>) -> bool {
+        let assignments = self.replicas.values().flat_map(Register::ever).flatten();
+        let known: Vec<&[i32]> = assignments.map(Vec::as_slice).collect();
+        let count = self.partitions.ever().copied().max().unwrap_or(0);
+        // The controller chooses the brokers of an added partition, as many as for the others.
+        let has_unknown = (0_i32..).take(count).any(|partition| {
+            self.replicas.get(&partition).is_none_or(|it| it.ever().any(Option::is_none))
+        });
+        let min_replicas = known.iter().copied().map(<[i32]>::len).min().unwrap_or(1);
+        known.iter().any(|replicas| replicas.iter().all(|id| brokers.contains(id)))
+            || (has_unknown && brokers.len() >= min_replicas)
     }
 
     /// Allows for a cancellation that a broker forwarded twice, and that was rejected the second time.
@@ -186,7 +202,7 @@ impl<'a> Metadata<'a> {
         (self.live, self.is_creating) = (Some(id), false);
         self.incarnations += 1;
         self.moves.clear();
-        self.has_disturbed_min_isr = false;
+        self.has_changed_min_isr_offline = false;
         for &new in &candidates {
             self.track(&new.configs);
             for partition in (0..).take(new.replicas.len()) {

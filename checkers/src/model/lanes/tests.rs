@@ -442,17 +442,21 @@ fn loss_is_attributed_to_a_former_config_only_if_that_explains_it() {
     }
 }
 
+/// Surrounds `events` with a crash and a restart of `nodes`.
+fn while_down(nodes: &[&str], events: impl Into<Json>) -> Json {
+    let events: Json = events.into();
+    json!([
+        {"kill": {"id": 1, "phase": "asked", "nodes": nodes}},
+        {"kill": {"id": 1, "phase": "done", "nodes": nodes, "outcome": "installed"}},
+        events,
+        {"start": {"id": 1, "phase": "asked", "heals": ["crash"]}},
+        {"start": {"id": 1, "phase": "done", "heals": ["crash"], "outcome": "healed"}},
+    ])
+}
+
 #[test]
 fn signature_names_the_minimum_isr_only_if_it_changed_during_a_fault() {
-    let outage = |events: Json| {
-        json!([
-            {"kill": {"id": 1, "phase": "asked", "nodes": ["n1"]}},
-            {"kill": {"id": 1, "phase": "done", "nodes": ["n1"], "outcome": "installed"}},
-            events,
-            {"start": {"id": 1, "phase": "asked", "heals": ["crash"]}},
-            {"start": {"id": 1, "phase": "done", "heals": ["crash"], "outcome": "healed"}},
-        ])
-    };
+    let outage = |events: Json| while_down(&["n1"], events);
     let change = |outcome| configure("min.insync.replicas", "1", outcome);
     let reset = || write(json!({"admin": {"replace-configs": {}}}), DONE);
     let unmet = json!({"unmet": {"goal": "leaders", "expiry": "elapsed", "state": ""}});
@@ -466,6 +470,30 @@ fn signature_names_the_minimum_isr_only_if_it_changed_during_a_fault() {
     ] {
         let lane = judge_lanes(&history(&json!([events, unmet]))).remove(0);
         assert_eq!(lane.failure.unwrap().signature.context.as_deref(), context, "{events}");
+    }
+}
+
+#[test]
+fn signature_names_the_minimum_isr_only_if_all_replicas_of_a_partition_were_down() {
+    let started = json!({"started": {"topic": "t", "brokers": [1, 2, 3]}});
+    let mut replicated = recreate();
+    replicated[1] = with(create(), "/request/admin/create/replicas", json!([[1, 2]]));
+    let added = write(json!({"admin": {"add-partitions": {"total": 2}}}), DONE);
+    let moved = write(json!({"admin": {"reassign": {"partition": 0, "replicas": [1, 2]}}}), DONE);
+    let unmet = json!({"unmet": {"goal": "leaders", "expiry": "elapsed", "state": ""}});
+    for (setup, down, context) in [
+        (json!([]), vec!["n1"], Some("min-isr-changed")),
+        (json!([]), vec!["n2"], None),
+        (json!([replicated]), vec!["n1", "n2"], Some("min-isr-changed")),
+        (json!([replicated]), vec!["n1", "n3"], Some("recreated")),
+        (json!([replicated, added]), vec!["n1", "n3"], Some("min-isr-changed")),
+        (json!([replicated, added]), vec!["n3"], Some("recreated")),
+        (json!([moved]), vec!["n1"], Some("min-isr-changed")),
+        (json!([moved]), vec!["n2"], Some("reassigned")),
+    ] {
+        let change = while_down(&down, configure("min.insync.replicas", "1", DONE));
+        let lane = judge_lanes(&history(&json!([started, setup, change, unmet]))).remove(0);
+        assert_eq!(lane.failure.unwrap().signature.context.as_deref(), context, "{setup} {down:?}");
     }
 }
 
