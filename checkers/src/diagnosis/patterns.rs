@@ -10,7 +10,7 @@ use crate::model::lanes::LaneSignature;
 use crate::verdict::anomaly::AnomalyKind;
 use history::conformance::{Observation, Outcome};
 use history::internal::PartitionName;
-use history::internal::fault::{MessageAction, StepKind};
+use history::internal::fault::{MessageAction, StartEvent, StepKind};
 use history::observation::{Check, Metadata, Observed, WriteOutcome};
 use history::wait::{PartitionState, Response, WaitValue};
 use history::{At, Effect, ExtraValue, History, ReadFrom};
@@ -303,14 +303,16 @@ impl Symptom<'_> {
     /// wait records the log of a node that has exited, but the nemesis reports the same exit again.
     fn wait_since_last_start(&self, node: &str) -> Option<&At<WaitValue>> {
         let wait = self.history.waits.iter().rfind(|it| self.follows(it.index))?;
-        let faults = self.history.faults();
-        let on_node = self.faults.iter().filter(|it| it.affects(Some(node)));
-        let restarts = faults.crashes.iter().filter(|it| it.value.node == node);
-        let mut starts = on_node
-            .flat_map(|it| [it.injected().index, it.last().index])
-            .chain(restarts.map(|it| it.index))
-            .chain(faults.boots().map(|it| it.index));
-        (!starts.any(|index| index > wait.index && self.follows(index))).then_some(wait)
+        let mut starts = self.history.faults().start_events().filter(|(_, event)| match *event {
+            StartEvent::Injection(fault) | StartEvent::Last(fault) => {
+                fault.injection.is_some() && fault.affects(Some(node))
+            }
+            StartEvent::Exit(exited) => exited == node,
+            StartEvent::Boot => true,
+            // The node may still be down after a request.
+            StartEvent::Request(_) | StartEvent::HealRequest(_) => false,
+        });
+        (!starts.any(|(at, _)| at.index > wait.index && self.follows(at.index))).then_some(wait)
     }
 
     /// The logged line lacks the exception, so this needs the exit that followed as evidence.

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::fault::{Fault, Moment};
+use history::internal::fault::{Fault, Moment, StartEvent};
 use history::{Effect, History};
 
 #[derive(Clone, Copy)]
@@ -27,9 +27,9 @@ impl<'a> Downtime<'a> {
                 faults.entry(node).or_default().push(fault);
             }
         }
-        let boots_ns: Vec<u64> = history.faults().boots().map(|step| step.time_ns).collect();
-        let by_node =
-            faults.iter().map(|(node, faults)| (*node, intervals(node, faults, &boots_ns)));
+        let by_node = faults
+            .iter()
+            .map(|(node, faults)| (*node, intervals(node, faults, &starts(history, node))));
         let mut downtime = Self(by_node.collect());
         for probe in &history.probes {
             let node = history.probed.get(probe.node);
@@ -47,19 +47,34 @@ impl<'a> Downtime<'a> {
     }
 }
 
+/// Returns the events after which `node` may be running, sorted by time.
+fn starts<'a>(history: &'a History, node: &str) -> Vec<(Moment, StartEvent<'a>)> {
+    let events = history.faults().start_events().filter(|(_, event)| match *event {
+        StartEvent::Request(fault) | StartEvent::HealRequest(fault) => {
+            fault.nodes().iter().any(|it| it == node)
+        }
+        StartEvent::Boot => true,
+        StartEvent::Injection(_) | StartEvent::Last(_) | StartEvent::Exit(_) => false,
+    });
+    let mut events: Vec<_> = events.collect();
+    events.sort_by_key(|(at, _)| at.time_ns);
+    events
+}
+
 /// `faults` are those on `node`, in the order of their requests.
-fn intervals(node: &str, faults: &[&Fault], boots_ns: &[u64]) -> BTreeMap<u64, Interval> {
+fn intervals(
+    node: &str,
+    faults: &[&Fault],
+    starts: &[(Moment, StartEvent<'_>)],
+) -> BTreeMap<u64, Interval> {
     let (mut intervals, mut active_until) = (BTreeMap::new(), None);
-    for (position, fault) in faults.iter().enumerate() {
+    for fault in faults {
         if let Some(exited) = exit(node, fault).filter(|_| active_until < Some(fault.requested)) {
-            // Without its request, a heal may have started at any time.
-            let heal = fault.heal_requested.or(fault.heals.first().map(|_| exited));
-            let next = faults.get(position + 1).map(|it| it.requested);
-            let started_ns =
-                boots_ns.get(boots_ns.partition_point(|it| *it < fault.requested.time_ns));
-            let ends_ns =
-                heal.into_iter().chain(next).map(|it| it.time_ns).chain(started_ns.copied());
-            let until_ns = ends_ns.min().unwrap_or(u64::MAX);
+            let first = starts.partition_point(|(at, _)| at.time_ns < fault.requested.time_ns);
+            let next = starts[first..]
+                .iter()
+                .find(|(at, event)| *at > fault.requested || matches!(event, StartEvent::Boot));
+            let until_ns = next.map_or(u64::MAX, |(at, _)| at.time_ns);
             intervals.insert(exited.time_ns, Interval { exited, until_ns });
         }
         active_until = active_until.max(Some(fault.end()));

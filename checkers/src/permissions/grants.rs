@@ -19,7 +19,7 @@
 //! - `reorder`: an epoch bump allows one producer's concurrent sends to be reordered. Without
 //!   idempotence, so do retries and any fault, until 10 s after its heal.
 
-use history::internal::fault::{Fault, FaultOutcome, Faults};
+use history::internal::fault::{Fault, FaultOutcome, Faults, StartEvent};
 use history::{Effect, History};
 
 use super::permission::{Act, Draft, Permission, Scope, Size};
@@ -248,19 +248,19 @@ impl<'a> Grant<'a> {
         };
         // Any later action of the nemesis, and a rolling restart at any time, may start a node.
         let others = faults.possible().filter(|other| other.requested != fault.requested);
-        let mut restarts = others.clone().filter(|it| it.has_any(&[Effect::RollingRestart]));
+        let mut restarts = others.filter(|it| it.has_any(&[Effect::RollingRestart]));
         if restarts.any(|restart| restart.overlaps(fault.requested.time_ns, crash.at.time_ns)) {
             return fault.requested.time_ns;
         }
-        let heals = faults.possible().flat_map(|it| [it.heal_requested, Some(it.last())]).flatten();
-        let actions = others.map(|other| other.requested).chain(heals);
-        let actions = actions.map(|moment| (moment.index, moment.time_ns));
-        let boots = faults.boots();
-        let next = actions
-            .chain(boots.map(|step| (step.index, step.time_ns)))
-            .filter(|(index, _)| *index > crash.at.index)
-            .min();
-        next.map_or(u64::MAX, |(_, time_ns)| time_ns)
+        let actions = faults.start_events().filter(|(_, event)| match event {
+            StartEvent::Request(_)
+            | StartEvent::HealRequest(_)
+            | StartEvent::Last(_)
+            | StartEvent::Boot => true,
+            StartEvent::Injection(_) | StartEvent::Exit(_) => false,
+        });
+        let next = actions.map(|(at, _)| at).filter(|at| at.index > crash.at.index).min();
+        next.map_or(u64::MAX, |at| at.time_ns)
     }
 
     /// Permits a restarted node to exit if other faults may have kept it from registering.

@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::AssignmentValue;
-use history::internal::fault::Fault;
+use history::internal::fault::{Fault, StartEvent};
 use history::{At, Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};
@@ -169,17 +169,23 @@ fn check_shrink(
 fn stays_down(history: &History, node: &str, [before, after]: [&Sample; 2]) -> bool {
     let faults = history.faults();
     let stops = |fault: &Fault| fault.has_any(&STOPPING) && fault.affects(Some(node));
-    let is_harmless = |fault: &&Fault| {
-        let is_healed = fault.heal_requested.is_some_and(|heal| heal.index < after.index);
-        !fault.effects.is_empty()
-            && fault.effects.iter().all(|effect| TRANSPARENT.contains(effect))
-            && !(stops(fault) && is_healed)
-    };
-    let mut active = faults.possible().filter(|it| it.overlaps(before.time_ns, after.time_ns));
+    let is_active = |fault: &Fault| fault.overlaps(before.time_ns, after.time_ns);
+    let mut active = faults.possible().filter(|it| is_active(it));
     let is_cause = |it: &&Fault| stops(it) && it.is_verified() && it.requested.index < before.index;
     let Some(cause) = active.clone().find(is_cause) else { return false };
-    active.all(|fault| is_harmless(&fault))
-        && !faults.boots().any(|step| (cause.requested.index..after.index).contains(&step.index))
+    let mut events = faults.start_events().filter(|(at, _)| at.index < after.index);
+    let may_have_started = events.any(|(at, event)| match event {
+        StartEvent::HealRequest(fault) => stops(fault) && is_active(fault),
+        StartEvent::Boot => at.index >= cause.requested.index,
+        StartEvent::Request(_)
+        | StartEvent::Injection(_)
+        | StartEvent::Last(_)
+        | StartEvent::Exit(_) => false,
+    });
+    let is_transparent = |fault: &Fault| {
+        !fault.effects.is_empty() && fault.effects.iter().all(|it| TRANSPARENT.contains(it))
+    };
+    !may_have_started && active.all(is_transparent)
 }
 
 fn example(request: &Request, samples: &[&Sample], problem: &str) -> Example {

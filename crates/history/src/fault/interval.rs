@@ -340,6 +340,7 @@ mod tests {
     use serde_json::{Value as Json, json};
 
     use super::*;
+    use crate::fault::StartEvent;
 
     fn faults(events: &[(&str, Json)]) -> Faults {
         let notes = (0..).zip(events).map(|(index, (function, value))| Note {
@@ -392,6 +393,29 @@ mod tests {
         assert_eq!(possible, [(2, &["n2".to_owned()][..])]);
         assert_eq!(faults.last_verified(), Some(3));
         assert_eq!(faults.crashes[0].value.exit_code, Some(134));
+    }
+
+    #[test]
+    fn start_events_cover_possible_faults_and_exits() {
+        let faults = faults(&[
+            ("kill", done(1, "skipped")),
+            ("kill", json!({ "id": 2, "phase": "asked", "nodes": ["n1"] })),
+            ("kill", done(2, "installed")),
+            ("start", json!({ "id": 2, "phase": "asked" })),
+            ("start", done(2, "healed")),
+            ("crashed", json!({ "node": "n3", "found": "its process had exited with code 134" })),
+        ]);
+        let events: Vec<_> = faults.start_events().map(|(at, event)| (at.index, event)).collect();
+        assert!(matches!(
+            events[..],
+            [
+                (1, StartEvent::Request(_)),
+                (2, StartEvent::Injection(_)),
+                (3, StartEvent::HealRequest(_)),
+                (4, StartEvent::Last(_)),
+                (5, StartEvent::Exit("n3")),
+            ]
+        ));
     }
 
     #[test]

@@ -11,6 +11,7 @@ mod interval;
 mod legacy;
 mod link;
 mod message_rule;
+mod starts;
 mod step;
 mod value;
 
@@ -19,5 +20,6 @@ pub use evidence::Evidence;
 pub use interval::{Fault, FaultCache, Faults, Moment, Report};
 pub use link::{Link, LinkEnd};
 pub use message_rule::{MessageAction, MessageRule, MessageSide};
+pub use starts::StartEvent;
 pub use step::{StepKind, StepResult, StepValue};
 pub use value::{CrashedValue, FaultOutcome, FaultPhase, FaultTargets, FaultValue};
