@@ -71,34 +71,48 @@ pub mod internal {
     pub use crate::plan_job::{plan_job, write_file};
     pub use crate::record::{Outcome, Release};
     pub use crate::repeat::repeat;
-    pub use crate::runner::{Runner, run_one};
+    pub use crate::runner::run_one;
     pub use crate::shard::Shard;
 
     pub mod comparison {
-        pub use crate::comparison::*;
+        pub use crate::comparison::{
+            Column, Comparison, Row, Sample, compare, directory_names, markdown, sample, text,
+        };
+
+        pub mod behavior {
+            pub use crate::comparison::behavior::{Side, compare_stored, page, play_missing};
+        }
     }
     pub mod hunt {
-        pub use crate::hunt::*;
+        pub use crate::hunt::{Findings, Hunt, hunt, text};
     }
     pub mod known {
-        pub use crate::known::*;
+        pub use crate::known::{KnownIssues, built_in, candidates, load};
     }
     pub mod night {
-        pub use crate::night::*;
+        pub use crate::night::{
+            BUILT_IN, Cell, Entry, Frame, Manifest, Night, SUMMARY_FILE, Store, Suite, Summary,
+            cells_of_shard, entries, fetch, junit, markdown, merge, prepare_cells, progress, run,
+            subdirectories, summary, text,
+        };
     }
     pub mod notify {
-        pub use crate::notify::*;
+        pub use crate::notify::{Payload, URL_VARIABLE, Webhook};
     }
     pub mod prove {
-        pub use crate::prove::*;
+        pub use crate::prove::{BugResult, Case, Proof, Settings, catalog, page, prove, text};
     }
     pub mod replay {
-        pub use crate::replay::*;
+        pub use crate::replay::{
+            Attempts, ClusterTrials, Criteria, Hypothesis, Minimized, Parameter, Tally, Target,
+            Trials, infer, is_fault, is_same_cause, minimize, override_acks, recorded_steps,
+            to_scenario,
+        };
     }
     pub mod rounds {
-        pub use crate::rounds::*;
+        pub use crate::rounds::{Search, Session, common_scenarios, conflicting_option};
     }
     pub mod track_record {
-        pub use crate::track_record::*;
+        pub use crate::track_record::{Case, Row, page, play, text};
     }
 }

@@ -30,7 +30,7 @@ const MAX_RESERVE: Duration = Duration::from_secs(10);
 /// Executes jobs concurrently. Each job has a tag of type `T`, which is returned with its result.
 /// Dropping the runner kills the runs in progress.
 #[derive(Debug)]
-pub struct Runner<T> {
+pub(crate) struct Runner<T> {
     scheduler: Scheduler<T>,
     throttle: Throttle,
     running: JoinSet<(Task<T>, Result<RunRecord, Failure>)>,
@@ -47,7 +47,7 @@ pub struct Runner<T> {
 impl<T: Send + 'static> Runner<T> {
     /// Creates a runner with a fixed concurrency that reports results without confirming them by a
     /// rerun.
-    pub fn fixed(jobs: usize, interrupts: &Interrupts) -> Self {
+    pub(crate) fn fixed(jobs: usize, interrupts: &Interrupts) -> Self {
         Self {
             scheduler: Scheduler::new(false),
             throttle: Throttle::new(jobs),
@@ -86,7 +86,7 @@ impl<T: Send + 'static> Runner<T> {
     ///
     /// # Errors
     /// A run could not be started, or its verdict could not be read.
-    pub async fn next(
+    pub(crate) async fn next(
         &mut self,
         mut source: impl FnMut() -> Option<(T, Job)>,
     ) -> Result<Option<(T, RunRecord)>, Failure> {
@@ -124,7 +124,7 @@ impl<T: Send + 'static> Runner<T> {
 
     /// Stops the runs in progress, waits for them to exit and discards their records. A run that
     /// has no result is deleted, because nothing refers to it and its disks can be large.
-    pub async fn shutdown(mut self) {
+    pub(crate) async fn shutdown(mut self) {
         self.cancel();
         while let Some(joined) = self.running.join_next().await {
             if let Ok((task, Ok(record))) = joined

@@ -29,39 +29,46 @@ mod verdict_summary;
 #[doc(hidden)]
 pub mod internal {
     pub mod bundle {
-        pub use crate::bundle::*;
+        pub use crate::bundle::Bundle;
     }
     pub mod document {
-        pub use crate::document::*;
+        pub use crate::document::Document;
     }
     pub mod explain {
-        pub use crate::explain::*;
+        pub use crate::explain::{
+            Basis, Context, Diagnosed, Diagnosis, Explanation, config_citation, diagnose,
+            diagnose_run, diagnose_with_configs, explain, explanation_report, overview_report,
+            subjects,
+        };
     }
     pub mod figures {
-        pub use crate::figures::*;
+        pub use crate::figures::{Figures, Latencies, UnderFault, figures};
     }
     pub mod inputs {
-        pub use crate::inputs::*;
+        pub use crate::inputs::inputs_report;
     }
     pub mod offset_events {
-        pub use crate::offset_events::*;
+        pub use crate::offset_events::{PartitionOffset, events_at, offset_report};
     }
     pub mod page {
-        pub use crate::page::*;
+        pub use crate::page::{STYLE, leave_page, page_of_input, page_of_run, svg_chart};
     }
     pub mod plain_text {
-        pub use crate::plain_text::*;
+        pub use crate::plain_text::{sanitized, shell_path, wrapped};
     }
     pub mod statistics {
-        pub use crate::statistics::*;
+        pub use crate::statistics::{
+            Experiment, Interval, Samples, Shift, Spread, median_interval, permutation_test,
+            spread, welch_test, wilson_interval,
+        };
     }
     pub mod table {
-        pub use crate::table::*;
+        pub use crate::table::{Format, Table, Text};
     }
     pub mod terminal {
-        pub use crate::terminal::*;
+        pub use crate::terminal::{Shown, headline, run_report, verdict_report, warnings};
     }
     pub mod verdict_summary {
-        pub use crate::verdict_summary::*;
+        pub use crate::verdict_summary::summary_rows;
     }
 }

@@ -9,7 +9,7 @@
 //! | `stored.rs` | loads a stored run as a sample | no |
 //! | `table.rs` | text and Markdown output | yes |
 
-pub mod behavior;
+pub(crate) mod behavior;
 mod metrics;
 mod stored;
 mod table;

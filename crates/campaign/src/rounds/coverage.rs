@@ -77,7 +77,7 @@ pub(super) struct Lead {
 /// The results of some sessions, and the state of the search after them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Coverage {
+pub(crate) struct Coverage {
     #[serde(flatten)]
     pub(super) tally: Tally,
     /// `None` in the summaries of releases without lanes.

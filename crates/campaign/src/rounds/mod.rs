@@ -37,7 +37,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 
-pub use coverage::Coverage;
+pub(crate) use coverage::Coverage;
 pub use differential::common_scenarios;
 pub(crate) use report::SessionReport;
 pub use search::{Search, conflicting_option};

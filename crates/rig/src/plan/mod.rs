@@ -1,35 +1,35 @@
 //! The plan of a run: one serializable value, stored before the run starts.
 
-pub mod app;
+pub(crate) mod app;
 mod backend;
-pub mod client;
-pub mod config_file;
+pub(crate) mod client;
+pub(crate) mod config_file;
 pub(crate) mod config_validation;
-pub mod durations;
+pub(crate) mod durations;
 pub(crate) mod existing;
 mod expectation;
 pub(crate) mod fault_schedule;
 pub(crate) mod features;
 pub(crate) mod final_steps;
-pub mod flag;
+pub(crate) mod flag;
 mod groups;
-pub mod guarantee;
+pub(crate) mod guarantee;
 mod layout;
-pub mod patch;
+pub(crate) mod patch;
 mod portable;
-pub mod preflight;
+pub(crate) mod preflight;
 mod prerequisites;
-pub mod probing;
-pub mod rounds;
-pub mod run_config;
-pub mod scope;
-pub mod secrets;
+pub(crate) mod probing;
+pub(crate) mod rounds;
+pub(crate) mod run_config;
+pub(crate) mod scope;
+pub(crate) mod secrets;
 pub(crate) mod share_groups;
 pub(crate) mod slo;
 mod steered;
 pub(crate) mod swarm;
-pub mod system;
-pub mod text;
+pub(crate) mod system;
+pub(crate) mod text;
 pub(crate) mod transactions;
 pub(crate) mod validate;
 
@@ -496,7 +496,10 @@ pub(crate) fn all_faults(cluster: &ClusterPlan) -> (Vec<FaultKind>, BTreeMap<Fau
 }
 
 /// Parses `key=value` arguments and rejects duplicate keys.
-pub fn pairs(flag: &str, texts: &[impl AsRef<str>]) -> Result<BTreeMap<String, String>, Failure> {
+pub(crate) fn pairs(
+    flag: &str,
+    texts: &[impl AsRef<str>],
+) -> Result<BTreeMap<String, String>, Failure> {
     let mut map = BTreeMap::new();
     for text in texts.iter().map(AsRef::as_ref) {
         let (key, value) =

@@ -10,7 +10,7 @@
 //!   repeats that member alone, on a new cluster.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -51,23 +51,17 @@ pub struct Member {
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct MemberResult {
-    pub valid: Validity,
+struct MemberResult {
+    valid: Validity,
     /// True if every numbered fault was verified, and every awaited message was intercepted.
-    pub is_reached: bool,
+    is_reached: bool,
     /// True if nothing suggests a problem with the cluster.
-    pub is_cluster_intact: bool,
-    pub took_ms: u64,
+    is_cluster_intact: bool,
+    took_ms: u64,
     /// The trace of each step, if the member was traced.
-    pub steps: Vec<Trace>,
+    steps: Vec<Trace>,
     #[serde(default)]
-    pub situations: BTreeMap<String, SituationReport>,
-}
-
-/// Returns the results of the members that have finished.
-pub fn read_results(file: &Path) -> Vec<MemberResult> {
-    let text = fs::read_to_string(file).unwrap_or_default();
-    text.lines().map_while(|line| serde_json::from_str(line).ok()).collect()
+    situations: BTreeMap<String, SituationReport>,
 }
 
 impl Series {

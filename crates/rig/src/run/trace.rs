@@ -23,9 +23,9 @@ use nemesis::internal::{Action, Step};
 use serde::{Deserialize, Serialize};
 
 /// Stands for the run's topic in a file pattern.
-pub const TOPIC: &str = "{t}";
+const TOPIC: &str = "{t}";
 /// The role of all clients.
-pub const CLIENTS: &str = "clients";
+const CLIENTS: &str = "clients";
 
 /// The starts of the names of APIs that only look something up, often on an arbitrary broker.
 const LOOKUPS: [&str; 6] =
@@ -34,7 +34,7 @@ const LOOKUPS: [&str; 6] =
 /// Something that a node does, by role and kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "kebab-case")]
-pub enum Point {
+pub(super) enum Point {
     Message { is_request: bool, api: String, from: String, to: String },
     FileCall { node: String, call: FileCall, file: String },
     Logged { event: NodeEvent },
@@ -43,7 +43,7 @@ pub enum Point {
 
 impl Point {
     /// Describes the point without its roles, in the words of a step.
-    pub fn kind(&self) -> String {
+    fn kind(&self) -> String {
         match self {
             Self::Message { is_request: true, api, .. } => format!("requests {api}"),
             Self::Message { api, .. } => format!("responses {api}"),
@@ -69,17 +69,9 @@ impl fmt::Display for Point {
 
 /// The points of some steps.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Trace {
-    pub took_ms: u64,
-    pub points: BTreeSet<Point>,
-}
-
-impl Trace {
-    /// Combines the traces of consecutive steps.
-    pub fn union(steps: &[Self]) -> Self {
-        let points = steps.iter().flat_map(|step| step.points.iter().cloned()).collect();
-        Self { took_ms: steps.iter().map(|step| step.took_ms).sum(), points }
-    }
+pub(super) struct Trace {
+    took_ms: u64,
+    points: BTreeSet<Point>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -33,7 +33,7 @@ mod plan;
 mod play;
 mod poll;
 mod problems;
-pub mod states;
+pub(crate) mod states;
 mod support;
 mod validate;
 mod write;

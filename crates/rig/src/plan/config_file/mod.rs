@@ -21,5 +21,6 @@ mod rules;
 mod tests;
 
 pub(crate) use self::read::{expand, print_once};
-pub use self::record::{Applied, ConfigFile};
+pub use self::record::Applied;
+pub(crate) use self::record::ConfigFile;
 pub(crate) use self::rules::Recipient;

@@ -21,7 +21,7 @@ mod apply;
 mod default_run;
 mod describe;
 mod files;
-pub mod options;
+pub(crate) mod options;
 #[cfg(test)]
 pub(crate) mod tests;
 mod unused;
