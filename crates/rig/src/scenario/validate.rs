@@ -190,8 +190,8 @@ impl<'a> Known<'a> {
         Err(format!("unknown node {node}; the cluster has n{first} to n{last}"))
     }
 
-    /// Notes the nodes that `step` may terminate. That is any node if it names none, or if it starts
-    /// a track, which runs concurrently with later steps.
+    /// Notes the nodes that `step` may terminate. That is any node if it names none, or if it
+    /// starts a track, which runs concurrently with later steps.
     fn note_faulted(&mut self, step: &Step) {
         if step.fault().is_some() || step.action == Action::Track {
             let who = references(&step.action).who;
