@@ -82,8 +82,8 @@ fn crate_name(package: &serde_json::Value) -> Option<&str> {
 #[test]
 fn crates_have_only_allowed_dependencies() {
     let metadata = metadata(&["--no-deps"]);
-    // The test summary package has no code to depend on.
-    let has_code = |package: &&serde_json::Value| package["name"] != "workspace-summary";
+    // Only the published packages have code to depend on.
+    let has_code = |package: &&serde_json::Value| package["publish"].is_null();
     let packages = metadata["packages"].as_array().expect("packages");
     let packages: Vec<_> = packages.iter().filter(has_code).collect();
     let names: BTreeSet<&str> = packages.iter().copied().filter_map(crate_name).collect();
@@ -102,6 +102,36 @@ fn crates_have_only_allowed_dependencies() {
             .collect();
         let extra: Vec<_> = edges.difference(&allowed[name]).collect();
         assert!(extra.is_empty(), "{name} must not depend on {extra:?}");
+    }
+}
+
+/// Otherwise `cargo test -p CRATE` would compile dependencies again, with other features.
+#[test]
+fn build_features_has_the_dependencies_of_every_crate() {
+    let metadata = metadata(&["--no-deps"]);
+    let packages = metadata["packages"].as_array().expect("packages");
+    let dependencies = |package: &serde_json::Value| {
+        package["dependencies"].as_array().expect("dependencies").clone()
+    };
+    let features = |package| -> BTreeSet<String> {
+        let mut found = BTreeSet::new();
+        for it in dependencies(package) {
+            if it["kind"].is_null() && it["path"].is_null() {
+                let (name, features) = (&it["name"], it["features"].as_array().expect("features"));
+                found.insert(name.to_string());
+                found.extend(features.iter().map(|feature| format!("{feature} of {name}")));
+            }
+        }
+        found
+    };
+    let is_build_features = |it: &serde_json::Value| crate_name(it) == Some("build-features");
+    let listed = features(packages.iter().find(|it| is_build_features(it)).expect("the package"));
+    for package in packages.iter().filter(|package| package["publish"].is_null()) {
+        let name = &package["name"];
+        let has_it = dependencies(package).iter().any(is_build_features);
+        assert!(has_it, "{name} needs the dev-dependency build-features");
+        let missing = Vec::from_iter(&features(package) - &listed).join(", ");
+        assert!(missing.is_empty(), "add {missing} to crates/build-features, because of {name}");
     }
 }
 
