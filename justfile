@@ -19,7 +19,7 @@ e2e name:
 play name *flags:
     cargo run -- scenario run {{name}} {{flags}}
 
-# all of CI, or some of its steps by name, as in `just ci format clippy`
+# all of CI, or some of its steps by name, as in `just ci changed`
 ci *steps:
     .ci/run {{steps}}
 

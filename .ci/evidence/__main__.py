@@ -60,6 +60,9 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="just evidence", description=__doc__)
     parser.add_argument("patterns", nargs="*", metavar="CLAIM", help="such as 'findings/*'")
     parser.add_argument("--shard", type=shard, metavar="I/N", help="take every Nth claim")
+    parser.add_argument(
+        "--without-seeded-bugs", action="store_true", help="omit the claims that need their build"
+    )
     scope = parser.add_mutually_exclusive_group()
     scope.add_argument("--again", action="store_true", help="also repeat current records")
     scope.add_argument("--missing", action="store_true", help="repeat no record, however old")
@@ -71,7 +74,8 @@ def main() -> int:
         help="add the records.jsonl of any shards, and only regenerate the pages",
     )
     args = parser.parse_args()
-    if args.merge is not None and (args.patterns or args.shard or args.again or args.missing):
+    selects = args.patterns or args.shard or args.without_seeded_bugs or args.again or args.missing
+    if args.merge is not None and selects:
         parser.error("--merge selects no claims")
     if args.slice is not None and (args.again or args.missing):
         parser.error("--slice always runs its claims")
@@ -89,6 +93,8 @@ def main() -> int:
         if not fnmatch.filter(names, pattern):
             parser.error(f"no claim matches {pattern}; see --list --again")
     matching = {name for it in args.patterns or ["*"] for name in fnmatch.filter(names, it)}
+    if args.without_seeded_bugs:
+        matching -= {it.name for it in claims if it.needs_seeded_bugs}
     chosen = selection.shard([it for it in claims if it.name in matching], *(args.shard or (1, 1)))
     if args.slice is not None:
         order = selection.slice_order(chosen, known, git("rev-parse", "HEAD"))

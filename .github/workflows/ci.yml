@@ -4,7 +4,7 @@ on:
   pull_request:
   push:
     branches: [main]
-  # These run all Kafka and Docker tests, of which a commit runs only one shard.
+  # These run everything, with the vendored OpenSSL. A commit runs one shard of the slow tests.
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:
@@ -32,6 +32,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # .ci/run compares with the base of the change.
+          fetch-depth: 0
       # Debian's Go is too old for the example driver and broker.
       - uses: actions/setup-go@v5
         with:
@@ -51,8 +53,10 @@ jobs:
       - name: Run .ci/run
         env:
           HIGHWATER_TEST_SHARD: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && '1/1' || '' }}
+          # A pull request is compared with origin/main.
+          HIGHWATER_BASE: ${{ github.event_name == 'push' && !github.event.created && !github.event.forced && github.event.before || '' }}
         run: >-
-          docker run --rm --privileged --init --cgroupns host --env HIGHWATER_TEST_SHARD
+          docker run --rm --privileged --init --cgroupns host --env HIGHWATER_TEST_SHARD --env HIGHWATER_BASE
           --volume /dev:/dev --volume /var/lib/docker --volume "$PWD:/checkout:ro"
           --volume "$(go env GOROOT):/usr/local/go:ro"
           --volume "$RUNNER_TEMP/build/registry:/usr/local/cargo/registry"
@@ -80,5 +84,5 @@ jobs:
         with:
           persist-credentials: false
       - run: >-
-          docker run --rm --init --volume "$PWD:/highwater" --workdir /highwater "$RUST_IMAGE"
+          docker run --rm --init --env OPENSSL_NO_VENDOR=1 --volume "$PWD:/highwater" --workdir /highwater "$RUST_IMAGE"
           cargo test --locked -p highwater-broker -p highwater-replication --features seeded-bugs --lib detects_

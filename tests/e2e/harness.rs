@@ -7,10 +7,11 @@ use crate::needs::shard::Shard;
 use crate::needs::trial;
 
 pub(crate) fn trials() -> Vec<Trial> {
-    let cases: [(&str, fn()); 3] = [
+    let cases: [(&str, fn()); 4] = [
         ("cores_and_test_threads_limit_the_load", cores_and_test_threads_limit_the_load),
         ("serial_tests_overlap_only_with_others", serial_tests_overlap_only_with_others),
         ("each_test_is_in_one_shard", each_test_is_in_one_shard),
+        ("changed_scenario_is_in_every_shard", changed_scenario_is_in_every_shard),
     ];
     cases.map(|(name, case)| trial(&format!("harness::{name}"), &[], case)).into()
 }
@@ -53,4 +54,13 @@ fn each_test_is_in_one_shard() {
     for invalid in ["", "2", "0/3", "4/3", "0/0", "a/b"] {
         assert!(Shard::parse(invalid).is_none(), "{invalid}");
     }
+}
+
+fn changed_scenario_is_in_every_shard() {
+    let library = ["a", "b/one", "b/two", "bb", "c"];
+    let selected =
+        |shard, always: &[&str]| Shard::parse(shard).unwrap().scenarios(&library, always);
+    assert_eq!(selected("1/1", &[]), library);
+    assert_eq!(selected("1/4", &[]), ["a", "c"]);
+    assert_eq!(selected("1/4", &["b", "deleted"]), ["a", "b/one", "b/two", "c"]);
 }

@@ -11,10 +11,13 @@ use serde_json::Value;
 
 use crate::driver::{highwater, json, output_text};
 use crate::evidence::TestDir;
-use crate::needs::{Need, trial};
+use crate::needs::shard::Shard;
+use crate::needs::{Need, in_other_shard, trial};
 
 /// First of the sequential values that `send` steps produce.
 const FIRST_VALUE: i64 = 1_000_000;
+/// Environment variable that lists the scenarios that every shard runs, separated by spaces.
+const IN_EVERY_SHARD: &str = "HIGHWATER_TEST_SCENARIOS";
 
 /// System, scenario name, and requirements in addition to namespaces. `highwater_all` runs the
 /// whole library, but needs root.
@@ -60,7 +63,7 @@ pub(crate) fn trials() -> Vec<Trial> {
     trials.push(trial(
         "scenarios::highwater_all",
         &[Need::Namespaces, Need::Disks, Need::SlowDisks, Need::TwoCores],
-        || has_expected_outcome("highwater", "all"),
+        library_has_expected_outcomes,
     ));
     trials.push(trial(
         "scenarios::highwater_track_record",
@@ -278,9 +281,29 @@ fn has_expected_outcome(system: &str, name: &str) {
 fn has_expected_outcome_in(system: &str, name: &str, test_dir: &TestDir) {
     let lines = play(system, name, test_dir.path());
     assert!(!lines.is_empty(), "no scenario ran");
+    for line in lines {
+        assert_eq!(line["outcome"], "as-expected", "{line}");
+    }
+}
+
+fn library_has_expected_outcomes() {
+    let output = highwater(&["scenario", "list", "--format", "json"]);
+    let listed: Vec<Value> = serde_json::from_slice(&output.stdout).expect("a list of scenarios");
+    let library: Vec<&str> = listed.iter().map(|it| it["name"].as_str().expect("a name")).collect();
+    let always = std::env::var(IN_EVERY_SHARD).unwrap_or_default();
+    let always: Vec<&str> = always.split_whitespace().collect();
+    let selected = Shard::from_environment().scenarios(&library, &always);
+    for name in library.iter().filter(|name| !selected.contains(name)) {
+        in_other_shard(&format!("scenario {name}"));
+    }
+    let test_dir = TestDir::new();
+    let names = if selected == library { &["all"] } else { selected.as_slice() };
+    let lines = play_all("highwater", names, "5", test_dir.path());
+    let played: Vec<&Value> = lines.iter().map(|line| &line["scenario"]).collect();
+    assert!(!played.is_empty(), "no scenario ran");
+    assert_eq!(played, selected);
     // A unit test in `rig::scenario::support` lists the scenarios that may be unsupported.
-    let is_supported = |line: &&Value| line["expected"].get("unsupported").is_none();
-    for line in lines.iter().filter(|line| name != "all" || is_supported(line)) {
+    for line in lines.iter().filter(|line| line["expected"].get("unsupported").is_none()) {
         assert_eq!(line["outcome"], "as-expected", "{line}");
     }
 }
@@ -312,7 +335,7 @@ fn power_loss_drops_exactly_what_was_not_synced() {
 
 /// Runs a scenario and returns one result per variant.
 fn play(system: &str, name: &str, results: &Path) -> Vec<Value> {
-    play_all(system, &[name], if name == "all" { "5" } else { "1" }, results)
+    play_all(system, &[name], "1", results)
 }
 
 fn play_all(system: &str, names: &[&str], jobs: &str, results: &Path) -> Vec<Value> {

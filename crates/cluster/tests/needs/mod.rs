@@ -66,6 +66,11 @@ fn not_run(reason: &str, case: &str) {
     locked(&NOT_RUN).add(reason, case);
 }
 
+/// Reports that `case` belongs to another shard.
+pub(crate) fn in_other_shard(case: &str) {
+    not_run(&format!("tests of other shards: unset {SHARD} to run them"), case);
+}
+
 fn needs_of(trial: &Trial) -> Vec<Need> {
     locked(&NEEDS).get(trial.name()).expect("`needs::trial` created the test").clone()
 }
@@ -197,7 +202,7 @@ fn retain_shard(arguments: &Arguments, trials: &mut Vec<Trial>) {
         let is_sharded = needs_of(trial).iter().any(|need| need.takes_long());
         let is_kept = !is_sharded || indexes.next().is_some_and(|index| shard.contains(index));
         if !is_kept && !arguments.is_filtered_out(trial) {
-            not_run(&format!("tests of other shards: unset {SHARD} to run them"), trial.name());
+            in_other_shard(trial.name());
         }
         is_kept
     });

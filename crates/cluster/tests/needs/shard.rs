@@ -1,4 +1,4 @@
-//! Divides the Kafka and Docker tests into shards, so that CI can run one shard per commit.
+//! Divides the slow tests and the scenarios into shards, so that CI can run one shard per commit.
 
 /// Environment variable that selects a shard, such as `2/4`.
 pub(super) const SHARD: &str = "HIGHWATER_TEST_SHARD";
@@ -12,7 +12,7 @@ pub(crate) struct Shard {
 
 impl Shard {
     /// Returns the selected shard, which by default has all tests.
-    pub(super) fn from_environment() -> Self {
+    pub(crate) fn from_environment() -> Self {
         let text = std::env::var(SHARD).unwrap_or_else(|_| "1/1".to_owned());
         Self::parse(&text)
             .unwrap_or_else(|| panic!("{SHARD} is `{text}`; expected I/N with I from 1 to N"))
@@ -22,6 +22,14 @@ impl Shard {
         let (number, count) = text.split_once('/')?;
         let (number, count) = (number.parse().ok()?, count.parse().ok()?);
         (1..=count).contains(&number).then_some(Self { number, count })
+    }
+
+    /// Returns this shard's part of `scenarios`, which are `NAME` or `NAME/VARIANT`, and every
+    /// variant of the scenarios named in `always`.
+    pub(crate) fn scenarios<'a>(self, scenarios: &[&'a str], always: &[&str]) -> Vec<&'a str> {
+        let is_named = |name: &str| name.split('/').next().is_some_and(|it| always.contains(&it));
+        let all = scenarios.iter().copied().enumerate();
+        all.filter(|(index, name)| self.contains(*index) || is_named(name)).map(|it| it.1).collect()
     }
 
     pub(crate) const fn contains(self, index: usize) -> bool {
