@@ -45,11 +45,6 @@ pub(crate) fn trials() -> Vec<Trial> {
             &[Need::Namespaces, Need::Kafka, Need::Maven],
             kafka_is_held_halted_and_failed_at_methods,
         ),
-        trial(
-            "failpoints::trace_lists_the_methods_that_synchronize",
-            &[Need::Namespaces, Need::Kafka, Need::Maven],
-            trace_lists_the_methods_that_synchronize,
-        ),
         trial("failpoints::other_systems_reject_them", &[], other_systems_reject_them),
     ]
 }
@@ -77,31 +72,6 @@ fn kafka_is_held_halted_and_failed_at_methods() {
     assert!(held["reached"].as_u64() > Some(0), "{held}");
     assert_eq!((&halted["reached"], &halted["exit_code"]), (&json!(1), &json!(143)), "{halted}");
     assert_eq!(thrown["reached"], 1, "{thrown}");
-}
-
-fn trace_lists_the_methods_that_synchronize() {
-    let test_dir = TestDir::new();
-    let [series, traces] = ["series.json", "traces.jsonl"].map(|name| test_dir.path().join(name));
-    let flags = "test --system kafka --brokers 1 --nemesis none --print-plan --format json";
-    let output = highwater(&flags.split(' ').collect::<Vec<_>>());
-    let mut plan: Value = serde_json::from_slice(&output.stdout).expect("a plan");
-    let steps = "let L = leader of orders-0\nsend 1 to orders-0";
-    plan["scenario"] = json!({"name": "trace", "steps": steps, "expected": "valid"});
-    plan["cluster"]["failpoints"] = json!(true);
-    let members = [json!({"plan": plan, "is_traced": true})];
-    let text = json!({"budget_ms": 1, "members": members, "results": traces}).to_string();
-    fs::write(&series, text).expect("a series");
-    let [series, results] = [&series, test_dir.path()].map(|path| path.display().to_string());
-    let output = highwater(&["test", "--plan", &series, "--results", &results]);
-    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
-
-    let result: Value = serde_json::from_slice(&fs::read(traces).expect("a trace")).expect("JSON");
-    let points = result["steps"][1]["points"].as_array().expect("the points of the send");
-    let find = |name| points.iter().find(|point| point["name"] == json!(name));
-    let throws = |name| find(name).map(|point| point["declares_io_exception"] == json!(true));
-    assert_eq!(throws("Partition.appendRecordsToLeader"), Some(false), "{points:?}");
-    assert_eq!(throws("LogSegment.append"), Some(true), "{points:?}");
-    assert_eq!(find("UnifiedLog.logEndOffset"), None);
 }
 
 fn other_systems_reject_them() {

@@ -48,7 +48,6 @@ mod replay;
 mod rounds;
 mod runs;
 mod scenarios;
-mod series;
 mod system_directory;
 mod watch;
 
@@ -183,9 +182,9 @@ fn whole_runs() -> Vec<Trial> {
         rounds::failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug,
     ));
     trials.push(trial(
-        "series::ends_at_the_first_finding_and_leaves_its_plan",
+        "rounds::session_ends_at_a_loss_of_an_earlier_rounds_records",
         &[Namespaces],
-        series::ends_at_the_first_finding_and_leaves_its_plan,
+        rounds::session_ends_at_a_loss_of_an_earlier_rounds_records,
     ));
     trials.push(trial(
         "nights::scenario_tests_the_program_of_the_suite",

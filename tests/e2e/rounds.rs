@@ -2,21 +2,19 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 
 use serde_json::Value;
 
-use crate::driver::{PROGRAM, highwater, output_text};
+use crate::driver::{PROGRAM, highwater, json, output_text};
 use crate::evidence::TestDir;
 
-pub(crate) fn failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug() {
-    let dir = TestDir::new();
+/// Hunts a broker that runs `damage` in its data directory before each start. Returns the summary
+/// and the broker's path.
+fn hunt_lossy_broker(dir: &TestDir, damage: &str) -> (Value, String) {
     let lossy = dir.path().join("lossy");
-    let script = format!(
-        r#"#!/bin/sh
-for log in "${{3%/*}}"/../data/lane-s*/*.log; do [ -f "$log" ] && : > "$log"; done
-exec '{PROGRAM}' "$@"
-"#
-    );
+    let script =
+        format!("#!/bin/sh\n(cd \"${{3%/*}}/../data\" && {damage})\nexec '{PROGRAM}' \"$@\"\n");
     fs::write(&lossy, script).expect("the directory is writable");
     fs::set_permissions(&lossy, fs::Permissions::from_mode(0o755)).expect("the file exists");
     let [lossy, results] = [&*lossy, dir.path()].map(|path| path.to_string_lossy());
@@ -25,8 +23,32 @@ exec '{PROGRAM}' "$@"
     let output =
         highwater(&hunt.chain(["--program", &lossy, "--results", &results]).collect::<Vec<_>>());
     assert_eq!(output.status.code(), Some(1), "{}", output_text(&output));
+    (serde_json::from_slice(&output.stdout).expect("JSON"), lossy.into_owned())
+}
 
-    let found: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+pub(crate) fn session_ends_at_a_loss_of_an_earlier_rounds_records() {
+    let dir = TestDir::new();
+    // Round N has the topic tN.
+    let damage = r#"[ -d t1-0 ] && for log in t0-*/*.log; do : > "$log"; done"#;
+    let (found, _) = hunt_lossy_broker(&dir, damage);
+    let job = Path::new(found["anomalies"]["lost-write"]["run"].as_str().expect("a lost write"));
+    let (verdict, test) = (json(job, "verdict.json"), json(job, "test.json"));
+    let examples = verdict["anomalies"]["lost-write"]["examples"].as_array().expect("examples");
+    let is_of_first_round = |it: &Value| it["key"].as_str().is_some_and(|it| it.starts_with("t0-"));
+    assert!(examples.iter().all(is_of_first_round), "{examples:?}");
+    assert!(verdict["ledger"]["lost"].as_u64() > Some(0), "{verdict}");
+    assert_ne!(test["plan"]["queue"]["topics"][0], "t0");
+    // The file that held the session is left with the plan of that round, for a rerun.
+    let left = fs::read(job.join("plan.json")).expect("the plan exists");
+    let left: Value = serde_json::from_slice(&left).expect("JSON");
+    assert_eq!(left["scenario"], test["plan"]["scenario"]);
+}
+
+pub(crate) fn failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug() {
+    let dir = TestDir::new();
+    let damage = r#"for log in lane-s*/*.log; do [ -f "$log" ] && : > "$log"; done"#;
+    let (found, lossy) = hunt_lossy_broker(&dir, damage);
+    let results = dir.path().to_string_lossy();
     let failed = found["experiments"]["lanes"]["failed"].as_object().expect("failed lanes");
     let mut reduced = failed.values().map(|it| &it["reduced"]);
     let small = reduced.find(|it| it["steps"].as_u64().is_some_and(|steps| steps <= 10));

@@ -26,11 +26,7 @@ public final class Agent {
     }
 
     /** Arms the failpoints in {@code dir} before Kafka starts, and then follows its changes. */
-    public static void premain(String dir, Instrumentation instrumentation) throws IOException {
-        File calls = new File(dir, "calls");
-        if (calls.exists()) {
-            instrumentation.addTransformer(Tracer.appendingTo(calls));
-        }
+    public static void premain(String dir, Instrumentation instrumentation) {
         Agent agent = new Agent(new File(dir), instrumentation);
         agent.synchronize();
         Thread poller = new Thread(agent::poll, "highwater-failpoints");

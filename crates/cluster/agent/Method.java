@@ -31,7 +31,7 @@ record Method(String owner, String name, String descriptor, boolean declaresIoEx
         }
     }
 
-    static boolean listsIoException(String[] thrown) {
+    private static boolean listsIoException(String[] thrown) {
         return thrown != null && List.of(thrown).contains("java/io/IOException");
     }
 

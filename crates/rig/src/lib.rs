@@ -138,9 +138,6 @@ pub mod internal {
         pub mod records {
             pub use crate::run::records::start_verifying;
         }
-        pub mod series {
-            pub use crate::run::series::Series;
-        }
         pub mod shared_cluster {
             pub use crate::run::shared_cluster::{Finished, SharedCluster, SharedContext};
         }

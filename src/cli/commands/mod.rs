@@ -18,8 +18,8 @@ mod prove;
 mod replay;
 mod report;
 mod scenario;
-mod series;
 mod serve;
+mod session;
 mod stored;
 pub(super) mod test;
 mod track_record;
@@ -46,7 +46,7 @@ pub(crate) fn dispatch(cli: Cli) -> Result<Exit, Failure> {
         let _ = nix::sys::prctl::set_thp_disable(true);
     }
     match cli.command {
-        Command::Test(args) => series::run_if_given(&args).unwrap_or_else(|| test::test(&args)),
+        Command::Test(args) => session::run_if_given(&args).unwrap_or_else(|| test::test(&args)),
         Command::Watch(args) => watch::watch(&args),
         Command::Heal(args) => heal::heal(&args),
         Command::Broker(args) => broker::broker(&args),

@@ -17,7 +17,6 @@ const PROGRAM: JavaProgram = JavaProgram {
         ("Failpoint.java", include_str!("../../agent/Failpoint.java")),
         ("Instrumenter.java", include_str!("../../agent/Instrumenter.java")),
         ("Method.java", include_str!("../../agent/Method.java")),
-        ("Tracer.java", include_str!("../../agent/Tracer.java")),
     ],
 };
 /// The version in the cache. One build serves every Kafka release.
@@ -49,13 +48,9 @@ impl FailpointAgent {
     }
 
     /// Copies the agent to the node's directory, which the node can read on every backend.
-    /// During a trace, the node also records its calls.
     pub(super) fn install(&self, node: &NodeSpec) -> io::Result<()> {
         let dir = node.failpoints_dir();
         fs::create_dir_all(&dir)?;
-        if crate::trace::is_in_progress() {
-            fs::File::options().create(true).append(true).open(node.calls_file())?;
-        }
         fs::copy(&self.jar, dir.join(AGENT_JAR))?;
         fs::copy(&self.asm, dir.join(ASM_JAR)).map(drop)
     }

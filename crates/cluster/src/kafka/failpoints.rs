@@ -8,7 +8,6 @@
 //! | `ID.rule` | creates it atomically | arms the rule, also after a restart |
 //! | `ID.journal` | creates it empty | appends `armed METHODS`, `unknown NAME CANDIDATES` or `error TEXT`, and then `reached THREAD` before each action |
 //! | `ID.release` | renames the rule to this | disarms the rule, resumes its threads and deletes the file |
-//! | `calls` | creates it before a traced node starts, and empties it after each trace | appends `UNIX_MS METHOD` for calls, with ` throws` if it declares `IOException` |
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -183,10 +182,6 @@ impl NodeSpec {
     /// Returns the agent's directory, which exists only if the node runs with the agent.
     pub(crate) fn failpoints_dir(&self) -> PathBuf {
         self.dir.join("failpoints")
-    }
-
-    pub(crate) fn calls_file(&self) -> PathBuf {
-        self.failpoints_dir().join("calls")
     }
 
     fn failpoint_file(&self, id: u64, extension: &str) -> PathBuf {

@@ -21,7 +21,7 @@ use super::request::RawRequest;
 use super::rule::{ClientAction, Envelope, ErrorCode, Side};
 use super::rule_set::{ClientRules, Interception};
 use crate::network::Endpoint;
-use crate::node::{CONTROLLER_PORT, NodeName};
+use crate::node::NodeName;
 use crate::trace::{self, Traced};
 
 /// The `client.id` of the rig's wire client. Its requests check a broker's exact responses, so an
@@ -195,7 +195,6 @@ impl Connection<'_> {
                 api: Api::of(api, port)?.to_string(),
                 client: self.peer,
                 server: self.node,
-                is_for_controller: port == CONTROLLER_PORT,
             })
         });
         let mut held = self.rules.intercept(message, 0)?;

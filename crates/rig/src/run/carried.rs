@@ -1,13 +1,14 @@
-//! Carries the ledger and the guarantees of a [series](super::series) from one member to the next.
+//! Carries the ledger and the guarantees of a [shared cluster](super::shared_cluster) to its next
+//! round.
 //!
-//! A member's history begins with one acknowledged send for each record that an earlier member
+//! A round's history begins with one acknowledged send for each record that an earlier round
 //! wrote and read back. It ends with the log bounds of those partitions and a read of those
-//! offsets. The ordinary checkers therefore report a loss in the member during which it happened,
-//! with that member's faults as evidence, and a series that is stopped leaves no finished member's
+//! offsets. The ordinary checkers therefore report a loss in the round during which it happened,
+//! with that round's faults as evidence, and a session that is stopped leaves no finished round's
 //! faults unchecked.
 //!
-//! Invariant: nothing that the series has requested may remove a carried record, so no permission
-//! needs to be carried. This excludes records with a shared key, and all records of a member that
+//! Invariant: nothing that the session has requested may remove a carried record, so no permission
+//! needs to be carried. This excludes records with a shared key, and all records of a round that
 //! limits retention or deletes records.
 //!
 //! A power loss can damage an index without any effect until retention next runs. The history
@@ -29,14 +30,14 @@ use nemesis::internal::{Action, Step};
 use tokio::time::sleep;
 use workloads::internal::values_in;
 
-/// History processes that no client of a member reaches.
+/// History processes that no client of a round reaches.
 const WRITER: Process = Process::Client(1_000_000);
 const READER: Process = Process::Client(1_000_001);
-/// A retention that outlasts any series.
+/// A retention that outlasts any session.
 const MIN_RETENTION_MS: u64 = 24 * 3_600_000;
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
-/// What the earlier members of a series have left on the cluster.
+/// What the earlier rounds of a session have left on the cluster.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Carried {
     /// The value at each offset, by the partition's name in the cluster.
@@ -47,7 +48,7 @@ pub(super) struct Carried {
 }
 
 impl Carried {
-    /// Adds a member that ended without an anomaly. `partitions` maps its partitions to their last
+    /// Adds a round that ended without an anomaly. `partitions` maps its partitions to their last
     /// names in `history`.
     pub(super) fn add(
         &mut self,
@@ -68,7 +69,7 @@ impl Carried {
         }
     }
 
-    /// Adds the carried guarantees to those of the next member.
+    /// Adds the carried guarantees to those of the next round.
     pub(super) fn extend_guarantees(&self, mut own: PromiseValue) -> PromiseValue {
         own.topics.extend(self.guarantees.clone());
         own
@@ -177,8 +178,8 @@ mod tests {
 
     use super::*;
 
-    /// A member that recreated `t`, and then had values 1 and 2 acknowledged, but not 3.
-    const MEMBER: &str = r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"send","value":[["send","t.2-0",1]]}
+    /// A round that recreated `t`, and then had values 1 and 2 acknowledged, but not 3.
+    const ROUND: &str = r#"{"index":0,"time":0,"process":0,"type":"invoke","f":"send","value":[["send","t.2-0",1]]}
 {"index":1,"time":1,"process":0,"type":"ok","f":"send","value":[["send","t.2-0",[0,1]]]}
 {"index":2,"time":2,"process":0,"type":"invoke","f":"send","value":[["send","t.2-0",2]]}
 {"index":3,"time":3,"process":0,"type":"ok","f":"send","value":[["send","t.2-0",[1,2]]]}
@@ -189,7 +190,7 @@ mod tests {
 
     fn carried(steps: &str, edit: impl FnOnce(&mut History)) -> Carried {
         let (mut history, mut carried) =
-            (History::read(MEMBER.as_bytes()).unwrap(), Carried::default());
+            (History::read(ROUND.as_bytes()).unwrap(), Carried::default());
         edit(&mut history);
         carried.add(
             &history,
@@ -225,7 +226,7 @@ mod tests {
 
     #[test]
     fn power_loss_is_carried_but_a_kill_is_not() {
-        let mut text = MEMBER.to_owned();
+        let mut text = ROUND.to_owned();
         for (index, f, node) in [(7, "power-off", "n1"), (8, "kill", "n2")] {
             let value = json!({ "id": index, "outcome": "installed", "nodes": [node] });
             let event = json!({

@@ -1,4 +1,4 @@
-//! The cluster of one run, or of a series of runs.
+//! The cluster of one run, or of several that share it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -28,13 +28,11 @@ pub(crate) mod recorder;
 pub(crate) mod records;
 mod recovery;
 mod reference;
-pub(crate) mod series;
 pub(crate) mod shared_cluster;
 mod shortages;
 mod sites;
 pub(crate) mod store;
 mod topic_configs;
-mod trace;
 mod transactions;
 
 pub use attachment::{Attachment, TopicSource};

@@ -13,8 +13,9 @@
 //! 9. Destroy the cluster. Perform an application's [reference runs](super::reference).
 //! 10. Run the checkers on the stored history.
 //!
-//! On an existing cluster, phases 1, 8 and 9 are omitted. In a [series](super::series), later runs only
-//! create their topics in phase 1, phase 8 only pauses the nodes, and the series ends with phase 9.
+//! On an existing cluster, phases 1, 8 and 9 are omitted. On a [shared](super::shared_cluster) one,
+//! later runs only create their topics in phase 1, phase 8 only pauses the nodes, and phase 9 follows
+//! the last run.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -531,7 +532,7 @@ impl Run<'_> {
         tokio::join!(finishing, reading).1
     }
 
-    /// Reads the records of the earlier runs of a series, and notes this run's partitions for the next.
+    /// Reads the records of the cluster's earlier runs, and notes this run's partitions for the next.
     async fn read_carried(&self, clients: &QueueClients, recovery: &Recovery<'_>) {
         if self.host.is_shared && recovery.is_recovered {
             let Recovery { cluster, recorder, timeout, .. } = *recovery;

@@ -52,7 +52,7 @@ pub struct Finished {
     pub verdict: Box<Verdict>,
     pub history: History,
     /// The trace, with the times of the history. Empty unless the run was traced.
-    pub(super) entries: Vec<(u64, Traced)>,
+    entries: Vec<(u64, Traced)>,
 }
 
 impl<'a> SharedCluster<'a> {
@@ -86,7 +86,7 @@ impl<'a> SharedCluster<'a> {
         let Ended::Judged(verdict) = Box::pin(run).await? else { return Ok(None) };
         let since_start =
             |at: Instant| u64::try_from(at.checked_duration_since(start)?.as_nanos()).ok();
-        let entries = cluster::trace::finish(self.nodes()).into_iter();
+        let entries = cluster::trace::finish().into_iter();
         let entries = entries.filter_map(|(at, it)| Some((since_start(at)?, it))).collect();
         let history = File::open(run_dir.history()).map_err(Into::into).and_then(History::read);
         let history = history.context("cannot read the history")?;
@@ -98,13 +98,9 @@ impl<'a> SharedCluster<'a> {
         self.context.interrupts.is_stopped()
     }
 
-    pub(super) fn nodes(&self) -> &[NodeSpec] {
-        self.host.nodes()
-    }
-
     /// Returns the sites in the trace of `run`, which had the stages of `round`.
     pub fn sites(&self, run: &Finished, round: &Round) -> Vec<Site> {
-        sites(round, &run.history, &run.entries, self.nodes())
+        sites(round, &run.history, &run.entries, self.host.nodes())
     }
 
     /// Stores the latest run in `results`, with the nodes' logs so far but without their data.

@@ -59,11 +59,11 @@ pub(super) fn sites(
 
 fn point(traced: &Traced, nodes: &[NodeSpec]) -> Option<(Point, NodeName)> {
     match traced {
-        Traced::Message { side, api, client: Endpoint::Clients, server, .. } => {
+        Traced::Message { side, api, client: Endpoint::Clients, server } => {
             let is_query = QUERIES.iter().any(|it| api.starts_with(it));
             (!is_query).then(|| (Point::ClientMessage(*side, api.clone()), *server))
         }
-        Traced::Message { side, api, client: Endpoint::Node(client), server, .. } => {
+        Traced::Message { side, api, client: Endpoint::Node(client), server } => {
             let sender = if *side == Side::Requests { client } else { server };
             Some((Point::NodeMessage(*side, api.clone()), *sender))
         }
@@ -71,7 +71,6 @@ fn point(traced: &Traced, nodes: &[NodeSpec]) -> Option<(Point, NodeName)> {
             let file = pattern(path.strip_prefix(node.data_dir()).ok()?)?;
             Some((Point::FileCall(*call, file), node.name))
         }),
-        Traced::Method { .. } => None,
     }
 }
 
