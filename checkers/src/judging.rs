@@ -8,12 +8,13 @@ use history::{History, ReadError};
 
 use crate::algorithms::parallel;
 use crate::checks::custom::CustomChecker;
+use crate::checks::findings::Findings;
 use crate::checks::{self, built_in};
 use crate::model::order::Orders;
 use crate::situations;
-use crate::stats::{self, PartitionStats, Readers, Stats};
-use crate::verdict::findings::Findings;
-use crate::verdict::{Verdict, citations, event_times};
+use crate::stats::{self, PartitionStats, Readers};
+use crate::verdict::stats::Stats;
+use crate::verdict::{Verdict, citations, event_times, exhaustive};
 
 /// Reads a plain or compressed history and checks it. The verdict depends only on the history, and
 /// is unknown for an empty one.
@@ -33,6 +34,12 @@ pub fn judge(history: &History) -> Verdict {
 /// addition to those that the history itself allows.
 pub fn judge_allowing(history: &History, allow: &[String]) -> Verdict {
     check_with_allowing(history, &[], allow)
+}
+
+/// Like [`judge`], but with up to [`MAX_OCCURRENCES`](crate::MAX_OCCURRENCES)
+/// examples per anomaly, and none of allowed occurrences. Uses one thread.
+pub fn judge_exhaustively(history: &History) -> Verdict {
+    exhaustive::run(|| judge(history))
 }
 
 /// Checks a parsed history with the built-in checkers and with `custom`.

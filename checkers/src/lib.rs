@@ -68,13 +68,9 @@ pub use compat::{
     CheckedWindow, Verdict, check, check_in_windows, check_with, check_with_allowing, judge,
     judge_allowing, judge_exhaustively,
 };
-pub use model::application::ledger::{ApplicationLedger, FailoverLedger};
 pub use model::survival::lost_records::{LostRecord, lost_records};
-pub use permissions::UsedPermission;
-pub use stats::{
-    Availability, FaultWindow, FunctionStats, GapTracker, KeyStats, Latency, Outcomes, RealtimeLag,
-    Stats, cluster_gaps, partition_gaps,
-};
+pub use stats::{GapTracker, cluster_gaps, partition_gaps};
+pub use verdict::application_ledger::{ApplicationLedger, FailoverLedger};
 pub use verdict::check_report::{CheckReport, CheckStatus};
 pub use verdict::class::Class;
 pub use verdict::event_times::times_of;
@@ -83,6 +79,10 @@ pub use verdict::gaps::{Gap, GapOrigin};
 pub use verdict::guarantees::{Durability, Visibility, VisibilityEvidence};
 pub use verdict::ledger::{Ledger, TransactionLedger};
 pub use verdict::situation_report::SituationReport;
+pub use verdict::stats::{
+    Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,
+};
+pub use verdict::used_permission::UsedPermission;
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity};
 pub use windows::Windowing;
 
@@ -90,13 +90,13 @@ pub use windows::Windowing;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::checks::reader_of;
+    pub use crate::judging::judge_exhaustively;
     pub use crate::judging::{check, check_with, check_with_allowing, judge, judge_allowing};
     pub use crate::model::lanes::{LaneFailure, LaneResult, LaneSignature, Rule, judge_lanes};
     pub use crate::model::replicas::COORDINATOR_TOPICS;
     pub use crate::situations::SituationTracker;
     pub use crate::verdict::Verdict;
     pub use crate::verdict::anomaly::definition_of;
-    pub use crate::verdict::exhaustive::judge_exhaustively;
     pub use crate::verdict::ledger::counted;
     pub use crate::windows::{CheckedWindow, check_in_windows};
 

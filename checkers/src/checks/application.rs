@@ -15,12 +15,12 @@ use history::internal::application::{Guarantee, Mode, Settled};
 use history::source::printable;
 
 use super::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::application::exposure::incidents;
 use crate::model::application::failover::{self, Resumption};
 use crate::model::application::fate::{
     Fate, Fates, Gap, Loss, Range, cluster_may_lose, stalled_source, unconfirmed_idleness,
 };
-use crate::model::application::ledger::ApplicationLedger;
 use crate::model::application::observations::{Observations, STORE, Sighting, name_of};
 use crate::model::application::order::{self, Inversion, Scattered};
 use crate::model::application::outputs::{Outputs, Shortfall};
@@ -28,28 +28,22 @@ use crate::model::order::Orders;
 use crate::permissions::Permissions;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::application_ledger::ApplicationLedger;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::counted;
-
-/// The checker's name, with which the ids of its checks start.
-pub(crate) const NAME: &str = "application";
+use crate::verdict::names::{APPLICATION, NOTHING_PROCESSED};
 
 const DELIVERY: &str = "application.delivery";
-pub(crate) const EXPOSURE: &str = "application.exposure";
 const ORDER: &str = "application.order";
 const PROGRESS: &str = "application.progress";
 const TRANSLATION: &str = "application.translated-offsets";
-
-/// The start of the reason if no output has a known id.
-pub(crate) const NOTHING_PROCESSED: &str = "the application processed no record";
 
 /// The number of lines that a message quotes from the end of a log.
 const LOG_LINES: usize = 3;
 
 pub(super) const CHECKER: Checker = overall(
-    NAME,
+    APPLICATION,
     &[
         AnomalyKind::DuplicateOutput,
         AnomalyKind::G1a,

@@ -2,9 +2,9 @@
 
 use history::{Capability, History};
 
+use crate::checks::findings::Findings;
 use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::ledger::Ledger;
 
 /// A checker's entry point. The variant determines which input the checker receives.

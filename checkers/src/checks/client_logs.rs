@@ -10,11 +10,11 @@ use history::source::Origin;
 use history::{History, Outcome};
 
 use super::checker::{Checker, Scope, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::order::PartitionOrder;
 use crate::model::survival::client_logs::{Acknowledged, Fate, fates, is_timed};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::ledger::{Ledger, RecordState, counted};
 use crate::verdict::{Example, Validity};
 

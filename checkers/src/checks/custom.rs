@@ -2,10 +2,10 @@
 
 use history::History;
 
+use crate::checks::findings::Findings;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 /// A user-defined checker. If it panics or reports no result, the verdict is unknown at best.
 ///

@@ -2,11 +2,11 @@
 
 use history::{Capability, History};
 
-use crate::checks::VISIBILITY;
 use crate::verdict::Verdict;
 use crate::verdict::anomaly::AnomalyKind::{
     self, AckUnderReplicated, HwRegression, HwViolation, IsrInvalid,
 };
+use crate::verdict::names::VISIBILITY;
 use crate::{CheckReport, CheckStatus, Class, Validity};
 
 /// The keys of `checkers` in `verdict.json` whose rules are part of `visibility`, with their

@@ -6,11 +6,11 @@
 use history::History;
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::lanes::{Rule, judgments};
 use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 pub(crate) const CHECKER: Checker = gray_box("lanes", Rule::ANOMALIES, check);

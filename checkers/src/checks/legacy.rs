@@ -12,6 +12,7 @@ use history::{
 use super::checker::{Checker, overall};
 use super::liveness::recovery::fail_if_recovered;
 use super::protocol::observations::{MIN_REJECTIONS, reassignment_anomaly};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind::{
@@ -19,7 +20,6 @@ use crate::verdict::anomaly::AnomalyKind::{
     StuckGroup, StuckReassignment, Unavailable, WrongAnswer, WrongAssignment, WrongDeletion,
     WrongTopic, WrongUser,
 };
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(super) const SEQUENCES: Checker = overall("sequence-refused", &[SequenceRefused], sequences);

@@ -9,8 +9,10 @@ mod client_logs;
 mod coverage;
 pub(crate) mod custom;
 mod durability;
+pub(crate) mod findings;
 mod former_checkers;
 mod groups;
+mod host_state;
 mod lanes;
 mod legacy;
 mod liveness;
@@ -26,21 +28,18 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
 use checker::{Checker, Scope};
-pub(crate) use coverage::client_driver::NAME as CLIENT_DRIVER;
 pub use coverage::events::reader_of;
-pub(crate) use coverage::exposure::{NAME as EXPOSURE, NO_FAULT};
 use history::History;
 pub use liveness::expectation::{Violation, violations};
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use protocol::conformance::asked_in;
-pub(crate) use transactions::outcomes::NAME as TXN_OUTCOMES;
-pub(crate) use visibility::NAME as VISIBILITY;
 
 use crate::algorithms::parallel::map_parallel;
+use crate::checks::findings::Findings;
+use crate::checks::host_state::HostState;
 use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
-use crate::verdict::gaps::{Gap, GapOrigin, HostState};
+use crate::verdict::gaps::{Gap, GapOrigin};
 use crate::verdict::{CheckerReport, Validity, Verdict};
 use custom::CustomChecker;
 

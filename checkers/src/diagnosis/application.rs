@@ -17,7 +17,7 @@ use super::causes::Cause;
 use super::faults::Fault;
 use super::finding::{Basis, Conclusion, Diagnosis};
 use crate::checks::application::results::{self, Difference};
-use crate::checks::application::{NAME, anomaly_of, example, idle_time, instance_state};
+use crate::checks::application::{anomaly_of, example, idle_time, instance_state};
 use crate::checks::application::{invented, inverted, scattered, silent_source, skipped};
 use crate::model::application::fate::{Fate, Fates, Loss, Range, cluster_may_lose};
 use crate::model::application::observations::{Record, Sighting};
@@ -26,6 +26,7 @@ use crate::model::application::{failover, order};
 use crate::model::replicas::replicated_logs;
 use crate::permissions::Permissions;
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::names::APPLICATION;
 use crate::verdict::{Example, Verdict};
 
 /// How long a record or an offset may stay in a client's buffer: Kafka's default
@@ -37,7 +38,11 @@ const EXACTLY_ONCE: &str =
 
 /// Returns true if the application's checker reported `example`.
 pub(super) fn is_of_application(example: &Example) -> bool {
-    example.check.as_ref().and_then(|check| check.split_once('.')).is_some_and(|it| it.0 == NAME)
+    example
+        .check
+        .as_ref()
+        .and_then(|check| check.split_once('.'))
+        .is_some_and(|it| it.0 == APPLICATION)
 }
 
 /// Returns one diagnosis for each range of records that violates the application's guarantee,
@@ -47,7 +52,7 @@ pub(super) fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
         verdict.broken().any(|name| name == anomaly.name())
             && verdict
                 .checkers
-                .get(NAME)
+                .get(APPLICATION)
                 .is_some_and(|it| it.anomalies.iter().any(|name| name == anomaly.name()))
     };
     let Some(fates) = Fates::new(history) else { return Vec::new() };

@@ -4,7 +4,7 @@
 //! fault that took effect or may have. It is limited to a [`Scope`], a time interval and a [`Size`].
 //! `grants.rs` derives all permissions from the history, and no checker reads faults or configs to
 //! excuse such an anomaly itself. A checker that relies on a permission calls
-//! [`Findings::waive`](crate::verdict::findings::Findings::waive), so that the verdict lists it.
+//! [`Findings::waive`](crate::checks::findings::Findings::waive), so that the verdict lists it.
 //!
 //! Invariants:
 //!
@@ -40,8 +40,7 @@ use crate::model::replicas::assignments::Nodes;
 pub(crate) use loss_index::LossIndex;
 pub(crate) use periods::Periods;
 pub(crate) use permission::{Act, Permission, Scope, Size};
-pub use report::UsedPermission;
-pub(crate) use report::{Waivers, merge_permissions};
+pub(crate) use report::Waivers;
 pub(crate) use skew::{Skew, due_ns};
 
 /// What a checker needs a permission for.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use history::{History, KeyLog, Operation, Outcome};
 
-use super::Availability;
 use crate::model::order::recorded_txn;
+use crate::verdict::stats::Availability;
 
 /// The number of event indices that are sorted at a time.
 const SORT_WINDOW: u32 = 1 << 15;

@@ -8,9 +8,9 @@
 use history::{Change, History, NameId, OpId, Outcome, Setup};
 use rustc_hash::FxHashMap;
 
-use super::RealtimeLag;
 use crate::algorithms::search::partition_point_near;
 use crate::model::order::{PartitionOrder, polling_txn};
+use crate::verdict::stats::RealtimeLag;
 
 /// The first evidence that a partition's log extends to `offset`.
 #[derive(Clone, Copy)]

@@ -7,11 +7,12 @@ use hdrhistogram::Histogram;
 use history::{History, NameId, Operation, Outcome};
 
 use super::availability::{longest_cluster_gap, longest_partition_gap};
-use super::{
-    Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats, lag,
-};
+use super::lag;
 use crate::algorithms::parallel::{join, map_parallel};
 use crate::model::order::PartitionOrder;
+use crate::verdict::stats::{
+    Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,
+};
 use history::internal::fault::{Fault, FaultOutcome, Moment};
 
 /// Significant digits of the latency histograms, which support at most five.

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use history::source::Origin;
 use history::{History, Outcome};
 
-use crate::stats::Stats;
 use crate::verdict::Verdict;
+use crate::verdict::stats::Stats;
 
 pub(crate) fn cite(verdict: &mut Verdict, history: &History) {
     let source = &history.source;

@@ -1,12 +1,10 @@
-//! Checks a history and keeps an example of every occurrence, instead of only the first few.
+//! Lets a check keep an example of every occurrence, instead of only the first few.
 
 use std::cell::Cell;
 
-use history::History;
+use crate::verdict::MAX_EXAMPLES;
 
-use crate::verdict::{MAX_EXAMPLES, Verdict};
-
-/// The maximum number of examples per anomaly that [`judge_exhaustively`] keeps.
+/// The maximum number of examples per anomaly that an exhaustive check keeps.
 pub const MAX_OCCURRENCES: usize = 10_000;
 
 thread_local! {
@@ -14,9 +12,8 @@ thread_local! {
     static ENABLED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Like [`judge`](crate::judge), but with up to [`MAX_OCCURRENCES`] examples per anomaly, and none
-/// of allowed occurrences. Uses one thread.
-pub fn judge_exhaustively(history: &History) -> Verdict {
+/// Runs `check` on this thread in the exhaustive mode.
+pub(crate) fn run<T>(check: impl FnOnce() -> T) -> T {
     struct Reset;
     impl Drop for Reset {
         fn drop(&mut self) {
@@ -25,7 +22,7 @@ pub fn judge_exhaustively(history: &History) -> Verdict {
     }
     ENABLED.set(true);
     let _reset = Reset;
-    crate::internal::judge(history)
+    check()
 }
 
 pub(crate) fn is_enabled() -> bool {

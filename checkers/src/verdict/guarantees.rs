@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::anomaly::AnomalyKind as Kind;
 use super::class::Class;
 use super::{Validity, Verdict};
-use crate::checks::VISIBILITY;
+use crate::verdict::names::VISIBILITY;
 
 /// Whether every acknowledged record survived.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

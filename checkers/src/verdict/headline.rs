@@ -1,13 +1,12 @@
 //! The one-line summary of a verdict.
 
-use crate::checks::application::results::REFERENCE;
-use crate::checks::application::{
-    EXPOSURE as APPLICATION_EXPOSURE, NAME as APPLICATION, NOTHING_PROCESSED,
-};
-use crate::checks::{EXPOSURE, NO_FAULT};
-use crate::model::application::ledger::ApplicationLedger;
+use crate::verdict::application_ledger::ApplicationLedger;
 use crate::verdict::class::Class;
 use crate::verdict::ledger::{Ledger, counted};
+use crate::verdict::names::{
+    APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, EXPOSURE, NO_FAULT, NOTHING_PROCESSED,
+    REFERENCE, TXN_OUTCOMES,
+};
 use crate::verdict::{SHORTAGE, Validity, Verdict};
 
 /// Maximum number of anomaly names in a headline.
@@ -182,14 +181,14 @@ impl Verdict {
         };
         if is_unknown(SHORTAGE) {
             "the host ran out of resources".to_owned()
-        } else if is_unknown(crate::checks::CLIENT_DRIVER) {
+        } else if is_unknown(CLIENT_DRIVER) {
             "the client driver did not complete the workload".to_owned()
         } else if ledger.acknowledged == 0 {
             "nothing was tested (no write was acknowledged)".to_owned()
         } else if ledger.unverified > 0 {
             let writes = counted(ledger.acknowledged, "acknowledged write");
             format!("{} of {writes} could not be verified", ledger.unverified)
-        } else if is_unknown(crate::checks::TXN_OUTCOMES) {
+        } else if is_unknown(TXN_OUTCOMES) {
             match ledger.transactions.map_or(0, |transactions| transactions.unverified) {
                 0 => "too few transactions committed".to_owned(),
                 count => format!("{} could not be verified", counted(count, "transaction")),

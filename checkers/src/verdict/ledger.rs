@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::application::ledger::ApplicationLedger;
+use crate::verdict::application_ledger::ApplicationLedger;
 
 /// The final state of an acknowledged record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,17 +1,20 @@
-//! The schema of `verdict.json`.
+//! The schema of `verdict.json`. It imports no other module of this crate.
 
 pub(crate) mod anomaly;
+pub(crate) mod application_ledger;
 pub(crate) mod check_report;
 pub(crate) mod citations;
 pub(crate) mod class;
 pub(crate) mod event_times;
 pub(crate) mod exhaustive;
-pub(crate) mod findings;
 pub(crate) mod gaps;
 pub(crate) mod guarantees;
 pub(crate) mod headline;
 pub(crate) mod ledger;
+pub(crate) mod names;
 pub(crate) mod situation_report;
+pub(crate) mod stats;
+pub(crate) mod used_permission;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,14 +23,14 @@ use history::NEVER;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::permissions::UsedPermission;
-use crate::stats::Stats;
 use crate::verdict::check_report::CheckReport;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::Gap;
 use crate::verdict::guarantees::{Durability, Visibility};
 use crate::verdict::ledger::Ledger;
 use crate::verdict::situation_report::SituationReport;
+use crate::verdict::stats::Stats;
+use crate::verdict::used_permission::UsedPermission;
 
 /// The maximum number of examples kept per anomaly.
 pub const MAX_EXAMPLES: usize = 8;

@@ -1,7 +1,7 @@
 //! Combines the verdicts of windows, and makes them cite the indices of the whole history.
 
-use crate::permissions::{UsedPermission, merge_permissions};
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::used_permission::{UsedPermission, merge_permissions};
 use crate::verdict::{MAX_EXAMPLES, Validity, Verdict};
 
 /// The maximum number of reasons kept per checker.

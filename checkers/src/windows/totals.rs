@@ -6,9 +6,8 @@ use hdrhistogram::Histogram;
 use history::{Event, Function, Key, Kind, Outcome};
 
 use super::window::send_of;
-use crate::stats::{
-    Availability, DIGITS, FunctionStats, GapTracker, Stats, keep_longer, quantiles,
-};
+use crate::stats::{DIGITS, GapTracker, keep_longer, quantiles};
+use crate::verdict::stats::{Availability, FunctionStats, Stats};
 
 #[derive(Default)]
 struct Gaps {

@@ -1,12 +1,12 @@
 //! Makes the verdict unknown if the faults mostly met an idle application.
 
-use super::EXPOSURE;
-use crate::model::application::ledger::ApplicationLedger;
+use crate::checks::findings::Findings;
 use crate::model::application::observations::Observations;
 use crate::situations::situations;
+use crate::verdict::application_ledger::ApplicationLedger;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::names::APPLICATION_EXPOSURE;
 
 pub(super) fn check(seen: &Observations<'_>, ledger: &ApplicationLedger, findings: &mut Findings) {
     let (met, all) = (ledger.incidents_while_working, ledger.incidents);
@@ -19,9 +19,14 @@ pub(super) fn check(seen: &Observations<'_>, ledger: &ApplicationLedger, finding
     });
     match unexposed(seen).or_else(|| missed_aims(seen)).or(idle) {
         Some(reason) => {
-            findings.inconclusive_due_to(GapOrigin::Test, EXPOSURE, Class::Safety, reason);
+            findings.inconclusive_due_to(
+                GapOrigin::Test,
+                APPLICATION_EXPOSURE,
+                Class::Safety,
+                reason,
+            );
         }
-        None if all > 0 => findings.passed(EXPOSURE, Class::Safety),
+        None if all > 0 => findings.passed(APPLICATION_EXPOSURE, Class::Safety),
         None => {}
     }
 }

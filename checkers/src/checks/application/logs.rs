@@ -2,12 +2,12 @@
 
 use history::source::printable;
 
+use crate::checks::findings::Findings;
 use crate::model::application::fate::{Fate, Fates, Loss};
 use crate::model::application::logs::{Conflict, conflicts};
 use crate::model::application::observations::name_of;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::ledger::RecordState;
 use crate::verdict::{Example, Validity};
 

@@ -9,16 +9,15 @@ use std::collections::BTreeSet;
 
 use history::internal::application::Guarantee;
 
+use crate::checks::findings::Findings;
 use crate::model::application::fate::unconfirmed_idleness;
 use crate::model::application::observations::Observations;
 use crate::model::application::reference::{Results, RowName};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
-
-pub(crate) const REFERENCE: &str = "application.reference";
+use crate::verdict::names::REFERENCE;
 
 /// A result that differs from the reference.
 pub(crate) struct Difference {

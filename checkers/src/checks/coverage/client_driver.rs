@@ -7,14 +7,13 @@ use history::History;
 use history::client::{ClientCounts, ClientValue};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::names::CLIENT_DRIVER;
 
-pub(crate) const NAME: &str = "client-driver";
-
-pub(crate) const CHECKER: Checker = overall(NAME, &[], check);
+pub(crate) const CHECKER: Checker = overall(CLIENT_DRIVER, &[], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let Some(last) = history.client.last() else { return };

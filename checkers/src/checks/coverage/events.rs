@@ -9,9 +9,9 @@ use history::internal::ObserverKind as Kind;
 use history::source::printable;
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 const CHECK: &str = "events.classified";
 

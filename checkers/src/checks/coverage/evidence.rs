@@ -5,9 +5,9 @@ use history::{At, History, Outcome};
 
 use super::unconfirmed_hooks::unconfirmed_hooks;
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::{Orders, Partition, polling_txn};
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 /// The maximum number of partitions named in one message.

@@ -4,18 +4,14 @@
 use history::History;
 
 use crate::checks::checker::{Checker, Scope};
+use crate::checks::findings::Findings;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::Ledger;
-
-pub(crate) const NAME: &str = "exposure";
-
-/// The start of the reason if no fault was verified.
-pub(crate) const NO_FAULT: &str = "no requested fault took effect";
+use crate::verdict::names::{EXPOSURE, NO_FAULT};
 
 pub(crate) const CHECKER: Checker = Checker {
-    name: NAME,
+    name: EXPOSURE,
     anomalies: &[],
     scope: Scope::Ledger(check),
     is_gray_box: false,

@@ -6,9 +6,9 @@ use std::collections::BTreeMap;
 use history::{CommitPhase, History};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 pub(crate) const CHECKER: Checker = overall("final-offsets", &[], check);
 

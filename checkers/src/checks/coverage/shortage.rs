@@ -7,11 +7,11 @@ use std::sync::Arc;
 use history::{At, History, Resource, ShortageValue};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::SHORTAGE;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 pub(crate) const CHECKER: Checker = overall(SHORTAGE, &[], check);
 

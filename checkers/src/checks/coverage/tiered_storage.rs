@@ -6,9 +6,9 @@ use history::History;
 use history::internal::lane::{LaneEvent, StorageEvent};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "tiered-storage.segments-offloaded";

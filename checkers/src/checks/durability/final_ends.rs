@@ -11,13 +11,13 @@ use history::wait::Expectation;
 use history::{Capability, History, NameId, OnDisk, Probe};
 
 use crate::checks::checker::{Checker, gray_box, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::order::{Orders, PartitionOrder, Record};
 use crate::model::replicas::topic_ids::TopicIds;
 use crate::model::survival::compaction::may_rewrite;
 use crate::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const LOG_START: Checker = Checker {

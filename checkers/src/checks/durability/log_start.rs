@@ -12,6 +12,7 @@ use std::cell::LazyCell;
 use history::Outcome;
 
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::order::PartitionOrder;
 use crate::model::survival::queue::QueueEvidence;
 use crate::model::survival::removal::LogStart;
@@ -19,7 +20,6 @@ use crate::model::survival::{Fate, fate};
 use crate::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker = Checker {

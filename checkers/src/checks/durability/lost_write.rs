@@ -5,13 +5,13 @@ use history::{At, LogBoundsValue, Operation, Outcome};
 
 use super::tally::Tally;
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::survival::expected_loss::ExpectedLosses;
 use crate::model::survival::lost_records::lost_record;
 use crate::model::survival::queue::{Committed, Proof, QueueEvidence, Skipped};
 use crate::model::survival::{Fate, fate};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker =

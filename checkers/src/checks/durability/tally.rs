@@ -1,9 +1,9 @@
 //! Enters the fates of one partition's acknowledged records in the ledger.
 
+use crate::checks::findings::Findings;
 use crate::model::survival::Fate;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::ledger::{RecordState, counted};
 
 pub(super) struct Tally<R> {

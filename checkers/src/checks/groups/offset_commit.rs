@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use history::{At, CommitPhase, CommitValue, CommittedValue, History};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::survival::removal::OffsetRetention;
 use crate::permissions::late_requests::LateCommits;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// A (group, partition) pair and an index into its commits.

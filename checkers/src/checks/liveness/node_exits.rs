@@ -9,13 +9,13 @@ use history::internal::fault::{Fault, Moment};
 use history::{At, Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::starvation;
 use crate::permissions::{Act, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "nodes.keep-running";

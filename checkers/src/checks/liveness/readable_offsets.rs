@@ -5,11 +5,11 @@ use history::{At, CommitPhase, CommittedUnreadValue, History};
 
 use super::timeouts::{CLIENT_STOPPED, unconfirmed_timeout};
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 const CHECK: &str = "recovery.serves-offsets";
 

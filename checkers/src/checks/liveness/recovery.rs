@@ -7,10 +7,10 @@ use history::{At, History, RecoveryValue};
 
 use super::waits;
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 type Summary = At<RecoveryValue>;

@@ -7,11 +7,11 @@ use std::slice;
 use history::{CommitPhase, History, Measured, Operation, Outcome, SloLimit};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::starvation;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::{Example, Validity};
 

@@ -5,11 +5,11 @@ use history::internal::fault::{Fault, Report};
 use history::{Effect, Expiry, History};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 const CHECK: &str = "shutdown.rolling-restart";
 

@@ -14,12 +14,12 @@ use history::{At, Capability, Expiry, History};
 
 use super::expectation::{Comparison, Violation};
 use super::stuck_shutdown::restart_was_disturbed;
+use crate::checks::findings::Findings;
 use crate::model::capabilities::lacks;
 use crate::model::starvation;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 /// A stall this close to the start of a step may have invalidated the step's preconditions.

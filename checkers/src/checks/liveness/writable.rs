@@ -3,11 +3,11 @@
 use history::{At, Expiry, History};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "recovery.accepts-writes";

@@ -27,6 +27,7 @@ use history::conformance::{AttemptValue, CONFIRMING_ATTEMPTS, Observation, Outco
 use history::{At, Expiry, History};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::checks::liveness::recovery::unhealthy_reason;
 use crate::model::order::Orders;
 use crate::permissions::{Act, Permissions, Subject};
@@ -34,7 +35,6 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::check_report::CheckStatus;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 pub(crate) const CHECKER: Checker =
     overall("conformance", &[AnomalyKind::WrongAnswer, AnomalyKind::Unavailable], check);

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use history::History;
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker = overall("admin", &[AnomalyKind::ProducerIdTwice], check);

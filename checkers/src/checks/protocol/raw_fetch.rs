@@ -3,9 +3,9 @@
 use history::{Fetched, History, SERVED};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker = gray_box("raw-fetch", &[AnomalyKind::UncheckedFetch], check);

@@ -10,11 +10,11 @@ use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use crate::checks::checker::{Checker, overall};
 use crate::checks::durability::log_workload::describe;
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 pub(crate) const CHECKER: Checker =
     overall("settled-lookups", &[AnomalyKind::WrongLookup, AnomalyKind::LookupAtDeleted], check);

@@ -3,9 +3,9 @@
 use history::Outcome;
 
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::order::{PartitionOrder, ValueId};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker = per_partition("aborted-read", &[AnomalyKind::G1a], check);

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use history::{Capability, Outcome};
 
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::capabilities::lacks;
 use crate::model::epoch_bumps::{EpochBumps, UNREAD};
 use crate::model::order::{PartitionOrder, ValueId};
@@ -18,7 +19,6 @@ use crate::permissions::{Act, Permission};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 pub(crate) const CHECKER: Checker = per_partition("duplicate", &[AnomalyKind::Duplicate], check);
 

@@ -17,10 +17,10 @@ use history::{Batch, Change, Outcome};
 use rustc_hash::FxHashMap;
 
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::cursor::{Cursors, Mode, PositionChange};
 use crate::model::order::{PartitionOrder, Record};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// The maximum number of skipped records listed in an example.

@@ -18,6 +18,7 @@ use history::{At, Operation, Outcome};
 use rustc_hash::FxHashMap;
 
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::epoch_bumps::{EpochBumps, UNREAD};
 use crate::model::order::PartitionOrder;
 use crate::model::producers::Producers;
@@ -25,7 +26,6 @@ use crate::permissions::{Act, Permission, Scope, Size, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 pub(crate) const CHECKER: Checker =
     per_partition("producer-order", &[AnomalyKind::ProducerReorder], check);

@@ -5,9 +5,9 @@ use history::Outcome;
 
 use crate::algorithms::search::partition_point_near;
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::order::PartitionOrder;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// A send with a known offset.

@@ -20,13 +20,13 @@ use history::internal::record_check::{
 use history::{History, Outcome};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::permissions::Subject;
 use crate::permissions::late_requests::late_records;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::{CorruptRecord, ForeignRecord};
 use crate::verdict::class::Class::Safety;
-use crate::verdict::findings::Findings;
 
 const COMPLETE: &str = "records.complete";
 const CREATE_TIME: &str = "records.create-time";

@@ -24,11 +24,11 @@ use history::{Batch, Change, CommitPhase, History, Operation, Outcome};
 use rustc_hash::FxHashMap;
 
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::cursor::Mode;
 use crate::model::order::{PartitionOrder, Record};
 use crate::model::passes::{Pass, Start};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker = per_partition(

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use history::{BatchMark, Capability, Fetched, History, NameId, OnDisk, Stored};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::replicas::topic_ids::TopicIds;
 use crate::model::survival::compaction::may_rewrite;
 use crate::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// The name under which a verdict counts the replicas that were not compared with the others.

@@ -6,9 +6,9 @@ use history::internal::fault::MessageRule;
 use history::{Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// `AlterPartition` errors that a leader must not retry (R14).

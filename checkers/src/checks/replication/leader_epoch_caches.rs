@@ -14,12 +14,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{Capability, History, Probe};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::replicas::COORDINATOR_TOPICS;
 use crate::model::survival::compaction::may_rewrite;
 use crate::permissions::{Act, LossIndex, Subject, topic_of};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// The name under which a verdict counts the probes that no checker compared with earlier ones.

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 use history::{At, History, LogMeaning, NodeEvent, NodeLogValue};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::permissions::{Act, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 const CHECK: &str = "logs.scanned";
 /// The time by which the rig has read a message, even on a busy host.

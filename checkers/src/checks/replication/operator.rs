@@ -19,11 +19,11 @@ use history::internal::operator::{OperatorGoal, OperatorValue, Quorum, Voter};
 use history::{At, Effect, Expiry, History};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::{self, Unavailable, WrongAnswer};
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 const QUORUM: &str = "operator.quorum";
 const UNREGISTERED: &str = "operator.unregistered";

@@ -19,11 +19,11 @@ use history::internal::fault::{Fault, StartEvent};
 use history::{At, Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::{EarlyReassignment, StuckReassignment};
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 const COMPLETES: &str = "reassignments.complete";
 const KEEPS_MIN_ISR: &str = "reassignments.keep-min-isr";

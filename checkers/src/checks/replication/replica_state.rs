@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{At, Capability, History, Probe, ReplicaState};
 
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker =

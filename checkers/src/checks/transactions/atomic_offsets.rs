@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 use history::{CommitPhase, History, OpId, Outcome, Sent};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::checks::transactions::torn_txn::complete_pass;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(in crate::checks) const CHECKER: Checker =

@@ -3,12 +3,12 @@
 use history::{At, History, Outcome, TxnClosingValue};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::checks::liveness::timeouts::{CLIENT_STOPPED, unconfirmed_timeout};
 use crate::model::order::{Orders, recorded_txn};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 const CHECK: &str = "recovery.commits-transactions";
 

@@ -17,9 +17,9 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::algorithms::graph::{Component, Graph, NodeId};
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::{Orders, PartitionOrder, ValueId};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// The anomalies, indexed by [`Time`].

@@ -7,12 +7,12 @@ use history::{At, CommittedValue, History, OpId, Operation, Outcome, Sent};
 
 use super::final_read::FinalRead;
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::delivery::{Delivery, Visibility, delivery};
 use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "transactions.exactly-once";

@@ -4,13 +4,13 @@
 use history::{At, History, LsoWaitValue};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::checks::liveness::timeouts::unconfirmed_timeout;
 use crate::model::order::Orders;
 use crate::permissions::{Skew, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "recovery.transactions-end";

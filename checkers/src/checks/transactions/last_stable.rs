@@ -12,10 +12,10 @@ use history::{At, LsoValue, NEVER, Sent, TxnEnd};
 
 use crate::algorithms::search::partition_point_near;
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::order::PartitionOrder;
 use crate::permissions::{Act, Permission, Subject};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(in crate::checks) const CHECKER: Checker = per_partition(

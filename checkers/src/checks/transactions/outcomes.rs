@@ -6,15 +6,14 @@ use history::{History, OpId, Outcome, TxnWorkloadValue};
 
 use super::final_read::FinalRead;
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::{Orders, PartitionOrder, recorded_txn};
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::{TransactionLedger, counted};
+use crate::verdict::names::TXN_OUTCOMES;
 
-pub(crate) const NAME: &str = "txn-outcomes";
-
-pub(in crate::checks) const CHECKER: Checker = overall(NAME, &[], check);
+pub(in crate::checks) const CHECKER: Checker = overall(TXN_OUTCOMES, &[], check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for workload in &history.transactions.workloads {

@@ -1,9 +1,9 @@
 //! `precommitted-read`: a transaction polled one of its own writes before it committed.
 
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::order::PartitionOrder;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker =

@@ -4,6 +4,7 @@
 use history::{KeyLog, Outcome};
 
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::checks::records::aborted_read::{self};
 use crate::checks::records::{
     duplicate, inconsistent_offsets, poll_order, read_origin, start_position,
@@ -12,7 +13,6 @@ use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::survival::compaction::may_rewrite;
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 
 pub(in crate::checks) const CHECKER: Checker = per_partition(
     "read-uncommitted",

@@ -9,10 +9,10 @@ use std::collections::BTreeMap;
 use history::{History, NEVER, OpId, Outcome, Sent};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::{Orders, PartitionOrder, ValueId};
 use crate::model::passes::{Pass, Start};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 type Write<'a, 'h> = (&'a PartitionOrder<'h>, ValueId);

@@ -10,9 +10,9 @@ use history::{At, History, Outcome, TxnEnd, TxnInitValue};
 use rustc_hash::FxHashMap;
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(in crate::checks) const CHECKER: Checker =

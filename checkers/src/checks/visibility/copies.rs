@@ -13,11 +13,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::Probe;
 
 use super::{Partition, describe};
+use crate::checks::findings::Findings;
 use crate::model::replicas::min_isr::MinIsr;
 use crate::model::timeline::{Claim, Source};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::{AckUnderReplicated, HwViolation};
-use crate::verdict::findings::Findings;
 
 /// The evidence that too few replicas had a record.
 struct Shortfall<'a> {

@@ -7,12 +7,12 @@
 use std::collections::BTreeMap;
 
 use super::{Partition, describe};
+use crate::checks::findings::Findings;
 use crate::model::replicas::Sample;
 use crate::model::timeline::Claim;
 use crate::permissions::Act;
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::HwRegression;
-use crate::verdict::findings::Findings;
 
 pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
     let timeline = &partition.timeline;

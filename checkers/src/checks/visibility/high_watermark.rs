@@ -13,13 +13,13 @@
 use std::collections::BTreeSet;
 
 use super::{Partition, describe};
+use crate::checks::findings::Findings;
 use crate::model::replicas::{Response, Sample};
 use crate::model::timeline::{Claim, Source, requested_from};
 use crate::permissions::{Act, Subject};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::{self, HwRegression, HwViolation};
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 const FOLLOWER_CHECK: &str = "followers.serve-committed";
 /// The number of inconclusive samples after which a claim is left uncompared, to keep time linear.

@@ -14,9 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::{History, LogMeaning, NodeEvent, Probe};
 
 use super::Partition;
+use crate::checks::findings::Findings;
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::IsrInvalid;
-use crate::verdict::findings::Findings;
 
 /// The time of a logged shrink, and the leader's high watermark if the message has it.
 type Shrink = (u64, Option<i64>);

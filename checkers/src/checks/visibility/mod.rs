@@ -29,6 +29,7 @@ use rustc_hash::FxHashMap;
 
 use super::checker::{Checker, gray_box};
 use crate::algorithms::parallel::map_parallel;
+use crate::checks::findings::Findings;
 use crate::model::downtime::Downtime;
 use crate::model::order::Orders;
 use crate::model::replicas::min_isr::MinIsr;
@@ -40,15 +41,14 @@ use crate::verdict::anomaly::AnomalyKind::{
     AckUnderReplicated, HwRegression, HwViolation, IsrInvalid,
 };
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
+use crate::verdict::names::VISIBILITY;
 use log_ends::LogEnds;
 
-pub(crate) const NAME: &str = "visibility";
 /// The name under which a verdict counts the responses of followers that were not checked.
 const UNCOMPARED_FETCHES: &str = "uncompared-fetches";
 
 pub(crate) const CHECKER: Checker =
-    gray_box(NAME, &[AckUnderReplicated, HwRegression, HwViolation, IsrInvalid], check);
+    gray_box(VISIBILITY, &[AckUnderReplicated, HwRegression, HwViolation, IsrInvalid], check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.promises.is_empty() && history.run_config.is_some() && history.system.is_some() {

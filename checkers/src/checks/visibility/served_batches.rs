@@ -5,12 +5,12 @@ use history::{BatchMark, Capability, History};
 
 use super::UNCOMPARED_FETCHES;
 use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::replicas::{Response, Sample};
 use crate::model::survival::compaction::may_rewrite;
 use crate::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker =

@@ -20,11 +20,11 @@ use std::collections::BTreeMap;
 use history::{NEVER, Outcome, RecordId};
 
 use crate::checks::checker::{Checker, per_partition};
+use crate::checks::findings::Findings;
 use crate::model::order::{PartitionOrder, Record, ValueId};
 use crate::model::passes::{Pass, Start};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// The polled records of a partition, with the event index at which each was first delivered.

@@ -7,8 +7,8 @@ use history::internal::application::Translated;
 use history::internal::fault::Moment;
 
 use super::fate::{Fate, Fates};
-use super::ledger::FailoverLedger;
 use super::observations::{Observations, Record, partition_of};
+use crate::verdict::application_ledger::FailoverLedger;
 
 /// The effect of resuming at one translated offset.
 pub(crate) struct Resumption<'a> {

@@ -11,12 +11,10 @@
 //! | `order.rs` | order per key |
 //! | `failover.rs` | a mirror's unmirrored tail and translated offsets |
 //! | `reference.rs` | the outputs that reference runs define |
-//! | `ledger.rs` | the counts in `verdict.json` |
 
 pub(crate) mod exposure;
 pub(crate) mod failover;
 pub(crate) mod fate;
-pub(crate) mod ledger;
 pub(crate) mod logs;
 pub(crate) mod observations;
 pub(crate) mod order;

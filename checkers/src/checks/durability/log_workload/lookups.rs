@@ -4,11 +4,11 @@
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::{describe, example};
+use crate::checks::findings::Findings;
 use crate::model::survival::Evidence as _;
 use crate::model::survival::log_workload::{LogPartition, LogPartitions, Written};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 
 pub(super) fn check(history: &History, partitions: &LogPartitions<'_>, findings: &mut Findings) {
     for seen in &history.extra {

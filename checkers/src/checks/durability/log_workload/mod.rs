@@ -15,12 +15,12 @@ use history::{At, ExtraRecord, ExtraValue, History};
 
 use super::tally::Tally;
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::survival::log_workload::{Proof, Written, partitions};
 use crate::model::survival::{Fate, fate};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// Stored verdicts have this name, from the workload's original flag.

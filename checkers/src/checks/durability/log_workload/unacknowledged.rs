@@ -19,9 +19,9 @@ use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::origins::Origins;
 use super::{describe, example};
+use crate::checks::findings::Findings;
 use crate::model::survival::log_workload::{LogPartition, LogPartitions, Written};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 use crate::verdict::{Example, Validity};
 
 /// The content of a record. The key and timestamp identify a tombstone.

@@ -31,9 +31,9 @@ use history::observation::Check;
 pub(crate) use waits::{MIN_REJECTIONS, reassignment_anomaly};
 
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 
 pub(crate) const CHECKER: Checker = overall(
     "observations",

@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::observation::{Observed, Participant};
 
 use super::series::{Series, Violation};
+use crate::checks::findings::Findings;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 
 #[derive(Default)]
 struct Member<'a> {

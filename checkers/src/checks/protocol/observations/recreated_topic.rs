@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::observation::{Metadata, Observed, PartitionState, TopicState, WriteOutcome};
 
 use super::series::{Series, Violation};
+use crate::checks::findings::Findings;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 
 /// Checks reads of new topics. A response with the new topic id proves that the broker has applied
 /// both the deletion and the creation; any other response is stale.

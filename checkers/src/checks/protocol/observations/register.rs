@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use history::observation::{Metadata, Observed, WriteOutcome};
 
 use super::series::{Series, Violation};
+use crate::checks::findings::Findings;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 
 /// The values that a read may return.
 struct Register<'a> {

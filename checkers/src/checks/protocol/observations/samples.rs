@@ -5,8 +5,8 @@ use history::observation::{FETCH_WAKEUP_MS, Observed, RecordLimits, SAMPLES, Sam
 use history::{Expiry, History};
 
 use super::series::{Series, Violation};
+use crate::checks::findings::Findings;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 
 const NONE: i16 = 0;
 const MESSAGE_TOO_LARGE: i16 = 10;

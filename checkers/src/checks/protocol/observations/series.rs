@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use history::observation::{Check, Observed};
 use history::{At, History};
 
+use crate::checks::findings::Findings;
 use crate::checks::liveness::recovery::unhealthy_reason;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 
 pub(super) struct Series<'a> {
     pub(super) check: Check,

@@ -6,9 +6,9 @@ use history::observation::{Check, ErrorKind, Observed, Pending, Unmet};
 use history::{Expiry, History};
 
 use super::series::{Series, Violation};
+use crate::checks::findings::Findings;
 use crate::permissions::{Act, Permissions, Subject};
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::findings::Findings;
 
 /// The time that retention may need in addition to the delay from a clock fault. That delay is at
 /// most twice the skew: once for a timestamp, and once for a timer on the same clock.

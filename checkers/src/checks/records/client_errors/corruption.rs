@@ -7,12 +7,12 @@ use history::{History, NameId, Outcome};
 
 use super::is_unmanaged;
 use super::positions::FailedPoll;
+use crate::checks::findings::Findings;
 use crate::checks::records::record_integrity::has_shared_topics;
 use crate::model::order::Orders;
 use crate::permissions::Act;
 use crate::verdict::anomaly::AnomalyKind::CorruptRecord;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 pub(super) fn check(

@@ -19,13 +19,13 @@ use history::{At, History, LogBoundsValue, NameId, Sent};
 
 use super::is_unmanaged;
 use super::positions::FailedPoll;
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::survival::removal::Removal;
 use crate::permissions::{Act, Permission};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::FalseOutOfRange;
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::gaps::GapOrigin;
 
 /// The time after a fault in which a client may still be served from outdated metadata.

@@ -22,10 +22,10 @@ use history::{Function, History};
 use self::positions::failed_polls;
 use self::treatment::{Treatment, treatment};
 use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind::{self, CorruptRecord, FalseOutOfRange, G1a};
 use crate::verdict::class::Class;
-use crate::verdict::findings::Findings;
 use crate::verdict::ledger::counted;
 
 /// The maximum number of distinct unclassified errors that a verdict names.

@@ -9,12 +9,12 @@ use history::internal::client_error::ErrorCode;
 use history::{History, Outcome};
 
 use super::is_unmanaged;
+use crate::checks::findings::Findings;
 use crate::checks::records::aborted_read::example;
 use crate::model::order::Orders;
 use crate::permissions::{Act, Subject};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::G1a;
-use crate::verdict::findings::Findings;
 
 /// `codes` holds the meaning of each of the history's error texts.
 pub(super) fn check(

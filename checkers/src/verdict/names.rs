@@ -1,0 +1,15 @@
+//! The checker names, check IDs and reasons that a verdict's summaries look up.
+
+pub(crate) const APPLICATION: &str = "application";
+pub(crate) const CLIENT_DRIVER: &str = "client-driver";
+pub(crate) const EXPOSURE: &str = "exposure";
+pub(crate) const TXN_OUTCOMES: &str = "txn-outcomes";
+pub(crate) const VISIBILITY: &str = "visibility";
+
+pub(crate) const APPLICATION_EXPOSURE: &str = "application.exposure";
+pub(crate) const REFERENCE: &str = "application.reference";
+
+/// The start of the reason if no fault was verified.
+pub(crate) const NO_FAULT: &str = "no requested fault took effect";
+/// The start of the reason if no output has a known id.
+pub(crate) const NOTHING_PROCESSED: &str = "the application processed no record";
