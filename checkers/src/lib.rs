@@ -30,7 +30,7 @@
 //! The others cover the order and content of records, replication, groups, transactions, the
 //! protocol and liveness. `coverage/` tests the run itself.
 //!
-//! # Permissions (`permissions/`)
+//! # Permissions (`model/permissions/`)
 //!
 //! A correct cluster deletes expired records, and a replica without power loses unsynced ones. A
 //! check excuses such an event only with a permission, which has a cause, a scope, a start and an
@@ -54,7 +54,6 @@ mod compat;
 mod diagnosis;
 mod judging;
 mod model;
-mod permissions;
 mod situations;
 mod stats;
 mod verdict;

@@ -25,7 +25,7 @@ use crate::model::application::observations::{Observations, STORE, Sighting, nam
 use crate::model::application::order::{self, Inversion, Scattered};
 use crate::model::application::outputs::{Outputs, Shortfall};
 use crate::model::order::Orders;
-use crate::permissions::Permissions;
+use crate::model::permissions::Permissions;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::application_ledger::ApplicationLedger;

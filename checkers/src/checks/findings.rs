@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::permissions::{Permission, Waivers};
+use crate::model::permissions::{Permission, Waivers};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::check_report::{CheckReport, CheckStatus};
 use crate::verdict::class::Class;

@@ -14,7 +14,7 @@ use super::liveness::recovery::fail_if_recovered;
 use super::protocol::observations::{MIN_REJECTIONS, reassignment_anomaly};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::permissions::{Act, Subject};
+use crate::model::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind::{
     self, ContradictoryReassignment, LateFetch, LeftoverSettings, SequenceRefused, SilentFailure,
     StuckGroup, StuckReassignment, Unavailable, WrongAnswer, WrongAssignment, WrongDeletion,

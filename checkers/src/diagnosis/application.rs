@@ -23,8 +23,8 @@ use crate::model::application::fate::{Fate, Fates, Loss, Range, cluster_may_lose
 use crate::model::application::observations::{Record, Sighting};
 use crate::model::application::order::Inversion;
 use crate::model::application::{failover, order};
+use crate::model::permissions::Permissions;
 use crate::model::replicas::replicated_logs;
-use crate::permissions::Permissions;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::names::APPLICATION;
 use crate::verdict::{Example, Verdict};

@@ -12,8 +12,8 @@ use history::Operation;
 use history::internal::record_check::RecordCheckValue;
 
 use crate::model::order::PartitionOrder;
+use crate::model::permissions::{Act, Permission, Scope, Size};
 use crate::model::producers::Producers;
-use crate::permissions::{Act, Permission, Scope, Size};
 
 /// The sentence that follows an occurrence which is undecided without the bumps.
 pub(crate) const UNREAD: &str = "The producer epochs that may allow this were not read.";

@@ -11,6 +11,7 @@ pub(crate) mod held_requests;
 pub(crate) mod lanes;
 pub(crate) mod order;
 pub(crate) mod passes;
+pub(crate) mod permissions;
 pub(crate) mod producer_expiry;
 pub(crate) mod producers;
 pub(crate) mod replicas;

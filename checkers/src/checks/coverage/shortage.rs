@@ -9,7 +9,7 @@ use history::{At, History, Resource, ShortageValue};
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::permissions::{Act, Permission, Permissions, Subject};
+use crate::model::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::SHORTAGE;
 use crate::verdict::class::Class;
 

@@ -16,8 +16,8 @@ use history::{At, CommitPhase, CommitValue, CommittedValue, History};
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
+use crate::model::permissions::late_requests::LateCommits;
 use crate::model::survival::removal::OffsetRetention;
-use crate::permissions::late_requests::LateCommits;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 

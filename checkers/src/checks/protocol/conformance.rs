@@ -30,7 +30,7 @@ use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::checks::liveness::recovery::unhealthy_reason;
 use crate::model::order::Orders;
-use crate::permissions::{Act, Permissions, Subject};
+use crate::model::permissions::{Act, Permissions, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::check_report::CheckStatus;

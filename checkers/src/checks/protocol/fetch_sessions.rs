@@ -12,7 +12,7 @@ use history::{At, Capability, History};
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::permissions::{Act, Permission, Permissions, Subject};
+use crate::model::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::WrongAnswer;
 use crate::verdict::class::Class;

@@ -13,7 +13,7 @@ use history::{At, Capability, History, Probe};
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::permissions::{Act, Subject};
+use crate::model::permissions::{Act, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::WrongAnswer;
 use crate::verdict::class::Class;

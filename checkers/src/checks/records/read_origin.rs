@@ -12,7 +12,7 @@ use super::record_integrity::has_shared_topics;
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
 use crate::model::order::{PartitionOrder, Record, recorded_txn};
-use crate::permissions::late_requests::late_records;
+use crate::model::permissions::late_requests::late_records;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 

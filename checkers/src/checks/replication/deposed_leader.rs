@@ -14,7 +14,7 @@ use history::{At, History};
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::permissions::{Act, Subject};
+use crate::model::permissions::{Act, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::WronglyAccepted;
 use crate::verdict::class::Class;

@@ -7,7 +7,7 @@ use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::checks::liveness::timeouts::unconfirmed_timeout;
 use crate::model::order::Orders;
-use crate::permissions::{Skew, Subject};
+use crate::model::permissions::{Skew, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;

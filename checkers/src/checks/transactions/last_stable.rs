@@ -14,7 +14,7 @@ use crate::algorithms::search::partition_point_near;
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
 use crate::model::order::PartitionOrder;
-use crate::permissions::{Act, Permission, Subject};
+use crate::model::permissions::{Act, Permission, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 

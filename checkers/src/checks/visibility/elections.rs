@@ -8,9 +8,9 @@ use std::collections::BTreeMap;
 
 use super::{Partition, describe};
 use crate::checks::findings::Findings;
+use crate::model::permissions::Act;
 use crate::model::replicas::Sample;
 use crate::model::timeline::Claim;
-use crate::permissions::Act;
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::HwRegression;
 

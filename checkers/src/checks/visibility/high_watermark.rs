@@ -14,9 +14,9 @@ use std::collections::BTreeSet;
 
 use super::{Partition, describe};
 use crate::checks::findings::Findings;
+use crate::model::permissions::{Act, Subject};
 use crate::model::replicas::{Response, Sample};
 use crate::model::timeline::{Claim, Source, requested_from};
-use crate::permissions::{Act, Subject};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::{self, HwRegression, HwViolation};
 use crate::verdict::class::Class;

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use history::Probe;
 
+use crate::model::permissions::{Act, Periods, Permissions, Subject};
 use crate::model::replicas::ReplicatedLog;
-use crate::permissions::{Act, Periods, Permissions, Subject};
 
 /// The probes of one replica.
 struct Replica<'a> {

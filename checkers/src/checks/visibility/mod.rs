@@ -32,10 +32,10 @@ use crate::algorithms::parallel::map_parallel;
 use crate::checks::findings::Findings;
 use crate::model::downtime::Downtime;
 use crate::model::order::Orders;
+use crate::model::permissions::{LossIndex, Permissions, Subject};
 use crate::model::replicas::min_isr::MinIsr;
 use crate::model::replicas::{Response, Sample};
 use crate::model::timeline::{Claim, Source, Timeline, Timelines};
-use crate::permissions::{LossIndex, Permissions, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::{
     AckUnderReplicated, HwRegression, HwViolation, IsrInvalid,

@@ -7,9 +7,9 @@ use super::UNCOMPARED_FETCHES;
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
+use crate::model::permissions::{Act, Subject};
 use crate::model::replicas::{Response, Sample};
 use crate::model::survival::compaction::may_rewrite;
-use crate::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 

@@ -25,7 +25,7 @@ use super::observations::{Observations, Record, Sighting, Stream};
 use super::outputs::{Outputs, Shortfall};
 use super::reference::Expected;
 use crate::model::delivery::{Delivery, Visibility, delivery};
-use crate::permissions::{Act, Permission, Permissions, Subject};
+use crate::model::permissions::{Act, Permission, Permissions, Subject};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::observations::{Observations, Record, STORE, Sighting};
 use super::reference::Expected;
-use crate::permissions::topic_of;
+use crate::model::permissions::topic_of;
 
 /// What the outputs of an id lack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use history::internal::fault::Fault;
 use history::{Effect, History, NodeEvent};
 
-use crate::permissions::{Act, Permission, Permissions, Scope, Subject};
+use crate::model::permissions::{Act, Permission, Permissions, Scope, Subject};
 
 /// How long after its heal a fault can still move a leader or the controller.
 const SETTLE_NS: u64 = 10_000_000_000;

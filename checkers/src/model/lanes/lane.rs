@@ -19,7 +19,7 @@ use super::rule::{Area, LaneSignature, Now, Rule};
 use super::share::{ShareGroup, Surroundings};
 use super::storage::Storage;
 use super::transactions::{Transactions, TxnState};
-use crate::permissions::{Act, Permission, Scope, Size};
+use crate::model::permissions::{Act, Permission, Scope, Size};
 use crate::verdict::guarantees::VisibilityEvidence;
 use crate::verdict::ledger::{Ledger, RecordState, counted};
 

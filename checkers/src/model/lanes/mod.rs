@@ -35,7 +35,7 @@ use std::collections::BTreeMap;
 use history::History;
 use serde::{Deserialize, Serialize};
 
-use crate::permissions::Permissions;
+use crate::model::permissions::Permissions;
 use crate::verdict::Validity;
 use conditions::Conditions;
 use lane::Judgment;

@@ -11,10 +11,10 @@ use history::{At, Change, History, KeyLog, LogBoundsValue, NameId, OpId, Outcome
 use super::PartitionOrder;
 use super::values::PartitionValues;
 use crate::algorithms::parallel::{into_map_parallel, join, map_parallel};
+use crate::model::permissions::{Act, Permissions, Subject};
 use crate::model::replicas::{ReplicatedLog, replicated_logs};
 use crate::model::survival::horizon::Horizon;
 use crate::model::survival::removal::{Removal, Removals};
-use crate::permissions::{Act, Permissions, Subject};
 
 /// The sends and polls of a partition, without its version order.
 pub(crate) struct Partition<'a> {

@@ -18,9 +18,9 @@ use history::{
 
 use crate::algorithms::ranks::Ranks;
 use crate::model::passes::{Pass, passes};
+use crate::model::permissions::{Permission, Permissions};
 use crate::model::survival::horizon::Horizon;
 use crate::model::survival::removal::Removal;
-use crate::permissions::{Permission, Permissions};
 pub(crate) use all::{Orders, Partition, polling_txn, recorded_txn};
 pub(crate) use values::OpSummary;
 use values::{NONE, PartitionValues, ValueFacts};

@@ -12,7 +12,7 @@ use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use super::removal::{Removal, Write};
 use super::{Absence, Evidence};
-use crate::permissions::{Permission, Permissions};
+use crate::model::permissions::{Permission, Permissions};
 
 /// An acknowledged record.
 #[derive(Clone, Copy)]

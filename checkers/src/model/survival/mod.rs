@@ -33,7 +33,7 @@ pub(crate) mod removal;
 
 use std::sync::Arc;
 
-use crate::permissions::Permission;
+use crate::model::permissions::Permission;
 use removal::{Removal, Write};
 
 /// The final state of a committed record. `P` is the proof of a loss.

@@ -28,7 +28,7 @@ use super::removal::{Removal, Write};
 use super::{Absence, Evidence};
 use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::passes::{Pass, Start};
-use crate::permissions::Permission;
+use crate::model::permissions::Permission;
 
 /// A committed value and the operation that sent it.
 pub(crate) type Committed<'a> = (ValueId, &'a Operation);

@@ -14,8 +14,8 @@ use std::sync::Arc;
 
 use history::{At, History, KeyLog, Operation, Sent};
 
+use crate::model::permissions::{Act, Permission, Permissions, Size, Skew, Subject, due_ns};
 use crate::model::survival::compaction::compactable;
-use crate::permissions::{Act, Permission, Permissions, Size, Skew, Subject, due_ns};
 
 /// The time within which probes show a replica's new log start offset.
 const PROBE_DELAY_NS: u64 = 5_000_000_000;

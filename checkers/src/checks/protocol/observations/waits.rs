@@ -7,7 +7,7 @@ use history::{Expiry, History};
 
 use super::series::{Series, Violation};
 use crate::checks::findings::Findings;
-use crate::permissions::{Act, Permissions, Subject};
+use crate::model::permissions::{Act, Permissions, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 
 /// The time that retention may need in addition to the delay from a clock fault. That delay is at

@@ -10,7 +10,7 @@ use super::positions::FailedPoll;
 use crate::checks::findings::Findings;
 use crate::checks::records::record_integrity::has_shared_topics;
 use crate::model::order::Orders;
-use crate::permissions::Act;
+use crate::model::permissions::Act;
 use crate::verdict::anomaly::AnomalyKind::CorruptRecord;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;

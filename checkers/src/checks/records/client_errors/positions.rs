@@ -13,7 +13,7 @@ use history::source::printable;
 use history::{Change, History, NameId, OpId, Operation};
 
 use crate::model::order::Orders;
-use crate::permissions::{Act, Permission, Subject};
+use crate::model::permissions::{Act, Permission, Subject};
 use crate::verdict::Example;
 
 /// The maximum number of partitions named in one message.

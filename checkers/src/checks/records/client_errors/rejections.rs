@@ -12,7 +12,7 @@ use super::is_unmanaged;
 use crate::checks::findings::Findings;
 use crate::checks::records::aborted_read::example;
 use crate::model::order::Orders;
-use crate::permissions::{Act, Subject};
+use crate::model::permissions::{Act, Subject};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::G1a;
 
