@@ -9,8 +9,8 @@ use history::{History, ReadError};
 use crate::algorithms::parallel;
 use crate::checks::custom::CustomChecker;
 use crate::checks::findings::Findings;
-use crate::checks::{self, built_in};
 use crate::model::order::Orders;
+use crate::registry::{built_in, crashed};
 use crate::situations;
 use crate::stats::{self, PartitionStats, Readers};
 use crate::verdict::stats::Stats;
@@ -56,13 +56,13 @@ pub fn check_with_allowing(
     let work = || parallel::join(|| analyze(history), || catch(|| situations::situations(history)));
     let ((findings, stats), situations) = match catch(|| parallel::with_pool(history, work)) {
         Ok(results) => results,
-        Err(panic) => return checks::crashed(Verdict::default(), "version-order", &*panic),
+        Err(panic) => return crashed(Verdict::default(), "version-order", &*panic),
     };
     let mut verdict = built_in(history).verdict(findings, custom, history, allow);
     event_times::set_example_times(&mut verdict, history);
     match situations {
         Ok(situations) => verdict.situations = situations,
-        Err(panic) => verdict = checks::crashed(verdict, "situations", &*panic),
+        Err(panic) => verdict = crashed(verdict, "situations", &*panic),
     }
     match stats {
         Ok(stats) => {
@@ -70,7 +70,7 @@ pub fn check_with_allowing(
             citations::cite(&mut verdict, history);
             verdict
         }
-        Err(panic) => checks::crashed(verdict, "stats", &*panic),
+        Err(panic) => crashed(verdict, "stats", &*panic),
     }
 }
 

@@ -28,7 +28,9 @@
 //!   log end offset 21, the record was exposed too early, even if it is never lost.
 //!
 //! The others cover the order and content of records, replication, groups, transactions, the
-//! protocol and liveness. `coverage/` tests the run itself.
+//! protocol and liveness. `coverage/` tests the run itself. `lanes/` and `application/` each have
+//! the model and the checks of one feature, and `legacy.rs` checks events that nothing writes.
+//! `registry/` lists all checkers.
 //!
 //! # Permissions (`model/permissions/`)
 //!
@@ -49,25 +51,30 @@
 #![forbid(unsafe_code)]
 
 mod algorithms;
+mod application;
 mod checks;
 mod compat;
 mod diagnosis;
 mod judging;
+mod lanes;
+mod legacy;
 mod model;
+mod registry;
 mod situations;
 mod stats;
 mod verdict;
 mod windows;
 
-#[allow(deprecated, reason = "kept for compatibility")]
-pub use checks::asked_in;
 pub use checks::custom::{CustomChecker, CustomFindings};
-pub use checks::{ANOMALIES, Violation, is_gray_box, violations};
+pub use checks::liveness::expectation::{Violation, violations};
+#[allow(deprecated, reason = "kept for compatibility")]
+pub use checks::protocol::conformance::asked_in;
 pub use compat::{
     CheckedWindow, Verdict, check, check_in_windows, check_with, check_with_allowing, judge,
     judge_allowing, judge_exhaustively,
 };
 pub use model::survival::lost_records::{LostRecord, lost_records};
+pub use registry::{ANOMALIES, is_gray_box};
 pub use stats::{GapTracker, cluster_gaps, partition_gaps};
 pub use verdict::application_ledger::{ApplicationLedger, FailoverLedger};
 pub use verdict::check_report::{CheckReport, CheckStatus};
@@ -88,11 +95,11 @@ pub use windows::Windowing;
 /// Items that only Highwater's own crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::checks::reader_of;
     pub use crate::judging::judge_exhaustively;
     pub use crate::judging::{check, check_with, check_with_allowing, judge, judge_allowing};
-    pub use crate::model::lanes::{LaneFailure, LaneResult, LaneSignature, Rule, judge_lanes};
+    pub use crate::lanes::{LaneFailure, LaneResult, LaneSignature, Rule, judge_lanes};
     pub use crate::model::replicas::COORDINATOR_TOPICS;
+    pub use crate::registry::reader_of;
     pub use crate::situations::SituationTracker;
     pub use crate::verdict::Verdict;
     pub use crate::verdict::anomaly::definition_of;

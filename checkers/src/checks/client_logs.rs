@@ -29,7 +29,7 @@ const OMITTED: &[&str] =
     &["poll-order", "send-order", "precommitted-read", "vanished", "torn-txn", "cycles"];
 
 /// Returns the checkers that apply to client logs.
-pub(super) fn select<'a>(all: &[&'a Checker]) -> Vec<&'a Checker> {
+pub(crate) fn select<'a>(all: &[&'a Checker]) -> Vec<&'a Checker> {
     let kept = all.iter().filter(|checker| !OMITTED.contains(&checker.name));
     kept.map(|old| REPLACEMENTS.iter().find(|new| new.name == old.name).unwrap_or(old)).collect()
 }

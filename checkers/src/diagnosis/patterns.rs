@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use crate::Example;
-use crate::model::lanes::LaneSignature;
+use crate::lanes::LaneSignature;
 use crate::verdict::anomaly::AnomalyKind;
 use history::conformance::{Observation, Outcome};
 use history::internal::PartitionName;

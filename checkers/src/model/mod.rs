@@ -1,6 +1,5 @@
 //! What the checks share: facts derived from a history. Nothing here reports an anomaly.
 
-pub(crate) mod application;
 pub(crate) mod capabilities;
 pub(crate) mod cleanup_configs;
 pub(crate) mod cursor;
@@ -8,7 +7,6 @@ pub(crate) mod delivery;
 pub(crate) mod downtime;
 pub(crate) mod epoch_bumps;
 pub(crate) mod held_requests;
-pub(crate) mod lanes;
 pub(crate) mod order;
 pub(crate) mod passes;
 pub(crate) mod permissions;

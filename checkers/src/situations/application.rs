@@ -12,8 +12,6 @@ use history::internal::fault::{
 };
 use history::internal::situation::Situation;
 
-use crate::model::application::exposure::shows_work;
-
 /// Two samples of a group's offsets.
 const JUST_AFTER_NS: u64 = 500_000_000;
 /// An output that is read this long after an input was produced after it.
@@ -186,4 +184,12 @@ impl Application {
         let before = is_before.then_some(Situation::CrashBeforeCommit);
         before.into_iter().chain(is_after.then_some(Situation::CrashAfterCommit)).collect()
     }
+}
+
+/// Returns true for an event that shows the application at work.
+pub(crate) const fn shows_work(value: &ApplicationValue) -> bool {
+    matches!(
+        value,
+        ApplicationValue::Started { .. } | ApplicationValue::Records { is_final: false, .. }
+    )
 }

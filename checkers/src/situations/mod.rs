@@ -24,6 +24,7 @@ use history::History;
 use history::internal::situation::Situation;
 
 use crate::verdict::situation_report::SituationReport;
+pub(crate) use application::shows_work;
 pub use tracker::SituationTracker;
 
 /// Reports each situation that `history` could show, by name. Those of replication need probes.

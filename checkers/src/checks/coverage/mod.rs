@@ -1,10 +1,9 @@
 //! A run that tested too little, or lacks evidence, is unknown.
 
-pub(super) mod client_driver;
-pub(super) mod events;
-pub(super) mod evidence;
-pub(super) mod exposure;
-pub(super) mod final_offsets;
-pub(super) mod shortage;
-pub(super) mod tiered_storage;
-pub(super) mod unconfirmed_hooks;
+pub(crate) mod client_driver;
+pub(crate) mod evidence;
+pub(crate) mod exposure;
+pub(crate) mod final_offsets;
+pub(crate) mod shortage;
+pub(crate) mod tiered_storage;
+pub(crate) mod unconfirmed_hooks;

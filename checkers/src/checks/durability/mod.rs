@@ -4,8 +4,8 @@
 //! polls, and `log_workload/` for the `log` workload. Both fill in the ledger through `tally.rs`.
 //! The other checks find records that one replica lacked, although consumers could read them back.
 
-pub(super) mod final_ends;
-pub(super) mod log_start;
-pub(super) mod log_workload;
-pub(super) mod lost_write;
+pub(crate) mod final_ends;
+pub(crate) mod log_start;
+pub(crate) mod log_workload;
+pub(crate) mod lost_write;
 mod tally;

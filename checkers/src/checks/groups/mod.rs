@@ -1,4 +1,4 @@
 //! Consumer groups keep their committed offsets and fence replaced members.
 
-pub(super) mod fenced_commit;
-pub(super) mod offset_commit;
+pub(crate) mod fenced_commit;
+pub(crate) mod offset_commit;

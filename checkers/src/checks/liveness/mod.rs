@@ -1,11 +1,11 @@
 //! A healed cluster recovers in time, and its nodes start and stop only on request.
 
-pub(super) mod expectation;
-pub(super) mod node_exits;
-pub(super) mod readable_offsets;
-pub(super) mod recovery;
-pub(super) mod sluggish;
-pub(super) mod stuck_shutdown;
-pub(super) mod timeouts;
-pub(super) mod waits;
-pub(super) mod writable;
+pub(crate) mod expectation;
+pub(crate) mod node_exits;
+pub(crate) mod readable_offsets;
+pub(crate) mod recovery;
+pub(crate) mod sluggish;
+pub(crate) mod stuck_shutdown;
+pub(crate) mod timeouts;
+pub(crate) mod waits;
+pub(crate) mod writable;

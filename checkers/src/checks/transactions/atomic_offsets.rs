@@ -16,8 +16,7 @@ use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 
-pub(in crate::checks) const CHECKER: Checker =
-    overall("txn-offsets", &[AnomalyKind::TornTxn], check);
+pub(crate) const CHECKER: Checker = overall("txn-offsets", &[AnomalyKind::TornTxn], check);
 
 /// A group, a partition and an offset.
 type Commit<'a> = (&'a str, &'a str, i64);

@@ -12,8 +12,7 @@ use crate::verdict::class::Class;
 
 const CHECK: &str = "recovery.commits-transactions";
 
-pub(in crate::checks) const CHECKER: Checker =
-    overall("txn-closing", &[AnomalyKind::Unavailable], check);
+pub(crate) const CHECKER: Checker = overall("txn-closing", &[AnomalyKind::Unavailable], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let transactions = &history.transactions;

@@ -17,7 +17,7 @@ use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "transactions.exactly-once";
 
-pub(in crate::checks) const CHECKER: Checker =
+pub(crate) const CHECKER: Checker =
     overall("exactly-once", &[AnomalyKind::DuplicateOutput, AnomalyKind::MissingOutput], check);
 
 /// An attempt to write the output of an input record.

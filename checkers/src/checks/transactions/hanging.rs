@@ -15,8 +15,7 @@ use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "recovery.transactions-end";
 
-pub(in crate::checks) const CHECKER: Checker =
-    overall("hanging-txn", &[AnomalyKind::HangingTxn], check);
+pub(crate) const CHECKER: Checker = overall("hanging-txn", &[AnomalyKind::HangingTxn], check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let skew = orders.permissions.skew(Subject::Cluster);

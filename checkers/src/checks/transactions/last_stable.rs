@@ -18,7 +18,7 @@ use crate::model::permissions::{Act, Permission, Subject};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 
-pub(in crate::checks) const CHECKER: Checker = per_partition(
+pub(crate) const CHECKER: Checker = per_partition(
     "last-stable-offset",
     &[AnomalyKind::ReadBeyondLso, AnomalyKind::LsoViolation, AnomalyKind::LsoRegression],
     check,

@@ -13,7 +13,7 @@ use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::{TransactionLedger, counted};
 use crate::verdict::names::TXN_OUTCOMES;
 
-pub(in crate::checks) const CHECKER: Checker = overall(TXN_OUTCOMES, &[], check);
+pub(crate) const CHECKER: Checker = overall(TXN_OUTCOMES, &[], check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for workload in &history.transactions.workloads {

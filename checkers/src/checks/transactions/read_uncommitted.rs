@@ -14,7 +14,7 @@ use crate::model::survival::compaction::may_rewrite;
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind;
 
-pub(in crate::checks) const CHECKER: Checker = per_partition(
+pub(crate) const CHECKER: Checker = per_partition(
     "read-uncommitted",
     &[
         AnomalyKind::DirtyRead,

@@ -15,8 +15,7 @@ use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 
-pub(in crate::checks) const CHECKER: Checker =
-    overall("zombie-write", &[AnomalyKind::ZombieWrite], check);
+pub(crate) const CHECKER: Checker = overall("zombie-write", &[AnomalyKind::ZombieWrite], check);
 
 type Init = At<TxnInitValue>;
 

@@ -19,8 +19,8 @@ mod elections;
 mod high_watermark;
 mod isr;
 mod log_ends;
-pub(super) mod served_batches;
-pub(super) mod vanished;
+pub(crate) mod served_batches;
+pub(crate) mod vanished;
 
 use std::cell::OnceCell;
 

@@ -12,11 +12,11 @@ use history::internal::application::Mode;
 use history::internal::fault::{Fault, MessageAction};
 
 use super::{BUFFER_NS, Run, describe, is_soon_after};
-use crate::checks::application::{idle_time, lacking_output};
+use crate::application::checks::{idle_time, lacking_output};
+use crate::application::model::fate::Range;
+use crate::application::model::observations::{Record, Sample};
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::finding::{Basis, Conclusion};
-use crate::model::application::fate::Range;
-use crate::model::application::observations::{Record, Sample};
 
 /// How long after an instance has printed an id or joined its group the rig may record that.
 const REPORT_DELAY_NS: u64 = 2_000_000_000;

@@ -106,7 +106,7 @@ mod tests {
             let Treatment::CheckedBy(name) = treatment(&function, ErrorCode::of(error)) else {
                 panic!("{error} is not delegated");
             };
-            assert!(crate::checks::CHECKERS.iter().any(|checker| checker.name == name), "{name}");
+            assert!(crate::registry::CHECKERS.iter().any(|checker| checker.name == name), "{name}");
         }
     }
 }

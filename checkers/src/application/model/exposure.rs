@@ -2,15 +2,8 @@
 //! is active. A fault cannot make an idle application lose a record, so it tests nothing.
 
 use history::History;
-use history::internal::application::ApplicationValue;
 
-/// Returns true for an event that shows the application at work.
-pub(crate) const fn shows_work(value: &ApplicationValue) -> bool {
-    matches!(
-        value,
-        ApplicationValue::Started { .. } | ApplicationValue::Records { is_final: false, .. }
-    )
-}
+use crate::situations::shows_work;
 
 /// Returns the number of incidents, and the number of those by whose end the application had had an
 /// output since the previous one.

@@ -4,7 +4,7 @@ use serde_json::{Value as Json, json};
 
 use super::{Case, DONE, LOST, case, commit, history, recreate, view, with, write};
 use crate::Validity;
-use crate::model::lanes::{Rule, judge_lanes};
+use crate::lanes::{Rule, judge_lanes};
 
 /// Timeouts that cannot have expired, and that may have.
 const LONG: i32 = 45_000;

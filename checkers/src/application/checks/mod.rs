@@ -1,7 +1,7 @@
 //! Checks a user's application against its guarantee. `logs.rs` checks the cluster's part: an input
 //! or output that it lost is a `lost-write`. `exposure.rs` checks that the faults tested something.
 //!
-//! `application/fate.rs` states the evidence that each finding needs. An example covers a range of
+//! `application/model/fate.rs` states the evidence that each finding needs. An example covers a range of
 //! records, and each record counts as one occurrence.
 
 mod exposure;
@@ -14,16 +14,16 @@ use history::History;
 use history::internal::application::{Guarantee, Mode, Settled};
 use history::source::printable;
 
-use super::checker::{Checker, overall};
-use crate::checks::findings::Findings;
-use crate::model::application::exposure::incidents;
-use crate::model::application::failover::{self, Resumption};
-use crate::model::application::fate::{
+use crate::application::model::exposure::incidents;
+use crate::application::model::failover::{self, Resumption};
+use crate::application::model::fate::{
     Fate, Fates, Gap, Loss, Range, cluster_may_lose, stalled_source, unconfirmed_idleness,
 };
-use crate::model::application::observations::{Observations, STORE, Sighting, name_of};
-use crate::model::application::order::{self, Inversion, Scattered};
-use crate::model::application::outputs::{Outputs, Shortfall};
+use crate::application::model::observations::{Observations, STORE, Sighting, name_of};
+use crate::application::model::order::{self, Inversion, Scattered};
+use crate::application::model::outputs::{Outputs, Shortfall};
+use crate::checks::checker::{Checker, overall};
+use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::permissions::Permissions;
 use crate::verdict::Example;
@@ -42,7 +42,7 @@ const TRANSLATION: &str = "application.translated-offsets";
 /// The number of lines that a message quotes from the end of a log.
 const LOG_LINES: usize = 3;
 
-pub(super) const CHECKER: Checker = overall(
+pub(crate) const CHECKER: Checker = overall(
     APPLICATION,
     &[
         AnomalyKind::DuplicateOutput,

@@ -6,11 +6,11 @@ use history::Effect;
 use history::internal::lane::ShareEvent;
 
 use super::partition::{Conflict, Library, SharePartition, Terms};
-use crate::model::lanes::conditions::Conditions;
-use crate::model::lanes::log::Log;
-use crate::model::lanes::metadata::Metadata;
-use crate::model::lanes::rule::{Now, Rule};
-use crate::model::lanes::transactions::Transactions;
+use crate::lanes::conditions::Conditions;
+use crate::lanes::log::Log;
+use crate::lanes::metadata::Metadata;
+use crate::lanes::rule::{Now, Rule};
+use crate::lanes::transactions::Transactions;
 
 /// Errors that a broker returns before it changes a config or a start offset.
 const REJECTIONS: [&str; 4] =

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use history::internal::lane::{AckType, AcquiredRecord, ShareDelivery};
 
-use crate::model::lanes::conditions::Conditions;
-use crate::model::lanes::log::{Log, Origin};
-use crate::model::lanes::metadata::Cleanup;
-use crate::model::lanes::rule::{Now, Rule};
-use crate::model::lanes::transactions::{Transactions, TxnState};
+use crate::lanes::conditions::Conditions;
+use crate::lanes::log::{Log, Origin};
+use crate::lanes::metadata::Cleanup;
+use crate::lanes::rule::{Now, Rule};
+use crate::lanes::transactions::{Transactions, TxnState};
 
 /// The members that use a client library, whose fetches the history does not show.
 #[derive(Default)]

@@ -14,6 +14,7 @@
 //! Each model allows both outcomes of an indeterminate request (`register.rs`). No model knows of
 //! restarts or elections, so none of them may change what a lane has observed.
 
+pub(crate) mod check;
 mod conditions;
 mod consumers;
 mod group;

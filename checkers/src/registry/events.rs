@@ -40,7 +40,7 @@ const fn use_of(kind: Kind) -> Use {
         Kind::DeposedLeader => Use::Checked(&crate::checks::replication::deposed_leader::CHECKER),
         Kind::NodeLog => Use::Checked(&crate::checks::replication::node_logs::CHECKER),
         Kind::Disk | Kind::Log => Use::Checked(&crate::checks::replication::disks::CHECKER),
-        Kind::DiskUnread => Use::Checked(&super::evidence::CHECKER),
+        Kind::DiskUnread => Use::Checked(&crate::checks::coverage::evidence::CHECKER),
         Kind::Commit | Kind::Committed | Kind::TxnOffsets => {
             Use::Checked(&crate::checks::groups::offset_commit::CHECKER)
         }
@@ -53,20 +53,18 @@ const fn use_of(kind: Kind) -> Use {
         | Kind::LogBounds
         | Kind::Deleted => Use::Checked(&crate::checks::durability::lost_write::CHECKER),
         Kind::Closing => Use::Checked(&crate::checks::liveness::writable::CHECKER),
-        Kind::Shortage => Use::Checked(&super::shortage::CHECKER),
-        Kind::Client => Use::Checked(&super::client_driver::CHECKER),
+        Kind::Shortage => Use::Checked(&crate::checks::coverage::shortage::CHECKER),
+        Kind::Client => Use::Checked(&crate::checks::coverage::client_driver::CHECKER),
         Kind::Busy | Kind::Starved | Kind::Slo => {
             Use::Checked(&crate::checks::liveness::sluggish::CHECKER)
         }
-        Kind::SequenceRefused => Use::Checked(&crate::checks::legacy::SEQUENCES),
+        Kind::SequenceRefused => Use::Checked(&crate::legacy::SEQUENCES),
         Kind::Extra => Use::Checked(&crate::checks::durability::log_workload::CHECKER),
         Kind::Member => Use::Checked(&crate::checks::groups::fenced_commit::CHECKER),
         Kind::Observation => Use::Checked(&crate::checks::protocol::observations::CHECKER),
         Kind::ProducerId => Use::Checked(&crate::checks::protocol::producer_ids::CHECKER),
-        Kind::Topic | Kind::Reassignment | Kind::User => {
-            Use::Checked(&crate::checks::legacy::ADMIN)
-        }
-        Kind::Answer => Use::Checked(&crate::checks::legacy::RESPONSES),
+        Kind::Topic | Kind::Reassignment | Kind::User => Use::Checked(&crate::legacy::ADMIN),
+        Kind::Answer => Use::Checked(&crate::legacy::RESPONSES),
         Kind::Conformance => Use::Checked(&crate::checks::protocol::conformance::CHECKER),
         Kind::IsrChange => Use::Checked(&crate::checks::replication::isr_changes::CHECKER),
         Kind::TxnWorkload | Kind::TxnEnd => {
@@ -80,8 +78,8 @@ const fn use_of(kind: Kind) -> Use {
         Kind::Producer => Use::Checked(&crate::checks::records::producer_order::CHECKER),
         Kind::RecordCheck => Use::Checked(&crate::checks::records::record_integrity::CHECKER),
         Kind::ConsumerGroup => Use::Checked(&crate::checks::records::start_position::CHECKER),
-        Kind::Application => Use::Checked(&crate::checks::application::CHECKER),
-        Kind::Lane => Use::Checked(&crate::checks::lanes::CHECKER),
+        Kind::Application => Use::Checked(&crate::application::checks::CHECKER),
+        Kind::Lane => Use::Checked(&crate::lanes::check::CHECKER),
         Kind::Operator => Use::Checked(&crate::checks::replication::operator::CHECKER),
         Kind::System => Use::Harmless("it selects the checkers that apply"),
         Kind::Plan => Use::Harmless("it repeats the options of the run, for `replay`"),
@@ -139,7 +137,7 @@ mod tests {
     #[test]
     fn every_checked_event_has_a_checker_that_runs() {
         for name in Kind::ALL.iter().filter_map(|kind| reader_of(*kind).ok()) {
-            assert!(crate::checks::CHECKERS.iter().any(|checker| checker.name == name), "{name}");
+            assert!(crate::registry::CHECKERS.iter().any(|checker| checker.name == name), "{name}");
         }
     }
 }

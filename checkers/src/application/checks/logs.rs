@@ -2,10 +2,10 @@
 
 use history::source::printable;
 
+use crate::application::model::fate::{Fate, Fates, Loss};
+use crate::application::model::logs::{Conflict, conflicts};
+use crate::application::model::observations::name_of;
 use crate::checks::findings::Findings;
-use crate::model::application::fate::{Fate, Fates, Loss};
-use crate::model::application::logs::{Conflict, conflicts};
-use crate::model::application::observations::name_of;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::ledger::RecordState;

@@ -9,10 +9,10 @@ use history::{
     TopicValue, UserValue,
 };
 
-use super::checker::{Checker, overall};
-use super::liveness::recovery::fail_if_recovered;
-use super::protocol::observations::{MIN_REJECTIONS, reassignment_anomaly};
+use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
+use crate::checks::liveness::recovery::fail_if_recovered;
+use crate::checks::protocol::observations::{MIN_REJECTIONS, reassignment_anomaly};
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Subject};
 use crate::verdict::anomaly::AnomalyKind::{
@@ -22,17 +22,17 @@ use crate::verdict::anomaly::AnomalyKind::{
 };
 use crate::verdict::{Example, Validity};
 
-pub(super) const SEQUENCES: Checker = overall("sequence-refused", &[SequenceRefused], sequences);
-pub(super) const LOG_WORKLOAD: Checker = overall(
+pub(crate) const SEQUENCES: Checker = overall("sequence-refused", &[SequenceRefused], sequences);
+pub(crate) const LOG_WORKLOAD: Checker = overall(
     "after-recovery",
     &[WrongDeletion, Unavailable, LateFetch, SilentFailure],
     log_workload,
 );
-pub(super) const RESPONSES: Checker = overall("conformance", &[WrongAnswer], responses);
-pub(super) const JOINS: Checker = overall("stuck-group", &[StuckGroup], joins);
-pub(super) const ASSIGNMENTS: Checker =
+pub(crate) const RESPONSES: Checker = overall("conformance", &[WrongAnswer], responses);
+pub(crate) const JOINS: Checker = overall("stuck-group", &[StuckGroup], joins);
+pub(crate) const ASSIGNMENTS: Checker =
     overall("wrong-assignment", &[WrongAssignment], assignments);
-pub(super) const ADMIN: Checker = overall(
+pub(crate) const ADMIN: Checker = overall(
     "admin",
     &[WrongTopic, LeftoverSettings, WrongUser, StuckReassignment, ContradictoryReassignment],
     admin,

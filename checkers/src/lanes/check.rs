@@ -7,7 +7,7 @@ use history::History;
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
-use crate::model::lanes::{Rule, judgments};
+use crate::lanes::{Rule, judgments};
 use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::class::Class;

@@ -9,10 +9,10 @@ use std::collections::BTreeSet;
 
 use history::internal::application::Guarantee;
 
+use crate::application::model::fate::unconfirmed_idleness;
+use crate::application::model::observations::Observations;
+use crate::application::model::reference::{Results, RowName};
 use crate::checks::findings::Findings;
-use crate::model::application::fate::unconfirmed_idleness;
-use crate::model::application::observations::Observations;
-use crate::model::application::reference::{Results, RowName};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;

@@ -6,7 +6,7 @@ use history::internal::lane::{
     TopicSelection,
 };
 
-use crate::model::lanes::rule::{Now, Rule};
+use crate::lanes::rule::{Now, Rule};
 
 /// How long a coordinator may still accept heartbeats after it has moved without a fault.
 const HANDOVER_MS: i64 = 2_000;

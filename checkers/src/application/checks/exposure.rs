@@ -1,7 +1,7 @@
 //! Makes the verdict unknown if the faults mostly met an idle application.
 
+use crate::application::model::observations::Observations;
 use crate::checks::findings::Findings;
-use crate::model::application::observations::Observations;
 use crate::situations::situations;
 use crate::verdict::application_ledger::ApplicationLedger;
 use crate::verdict::class::Class;

@@ -1,4 +1,4 @@
-//! What happened to the records of a user's application. `checks/application.rs` turns this into
+//! What happened to the records of a user's application. `application/checks/` turns this into
 //! findings, and `diagnosis/application.rs` into causes.
 //!
 //! | file | purpose |
