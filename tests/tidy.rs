@@ -227,9 +227,29 @@ fn sources_have_no_new_import_cycles() {
 /// Modules that import each other cannot become separate crates.
 #[test]
 fn modules_of_the_program_do_not_import_each_other() {
-    let (parents, mut imports) =
-        (["highwater", "rig"].map(|it| crate_dir(it).join("src")), BTreeSet::new());
-    for file in sources().iter().filter(|file| !file.ends_with("tests.rs")) {
+    for crates in [&["highwater", "rig"][..], &["checkers"]] {
+        let imports = module_imports(crates);
+        let is_mutual =
+            |(a, b): &&(String, String)| a < b && imports.contains(&(b.clone(), a.clone()));
+        let pairs: Vec<_> = imports.iter().filter(is_mutual).collect();
+        assert!(pairs.is_empty(), "modules that import each other: {pairs:?}");
+    }
+}
+
+#[test]
+fn verdict_schema_imports_nothing_and_only_the_registry_imports_legacy_checks() {
+    for (module, imported) in module_imports(&["checkers"]).iter().filter(|(a, b)| a != b) {
+        assert_ne!(module, "verdict", "the schema imports {imported}");
+        assert!(imported != "legacy" || module == "registry", "{module} imports legacy");
+    }
+}
+
+/// Returns each top-level module of these crates with each name that it imports from their roots.
+fn module_imports(crates: &[&str]) -> BTreeSet<(String, String)> {
+    let parents: Vec<PathBuf> = crates.iter().map(|it| crate_dir(it).join("src")).collect();
+    let mut imports = BTreeSet::new();
+    let is_current = |file: &&PathBuf| !file.ends_with("tests.rs") && !file.ends_with("compat.rs");
+    for file in sources().iter().filter(is_current) {
         let Some(module) = parents.iter().find_map(|it| file.strip_prefix(it).ok()?.iter().next())
         else {
             continue;
@@ -253,9 +273,7 @@ fn modules_of_the_program_do_not_import_each_other() {
             }
         }
     }
-    let mutual = imports.iter().filter(|(a, b)| a < b && imports.contains(&(b.clone(), a.clone())));
-    let pairs: Vec<String> = mutual.map(|(a, b)| format!("{a} {b}")).collect();
-    assert!(pairs.is_empty(), "modules that import each other: {pairs:?}");
+    imports
 }
 
 /// `compat.rs` converts released items to current ones, never the other way round. Other files may

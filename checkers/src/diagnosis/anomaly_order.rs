@@ -1,6 +1,8 @@
 //! The order in which anomalies are reported: data loss first.
 
-use crate::{Anomaly, Validity, is_gray_box};
+use crate::Anomaly;
+use crate::Validity;
+use crate::is_gray_box;
 
 /// Returns the sort key. The order is lost writes, other client-visible anomalies, anomalies that
 /// only the observer sees, inconclusive ones, and allowed ones.

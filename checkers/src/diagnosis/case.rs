@@ -3,11 +3,11 @@
 use history::internal::topic_of;
 use history::{Effect, History, Probe};
 
-use super::broker_logs::BrokerLogs;
+use super::broker_files::broker_logs::BrokerLogs;
+use super::broker_files::incarnations;
 use super::failover::{Failover, Replication};
 use super::faults::Fault;
 use super::finding::{Basis, offset_range};
-use super::incarnations;
 use super::losses::Loss;
 use super::probes;
 use crate::model::replicas::COORDINATOR_TOPICS;

@@ -5,11 +5,11 @@ use history::internal::{original_topic, topic_of};
 use history::{Effect, RetentionValue};
 
 use super::acks_one::unreplicated;
+use super::broker_files::early_deletions::logged_deletion;
 use super::case::{Acks, Case};
 use super::causes::Cause;
 use super::client::early_ack;
 use super::delayed_metadata::{delayed_expansion, unseen_min_isr};
-use super::early_deletions::logged_deletion;
 use super::failover::Failover;
 use super::faults::{Fault, STOPPING, broker_id, reassignments};
 use super::finding::{Basis, Conclusion, node_list};

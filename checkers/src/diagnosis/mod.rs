@@ -4,15 +4,13 @@
 //! | purpose | file |
 //! |---|---|
 //! | lost records to ranges | `losses.rs` |
-//! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `epochs.rs`, `faults.rs` |
+//! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs` |
 //! | its consequences | `incident.rs` |
 //! | causes of other anomalies | `patterns.rs`, `injected.rs`, `divergence.rs`, `transactions.rs` |
 //! | causes of an application's anomalies | `application.rs` |
 //! | causes that the nodes' logs show | `logged_causes.rs` |
-//! | findings from imported broker files alone | `broker_logs.rs`, `incarnations.rs`, `survey.rs`, `logged_losses.rs`, `log_ends.rs`, `offset_resets.rs`, `early_deletions.rs`, `replica_files.rs`, `segment_damage.rs`, `described.rs` |
-//! | the outages that they show | `health/` |
-//! | their summary | `overview/` |
+//! | findings from imported broker files, their outages and their summary | `broker_files/` |
 //! | one entry per cause | `causes/` |
 //! | ids for known issues and scenarios | `signatures.rs` |
 #![allow(
@@ -25,45 +23,31 @@ pub mod anomaly_order;
 mod application;
 #[cfg(test)]
 mod application_tests;
-mod broker_logs;
+mod broker_files;
 mod case;
 pub mod causes;
 mod client;
 mod delayed_metadata;
-mod described;
 mod divergence;
-mod early_deletions;
-mod epochs;
 mod failover;
 mod faults;
 mod finding;
 #[cfg(test)]
 #[allow(dead_code, reason = "the tests of the reports use it too")]
 pub(crate) mod fixture;
-mod health;
 pub mod history_lines;
 mod holes;
-mod incarnations;
 mod incident;
 mod injected;
 #[cfg(test)]
 mod late_request_tests;
-mod log_ends;
 mod logged_causes;
-mod logged_losses;
-#[cfg(test)]
-mod logged_tests;
 mod loss_causes;
 mod losses;
-mod offset_resets;
-pub mod overview;
 mod patterns;
 mod probes;
 mod record;
-mod replica_files;
-mod segment_damage;
 mod signatures;
-mod survey;
 #[cfg(test)]
 mod tests;
 pub mod transaction_log;
@@ -80,20 +64,21 @@ use history::History;
 
 use anomaly_order::rank;
 pub use application::application_record_fate;
-pub use broker_logs::{BrokerLogs, events_of};
+pub use broker_files::broker_logs::{BrokerLogs, events_of};
+use broker_files::health::Health;
+pub use broker_files::health::{Condition, Period, duration};
+pub use broker_files::overview;
+pub use broker_files::replica_files::{Comparison, OpenTransaction, ReplicaFiles};
 use case::Case;
 pub use causes::Cause;
 pub use faults::{Fault, faults};
 pub use finding::{Basis, Diagnosis, Severity, node_list, offset_range};
 use finding::{Conclusion, Risk};
-use health::Health;
-pub use health::{Condition, Period, duration};
 use history_lines::{by_line, source_of};
 use incident::Incident;
 use patterns::Symptom;
 pub use probes::probes_of;
 pub use record::record_fate;
-pub use replica_files::{Comparison, OpenTransaction, ReplicaFiles};
 pub use signatures::{Violation, violations};
 
 /// Returns one diagnosis for each lost range and for each other cause. Losses come first, starting
@@ -192,7 +177,7 @@ fn add_broker_findings(
     let mut risks = Vec::new();
     let mut health = (verdict.valid == Validity::Unknown).then(|| Health::new(history));
     for partition in logs.partitions.keys() {
-        let survey = survey::survey(history, logs, partition);
+        let survey = broker_files::survey::survey(history, logs, partition);
         if let Some(health) = &mut health {
             health.add(logs, partition, &survey.incarnations);
         }

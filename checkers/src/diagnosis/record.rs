@@ -3,7 +3,7 @@
 use crate::LostRecord;
 use history::History;
 
-use super::broker_logs::BrokerLogs;
+use super::broker_files::broker_logs::BrokerLogs;
 use super::case::Case;
 use super::divergence::untruncated_follower;
 use super::finding::Diagnosis;

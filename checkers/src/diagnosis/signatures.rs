@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use crate::Class;
+use crate::Example;
+use crate::MAX_OCCURRENCES;
 use crate::verdict::Verdict;
-use crate::{Class, Example, MAX_OCCURRENCES};
 use history::History;
 
 use super::application::{self, is_of_application};
-use super::broker_logs::BrokerLogs;
+use super::broker_files::broker_logs::BrokerLogs;
 use super::diagnose_losses;
 use super::faults::faults;
 use super::finding::{Basis, Diagnosis};

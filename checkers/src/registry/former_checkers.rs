@@ -2,12 +2,15 @@
 
 use history::{Capability, History};
 
+use crate::CheckReport;
+use crate::CheckStatus;
+use crate::Class;
+use crate::Validity;
 use crate::verdict::Verdict;
 use crate::verdict::anomaly::AnomalyKind::{
     self, AckUnderReplicated, HwRegression, HwViolation, IsrInvalid,
 };
 use crate::verdict::names::VISIBILITY;
-use crate::{CheckReport, CheckStatus, Class, Validity};
 
 /// The keys of `checkers` in `verdict.json` whose rules are part of `visibility`, with their
 /// anomalies, and whether they need replica probes.

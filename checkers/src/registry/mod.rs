@@ -14,6 +14,7 @@ pub use events::reader_of;
 use history::History;
 
 use crate::algorithms::parallel::map_parallel;
+use crate::application;
 use crate::checks::checker::{Checker, Scope};
 use crate::checks::custom::{self, CustomChecker};
 use crate::checks::findings::Findings;
@@ -21,11 +22,12 @@ use crate::checks::{
     client_logs, coverage, durability, groups, liveness, protocol, records, replication,
     transactions, visibility,
 };
+use crate::lanes;
+use crate::legacy;
 use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::class::Class;
 use crate::verdict::gaps::{Gap, GapOrigin};
 use crate::verdict::{CheckerReport, Validity, Verdict};
-use crate::{application, lanes, legacy};
 use host_state::HostState;
 
 /// All checkers, in execution order.

@@ -11,10 +11,10 @@ use history::internal::{Complaint, Symptom};
 
 use super::super::broker_logs::Event;
 use super::super::epochs::Epochs;
-use super::super::faults::broker_id;
-use super::super::finding::Severity;
 use super::nodes::Nodes;
 use super::period::{Condition, End, MINUTE_NS, Period, Span, later, subject};
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::finding::Severity;
 
 struct Failure<'a> {
     first: &'a Event,

@@ -6,11 +6,11 @@ use history::broker::BrokerChange as Change;
 use serde::Serialize;
 
 use super::broker_logs::{BrokerLogs, Event};
-use super::causes::Cause;
-use super::divergence::{Listed, diverged_segments, share_offsets};
-use super::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 use super::health::duration;
 use super::segment_damage;
+use crate::diagnosis::causes::Cause;
+use crate::diagnosis::divergence::{Listed, diverged_segments, share_offsets};
+use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 
 /// Kafka's default `transaction.max.timeout.ms`, after which a coordinator aborts any transaction.
 const MAX_TRANSACTION_MS: i64 = 900_000;
@@ -58,7 +58,7 @@ pub struct OpenTransaction {
 }
 
 /// Returns `None` if no segment of `partition` was imported.
-pub(super) fn compare<'a>(
+pub(in crate::diagnosis) fn compare<'a>(
     logs: &BrokerLogs<'a>,
     partition: &'a str,
     risks: &mut Vec<Risk>,
@@ -158,7 +158,10 @@ fn of_damage(partition: &str, node: &str, damaged: &[(i64, u64)]) -> Option<Diag
 
 /// Returns the open transactions of `partition`, oldest first. A marker on any replica ends a
 /// transaction, since the others may only be lagging.
-pub(super) fn open_transactions(partition: &str, events: &[&Event]) -> Vec<OpenTransaction> {
+pub(in crate::diagnosis) fn open_transactions(
+    partition: &str,
+    events: &[&Event],
+) -> Vec<OpenTransaction> {
     let segments = events.iter().filter_map(|event| match &event.value.change {
         Change::Transactions { producers, max_timestamp_ms } => {
             Some((event.index, producers.as_slice(), *max_timestamp_ms))
@@ -197,7 +200,7 @@ pub(super) fn open_transactions(partition: &str, events: &[&Event]) -> Vec<OpenT
 
 impl OpenTransaction {
     /// Returns a finding unless the transaction may still have been in progress.
-    pub(super) fn risk(&self) -> Option<Risk> {
+    pub(in crate::diagnosis) fn risk(&self) -> Option<Risk> {
         let age = duration(self.age_ms.filter(|_| self.is_hanging)?.unsigned_abs());
         let text = format!(
             "Producer {} has an open transaction from offset {}, which is {age} older \

@@ -31,17 +31,17 @@ use self::nodes::Nodes;
 pub use self::period::{Condition, Period, duration};
 use super::broker_logs::BrokerLogs;
 use super::epochs::Epochs;
-use super::history_lines::source_of;
+use crate::diagnosis::history_lines::source_of;
 
 /// Collects the periods of all nodes and groups, and of the partitions that are added.
-pub(super) struct Health<'a> {
+pub(in crate::diagnosis) struct Health<'a> {
     history: &'a History,
     nodes: Nodes<'a>,
     periods: Vec<Period>,
 }
 
 impl<'a> Health<'a> {
-    pub(super) fn new(history: &'a History) -> Self {
+    pub(in crate::diagnosis) fn new(history: &'a History) -> Self {
         let nodes = Nodes::new(&history.broker_events);
         let mut periods = nodes.periods();
         periods.extend(episodes::periods(&history.broker_events, &nodes));
@@ -49,7 +49,12 @@ impl<'a> Health<'a> {
         Self { history, nodes, periods }
     }
 
-    pub(super) fn add(&mut self, logs: &BrokerLogs<'a>, partition: &'a str, all: &[Epochs<'a>]) {
+    pub(in crate::diagnosis) fn add(
+        &mut self,
+        logs: &BrokerLogs<'a>,
+        partition: &'a str,
+        all: &[Epochs<'a>],
+    ) {
         for epochs in all {
             self.periods.extend(partitions::periods(logs, &self.nodes, partition, epochs));
             self.periods.extend(followers::periods(&self.nodes, epochs));
@@ -57,7 +62,7 @@ impl<'a> Health<'a> {
     }
 
     /// Returns the periods in the order of their start.
-    pub(super) fn finish(mut self) -> Vec<Period> {
+    pub(in crate::diagnosis) fn finish(mut self) -> Vec<Period> {
         self.periods.sort_by_key(|period| period.events.first().copied());
         for period in &mut self.periods {
             period.source = period.events.first().and_then(|it| source_of(self.history, *it));

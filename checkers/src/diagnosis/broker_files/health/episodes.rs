@@ -10,12 +10,12 @@ use history::broker::BrokerChange as Change;
 use history::internal::{Complaint, Symptom};
 
 use super::super::broker_logs::Event;
-use super::super::faults::broker_id;
-use super::super::finding::Severity;
 use super::nodes::{Absence, Nodes};
 use super::period::{
     Condition, End, MINUTE_NS, Period, SECOND_NS, Span, duration, elapsed_ns, subject,
 };
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::finding::Severity;
 
 /// The time for which nodes retry after an election.
 const SETTLING_NS: u64 = 10 * SECOND_NS;

@@ -11,12 +11,12 @@ use history::broker::{BrokerChange as Change, METADATA_LOG};
 use history::internal::{Complaint, Symptom};
 
 use super::super::broker_logs::{Event, data_files};
-use super::super::faults::broker_id;
-use super::super::finding::Severity;
 use super::period::{
     Condition, End, MAX_RESTART_NS, MINUTE_NS, Period, SECOND_NS, Span, duration, elapsed_ns,
     later, subject,
 };
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::finding::Severity;
 
 /// Other nodes keep retrying for this long after a node is back.
 const RECONNECT_NS: u64 = 10 * SECOND_NS;

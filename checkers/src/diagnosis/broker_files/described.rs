@@ -3,14 +3,14 @@
 use history::broker::BrokerChange as Change;
 
 use super::broker_logs::Event;
-use super::causes::Cause;
-use super::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 use super::health::duration;
+use crate::diagnosis::causes::Cause;
+use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 
 /// Several times the default `controller.quorum.fetch.timeout.ms`.
 const MAX_QUORUM_LAG_MS: i64 = 10_000;
 
-pub(super) fn risks(partition: &str, events: &[&Event]) -> Vec<Risk> {
+pub(in crate::diagnosis) fn risks(partition: &str, events: &[&Event]) -> Vec<Risk> {
     let risks = events.iter().filter_map(|event| {
         let (cause, anomaly, severity, offsets, text) = match event.value.change {
             // The tool reads the log end after the commit, so no race can produce a negative lag.

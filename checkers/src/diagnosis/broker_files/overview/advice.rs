@@ -8,10 +8,10 @@ use history::broker::BrokerChange;
 use serde::Serialize;
 
 use super::super::broker_logs::{BrokerLogs, Config};
-use super::super::causes::{Cause, Weakness};
-use super::super::finding::{Risk, Severity};
-use super::super::history_lines::source_of;
 use super::activity::Activity;
+use crate::diagnosis::causes::{Cause, Weakness};
+use crate::diagnosis::finding::{Risk, Severity};
+use crate::diagnosis::history_lines::source_of;
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
 

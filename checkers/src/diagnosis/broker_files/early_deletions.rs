@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use history::broker::BrokerChange as Change;
 
 use super::broker_logs::{BrokerLogs, Event};
-use super::causes::Cause;
 use super::epochs::Epochs;
-use super::finding::{Basis, Conclusion, Diagnosis, Risk, Severity};
 use super::health::duration;
 use super::incarnations::incarnations;
+use crate::diagnosis::causes::Cause;
+use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity};
 
 const RETENTION: &str = "retention.ms";
 const HOUR_MS: i64 = 3_600_000;
@@ -29,7 +29,7 @@ struct Deletion<'a> {
 }
 
 /// Returns one finding for each cause in each of a partition's `incarnations`.
-pub(super) fn early_deletions<'a>(
+pub(in crate::diagnosis) fn early_deletions<'a>(
     logs: &BrokerLogs<'a>,
     partition: &'a str,
     incarnations: &[Epochs<'a>],
@@ -46,7 +46,7 @@ pub(super) fn early_deletions<'a>(
 }
 
 /// Returns the cause of an early deletion that removed `offset`.
-pub(super) fn logged_deletion<'a>(
+pub(in crate::diagnosis) fn logged_deletion<'a>(
     logs: &BrokerLogs<'a>,
     partition: &'a str,
     offset: i64,

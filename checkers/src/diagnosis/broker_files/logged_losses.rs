@@ -10,17 +10,19 @@ use history::History;
 use history::broker::{BrokerChange as Change, Election};
 
 use super::broker_logs::BrokerLogs;
-use super::case::{Acks, Case};
-use super::causes::Cause;
 use super::epochs::{Epochs, Term, Truncation};
-use super::failover::{Failover, Replication};
-use super::faults::broker_id;
-use super::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, node_list, offset_range};
-use super::loss_causes::{
+use crate::diagnosis::case::{Acks, Case};
+use crate::diagnosis::causes::Cause;
+use crate::diagnosis::failover::{Failover, Replication};
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::finding::{
+    Basis, Conclusion, Diagnosis, Risk, Severity, node_list, offset_range,
+};
+use crate::diagnosis::loss_causes::{
     damaged_log, elected_from_elr, elected_from_isr, elected_outside_isr, qualified,
     truncated_by_recovery, unclean_election,
 };
-use super::losses::Loss;
+use crate::diagnosis::losses::Loss;
 
 /// The evidence that a leader change discarded records.
 struct Discard<'a> {
@@ -32,7 +34,7 @@ struct Discard<'a> {
     term: Option<&'a Term<'a>>,
 }
 
-pub(super) fn discarded_records(
+pub(in crate::diagnosis) fn discarded_records(
     history: &History,
     logs: &BrokerLogs,
     partition: &str,
@@ -148,7 +150,11 @@ fn may_lack_records(logs: &BrokerLogs, term: &Term, failover: &Failover) -> bool
 }
 
 /// Returns the unclean elections that only a controller logged.
-pub(super) fn unclean_elections(partition: &str, epochs: &Epochs, found: &[Risk]) -> Vec<Risk> {
+pub(in crate::diagnosis) fn unclean_elections(
+    partition: &str,
+    epochs: &Epochs,
+    found: &[Risk],
+) -> Vec<Risk> {
     let cited: BTreeSet<u64> =
         found.iter().flat_map(|risk| risk.diagnosis.events.iter().copied()).collect();
     let uncited = epochs.elections.values().filter(|event| !cited.contains(&event.index));

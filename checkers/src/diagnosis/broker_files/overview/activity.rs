@@ -9,10 +9,10 @@ use serde::Serialize;
 
 use super::super::broker_logs::{BrokerLogs, Event};
 use super::super::epochs::Epochs;
-use super::super::faults::broker_id;
-use super::super::finding::Risk;
 use super::super::health::{Condition, Period};
 use super::super::offset_resets::resets;
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::finding::Risk;
 
 /// A shorter `retention.ms` deletes records before a restarted consumer is likely to read them.
 const SHORT_RETENTION_MS: i64 = 3_600_000;

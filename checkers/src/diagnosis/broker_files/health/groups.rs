@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use history::broker::BrokerChange as Change;
 
 use super::super::broker_logs::Event;
-use super::super::finding::Severity;
 use super::period::{Condition, End, Period, Span};
+use crate::diagnosis::finding::Severity;
 
 pub(super) fn periods(events: &[Event]) -> Vec<Period> {
     let mut rebalancing: BTreeMap<&str, &Event> = BTreeMap::new();

@@ -3,9 +3,9 @@
 use serde::Serialize;
 
 use super::super::broker_logs::Event;
-use super::super::causes::Cause;
-use super::super::faults::broker_id;
-use super::super::finding::{Basis, Conclusion, Diagnosis, Severity};
+use crate::diagnosis::causes::Cause;
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Severity};
 
 pub(super) const SECOND_NS: u64 = 1_000_000_000;
 pub(super) const MINUTE_NS: u64 = 60 * SECOND_NS;

@@ -10,11 +10,14 @@ use history::broker::BrokerChange as Change;
 
 use super::broker_logs::BrokerLogs;
 use super::epochs::Epochs;
-use super::failover::Failover;
-use super::losses::Loss;
+use crate::diagnosis::failover::Failover;
+use crate::diagnosis::losses::Loss;
 
 /// Returns the epochs of each topic that had the partition's name, oldest first.
-pub(super) fn incarnations<'a>(logs: &BrokerLogs<'a>, partition: &str) -> Vec<Epochs<'a>> {
+pub(in crate::diagnosis) fn incarnations<'a>(
+    logs: &BrokerLogs<'a>,
+    partition: &str,
+) -> Vec<Epochs<'a>> {
     let mut all = vec![Epochs::default()];
     // Positions in `all`.
     let (mut by_node, mut by_id, mut by_cluster) =
@@ -58,7 +61,7 @@ pub(super) fn incarnations<'a>(logs: &BrokerLogs<'a>, partition: &str) -> Vec<Ep
 }
 
 /// Finds the leader epoch that started without the lost records.
-pub(super) fn failover(logs: &BrokerLogs, loss: &Loss) -> Option<Failover> {
+pub(in crate::diagnosis) fn failover(logs: &BrokerLogs, loss: &Loss) -> Option<Failover> {
     let all = incarnations(logs, loss.partition);
     let existed =
         |it: &&Epochs| it.events.first().is_some_and(|e| e.time_ns <= loss.first_acked_ns);

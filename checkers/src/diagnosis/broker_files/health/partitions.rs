@@ -14,12 +14,12 @@ use history::internal::Symptom;
 
 use super::super::broker_logs::{BrokerLogs, Config, Event};
 use super::super::epochs::Epochs;
-use super::super::faults::broker_id;
-use super::super::finding::{Severity, node_list};
 use super::nodes::{Absence, Nodes, since};
 use super::period::{
     Condition, End, MAX_RESTART_NS, MINUTE_NS, Period, SECOND_NS, Span, elapsed_ns, later,
 };
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::finding::{Severity, node_list};
 
 const MIN_ISR: &str = "min.insync.replicas";
 /// A write that was rejected before an ISR expansion may be logged this much later.

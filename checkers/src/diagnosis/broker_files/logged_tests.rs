@@ -6,7 +6,7 @@ use history::History;
 use serde_json::{Value, json};
 
 use super::overview::{Overview, overview};
-use super::{Basis, Severity, diagnose};
+use crate::diagnosis::{Basis, Severity, diagnose};
 
 /// Builds a history of partition `t-0` from messages that are separated by `;`, one second apart.
 /// Each is a node, a `kind` and `field=JSON` pairs.

@@ -12,42 +12,42 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::broker::{BrokerChange as Change, Election};
 
 use super::broker_logs::{BrokerLogs, Event};
-use super::failover::{Damage, Failover, Replication};
-use super::faults::broker_id;
-use super::losses::Loss;
+use crate::diagnosis::failover::{Damage, Failover, Replication};
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::losses::Loss;
 
 /// The number of epochs with the same start offset that are searched for an irregular election.
 const MAX_IDLE_EPOCHS: usize = 32;
 
 /// The start of a leader epoch, as its leader logged it.
-pub(super) struct Term<'a> {
-    pub(super) event: &'a Event,
-    pub(super) epoch: i32,
-    pub(super) start: i64,
-    pub(super) isr: Option<&'a [i32]>,
+pub(in crate::diagnosis) struct Term<'a> {
+    pub(in crate::diagnosis) event: &'a Event,
+    pub(in crate::diagnosis) epoch: i32,
+    pub(in crate::diagnosis) start: i64,
+    pub(in crate::diagnosis) isr: Option<&'a [i32]>,
     /// The message that the leader took over in the `RECOVERING` state.
-    pub(super) recovering: Option<u64>,
-    pub(super) damage: Damage,
+    pub(in crate::diagnosis) recovering: Option<u64>,
+    pub(in crate::diagnosis) damage: Damage,
     /// The highest high watermark that the leader logged.
     high_watermark: Option<(i64, u64)>,
     /// The last ISR shrink that the leader proposed, with its log end offset.
     shrink: Option<(i64, u64)>,
     /// A high watermark of an earlier epoch that exceeds `start`.
-    pub(super) committed: Option<(i64, u64)>,
+    pub(in crate::diagnosis) committed: Option<(i64, u64)>,
     /// The base offset of the last segment that the leader started.
-    pub(super) rolled: Option<(i64, u64)>,
+    pub(in crate::diagnosis) rolled: Option<(i64, u64)>,
 }
 
 /// A logged truncation.
-pub(super) struct Truncation<'a> {
-    pub(super) event: &'a Event,
-    pub(super) offset: i64,
+pub(in crate::diagnosis) struct Truncation<'a> {
+    pub(in crate::diagnosis) event: &'a Event,
+    pub(in crate::diagnosis) offset: i64,
     /// The log end offset before the truncation.
-    pub(super) log_end: Option<i64>,
+    pub(in crate::diagnosis) log_end: Option<i64>,
     /// The high watermark, if Kafka warned that it exceeded `offset`.
-    pub(super) high_watermark: Option<i64>,
+    pub(in crate::diagnosis) high_watermark: Option<i64>,
     /// The node's preceding transition to follower.
-    pub(super) follower: Option<&'a Event>,
+    pub(in crate::diagnosis) follower: Option<&'a Event>,
     /// The discarded records were written in this epoch or a later one.
     min_epoch: i32,
     /// True if the node was a leader and has not restarted since.
@@ -87,20 +87,20 @@ struct Replica<'a> {
 
 /// The epochs of a partition from its creation to its deletion.
 #[derive(Default)]
-pub(super) struct Epochs<'a> {
-    pub(super) events: Vec<&'a Event>,
-    pub(super) terms: BTreeMap<i32, Term<'a>>,
-    pub(super) truncations: Vec<Truncation<'a>>,
+pub(in crate::diagnosis) struct Epochs<'a> {
+    pub(in crate::diagnosis) events: Vec<&'a Event>,
+    pub(in crate::diagnosis) terms: BTreeMap<i32, Term<'a>>,
+    pub(in crate::diagnosis) truncations: Vec<Truncation<'a>>,
     /// The elections that a controller logged.
-    pub(super) elections: BTreeMap<i32, &'a Event>,
+    pub(in crate::diagnosis) elections: BTreeMap<i32, &'a Event>,
     /// The first deletion of a replica.
-    pub(super) deleted_at: Option<u64>,
-    pub(super) topic_id: Option<&'a str>,
+    pub(in crate::diagnosis) deleted_at: Option<u64>,
+    pub(in crate::diagnosis) topic_id: Option<&'a str>,
     /// The event that supplied `topic_id`, until the next role change.
-    pub(super) named_by: Option<&'a Event>,
-    pub(super) topic_deletion: Option<&'a Event>,
+    pub(in crate::diagnosis) named_by: Option<&'a Event>,
+    pub(in crate::diagnosis) topic_deletion: Option<&'a Event>,
     /// True if another topic took over the name.
-    pub(super) is_replaced: bool,
+    pub(in crate::diagnosis) is_replaced: bool,
     by_start: BTreeSet<(i64, i32)>,
     isrs: BTreeMap<i32, LoggedIsr<'a>>,
     /// ISR shrinks that were proposed after the ISR in `isrs`. `None` if one was rejected or repeated.
@@ -120,7 +120,7 @@ pub(super) struct Epochs<'a> {
 impl<'a> Epochs<'a> {
     /// Matches an empty log whose epoch has gone back. Removing a replica by reassignment increments
     /// the epoch, so epoch 0 cannot follow that either.
-    pub(super) fn is_recreated_by(&self, event: &Event) -> bool {
+    pub(in crate::diagnosis) fn is_recreated_by(&self, event: &Event) -> bool {
         let (Change::Leader { epoch, log_end, .. } | Change::Follower { epoch, log_end, .. }) =
             event.value.change
         else {
@@ -131,11 +131,11 @@ impl<'a> Epochs<'a> {
         (epoch == 0 || went_back) && log_end == 0 && (went_back || self.deleted_at.is_some())
     }
 
-    pub(super) fn has_node(&self, node: &str) -> bool {
+    pub(in crate::diagnosis) fn has_node(&self, node: &str) -> bool {
         self.replicas.contains_key(node)
     }
 
-    pub(super) fn add(&mut self, logs: &BrokerLogs, event: &'a Event) {
+    pub(in crate::diagnosis) fn add(&mut self, logs: &BrokerLogs, event: &'a Event) {
         self.events.push(event);
         let (node, index) = (event.value.node.as_str(), event.index);
         let replica = self.replicas.entry(node).or_default();
@@ -314,7 +314,7 @@ impl<'a> Epochs<'a> {
     }
 
     /// Draws the conclusions that need all events.
-    pub(super) fn finish(&mut self, logs: &BrokerLogs<'a>, partition: &str) {
+    pub(in crate::diagnosis) fn finish(&mut self, logs: &BrokerLogs<'a>, partition: &str) {
         self.find_regressions();
         let since = |event: Option<&Event>| {
             let all = logs.deletions(partition);
@@ -344,7 +344,7 @@ impl<'a> Epochs<'a> {
         }
     }
 
-    pub(super) fn without(&self, logs: &BrokerLogs, loss: &Loss) -> Option<Failover> {
+    pub(in crate::diagnosis) fn without(&self, logs: &BrokerLogs, loss: &Loss) -> Option<Failover> {
         let (first, last) = loss.offsets?;
         let covering = self.truncations.iter().filter(|it| {
             let is_later = it.event.time_ns >= loss.first_acked_ns;
@@ -371,7 +371,11 @@ impl<'a> Epochs<'a> {
     }
 
     /// Reconstructs the leader change that caused `truncation`.
-    pub(super) fn before(&self, logs: &BrokerLogs, truncation: &Truncation) -> Option<Failover> {
+    pub(in crate::diagnosis) fn before(
+        &self,
+        logs: &BrokerLogs,
+        truncation: &Truncation,
+    ) -> Option<Failover> {
         let Truncation { event, offset, follower, min_epoch, .. } = *truncation;
         let (followed, leader, high_watermark) = match follower.map(|it| &it.value.change) {
             Some(&Change::Follower { epoch, leader, high_watermark, .. }) => {
@@ -414,7 +418,7 @@ impl<'a> Epochs<'a> {
     }
 
     /// Collects the facts about the election that started `term`.
-    pub(super) fn starting(&self, logs: &BrokerLogs, term: &Term) -> Failover {
+    pub(in crate::diagnosis) fn starting(&self, logs: &BrokerLogs, term: &Term) -> Failover {
         let Term { event, epoch, start, damage, .. } = *term;
         let mut failover = self.election(event, (epoch, start), Some(event.value.node.clone()));
         failover.damage = damage;
@@ -522,7 +526,7 @@ fn is_same_line(Event { value: a, .. }: &Event, Event { value: b, .. }: &Event) 
 }
 
 impl Truncation<'_> {
-    pub(super) fn is_below_high_watermark(&self) -> bool {
+    pub(in crate::diagnosis) fn is_below_high_watermark(&self) -> bool {
         let logged = self.follower.and_then(|event| match event.value.change {
             Change::Follower { high_watermark, .. } => high_watermark,
             _ => None,

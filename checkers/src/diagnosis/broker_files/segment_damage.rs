@@ -9,9 +9,9 @@ use std::fmt::Write as _;
 use history::broker::{BrokerChange as Change, Damage};
 
 use super::broker_logs::Event;
-use super::causes::Cause;
-use super::divergence::Listed;
-use super::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
+use crate::diagnosis::causes::Cause;
+use crate::diagnosis::divergence::Listed;
+use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 
 struct Flaw {
     cause: Cause,
@@ -23,7 +23,7 @@ struct Flaw {
 }
 
 /// `events` and the sorted `batches` are those of the replica `node`.
-pub(super) fn risks(
+pub(in crate::diagnosis) fn risks(
     partition: &str,
     node: &str,
     events: &[&Event],

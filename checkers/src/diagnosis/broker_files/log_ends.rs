@@ -10,11 +10,11 @@ use history::broker::BrokerChange as Change;
 use history::internal::topic_of;
 
 use super::broker_logs::{BrokerLogs, Event};
-use super::causes::Cause;
 use super::epochs::Epochs;
-use super::faults::broker_id;
-use super::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 use super::health::duration;
+use crate::diagnosis::causes::Cause;
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 
 /// A log end offset, and the event that shows it.
 type LogEnd<'a> = (i64, &'a Event);
@@ -47,7 +47,7 @@ struct Decrease<'a> {
 }
 
 /// Returns the losses that none of `known` reports.
-pub(super) fn vanished_records(
+pub(in crate::diagnosis) fn vanished_records(
     logs: &BrokerLogs,
     partition: &str,
     all: &[Epochs],

@@ -7,7 +7,7 @@ use history::internal::topic_of;
 use history::source::Provenance;
 use history::{At, History};
 
-pub(super) type Event = At<BrokerEvent>;
+pub(in crate::diagnosis) type Event = At<BrokerEvent>;
 
 /// Returns the events of `partition` and those that concern whole nodes or topics.
 pub fn events_of<'a>(history: &'a History, partition: &str) -> Vec<&'a Event> {
@@ -21,7 +21,7 @@ pub fn events_of<'a>(history: &'a History, partition: &str) -> Vec<&'a Event> {
 }
 
 /// Returns the segments, dumps and checkpoints, whose events no node logged.
-pub(super) fn data_files(events: &[Event]) -> BTreeSet<&str> {
+pub(in crate::diagnosis) fn data_files(events: &[Event]) -> BTreeSet<&str> {
     let of_files = events
         .iter()
         .filter(|it| matches!(it.value.change, Change::Segment { .. } | Change::Checkpoint { .. }));
@@ -42,10 +42,10 @@ enum Scope<'a> {
 
 /// A logged value of a config.
 #[derive(Clone, Copy)]
-pub(super) struct Config<'a> {
-    pub(super) name: &'a str,
-    pub(super) value: &'a str,
-    pub(super) event: &'a Event,
+pub(in crate::diagnosis) struct Config<'a> {
+    pub(in crate::diagnosis) name: &'a str,
+    pub(in crate::diagnosis) value: &'a str,
+    pub(in crate::diagnosis) event: &'a Event,
 }
 
 impl<'a> Config<'a> {
@@ -58,7 +58,7 @@ impl<'a> Config<'a> {
 /// The broker events of a history. Every list is in chronological order.
 #[derive(Default)]
 pub struct BrokerLogs<'a> {
-    pub(super) partitions: BTreeMap<&'a str, Vec<&'a Event>>,
+    pub(in crate::diagnosis) partitions: BTreeMap<&'a str, Vec<&'a Event>>,
     starts: BTreeMap<&'a str, Vec<&'a Event>>,
     crashes: BTreeMap<&'a str, Vec<&'a Event>>,
     configs: BTreeMap<(Scope<'a>, &'a str), Vec<&'a Event>>,
@@ -106,40 +106,40 @@ impl<'a> BrokerLogs<'a> {
     }
 
     /// Returns the last start of `node` before the index `before`.
-    pub(super) fn start(&self, node: &str, before: u64) -> Option<u64> {
+    pub(in crate::diagnosis) fn start(&self, node: &str, before: u64) -> Option<u64> {
         Some(last_before(self.starts.get(node)?, before)?.index)
     }
 
     /// Returns the Unix time of [`Self::start`].
-    pub(super) fn started_ms(&self, node: &str, before: u64) -> Option<i64> {
+    pub(in crate::diagnosis) fn started_ms(&self, node: &str, before: u64) -> Option<i64> {
         Some(last_before(self.starts.get(node)?, before)?.value.wall_ns? / 1_000_000)
     }
 
     /// Returns true if `node` had begun a graceful shutdown at the index `at`, and not restarted.
-    pub(super) fn is_shutting_down(&self, node: &str, at: u64) -> bool {
+    pub(in crate::diagnosis) fn is_shutting_down(&self, node: &str, at: u64) -> bool {
         let shutdown = self.shutdowns.get(node).and_then(|all| last_before(all, at));
         shutdown.map(|it| it.index) > self.start(node, at)
     }
 
     /// Returns the cluster ID that `node` last logged before the index `before`.
-    pub(super) fn cluster(&self, node: &str, before: u64) -> Option<&'a str> {
+    pub(in crate::diagnosis) fn cluster(&self, node: &str, before: u64) -> Option<&'a str> {
         let event = last_before(self.clusters.get(node)?, before)?;
         let Change::ClusterId { id } = &event.value.change else { return None };
         Some(id)
     }
 
     /// Returns the deletions of the topics that had the name of that of `partition`.
-    pub(super) fn deletions(&self, partition: &str) -> &[&'a Event] {
+    pub(in crate::diagnosis) fn deletions(&self, partition: &str) -> &[&'a Event] {
         self.deletions.get(topic_of(partition)).map_or(&[], Vec::as_slice)
     }
 
     /// Returns the first start of any node after the index `after`.
-    pub(super) fn first_start(&self, after: u64) -> Option<u64> {
+    pub(in crate::diagnosis) fn first_start(&self, after: u64) -> Option<u64> {
         self.all_starts.get(self.all_starts.partition_point(|index| *index <= after)).copied()
     }
 
     /// Returns true if the user stated, or the logs show, that the topic of `partition` is compacted.
-    pub(super) fn is_compacted(&self, partition: &'a str) -> bool {
+    pub(in crate::diagnosis) fn is_compacted(&self, partition: &'a str) -> bool {
         const POLICY: &str = "cleanup.policy";
         let stated = self.source.and_then(|it| it.topic_config(topic_of(partition), POLICY));
         let policy = stated.or_else(|| Some(self.config(partition, None, POLICY, u64::MAX)?.value));
@@ -147,7 +147,7 @@ impl<'a> BrokerLogs<'a> {
     }
 
     /// Returns the last recovery of `node` from an unclean shutdown before the index `before`.
-    pub(super) fn crash(&self, node: &str, before: u64) -> Option<u64> {
+    pub(in crate::diagnosis) fn crash(&self, node: &str, before: u64) -> Option<u64> {
         Some(last_before(self.crashes.get(node)?, before)?.index)
     }
 
@@ -159,13 +159,13 @@ impl<'a> BrokerLogs<'a> {
     }
 
     /// Returns the major and minor number of [`Self::release`].
-    pub(super) fn release_line(&self, before: u64) -> Option<(u32, u32)> {
+    pub(in crate::diagnosis) fn release_line(&self, before: u64) -> Option<(u32, u32)> {
         let mut numbers = self.release(before)?.split('.').map(|part| part.parse().ok());
         numbers.next()?.zip(numbers.next()?)
     }
 
     /// Returns the last override of `name` for the topic of `partition` before the index `before`.
-    pub(super) fn topic_config(
+    pub(in crate::diagnosis) fn topic_config(
         &self,
         partition: &'a str,
         name: &'a str,
@@ -176,7 +176,7 @@ impl<'a> BrokerLogs<'a> {
     }
 
     /// Returns the broker config `name` of `node`, or else of any node, before the index `before`.
-    pub(super) fn broker_config(
+    pub(in crate::diagnosis) fn broker_config(
         &self,
         node: Option<&'a str>,
         name: &'a str,
@@ -188,7 +188,7 @@ impl<'a> BrokerLogs<'a> {
 
     /// Returns the topic's override of `name`, or else the brokers' default. That has the same name
     /// or the prefix `log.`.
-    pub(super) fn config(
+    pub(in crate::diagnosis) fn config(
         &self,
         partition: &'a str,
         node: Option<&'a str>,

@@ -3,28 +3,28 @@
 use history::History;
 
 use super::broker_logs::BrokerLogs;
-use super::causes::Cause;
 use super::described;
 use super::early_deletions::early_deletions;
 use super::epochs::Epochs;
-use super::finding::{Risk, Severity};
 use super::incarnations::incarnations;
 use super::log_ends::vanished_records;
 use super::logged_losses::{discarded_records, unclean_elections};
 use super::offset_resets::resets;
 use super::replica_files::{Comparison, OpenTransaction, compare, open_transactions};
+use crate::diagnosis::causes::Cause;
+use crate::diagnosis::finding::{Risk, Severity};
 
 /// What the broker files show about one partition.
-pub(super) struct Survey<'a> {
-    pub(super) incarnations: Vec<Epochs<'a>>,
+pub(in crate::diagnosis) struct Survey<'a> {
+    pub(in crate::diagnosis) incarnations: Vec<Epochs<'a>>,
     /// The findings from logs, followed by `from_segments` findings from segments.
-    pub(super) risks: Vec<Risk>,
-    pub(super) from_segments: usize,
-    pub(super) comparison: Option<Comparison>,
-    pub(super) transactions: Vec<OpenTransaction>,
+    pub(in crate::diagnosis) risks: Vec<Risk>,
+    pub(in crate::diagnosis) from_segments: usize,
+    pub(in crate::diagnosis) comparison: Option<Comparison>,
+    pub(in crate::diagnosis) transactions: Vec<OpenTransaction>,
 }
 
-pub(super) fn survey<'a>(
+pub(in crate::diagnosis) fn survey<'a>(
     history: &History,
     logs: &BrokerLogs<'a>,
     partition: &'a str,

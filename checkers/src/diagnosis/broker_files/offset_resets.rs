@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use history::broker::BrokerChange as Change;
 
 use super::broker_logs::Event;
-use super::causes::Cause;
-use super::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
+use crate::diagnosis::causes::Cause;
+use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 
 /// One reset. The Java client logs its two offsets in separate messages.
-pub(super) struct Reset<'a> {
+pub(in crate::diagnosis) struct Reset<'a> {
     event: &'a Event,
     from: Option<i64>,
     to: Option<(i64, u64)>,
@@ -17,7 +17,7 @@ pub(super) struct Reset<'a> {
     start: Option<(i64, u64)>,
 }
 
-pub(super) fn resets<'a>(events: &[&'a Event]) -> Vec<Reset<'a>> {
+pub(in crate::diagnosis) fn resets<'a>(events: &[&'a Event]) -> Vec<Reset<'a>> {
     let (mut resets, mut pending, mut start) = (Vec::<Reset>::new(), BTreeMap::new(), None);
     for &event in events {
         match &event.value.change {
@@ -40,7 +40,7 @@ pub(super) fn resets<'a>(events: &[&'a Event]) -> Vec<Reset<'a>> {
 
 impl Reset<'_> {
     /// Returns a finding if the position was below the log start offset.
-    pub(super) fn risk(&self, partition: &str) -> Option<Risk> {
+    pub(in crate::diagnosis) fn risk(&self, partition: &str) -> Option<Risk> {
         let from = self.from.filter(|from| *from >= 0)?;
         let start = self.start.filter(|(start, _)| *start > from);
         let (to, _) = self.to.or(start).filter(|(to, _)| *to > from)?;

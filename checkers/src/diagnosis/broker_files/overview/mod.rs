@@ -30,11 +30,11 @@ pub use self::activity::Activity;
 pub use self::advice::Advice;
 pub use self::entries::{LogEntries, Unexplained};
 use super::broker_logs::{BrokerLogs, data_files};
-use super::faults::broker_id;
-use super::finding::{Basis, Diagnosis, Risk, Severity};
 use super::health::{Condition, Health, Period};
 use super::replica_files::{Comparison, OpenTransaction};
 use super::survey::survey;
+use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::finding::{Basis, Diagnosis, Risk, Severity};
 
 /// Everything that the broker files of one incident show.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]

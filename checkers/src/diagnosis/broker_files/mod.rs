@@ -1,0 +1,24 @@
+//! Diagnoses what imported broker files show: logs, dumps, data directories and the output of tools.
+//!
+//! | purpose | file |
+//! |---|---|
+//! | the events of each partition and epoch | `broker_logs.rs`, `incarnations.rs`, `epochs.rs` |
+//! | findings from those files alone | `survey.rs`, `logged_losses.rs`, `log_ends.rs`, `offset_resets.rs`, `early_deletions.rs`, `replica_files.rs`, `segment_damage.rs`, `described.rs` |
+//! | the outages that they show | `health/` |
+//! | their summary | `overview/` |
+
+pub(super) mod broker_logs;
+pub(super) mod described;
+pub(super) mod early_deletions;
+pub(super) mod epochs;
+pub(super) mod health;
+pub(super) mod incarnations;
+pub(super) mod log_ends;
+pub(super) mod logged_losses;
+#[cfg(test)]
+mod logged_tests;
+pub(super) mod offset_resets;
+pub mod overview;
+pub(super) mod replica_files;
+pub(super) mod segment_damage;
+pub(super) mod survey;
