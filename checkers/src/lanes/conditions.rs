@@ -1,12 +1,13 @@
 //! What a run's faults mean for a lane.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use history::internal::fault::Fault;
 use history::{Effect, History, NodeEvent};
 
-use crate::model::permissions::{Act, Permission, Permissions, Scope, Subject};
+use crate::model::permissions::{Act, Outages, Permissions, STOPPING, Subject};
+use crate::model::replicas::COORDINATOR_TOPICS;
+use crate::model::starvation::stalled;
 
 /// How long after its heal a fault can still move a leader or the controller.
 const SETTLE_NS: u64 = 10_000_000_000;
@@ -17,6 +18,7 @@ const FORWARDING_TIMEOUT_NS: u64 = 2_000_000_000;
 pub(super) struct Conditions<'a> {
     pub(super) history: &'a History,
     pub(super) permissions: &'a Permissions<'a>,
+    pub(super) outages: &'a Outages<'a>,
 }
 
 impl<'a> Conditions<'a> {
@@ -93,42 +95,27 @@ impl<'a> Conditions<'a> {
         retentions.any(|retention| skew.expiry(retention, since_ns, time_ns).is_some())
     }
 
-    /// Returns the permission to lose data that was acknowledged with `copies` replicas.
-    ///
-    /// No probes show a lane's ISR. A fault that destroys data therefore excuses a loss if such
-    /// faults affected as many brokers as there were copies, or if a fault elsewhere may have left
-    /// the damaged replica as the only one in the ISR. A power loss excuses nothing if `is_synced`.
-    pub(super) fn loss(
-        self,
-        brokers: &[i32],
-        copies: usize,
-        is_synced: bool,
-        time_ns: u64,
-    ) -> Option<&'a Arc<Permission>> {
-        let brokers: Vec<String> = brokers.iter().map(|id| format!("n{id}")).collect();
-        let (mut damaged, mut first) = (BTreeSet::new(), None);
-        for permission in self
-            .permissions
-            .all(Act::LoseCommitted, Subject::Cluster)
-            .filter(|it| it.from_ns <= time_ns)
-        {
-            let Scope::Unprobed(scope) = &permission.scope else { continue };
-            let mut power_losses = self.history.faults().with_effects(&[Effect::UnsyncedDataLoss]);
-            if is_synced && power_losses.any(|it| Some(it.requested.index) == permission.evidence) {
-                continue;
-            }
-            let nodes = match &**scope {
-                Scope::Nodes(nodes) => nodes,
-                Scope::All => &brokers,
-                _ => continue,
-            };
-            for node in nodes.iter().filter(|node| brokers.contains(node)) {
-                damaged.insert(node.as_str());
-                first.get_or_insert(permission);
-            }
-        }
-        let first = first?;
-        let mut others = self.faults(first.from_ns, time_ns).flat_map(Fault::involved_nodes);
-        (damaged.len() >= copies || others.any(|node| !damaged.contains(node))).then_some(first)
+    /// Returns the replication factor of the coordinators' topics, or 1 if it is unknown.
+    pub(super) fn coordinator_replicas(self) -> usize {
+        let topics = self.history.promises.iter().flat_map(|it| &it.value.topics);
+        let own = topics.filter(|(name, _)| COORDINATOR_TOPICS.contains(&name.as_str()));
+        own.map(|(_, promise)| promise.replicas).min().unwrap_or(1)
+    }
+
+    /// Returns true if `node` may have lost power during the inclusive interval.
+    pub(super) fn has_lost_power(self, node: &str, from_ns: u64, to_ns: u64) -> bool {
+        let mut faults = self.history.faults().with_effects(&[Effect::UnsyncedDataLoss]);
+        faults.any(|it| it.overlaps(from_ns, to_ns) && it.affects(Some(node)))
+    }
+
+    /// Returns true if any node may have started during the inclusive interval.
+    pub(super) fn has_restart(self, from_ns: u64, to_ns: u64) -> bool {
+        let faults = self.history.faults();
+        faults.with_effects(&STOPPING).any(|it| it.overlaps(from_ns, to_ns))
+            || faults.crashes.iter().any(|it| (from_ns..=to_ns).contains(&it.time_ns))
+    }
+
+    pub(super) fn has_stall(self, from_ns: u64, to_ns: u64) -> bool {
+        stalled(self.history, &(from_ns..to_ns))
     }
 }

@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 use history::internal::lane::{Committed, GroupRequest, Member, Outcome, Reply, Write};
 
+use super::broken::{Now, Subject};
 use super::register::{Certainty, Register, alternatives};
-use super::rule::{Now, Rule};
+use super::rule::Rule;
 use super::transactions::{Transactions, TxnState};
 
 #[derive(Clone, Copy, Debug)]
@@ -28,8 +29,8 @@ struct Offset {
     proposals: Vec<Proposal>,
     /// The values of all commits that may have taken effect.
     sent: Vec<Committed>,
-    /// The index of the last proposal that took effect.
-    transactional: Option<u64>,
+    /// The index and the transaction of the last proposal that took effect.
+    transactional: Option<(u64, u32)>,
 }
 
 impl Offset {
@@ -47,7 +48,7 @@ impl Offset {
                 self.proposals.push(it);
             } else if it.is_last || it.certainty != Certainty::Applied {
                 self.write(Some(it.value), it.certainty, it.index);
-                self.transactional = Some(it.index);
+                self.transactional = Some((it.index, it.txn));
             } else {
                 self.register.allow(&Some(it.value));
             }
@@ -149,23 +150,21 @@ impl<'a> Group<'a> {
                 "the group has offset {} for partition {partition}, but transaction {} did not commit",
                 it.value.offset, it.txn
             );
-            return now.report(Rule::UncommittedOffset, Some(it.index), text);
+            let subject = Subject::txn(Some(it.txn));
+            return now.report_on(subject, Rule::UncommittedOffset, Some(it.index), text);
         }
         offset.apply_committed(transactions);
         if found.is_none() && (self.may_lose_offsets || may_have_expired) {
             return;
         }
         let Err(expected) = offset.register.read(&found, now.index) else { return };
+        let txn = offset.transactional.filter(|it| Some(it.0) >= offset.register.written);
         let rule = match found {
             Some(it) if expected.iter().all(Option::is_none) && offset.sent.contains(&it) => {
                 Rule::RevivedOffset
             }
             Some(_) => Rule::WrongOffset,
-            None if offset.transactional >= offset.register.written
-                && offset.transactional.is_some() =>
-            {
-                Rule::LostTxnOffset
-            }
+            None if txn.is_some() => Rule::LostTxnOffset,
             None => Rule::LostOffset,
         };
         let describe = |it: &Committed| {
@@ -178,7 +177,7 @@ impl<'a> Group<'a> {
             (alternatives(&[found], describe), alternatives(&expected, describe));
         let text =
             format!("the group's offset for partition {partition} is {found}, expected {expected}");
-        now.report(rule, offset.register.written, text);
+        now.report_on(Subject::txn(txn.map(|it| it.1)), rule, offset.register.written, text);
     }
 
     pub(super) fn check_members(&self, found: &BTreeMap<String, String>, now: &mut Now) {

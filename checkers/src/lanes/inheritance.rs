@@ -3,13 +3,16 @@
 //! A view shows an inherited config only at the end of a phase. By then the lane has already missed
 //! its records, and may have replaced the config or deleted the topic. A failed lane is therefore
 //! checked again as if each topic had inherited those configs. A failure that disappears gets its
-//! own context, unless the views contradict that explanation. It remains a failure in either case.
+//! own context if a view of that topic shows an inherited config. If no view could, a broker must
+//! have restarted or stalled since the topic's creation, because only then does it apply both
+//! topics' metadata at once. It remains a failure in either case.
 
 use history::At;
 use history::internal::lane::{AdminRequest, LaneEvent, LaneValue, Request};
 
 use super::conditions::Conditions;
-use super::lane::{Judgment, replay};
+use super::judgment::{Judgment, Occurrence};
+use super::lane::replay;
 use super::rule::Rule;
 
 const CLEANUP_CONFIGS: &[&str] =
@@ -17,20 +20,24 @@ const CLEANUP_CONFIGS: &[&str] =
 
 pub(super) fn judge<'a>(
     name: &'a str,
-    events: &[&'a At<LaneValue>],
-    conditions: Conditions<'_>,
+    events: &'a [&'a At<LaneValue>],
+    conditions: Conditions<'a>,
 ) -> Judgment<'a> {
     let mut judgment = replay(name, events, conditions, &[]);
-    if judgment.failures.is_empty() {
+    if judgment.occurrences.is_empty() {
         return judgment;
     }
-    let remaining = replay(name, events, conditions, CLEANUP_CONFIGS).failures;
-    let remains = |rule: Rule| remaining.iter().any(|it| it.signature.rule == rule);
-    for failure in judgment.failures.iter_mut().filter(|it| !remains(it.signature.rule)) {
-        if remains(Rule::InheritedConfig)
-            || failure.indices.last().is_some_and(|index| has_unseen_configs(events, *index))
-        {
-            failure.signature.context = Some("former-config".to_owned());
+    let remaining = replay(name, events, conditions, CLEANUP_CONFIGS).occurrences;
+    let disappears = |it: &&mut Occurrence| remaining.iter().all(|other| other.key != it.key);
+    for occurrence in judgment.occurrences.iter_mut().filter(disappears) {
+        let is_seen = remaining.iter().any(|it| {
+            it.key.rule == Rule::InheritedConfig && it.created_ns == occurrence.created_ns
+        });
+        let (from_ns, to_ns) = (occurrence.created_ns, occurrence.time_ns);
+        let may_be_unseen = has_unseen_configs(events, occurrence.index)
+            && (conditions.has_restart(from_ns, to_ns) || conditions.has_stall(from_ns, to_ns));
+        if is_seen || may_be_unseen {
+            occurrence.failure.signature.context = Some("former-config".to_owned());
         }
     }
     judgment

@@ -1,30 +1,28 @@
 //! Passes the events of one lane to the models of its subjects, and classifies what they report.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use history::internal::lane::{
-    AdminRequest, DelayedApi, Goal, LaneEvent, LaneValue, Request, Write,
+    AdminRequest, Goal, LaneEvent, LaneValue, Outcome, Request, StorageEvent, Write,
 };
-use history::{At, Effect, Expiry, NodeEvent};
-use serde::{Deserialize, Serialize};
+use history::{At, Effect, Expiry};
 
+use super::broken::{Broken, Detail, Now, Subject};
 use super::conditions::Conditions;
 use super::consumers::Consumers;
 use super::group::Group;
+use super::judgment::{Judgment, Key, LaneFailure, LaneGap, Occurrence};
+use super::late::LateRequests;
 use super::log::Log;
-use super::metadata::{MIN_ISR, Metadata};
+use super::metadata::Metadata;
 use super::register::Certainty;
-use super::rule::{Area, LaneSignature, Now, Rule};
+use super::rule::{LaneSignature, Rule};
 use super::share::{ShareGroup, Surroundings};
 use super::storage::Storage;
-use super::transactions::{Transactions, TxnState};
-use crate::model::permissions::{Act, Permission, Scope, Size};
-use crate::verdict::guarantees::VisibilityEvidence;
-use crate::verdict::ledger::{Ledger, RecordState, counted};
+use super::transactions::Transactions;
+use crate::verdict::gaps::GapOrigin;
+use crate::verdict::ledger::RecordState;
 
-/// The `min.insync.replicas` that the rig gives the coordinators' topics.
-const COORDINATOR_COPIES: usize = 2;
 /// The session timeout of a lane's group member, which sends no heartbeats.
 const SESSION_TIMEOUT_MS: i64 = 1_800_000;
 /// The effects that can undo a move between log directories.
@@ -38,113 +36,169 @@ const DISPLACING: [Effect; 7] = [
     Effect::UnsyncedDataLoss,
 ];
 
-/// A broken rule, with its evidence.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LaneFailure {
-    pub signature: LaneSignature,
-    pub anomaly: String,
-    pub text: String,
-    /// The events that contradict each other.
-    pub indices: Vec<u64>,
-}
-
-/// Everything that the events of one lane show.
-#[derive(Debug, Default)]
-pub(crate) struct Judgment<'a> {
-    pub(crate) name: &'a str,
-    /// The first failure of each rule, in order. Later ones may be consequences of earlier ones.
-    pub(crate) failures: Vec<LaneFailure>,
-    pub(crate) waived: BTreeMap<Rule, Arc<Permission>>,
-    /// The evidence that is missing.
-    pub(crate) gap: Option<String>,
-    pub(crate) ledger: Ledger,
-    pub(crate) visibility: VisibilityEvidence,
-}
-
-#[derive(Default)]
-struct Lane<'a> {
-    judgment: Judgment<'a>,
-    topic: &'a str,
-    brokers: &'a [i32],
-    started_ns: u64,
+pub(super) struct Lane<'a> {
+    pub(super) judgment: Judgment<'a>,
+    pub(super) conditions: Conditions<'a>,
+    /// The events up to the last observation.
+    events: &'a [&'a At<LaneValue>],
+    pub(super) topic: &'a str,
+    pub(super) brokers: &'a [i32],
     started_ms: i64,
-    metadata: Metadata<'a>,
-    logs: BTreeMap<i32, Log>,
-    share: ShareGroup<'a>,
-    storage: Storage<'a>,
+    pub(super) metadata: Metadata<'a>,
+    pub(super) logs: BTreeMap<i32, Log>,
+    pub(super) share: ShareGroup<'a>,
+    pub(super) storage: Storage<'a>,
     /// The operator's reassignments that the lane has not reached yet.
     reassignments: Vec<(u64, i32, BTreeSet<i32>)>,
-    transactions: Transactions,
+    pub(super) transactions: Transactions,
     group: Group<'a>,
-    consumers: Consumers<'a>,
-    /// The context of the last late request that a broker did not reject.
-    late: Option<String>,
-    /// True once a broker has rejected a late batch of an older producer epoch.
-    has_fenced_batch: bool,
-    has_v1: bool,
+    pub(super) consumers: Consumers<'a>,
+    pub(super) late: LateRequests,
+    pub(super) has_v1: bool,
+    /// The outcome of the last `CreateTopics` request.
+    pub(super) creation: Option<&'a Outcome>,
     /// The brokers with a final view.
-    surveyed: BTreeSet<i32>,
+    pub(super) surveyed: BTreeSet<i32>,
+    /// The partitions of which a read on the healed cluster ended below its end offset.
+    pub(super) stalled: BTreeSet<i32>,
 }
 
 /// Checks a lane as if its topics could have the `inherited` configs of their predecessors.
 pub(super) fn replay<'a>(
     name: &'a str,
-    events: &[&'a At<LaneValue>],
-    conditions: Conditions<'_>,
+    events: &'a [&'a At<LaneValue>],
+    conditions: Conditions<'a>,
     inherited: &'a [&'a str],
 ) -> Judgment<'a> {
-    let mut lane = Lane { judgment: Judgment { name, ..Judgment::default() }, ..Lane::default() };
+    // After its last observation, a lane only removes its resources.
+    let finished = events.iter().position(|it| it.value.event == LaneEvent::Finished);
+    let mut lane = Lane::new(name, &events[..finished.unwrap_or(events.len())], conditions);
     lane.metadata.inherited = inherited;
     for &event in events {
-        if let LaneEvent::Defaults(defaults) = &event.value.event {
-            lane.metadata.defaults.push(defaults);
+        match &event.value.event {
+            LaneEvent::Defaults(defaults) => lane.metadata.defaults.push(defaults),
+            LaneEvent::Storage(StorageEvent::Tiers { local_start, .. }) => {
+                let partition = lane.partition_of_last_read(event.index);
+                lane.storage
+                    .local_starts
+                    .extend(partition.map(|it| (event.index, it, *local_start)));
+            }
+            _ => {}
         }
     }
     let mut now = Now::default();
-    // After its last observation, a lane only removes its resources.
-    let finished = events.iter().position(|it| it.value.event == LaneEvent::Finished);
-    for &event in &events[..finished.unwrap_or(events.len())] {
+    for &event in lane.events {
         (now.index, now.time_ns, now.wall_ms) = (event.index, event.time_ns, event.value.wall_ms);
         now.skew_ms = conditions.skew_ms(event.time_ns);
         now.has_skew = conditions.has_had(&[Effect::ClockSkew], event.time_ns);
-        lane.apply(&event.value.event, conditions, &mut now);
-        for (rule, earlier, text) in std::mem::take(&mut now.broken) {
-            if let Some(permission) = lane.permission(rule, conditions, &now) {
-                lane.judgment.waived.insert(rule, permission);
-            } else if lane.judgment.failures.iter().all(|it| it.signature.rule != rule) {
-                let since = earlier.map(|index| format!("; see index {index}")).unwrap_or_default();
-                let failure = LaneFailure {
-                    signature: LaneSignature {
-                        rule,
-                        context: lane.context(rule, conditions, &now),
-                    },
-                    anomaly: rule.anomaly().name().to_owned(),
-                    text: format!("In lane {name}, {text} (index {}{since}).", now.index),
-                    indices: earlier
-                        .filter(|it| *it < now.index)
-                        .into_iter()
-                        .chain([now.index])
-                        .collect(),
-                };
-                lane.judgment.failures.push(failure);
-            }
+        now.partition = None;
+        lane.apply(&event.value.event, &mut now);
+        lane.transactions.check_passed(&mut now);
+        for broken in std::mem::take(&mut now.broken) {
+            lane.classify(&broken, &now);
         }
     }
-    lane.conclude(finished.is_some(), conditions)
+    lane.conclude(finished.is_some(), &now)
 }
 
 impl<'a> Lane<'a> {
-    fn apply(&mut self, event: &'a LaneEvent, conditions: Conditions<'_>, now: &mut Now) {
+    fn new(name: &'a str, events: &'a [&'a At<LaneValue>], conditions: Conditions<'a>) -> Self {
+        Self {
+            judgment: Judgment { name, ..Judgment::default() },
+            conditions,
+            events,
+            topic: "",
+            brokers: &[],
+            started_ms: 0,
+            metadata: Metadata::default(),
+            logs: BTreeMap::new(),
+            share: ShareGroup::default(),
+            storage: Storage::default(),
+            reassignments: Vec::new(),
+            transactions: Transactions::default(),
+            group: Group::default(),
+            consumers: Consumers::default(),
+            late: LateRequests::default(),
+            has_v1: false,
+            creation: None,
+            surveyed: BTreeSet::new(),
+            stalled: BTreeSet::new(),
+        }
+    }
+
+    fn events_before(&self, index: u64) -> &'a [&'a At<LaneValue>] {
+        &self.events[..self.events.partition_point(|it| it.index < index)]
+    }
+
+    fn partition_of_last_read(&self, index: u64) -> Option<i32> {
+        self.events_before(index).iter().rev().find_map(|it| match &it.value.event {
+            LaneEvent::Log(read) => Some(read.partition),
+            _ => None,
+        })
+    }
+
+    /// Returns the earliest time at which a broker can have acted on the request of an event.
+    pub(super) fn start_ns(&self, index: u64) -> u64 {
+        let earlier = self.events_before(index);
+        let previous_ns = earlier.last().or(self.events.first()).map_or(0, |it| it.time_ns);
+        match self.events.get(earlier.len()).filter(|it| it.index == index) {
+            Some(At { value: LaneValue { event: LaneEvent::Write(write), .. }, .. }) => {
+                write.sent_ns.max(previous_ns)
+            }
+            _ => previous_ns,
+        }
+    }
+
+    pub(super) fn surroundings(&self) -> Surroundings<'_> {
+        let Self { metadata, logs, transactions, conditions, .. } = self;
+        Surroundings { metadata, logs, transactions, conditions: *conditions }
+    }
+
+    /// Records `broken` as waived or as a failure, and updates the state of a lost record.
+    fn classify(&mut self, broken: &Broken, now: &Now) {
+        let &Broken { rule, partition, subject, earlier, ref text } = broken;
+        let record = subject.record.map(|it| it.id);
+        let key = Key { rule, record, index: record.is_none().then_some(now.index) };
+        let (permission, is_loss) =
+            (self.permission(broken, now), subject.detail == Some(Detail::Lost));
+        if let Some((partition, id)) = partition.zip(record).filter(|_| is_loss) {
+            let state = if permission.is_some() { RecordState::Excused } else { RecordState::Lost };
+            self.logs.entry(partition).or_default().set_state(id, state);
+        }
+        if let Some(permission) = permission {
+            self.judgment.waived.entry(key).or_insert(permission);
+        } else if self.judgment.occurrences.iter().all(|it| it.key != key) {
+            let (name, index) = (self.judgment.name, now.index);
+            let earlier = earlier.filter(|it| *it < index);
+            let since = earlier.map(|index| format!("; see index {index}")).unwrap_or_default();
+            let failure = LaneFailure {
+                signature: LaneSignature { rule, context: self.context(broken, now) },
+                cause: None,
+                anomaly: rule.anomaly().name().to_owned(),
+                text: format!("In lane {name}, {text} (index {index}{since})."),
+                indices: earlier.into_iter().chain([index]).collect(),
+            };
+            let created_ns = self.start_ns(self.metadata.created_index.unwrap_or(0));
+            let time_ns = now.time_ns;
+            // The cleaner removes a record that it takes for aborted. Otherwise that stays in the log.
+            let is_loss = is_loss && (rule != Rule::HiddenRecord || self.is_compacted());
+            let occurrence = Occurrence { key, failure, index, time_ns, created_ns, is_loss };
+            self.judgment.occurrences.push(occurrence);
+        }
+    }
+
+    fn apply(&mut self, event: &'a LaneEvent, now: &mut Now) {
+        let conditions = self.conditions;
         for (index, partition, target) in self.reassignments.extract_if(.., |it| it.0 < now.index) {
             self.metadata.may_have_moved(partition, target, index);
         }
         match event {
             LaneEvent::Started { topic, brokers } => {
                 (self.topic, self.brokers) = (topic.as_str(), brokers.as_slice());
-                (self.started_ns, self.started_ms) = (now.time_ns, now.wall_ms);
+                self.started_ms = now.wall_ms;
                 self.reassignments = conditions.reassignments(topic);
             }
-            LaneEvent::Write(write) => self.write(write, conditions, now),
+            LaneEvent::Write(write) => self.write(write, now),
             LaneEvent::Created { id } => {
                 self.metadata.create(id, now.index);
                 self.storage.tiered_brokers.clear();
@@ -178,19 +232,17 @@ impl<'a> Lane<'a> {
             LaneEvent::Log(read) => {
                 self.storage.last_read = Some(read);
                 let log = self.logs.entry(read.partition).or_default();
-                // Kafka checkpoints log start offsets only periodically, and a new replica learns
-                // its own with a delay.
-                if self.metadata.moves.contains_key(&read.partition)
-                    || conditions.is_disturbed(0, now.time_ns)
-                {
-                    log.deleted = None;
+                now.partition = Some(read.partition);
+                if now.is_closing && read.bounds.is_some_and(|(_, end)| read.next < end) {
+                    self.stalled.insert(read.partition);
                 }
                 log.check(read, self.metadata.cleanup(), &mut self.transactions, now);
                 let retained = self.storage.retained_from(read, self.brokers, &self.metadata);
                 log.retained_from = log.retained_from.into_iter().chain(retained).min();
             }
             &LaneEvent::Offset { partition, committed } => {
-                let may_expire = conditions.may_expire_offsets(self.started_ns, now.time_ns);
+                now.partition = Some(partition);
+                let may_expire = conditions.may_expire_offsets(self.start_ns(0), now.time_ns);
                 self.group.check_offset(
                     (partition, committed),
                     may_expire,
@@ -209,38 +261,20 @@ impl<'a> Lane<'a> {
                 self.transactions.check(*producer, may_expire, now);
             }
             LaneEvent::Closing => now.is_closing = true,
-            LaneEvent::Unmet { goal, expiry, state } => {
-                self.unmet(*goal, *expiry, state, conditions, now);
-            }
+            LaneEvent::Unmet { goal, expiry, state } => self.unmet(*goal, *expiry, state, now),
             LaneEvent::Defaults(_) | LaneEvent::Members(_) | LaneEvent::Finished => {}
         }
     }
 
-    fn write(&mut self, write: &'a Write, conditions: Conditions<'_>, now: &mut Now) {
-        let txn = write.request.txn();
-        self.has_v1 |= txn.is_some_and(|txn| !txn.v2);
-        if let Some(api) = write.request.delayed_api().filter(|_| write.late)
-            && Certainty::of(write) != Certainty::Rejected
-        {
-            let api = match api {
-                DelayedApi::Produce => "produce",
-                DelayedApi::OffsetCommit => "offset-commit",
-                DelayedApi::TxnOffsetCommit => "txn-offset-commit",
-                DelayedApi::EndTxn => "end-txn",
-            };
-            // A transactional request is the more unusual one.
-            if txn.is_some() || self.late.is_none() {
-                let version = txn.map_or("", |txn| if txn.v2 { "-v2" } else { "-v1" });
-                self.late = Some(format!("late-{api}{version}"));
-            }
-        }
+    fn write(&mut self, write: &'a Write, now: &mut Now) {
+        self.has_v1 |= write.request.txn().is_some_and(|txn| !txn.v2);
+        self.late.write(write, &self.transactions);
         self.transactions.write(write, now);
         self.consumers.write(write, now);
         match &write.request {
-            Request::Admin(request) => self.admin(request, write, conditions, now),
+            Request::Admin(request) => self.admin(request, write, now),
             Request::Produce(batch) => {
-                self.has_fenced_batch |=
-                    write.late && write.outcome.is_error(&["INVALID_PRODUCER_EPOCH"]);
+                now.partition = Some(batch.partition);
                 self.logs.entry(batch.partition).or_default().produce(
                     batch,
                     write,
@@ -256,13 +290,8 @@ impl<'a> Lane<'a> {
         }
     }
 
-    fn admin(
-        &mut self,
-        request: &'a AdminRequest,
-        write: &Write,
-        conditions: Conditions<'_>,
-        now: &Now,
-    ) {
+    fn admin(&mut self, request: &'a AdminRequest, write: &'a Write, now: &Now) {
+        let conditions = self.conditions;
         // A broker may forward a request twice, so a deletion can fail because it has succeeded.
         let is_absent = write.outcome.is_error(&["RESOURCE_NOT_FOUND", "UNKNOWN_TOPIC_ID"]);
         let certainty = if is_absent { Certainty::Applied } else { Certainty::of(write) };
@@ -280,6 +309,7 @@ impl<'a> Lane<'a> {
             self.logs.values_mut().for_each(|log| log.retained_from = None);
         }
         match request {
+            AdminRequest::Create(_) => self.creation = Some(&write.outcome),
             AdminRequest::Delete { .. } => {
                 self.share.delete_topic();
                 self.logs.values_mut().for_each(Log::delete);
@@ -294,14 +324,7 @@ impl<'a> Lane<'a> {
         }
     }
 
-    fn unmet(
-        &mut self,
-        goal: Goal,
-        expiry: Option<Expiry>,
-        state: &str,
-        conditions: Conditions<'_>,
-        now: &mut Now,
-    ) {
+    fn unmet(&mut self, goal: Goal, expiry: Option<Expiry>, state: &str, now: &mut Now) {
         let (rule, awaited) = match goal {
             Goal::Topic => (Rule::StuckTopic, "the topic's creation or deletion"),
             Goal::Leaders => (Rule::Leaderless, "leaders"),
@@ -319,176 +342,31 @@ impl<'a> Lane<'a> {
             Goal::Coordinators => (Rule::StuckCoordinator, "the coordinators' state"),
         };
         self.metadata.has_stuck_move |= goal == Goal::Reassignments;
-        let expiry =
-            expiry.filter(|_| goal != Goal::Offload || !self.metadata.has_pending_tiering());
         // If a whole node has failed, the recovery checker reports that once for all lanes.
-        let history = conditions.history;
+        let history = self.conditions.history;
         let recovery = history.recovery.iter().rfind(|it| it.index < now.index);
-        let is_healed = history.faults().active_at(now.index).is_none()
-            && recovery.is_none_or(|it| it.value.silent.is_empty() && it.value.ended.is_empty());
-        if (is_healed && expiry == Some(Expiry::Elapsed))
-            || self.permission(rule, conditions, now).is_some()
-        {
-            now.report(
-                rule,
-                None,
-                format!("the wait for {awaited} timed out on the healed cluster: {state}"),
-            );
-        } else {
-            self.judgment
-                .gap
-                .get_or_insert(format!("the wait for {awaited} was inconclusive: {state}"));
-        }
-    }
-
-    fn permission(
-        &self,
-        rule: Rule,
-        conditions: Conditions<'_>,
-        now: &Now,
-    ) -> Option<Arc<Permission>> {
-        let default = self.metadata.defaults.iter().filter_map(|it| it.get(MIN_ISR)?.parse().ok());
-        let coordinators = default.fold(COORDINATOR_COPIES.min(self.brokers.len()), usize::min);
-        let copies = match rule.area() {
-            Area::Metadata | Area::Lookup => return None,
-            _ if matches!(rule, Rule::WrongReplicas | Rule::ForeignRecord) => return None,
-            Area::Replicas | Area::Log => self.metadata.min_copies(),
-            Area::Share | Area::Transaction => self.metadata.min_copies().min(coordinators),
-            Area::Group | Area::Members => coordinators,
+        let has_failed_node =
+            recovery.is_some_and(|it| !it.value.silent.is_empty() || !it.value.ended.is_empty());
+        let origin = match expiry {
+            _ if history.faults().active_at(now.index).is_some() => Some(GapOrigin::Test),
+            _ if goal == Goal::Offload && self.metadata.has_pending_tiering() => {
+                Some(GapOrigin::Test)
+            }
+            _ if has_failed_node => Some(GapOrigin::Cluster),
+            Some(Expiry::HardLimit) => Some(GapOrigin::Host),
+            Some(Expiry::Elapsed) => None,
+            // The lane did not wait, because an earlier wait had failed.
+            None => Some(GapOrigin::Unexplained),
         };
-        if let Some(permission) =
-            conditions.loss(self.brokers, copies, self.metadata.is_synced(), now.time_ns)
-        {
-            return Some(Arc::clone(permission));
+        let text = format!("the wait for {awaited} timed out on the healed cluster: {state}");
+        let broken =
+            Broken { rule, partition: None, subject: Subject::default(), earlier: None, text };
+        match origin.filter(|_| self.permission(&broken, now).is_none()) {
+            Some(origin) => {
+                let reason = format!("the wait for {awaited} was inconclusive: {state}");
+                self.judgment.gap.get_or_insert(LaneGap::new(origin, reason));
+            }
+            None => now.broken.push(broken),
         }
-        let is_unclean = self.metadata.values("unclean.leader.election.enable").contains(&"true");
-        let tombstone_ms = self.metadata.cleanup().tombstone_ms;
-        let (act, cause) = match rule {
-            _ if is_unclean && rule.area() != Area::Replicas => {
-                (Act::LoseCommitted, "unclean.leader.election.enable=true")
-            }
-            // A replica misses a marker if it is offline for longer than markers are retained.
-            Rule::UncommittedRecord | Rule::HiddenRecord | Rule::HangingTransaction
-                if tombstone_ms.is_some_and(|ms| now.may_have_elapsed(self.started_ms, ms))
-                    && conditions.is_disturbed(0, now.time_ns) =>
-            {
-                (Act::Compact, "a short delete.retention.ms")
-            }
-            _ => return None,
-        };
-        let draft =
-            Permission::draft(act, cause, Scope::Topic(self.topic.to_owned()), Size::Unbounded);
-        Some(Arc::new(draft.open("no probes show the replicas of a lane")))
-    }
-
-    fn context(&self, rule: Rule, conditions: Conditions<'_>, now: &Now) -> Option<String> {
-        let named = |applies: bool, name: &str| applies.then(|| name.to_owned());
-        let recreated = named(self.metadata.incarnations > 1, "recreated");
-        let reassigned =
-            named(self.metadata.moves.values().any(|count| *count > 1), "reassigned-again")
-                .or(named(!self.metadata.moves.is_empty(), "reassigned"));
-        let compacted = named(self.metadata.cleanup().tombstone_ms.is_some(), "compacted");
-        let markers = if self.has_v1 { "late-markers-v1" } else { "late-markers-v2" };
-        let markers = named(conditions.has_intercepted_markers(now.time_ns), markers);
-        let has_moves =
-            self.storage.has_moves || conditions.has_had(&[Effect::LogDirMove], now.time_ns);
-        let stored = named(self.metadata.is_tiered(), "tiered").or(named(has_moves, "moved"));
-        match (rule, rule.area()) {
-            (Rule::ShareStuck, _)
-                if self.metadata.is_tiered() && self.share.may_start_by_duration() =>
-            {
-                Some("tiered-by-duration".to_owned())
-            }
-            (Rule::ShareStuck, _)
-                if self.share.has_deleted_state()
-                    && conditions.has_just_logged(NodeEvent::FencedShareState, now.time_ns) =>
-            {
-                Some("fenced-state".to_owned())
-            }
-            (Rule::ShareStuck, _) if self.metadata.is_tiered_again() => {
-                Some("tiered-again".to_owned())
-            }
-            (Rule::CoordinatorError, _)
-                if self.metadata.has_shrunk() && self.consumers.has_had_classic_member() =>
-            {
-                Some("shrunk-topic".to_owned())
-            }
-            (_, Area::Share) => self.share.context(rule, compacted).or(reassigned).or(recreated),
-            _ if self.share.has_event(now) => markers.or(Some("share".to_owned())),
-            (Rule::EndlessRebalance | Rule::LookupAtDeleted | Rule::RevivedOffset, _)
-            | (_, Area::Metadata) => None,
-            (Rule::WrongLogDir | Rule::StuckLogDirMove, _) => {
-                named(self.metadata.is_tiered(), "tiered")
-            }
-            (Rule::StuckReassignment, _) if self.metadata.moves.values().any(|it| *it > 1) => {
-                reassigned
-            }
-            (Rule::UncommittedRecord | Rule::HiddenRecord, _) => {
-                markers.or(self.late.clone()).or(stored)
-            }
-            (
-                Rule::DeletedEarly
-                | Rule::EmptyLookup
-                | Rule::WrongLookup
-                | Rule::WrongMaxTimestamp,
-                _,
-            ) if self.metadata.is_synced()
-                && conditions.has_had(&[Effect::UnsyncedDataLoss], now.time_ns) =>
-            {
-                Some("synced-power-loss".to_owned())
-            }
-            (Rule::WrongEpochEnd, _) if has_moves => Some("moved".to_owned()),
-            (Rule::DeletedEarly | Rule::Unreadable, _) if self.metadata.is_tiered_again() => {
-                Some("tiered-again".to_owned())
-            }
-            (Rule::Leaderless, _) if self.metadata.has_changed_min_isr_offline => {
-                Some("min-isr-changed".to_owned())
-            }
-            // The controller decides these without regard to storage.
-            (Rule::WrongReplicas | Rule::Leaderless, _) => reassigned.or(recreated),
-            (_, Area::Replicas | Area::Log | Area::Lookup) if stored.is_some() => stored,
-            (Rule::RejectedSequence, _) if self.has_fenced_batch => Some("fenced-batch".to_owned()),
-            (Rule::DuplicateRecord | Rule::RejectedSequence, _) => self.late.clone().or(compacted),
-            (Rule::DeletedEarly | Rule::ForeignRecord | Rule::StuckReplica, _) => {
-                recreated.or(reassigned)
-            }
-            (_, Area::Replicas) => reassigned.or(recreated),
-            (_, Area::Log) => compacted.or(reassigned).or(recreated),
-            (_, Area::Members) => self.consumers.context().map(str::to_owned),
-            (_, Area::Lookup) => compacted,
-            (_, Area::Transaction | Area::Group) => markers.or(self.late.clone()),
-        }
-    }
-
-    fn conclude(self, is_finished: bool, conditions: Conditions<'_>) -> Judgment<'a> {
-        let mut judgment = self.judgment;
-        let last_fault = conditions.history.faults().last_verified();
-        let has_no_guarantee = !judgment.waived.is_empty() && judgment.failures.is_empty();
-        for log in self.logs.values() {
-            judgment.visibility.append(log.evidence);
-            for record in log.acknowledged.values() {
-                let is_waived = has_no_guarantee
-                    && matches!(record.state, RecordState::Lost | RecordState::Unverified);
-                if self.transactions.state(record.txn) == TxnState::Committed && !is_waived {
-                    judgment.ledger.count(record.state);
-                    judgment.ledger.exposed_to_faults += u64::from(Some(record.index) < last_fault);
-                }
-            }
-        }
-        let unverified = judgment.ledger.unverified;
-        let gap = if !is_finished {
-            Some("it did not finish".to_owned())
-        } else if self.brokers.is_empty() || self.surveyed.len() < self.brokers.len() {
-            Some("its final metadata was not read from every broker".to_owned())
-        } else if self.metadata.is_creating && self.metadata.incarnations == 0 {
-            Some("its topic could not be created".to_owned())
-        } else if self.consumers.is_unsettled {
-            Some("its group did not settle".to_owned())
-        } else {
-            (unverified > 0)
-                .then(|| format!("no final read covered {}", counted(unverified, "record")))
-        };
-        judgment.gap = judgment.gap.or(gap).or(self.share.gap());
-        judgment
     }
 }

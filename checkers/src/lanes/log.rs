@@ -1,9 +1,9 @@
 //! The model of one partition of a lane's topic.
 //!
 //! A record is committed at an offset once it was acknowledged with acks=all or returned by a read.
-//! Every later read that covers the offset must return the same record, unless `DeleteRecords`,
-//! retention or compaction may have removed it, and every later log end must be above it. A record
-//! with an indeterminate outcome may appear at any time, once for each attempt.
+//! Every later read that covers the offset must return the same record, unless compaction may have
+//! removed it. `DeleteRecords` and retention remove only records below the read's log start offset.
+//! A record with an indeterminate outcome may appear at any time, once for each attempt.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,12 +11,13 @@ use history::internal::lane::{
     Batch, LogRead, Outcome, Producer, ReadRecord, Reply, SentRecord, Write,
 };
 
+use super::broken::{Detail, Now, Record, Subject};
 use super::lookups;
 use super::metadata::Cleanup;
 use super::register::Certainty;
-use super::rule::{Now, Rule};
-use super::transactions::{Transactions, TxnState};
-use crate::verdict::guarantees::VisibilityEvidence;
+use super::rule::Rule;
+use super::transactions::{Passage, Transactions, TxnState};
+use super::visibility::Visibility;
 use crate::verdict::ledger::RecordState;
 
 /// A broker on another host has its own clock, which may even be set to the wrong time zone.
@@ -59,12 +60,22 @@ struct Entry {
     /// The event that showed it to be committed.
     index: u64,
     seen: Option<ReadRecord>,
+    /// The last event that showed the leader to have it.
+    confirmed: u64,
+}
+
+impl Entry {
+    fn subject(self, offset: i64) -> Subject {
+        Subject::record(self.id, offset).since(self.confirmed)
+    }
 }
 
 /// An acknowledged record, for the ledger.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Acknowledged {
     pub(super) index: u64,
+    /// The last event that showed the leader to have it.
+    pub(super) confirmed: u64,
     pub(super) txn: Option<u32>,
     pub(super) state: RecordState,
 }
@@ -79,6 +90,22 @@ pub(super) struct Origin {
     /// `None` if a second copy may belong to another transaction.
     pub(super) txn: Option<TxnState>,
     pub(super) may_be_removed: bool,
+    pub(super) subject: Subject,
+}
+
+/// The newest acknowledged record of a producer.
+#[derive(Clone, Copy, Debug)]
+struct LastWrite {
+    epoch: i16,
+    sequence: i32,
+    index: u64,
+    record: Record,
+}
+
+impl LastWrite {
+    fn subject(self) -> Subject {
+        Subject::record(self.record.id, self.record.offset).since(self.index)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -87,20 +114,18 @@ pub(super) struct Log {
     committed: BTreeMap<i64, Entry>,
     /// By record ID, including the records of deleted topics.
     pub(super) acknowledged: BTreeMap<u32, Acknowledged>,
-    /// The highest committed end, and the index of the event that showed it.
-    end: (i64, u64),
     /// The highest offset of any `DeleteRecords` request, and of one that may still be in flight.
     deletable: i64,
     deletable_in_flight: i64,
+    /// The index of the last error of a `DeleteRecords` up to the high watermark, which can have
+    /// deleted the records that were sent before it.
+    deletable_until: u64,
     /// The broker, offset and index of an acknowledged `DeleteRecords` that must still be in effect.
-    pub(super) deleted: Option<(i32, i64, u64)>,
+    deleted: Option<(i32, i64, u64)>,
     /// The offset from which the deletion of the remote log explains no missing record.
     pub(super) retained_from: Option<i64>,
-    /// The epoch, last sequence and index of each producer's newest acknowledged batch.
-    producers: BTreeMap<i64, (i16, i32, u64)>,
-    pub(super) evidence: VisibilityEvidence,
-    /// The claims since the last sample of the high watermark.
-    claims: VisibilityEvidence,
+    producers: BTreeMap<i64, LastWrite>,
+    pub(super) visibility: Visibility,
 }
 
 impl Log {
@@ -114,8 +139,8 @@ impl Log {
         self.committed.clear();
         self.producers.clear();
         self.retained_from = None;
-        self.evidence.uncompared += std::mem::take(&mut self.claims).compared();
-        (self.end, self.deletable, self.deleted) = ((0, 0), self.deletable_in_flight, None);
+        self.visibility.delete();
+        (self.deletable, self.deletable_until, self.deleted) = (self.deletable_in_flight, 0, None);
     }
 
     /// Returns the offset and ID of each committed record.
@@ -138,13 +163,24 @@ impl Log {
             index: sent.index,
             wall_ms: sent.wall_ms,
             txn: (!is_ambiguous).then(|| transactions.state(sent.txn)),
-            may_be_removed: self.may_remove(offset, sent, cleanup, transactions, now),
+            may_be_removed: self.may_delete(offset, sent, cleanup, now)
+                || self.may_compact(offset, sent, cleanup, transactions, now),
+            subject: Subject { txn: sent.txn, ..Subject::record(id, offset) },
         })
     }
 
-    fn set_state(&mut self, id: u32, state: RecordState) {
-        if let Some(it) = self.acknowledged.get_mut(&id).filter(|it| it.state != RecordState::Lost)
-        {
+    /// Returns the index of a record's first attempt.
+    pub(super) fn sent_index(&self, id: u32) -> Option<u64> {
+        self.sent.get(&id).map(|it| it.index)
+    }
+
+    /// A loss is final, and an excuse can only become a loss.
+    pub(super) fn set_state(&mut self, id: u32, state: RecordState) {
+        let may_change = |it: &&mut Acknowledged| {
+            state == RecordState::Lost
+                || !matches!(it.state, RecordState::Lost | RecordState::Excused)
+        };
+        if let Some(it) = self.acknowledged.get_mut(&id).filter(may_change) {
             it.state = state;
         }
     }
@@ -173,34 +209,35 @@ impl Log {
             sent.is_in_flight |= write.outcome == Outcome::NoResponse;
         }
         let may_forget = self.may_forget_producers(cleanup, now);
+        let last = batch.sequence.and_then(|(it, _)| self.producers.get(&it.id).copied());
         if write.outcome.is_error(&["OUT_OF_ORDER_SEQUENCE_NUMBER"]) && !write.late && !may_forget {
             let text =
                 format!("partition {} rejected a producer's next sequence number", batch.partition);
-            now.report(Rule::RejectedSequence, None, text);
+            let subject = last.map(LastWrite::subject).unwrap_or_default();
+            now.report_on(subject, Rule::RejectedSequence, None, text);
         }
         let (&Outcome::Ok(Reply::Offset(base)), -1) = (&write.outcome, batch.acks) else { return };
-        self.claims.acknowledgements += 1;
+        self.visibility.acknowledge(base.saturating_add_unsigned(batch.records.len() as u64), now);
         if let Some((Producer { id, epoch }, _)) = batch.sequence.filter(|_| !may_forget)
-            && let Some(&(newer, _, since)) = self.producers.get(&id).filter(|it| it.0 > epoch)
+            && let Some(newer) = last.filter(|it| it.epoch > epoch)
         {
             let text = format!(
-                "partition {} accepted epoch {epoch} of producer {id} after {newer}",
-                batch.partition
+                "partition {} accepted epoch {epoch} of producer {id} after {}",
+                batch.partition, newer.epoch
             );
-            now.report(Rule::FencedBatch, Some(since), text);
+            now.report_on(newer.subject(), Rule::FencedBatch, Some(newer.index), text);
         }
         for (delta, record) in (0_i32..).zip(&batch.records) {
-            let state = RecordState::Unverified;
-            self.acknowledged.entry(record.id).or_insert(Acknowledged { index, txn, state });
-            self.commit(
-                (batch.partition, base.saturating_add(delta.into())),
-                record.id,
-                may_forget,
-                now,
-            );
-            if let Some((Producer { id, epoch }, sequence)) = batch.sequence {
-                let newest = self.producers.entry(id).or_default();
-                *newest = (epoch, sequence.saturating_add(delta), index).max(*newest);
+            let record = Record { id: record.id, offset: base.saturating_add(delta.into()) };
+            let new = Acknowledged { index, confirmed: index, txn, state: RecordState::Unverified };
+            self.acknowledged.entry(record.id).or_insert(new);
+            self.commit((batch.partition, record.offset), record.id, may_forget, now);
+            if let Some((Producer { id, epoch }, first)) = batch.sequence {
+                let new = LastWrite { epoch, sequence: first.saturating_add(delta), index, record };
+                let last = self.producers.entry(id).or_insert(new);
+                if (last.epoch, last.sequence) <= (new.epoch, new.sequence) {
+                    *last = new;
+                }
             }
         }
     }
@@ -210,6 +247,10 @@ impl Log {
             _ if Certainty::of(write) == Certainty::Rejected => return,
             _ if before >= 0 => before,
             Outcome::Ok(Reply::Offset(low_watermark)) => low_watermark,
+            Outcome::Error(_) => {
+                self.deletable_until = now.index;
+                return;
+            }
             _ => i64::MAX,
         };
         self.deletable = self.deletable.max(before);
@@ -224,6 +265,7 @@ impl Log {
     fn may_forget_producers(&self, cleanup: Cleanup, now: &Now) -> bool {
         let mut times = self.sent.values().map(Sent::earliest_ms);
         self.deletable > 0
+            || self.deletable_until > 0
             || times.any(|ms| {
                 cleanup.may_expire(ms, now)
                     || now.may_have_elapsed(ms, cleanup.producer_expiration_ms)
@@ -237,7 +279,6 @@ impl Log {
         may_forget: bool,
         now: &mut Now,
     ) {
-        self.end = self.end.max((offset.saturating_add(1), now.index));
         let known = self.committed.get(&offset).copied();
         if known.is_some_and(|it| it.id == id) {
             return;
@@ -247,15 +288,17 @@ impl Log {
                 "record {id} replaced record {} at offset {offset} of partition {partition}",
                 old.id
             );
-            self.lose(old, Rule::LostRecord, text, now);
+            self.lose(old.subject(offset), old, Rule::LostRecord, text, now);
         }
-        self.committed.insert(offset, Entry { id, index: now.index, seen: None });
+        self.committed
+            .insert(offset, Entry { id, index: now.index, seen: None, confirmed: now.index });
         let Some(sent) = self.sent.get_mut(&id) else { return };
         sent.offsets.insert(offset);
+        let subject = Subject::record(id, offset);
         if sent.attempts == 0 {
             let text =
                 format!("the rejected record {id} is at offset {offset} of partition {partition}");
-            now.report(Rule::RejectedRecord, Some(sent.index), text);
+            now.report_on(subject, Rule::RejectedRecord, Some(sent.index), text);
         } else if sent.offsets.len()
             > if sent.is_idempotent && !may_forget { 1 } else { sent.attempts }
         {
@@ -263,18 +306,16 @@ impl Log {
                 "record {id} is at the offsets {:?} of partition {partition}",
                 sent.offsets
             );
-            now.report(Rule::DuplicateRecord, Some(sent.index), text);
+            // A retry may have replaced a copy that was lost.
+            let subject = subject.inexcusable_if(sent.offsets.len() > sent.attempts);
+            now.report_on(subject, Rule::DuplicateRecord, Some(sent.index), text);
         }
     }
 
-    fn lose(&mut self, entry: Entry, rule: Rule, text: String, now: &mut Now) {
-        self.set_state(entry.id, RecordState::Lost);
+    fn lose(&self, subject: Subject, entry: Entry, rule: Rule, text: String, now: &mut Now) {
         let is_acknowledged = self.acknowledged.contains_key(&entry.id);
-        now.report(
-            if is_acknowledged { rule } else { Rule::VanishedRecord },
-            Some(entry.index),
-            text,
-        );
+        let rule = if is_acknowledged { rule } else { Rule::VanishedRecord };
+        now.report_on(subject.with(Detail::Lost, true), rule, Some(entry.index), text);
     }
 
     pub(super) fn check(
@@ -285,7 +326,6 @@ impl Log {
         now: &mut Now,
     ) {
         let may_forget = self.may_forget_producers(cleanup, now);
-        let end = self.end;
         if !read.records.is_sorted_by(|a, b| a.offset < b.offset) {
             now.report(
                 Rule::UnorderedRead,
@@ -297,42 +337,65 @@ impl Log {
             self.check_record(read, *record, may_forget, transactions, now);
         }
         let has_removals = self.check_absences(read, cleanup, transactions, now);
-        self.check_bounds(read, end, now);
-        if let Some(found) = read.producers.as_ref().filter(|_| !may_forget) {
-            for (&id, &(epoch, sequence, index)) in &self.producers {
-                if !found
-                    .iter()
-                    .any(|(it, last)| it.id == id && (it.epoch, *last) >= (epoch, sequence))
-                {
-                    let text = format!(
-                        "the leader of partition {} has forgotten sequence {sequence} of producer {id}",
-                        read.partition
-                    );
-                    now.report(Rule::ForgottenProducer, Some(index), text);
-                }
-            }
+        if !may_forget {
+            self.check_producers(read, now);
         }
+        self.check_deletion(read, now);
+        self.note_passages(read, may_forget, transactions, now);
         lookups::check(read, has_removals || read.log_start > 0, now);
+        self.visibility.read(read, now);
     }
 
-    fn check_bounds(&mut self, read: &LogRead, (known, index): (i64, u64), now: &mut Now) {
-        let &LogRead { partition, broker, bounds: Some((start, end)), .. } = read else { return };
-        if end < known {
-            let text = format!(
-                "partition {partition} ends at {end} on its leader {broker}, but had reached {known}"
-            );
-            now.report(Rule::EndRegressed, Some(index), text);
+    fn check_producers(&self, read: &LogRead, now: &mut Now) {
+        let mut ids = BTreeSet::new();
+        for &ReadRecord { id, offset, .. } in read.records.iter().filter(|it| !ids.insert(it.id)) {
+            if let Some(sent) = self.sent.get(&id).filter(|it| it.is_idempotent) {
+                let text =
+                    format!("one read of partition {} has record {id} twice", read.partition);
+                let subject = Subject::record(id, offset).inexcusable_if(true);
+                now.report_on(subject, Rule::DuplicateRecord, Some(sent.index), text);
+            }
         }
-        self.end = self.end.max((end, now.index));
-        let polls = u64::from(!read.records.is_empty());
-        let claims =
-            VisibilityEvidence { polls, high_watermarks: 1, ..VisibilityEvidence::default() };
-        self.evidence.append(std::mem::replace(&mut self.claims, claims));
+        let Some(found) = &read.producers else { return };
+        for (&id, last) in &self.producers {
+            let known = (last.epoch, last.sequence);
+            if !found.iter().any(|(it, sequence)| it.id == id && (it.epoch, *sequence) >= known) {
+                let text = format!(
+                    "the leader of partition {} has forgotten sequence {} of producer {id}",
+                    read.partition, last.sequence
+                );
+                now.report_on(last.subject(), Rule::ForgottenProducer, Some(last.index), text);
+            }
+        }
+    }
+
+    fn check_deletion(&self, read: &LogRead, now: &mut Now) {
+        let &LogRead { partition, broker, bounds: Some((start, _)), .. } = read else { return };
         if let Some((_, before, index)) = self.deleted.filter(|it| it.0 == broker && start < it.1) {
             let text = format!(
                 "partition {partition} starts at {start} after DeleteRecords up to {before}"
             );
             now.report(Rule::UndeletedRecords, Some(index), text);
+        }
+    }
+
+    /// Notes the transactions with a record below the last stable offset. A deleted record does not
+    /// hold that offset back, and a second copy may belong to another transaction.
+    fn note_passages(
+        &self,
+        read: &LogRead,
+        may_forget: bool,
+        transactions: &mut Transactions,
+        now: &Now,
+    ) {
+        let &LogRead { partition, log_start, last_stable, .. } = read;
+        for (&offset, entry) in self.committed.range(log_start..last_stable.max(log_start)) {
+            let sent = self.sent.get(&entry.id).filter(|it| !may_forget || it.attempts == 1);
+            if let Some(&Sent { txn: Some(number), index: written, .. }) = sent {
+                let (record, index) = (Record { id: entry.id, offset }, now.index);
+                transactions
+                    .pass(number, Passage { partition, last_stable, record, written, index });
+            }
         }
     }
 
@@ -354,43 +417,39 @@ impl Log {
         let Some(sent) = self.sent.get(&id) else {
             return now.report(Rule::ForeignRecord, None, text("was never sent to that log"));
         };
-        if offset >= read.high_watermark {
-            now.report(Rule::AboveHighWatermark, None, text("is not below the high watermark"));
-        }
+        let (subject, written, attempts) = (Subject::record(id, offset), sent.index, sent.attempts);
         if record.digest != sent.record.digest || !sent.allows_timestamp(record, now) {
-            now.report(Rule::AlteredRecord, Some(sent.index), text("differs from what was sent"));
+            let text = text("differs from what was sent");
+            now.report_on(subject.inexcusable_if(true), Rule::AlteredRecord, Some(written), text);
         }
         // A second copy may belong to a later transaction.
         if read.committed
-            && !(may_forget && sent.attempts > 1)
+            && !(may_forget && attempts > 1)
             && transactions.observe(sent.txn, TxnState::Committed) != TxnState::Committed
         {
-            now.report(
-                Rule::UncommittedRecord,
-                Some(sent.index),
-                text("is visible, but its transaction did not commit"),
-            );
+            let subject = Subject { txn: sent.txn, ..subject };
+            let text = text("is visible, but its transaction did not commit");
+            now.report_on(subject, Rule::UncommittedRecord, Some(written), text);
         }
         let known = self.committed.get(&offset);
         if let Some(known) = known.filter(|it| it.id != id && read.bounds.is_none()) {
-            return now.report(
-                Rule::DivergentFollower,
-                Some(known.index),
-                text("is not the leader's"),
-            );
+            let (subject, text) = (subject.since(written), text("is not the leader's"));
+            return now.report_on(subject, Rule::DivergentFollower, Some(known.index), text);
         }
         self.commit((read.partition, offset), id, may_forget, now);
-        if let Some(entry) = self.committed.get_mut(&offset)
-            && *entry.seen.get_or_insert(record) != record
-        {
-            now.report(
-                Rule::AlteredRecord,
-                Some(entry.index),
-                text("has changed its timestamp or leader epoch"),
-            );
+        let Some(entry) = self.committed.get_mut(&offset) else { return };
+        if *entry.seen.get_or_insert(record) != record {
+            // A retry may have replaced a copy that was lost.
+            let subject = subject.inexcusable_if(attempts <= 1);
+            let text = text("has changed its timestamp or leader epoch");
+            now.report_on(subject, Rule::AlteredRecord, Some(entry.index), text);
         }
-        if now.is_closing && read.bounds.is_some() {
-            self.set_state(id, RecordState::ReadBack);
+        if read.bounds.is_some() {
+            entry.confirmed = now.index;
+            self.acknowledged.entry(id).and_modify(|it| it.confirmed = now.index);
+            if now.is_closing {
+                self.set_state(id, RecordState::ReadBack);
+            }
         }
     }
 
@@ -402,17 +461,24 @@ impl Log {
         transactions: &mut Transactions,
         now: &mut Now,
     ) -> bool {
+        let earliest = read.bounds.map_or(0, |(start, _)| start);
         let mut absent = self.committed.clone();
+        // A consumer starts at the earliest offset, whatever a Fetch would return below it.
+        let mut served = BTreeSet::new();
         for record in &read.records {
-            absent.remove(&record.offset);
+            served.extend((record.offset < earliest).then_some(record.offset));
+            if record.offset >= earliest {
+                absent.remove(&record.offset);
+            }
         }
         let (may_forget, mut has_removals) = (self.may_forget_producers(cleanup, now), false);
         for (offset, entry) in absent {
             let Some(sent) = self.sent.get(&entry.id) else { continue };
-            let (is_deleted, is_skipped) =
-                (offset < read.log_start, (read.from..read.next).contains(&offset));
+            let is_deleted = offset < read.log_start.max(earliest);
             let is_truncated = now.is_closing && read.bounds.is_some_and(|(_, end)| end <= offset);
-            if !is_truncated && self.may_remove(offset, sent, cleanup, transactions, now) {
+            let may_be_removed = (is_deleted && self.may_delete(offset, sent, cleanup, now))
+                || self.may_compact(offset, sent, cleanup, transactions, now);
+            if may_be_removed && !is_truncated && !served.contains(&offset) {
                 // A Fetch returns no batch for a tail that compaction has emptied.
                 if read.bounds.is_some() && (is_deleted || (offset >= read.from && !read.committed))
                 {
@@ -421,11 +487,12 @@ impl Log {
                 }
                 continue;
             }
+            let mut subject = entry.subject(offset);
             let (rule, problem) = if is_deleted {
                 (Rule::DeletedEarly, "is below the log start offset")
             } else if is_truncated {
                 (Rule::LostRecord, "is beyond the log end")
-            } else if !is_skipped {
+            } else if !(read.from..read.next).contains(&offset) {
                 continue;
             } else if !read.committed || sent.txn.is_none() {
                 (Rule::LostRecord, "is missing")
@@ -434,6 +501,8 @@ impl Log {
             {
                 continue;
             } else {
+                // Its marker may be lost, which no read of the record rules out.
+                subject = Subject { txn: sent.txn, ..subject.since(sent.index) };
                 (Rule::HiddenRecord, "is hidden although its transaction committed")
             };
             let text = format!(
@@ -441,16 +510,25 @@ impl Log {
                 read.broker, entry.id, read.partition
             );
             if read.bounds.is_some() {
-                self.lose(entry, rule, text, now);
+                self.lose(subject, entry, rule, text, now);
             } else {
                 let rule = if rule == Rule::HiddenRecord { rule } else { Rule::DivergentFollower };
-                now.report(rule, Some(entry.index), text);
+                now.report_on(subject.since(sent.index), rule, Some(entry.index), text);
             }
         }
         has_removals
     }
 
-    fn may_remove(
+    /// Returns true if `DeleteRecords` or retention may have moved the log start offset past a record.
+    fn may_delete(&self, offset: i64, sent: &Sent, cleanup: Cleanup, now: &Now) -> bool {
+        let drops_remote_log =
+            cleanup.drops_remote_log && self.retained_from.is_none_or(|from| offset < from);
+        offset < self.deletable
+            || sent.index < self.deletable_until
+            || Cleanup { drops_remote_log, ..cleanup }.may_expire(sent.earliest_ms(), now)
+    }
+
+    fn may_compact(
         &self,
         offset: i64,
         sent: &Sent,
@@ -458,12 +536,6 @@ impl Log {
         transactions: &Transactions,
         now: &Now,
     ) -> bool {
-        let drops_remote_log =
-            cleanup.drops_remote_log && self.retained_from.is_none_or(|from| offset < from);
-        let cleanup = Cleanup { drops_remote_log, ..cleanup };
-        if offset < self.deletable || cleanup.may_expire(sent.earliest_ms(), now) {
-            return true;
-        }
         let Some(tombstone_ms) = cleanup.tombstone_ms else { return false };
         let supersedes = |other: &Sent| {
             other.record.key == sent.record.key

@@ -6,7 +6,8 @@
 
 use history::internal::lane::{LogRead, Lookup};
 
-use super::rule::{Now, Rule};
+use super::broken::{Detail, Now, Subject};
+use super::rule::Rule;
 
 /// `has_removals` is true if records may have been deleted or compacted.
 pub(super) fn check(read: &LogRead, has_removals: bool, now: &mut Now) {
@@ -51,7 +52,8 @@ pub(super) fn check(read: &LogRead, has_removals: bool, now: &mut Now) {
                         "leader epoch {epoch} of partition {} ends at {end}, but offset {} has epoch {}",
                         read.partition, it.offset, it.epoch
                     );
-                    now.report(Rule::WrongEpochEnd, None, text);
+                    let subject = Subject::default().with(Detail::UnknownEpoch, end < 0);
+                    now.report_on(subject, Rule::WrongEpochEnd, None, text);
                 }
                 continue;
             }
@@ -62,6 +64,7 @@ pub(super) fn check(read: &LogRead, has_removals: bool, now: &mut Now) {
             describe(found),
             describe(expected.map(|it| (it.offset, it.time_ms)))
         );
-        now.report(rule, None, text);
+        let subject = expected.map(|it| Subject::record(it.id, it.offset)).unwrap_or_default();
+        now.report_on(subject, rule, None, text);
     }
 }

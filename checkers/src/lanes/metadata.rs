@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::lane::{AdminRequest, Configs, NewTopic, TopicView, View};
 
+use super::broken::Now;
 use super::register::{Certainty, Register, alternatives};
-use super::rule::{Now, Rule};
+use super::rule::Rule;
 
 const REMOTE_STORAGE: &str = "remote.storage.enable";
 pub(super) const MIN_ISR: &str = "min.insync.replicas";
@@ -18,6 +19,9 @@ pub(super) struct Metadata<'a> {
     live: Option<&'a str>,
     deleted: BTreeMap<&'a str, u64>,
     pub(super) incarnations: usize,
+    /// The index of the first request that may have created the current topic.
+    pub(super) created_index: Option<u64>,
+    creating_index: u64,
     /// The acknowledged creation, and those that may take effect whenever the name is free.
     created: Option<&'a NewTopic>,
     pending_creations: Vec<&'a NewTopic>,
@@ -29,8 +33,8 @@ pub(super) struct Metadata<'a> {
     former_configs: BTreeSet<(&'a str, &'a str)>,
     /// The configs whose former values are assumed to apply where the topic has no override.
     pub(super) inherited: &'a [&'a str],
-    /// Each value of `remote.storage.enable` that was requested for the topic, in order.
-    tiering: Vec<bool>,
+    /// Each value of `remote.storage.enable` that was requested for the topic, with its index.
+    tiering: Vec<(bool, u64)>,
     partitions: Register<usize>,
     /// The most partitions that a deleted topic with this name may have had.
     former_partitions: usize,
@@ -38,8 +42,10 @@ pub(super) struct Metadata<'a> {
     replicas: BTreeMap<i32, Register<Option<Vec<i32>>>>,
     /// The partitions with a cancelled reassignment, which restores the replicas in any order.
     unordered: BTreeSet<i32>,
-    /// The number of reassignments of each partition.
-    pub(super) moves: BTreeMap<i32, usize>,
+    /// The indices of each partition's reassignments.
+    pub(super) moves: BTreeMap<i32, Vec<u64>>,
+    /// The replicas that the controller chose for an added partition, once a view has shown them.
+    chosen: BTreeMap<i32, &'a [i32]>,
     pub(super) has_stuck_move: bool,
     /// True if this topic's `min.insync.replicas` may have been written while one of its partitions
     /// was offline.
@@ -49,7 +55,9 @@ pub(super) struct Metadata<'a> {
 
 impl<'a> Metadata<'a> {
     pub(super) fn write(&mut self, request: &'a AdminRequest, certainty: Certainty, index: u64) {
-        self.is_creating |= matches!(request, AdminRequest::Create(_));
+        if matches!(request, AdminRequest::Create(_)) && !self.is_creating {
+            (self.is_creating, self.creating_index) = (true, index);
+        }
         match request {
             _ if certainty == Certainty::Rejected => {}
             AdminRequest::Create(new) if certainty == Certainty::Applied => {
@@ -66,12 +74,13 @@ impl<'a> Metadata<'a> {
             }
             AdminRequest::Configure { name, value } => {
                 if name == REMOTE_STORAGE {
-                    self.tiering.push(value.as_deref() == Some("true"));
+                    self.tiering.push((value.as_deref() == Some("true"), index));
                 }
                 self.config(name).write(&value.as_deref(), certainty, index);
             }
             AdminRequest::ReplaceConfigs(configs) => {
-                self.tiering.push(configs.get(REMOTE_STORAGE).is_some_and(|it| it == "true"));
+                let is_tiered = configs.get(REMOTE_STORAGE).is_some_and(|it| it == "true");
+                self.tiering.push((is_tiered, index));
                 self.track(configs);
                 for (name, register) in &mut self.configs {
                     register.write(&configs.get(*name).map(String::as_str), certainty, index);
@@ -82,12 +91,12 @@ impl<'a> Metadata<'a> {
                 let register = self.replicas.entry(*partition).or_default();
                 let moves = self.moves.entry(*partition).or_default();
                 let target = if let Some(replicas) = replicas {
-                    *moves += 1;
+                    moves.push(index);
                     Some(replicas.clone())
                 } else {
                     self.unordered.insert(*partition);
                     // After several reassignments, the result depends on which had completed.
-                    let is_certain = *moves == 1
+                    let is_certain = moves.len() == 1
                         && certainty == Certainty::Applied
                         && register.ever().count() == 2;
                     register.ever().next().filter(|_| is_certain).cloned().flatten()
@@ -136,7 +145,7 @@ impl<'a> Metadata<'a> {
 
     /// Allows for an operator's reassignment, whose outcome the lane does not see.
     pub(super) fn may_have_moved(&mut self, partition: i32, target: BTreeSet<i32>, index: u64) {
-        *self.moves.entry(partition).or_default() += 1;
+        self.moves.entry(partition).or_default().push(index);
         self.unordered.insert(partition);
         self.replicas.entry(partition).or_default().write(
             &Some(Vec::from_iter(target)),
@@ -160,9 +169,10 @@ impl<'a> Metadata<'a> {
         register.is_some_and(|it| it.possible().all(|value| *value == Some("true")))
     }
 
-    /// Returns true if remote storage may have been enabled, disabled and enabled again.
-    pub(super) fn is_tiered_again(&self) -> bool {
-        self.tiering.iter().skip_while(|it| !**it).skip_while(|it| **it).any(|it| *it)
+    /// Returns the index of the last request that may have enabled remote storage again.
+    pub(super) fn tiered_again_index(&self) -> Option<u64> {
+        let later = self.tiering.iter().skip_while(|it| !it.0).skip_while(|it| it.0);
+        later.filter(|it| it.0).map(|it| it.1).max()
     }
 
     /// Returns true if only one broker has ever had a replica of the partition.
@@ -201,7 +211,9 @@ impl<'a> Metadata<'a> {
         let candidates = self.created.take().map_or(self.pending_creations.clone(), |it| vec![it]);
         (self.live, self.is_creating) = (Some(id), false);
         self.incarnations += 1;
+        self.created_index = Some(self.creating_index);
         self.moves.clear();
+        self.chosen.clear();
         self.has_changed_min_isr_offline = false;
         for &new in &candidates {
             self.track(&new.configs);
@@ -225,7 +237,7 @@ impl<'a> Metadata<'a> {
         self.former_partitions =
             self.partitions.ever().copied().fold(self.former_partitions, usize::max);
         self.partitions.reset(candidates.iter().map(|it| it.replicas.len()), index);
-        self.tiering = vec![self.is_tiered()];
+        self.tiering = vec![(self.is_tiered(), index)];
     }
 
     pub(super) fn check(&mut self, view: &'a View, now: &mut Now) {
@@ -289,7 +301,7 @@ impl<'a> Metadata<'a> {
         }
     }
 
-    fn check_partitions(&mut self, view: &View, topic: &TopicView, now: &mut Now) {
+    fn check_partitions(&mut self, view: &View, topic: &'a TopicView, now: &mut Now) {
         let (broker, count) = (view.broker, topic.replicas.len());
         if let Err(expected) = self.partitions.read(&count, view.survey) {
             let text = format!("broker {broker} reports {count} partitions, expected {expected:?}");
@@ -297,6 +309,9 @@ impl<'a> Metadata<'a> {
         }
         for (partition, found) in (0..).zip(&topic.replicas) {
             let register = self.replicas.entry(partition).or_default();
+            if !self.moves.contains_key(&partition) {
+                self.chosen.insert(partition, found);
+            }
             // During a reassignment, a partition also has the replicas that it is leaving.
             let may_be_moving = register.has_pending()
                 || (self.moves.contains_key(&partition)
@@ -312,7 +327,9 @@ impl<'a> Metadata<'a> {
                 let text = format!(
                     "broker {broker} has partition {partition} on {found:?}, expected {expected}"
                 );
+                now.partition = Some(partition);
                 now.report(Rule::WrongReplicas, register.written, text);
+                now.partition = None;
             }
         }
     }
@@ -333,11 +350,32 @@ impl<'a> Metadata<'a> {
         self.values(name).iter().filter_map(|it| it.parse().ok()).filter(|it| *it >= 0).min()
     }
 
-    /// Returns the fewest replicas that may have held an acknowledged record.
-    pub(super) fn min_copies(&self) -> usize {
-        let min_isr = self.lowest(MIN_ISR).and_then(|it| it.try_into().ok());
-        let assignments = self.replicas.values().flat_map(Register::ever).flatten();
-        assignments.map(Vec::len).fold(min_isr.unwrap_or(1), usize::min)
+    pub(super) fn max_partitions(&self) -> i32 {
+        self.partitions.ever().max().map_or(0, |it| i32::try_from(*it).unwrap_or(i32::MAX))
+    }
+
+    pub(super) fn move_indices(&self, partition: i32) -> impl Iterator<Item = u64> {
+        self.moves.get(&partition).into_iter().flatten().copied()
+    }
+
+    /// Returns the number of reassignments of `partition`, or else the most of any partition.
+    pub(super) fn moves_of(&self, partition: Option<i32>) -> usize {
+        let own = self.moves.iter().filter(|(it, _)| partition.is_none_or(|own| own == **it));
+        own.map(|(_, moves)| moves.len()).max().unwrap_or(0)
+    }
+
+    /// Returns each assignment that a partition may have had, as some brokers and the number of them
+    /// that have a replica.
+    pub(super) fn assignments<'b>(
+        &'b self,
+        partition: i32,
+        brokers: &'b [i32],
+    ) -> Vec<(&'b [i32], usize)> {
+        let all = self.replicas.values().flat_map(Register::ever).flatten();
+        let unknown = (brokers, all.map(Vec::len).min().unwrap_or(1));
+        let chosen = self.chosen.get(&partition).map_or(unknown, |it| (*it, it.len()));
+        let Some(register) = self.replicas.get(&partition) else { return vec![unknown] };
+        register.ever().map(|it| it.as_deref().map_or(chosen, |it| (it, it.len()))).collect()
     }
 
     /// Returns true if every broker syncs each write before it acknowledges it.

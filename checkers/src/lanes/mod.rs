@@ -4,7 +4,7 @@
 //! | subject | file |
 //! |---|---|
 //! | the topic, its configs and replicas, and the user | `metadata.rs` |
-//! | a partition's records and producers | `log.rs`, `lookups.rs` |
+//! | a partition's records and producers | `log.rs`, `lookups.rs`, `visibility.rs` |
 //! | the share group | `share/` |
 //! | log directories and the remote tier | `storage.rs` |
 //! | the transactional ID | `transactions.rs` |
@@ -12,14 +12,22 @@
 //! | the members of a group that has several | `consumers/` |
 //!
 //! Each model allows both outcomes of an indeterminate request (`register.rs`). No model knows of
-//! restarts or elections, so none of them may change what a lane has observed.
+//! restarts or elections, so none of them may change what a lane has observed. A model reports
+//! every broken rule. `excuses.rs` then looks for a permission, `contexts.rs` completes the signature,
+//! and `conclusion.rs` accounts for the records and the missing evidence.
 
+mod broken;
 pub(crate) mod check;
+mod conclusion;
 mod conditions;
 mod consumers;
+mod contexts;
+mod excuses;
 mod group;
 mod inheritance;
+mod judgment;
 mod lane;
+mod late;
 mod log;
 mod lookups;
 mod metadata;
@@ -30,59 +38,39 @@ mod storage;
 #[cfg(test)]
 mod tests;
 mod transactions;
+mod visibility;
 
 use std::collections::BTreeMap;
 
 use history::History;
-use serde::{Deserialize, Serialize};
 
-use crate::model::permissions::Permissions;
-use crate::verdict::Validity;
+use crate::model::permissions::{Outages, Permissions};
 use conditions::Conditions;
-use lane::Judgment;
-pub use lane::LaneFailure;
+use judgment::Judgment;
+pub use judgment::{LaneFailure, LaneGap, LaneResult};
 pub use rule::{LaneSignature, Rule};
-
-/// The result of one lane.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LaneResult {
-    pub name: String,
-    pub valid: Validity,
-    pub failure: Option<LaneFailure>,
-    /// Why the result is unknown.
-    pub reason: Option<String>,
-}
-
-impl Judgment<'_> {
-    /// Returns the first failure that can have consequences, or else the first.
-    pub(crate) fn main_failure(&self) -> Option<&LaneFailure> {
-        self.failures.iter().min_by_key(|it| it.signature.rule.is_isolated())
-    }
-}
 
 /// Checks each lane of a history, in the order of their names.
 pub fn judge_lanes(history: &History) -> Vec<LaneResult> {
-    let results = judgments(history, &Permissions::new(history, &[])).into_iter().map(|it| {
-        let failure = it.main_failure().cloned();
-        let reason = it.gap.filter(|_| failure.is_none());
-        let valid = match (&failure, &reason) {
-            (Some(_), _) => Validity::False,
-            (_, Some(_)) => Validity::Unknown,
-            _ => Validity::True,
-        };
-        LaneResult { name: it.name.to_owned(), valid, failure, reason }
-    });
-    results.collect()
+    let mut results = Vec::new();
+    with_judgments(history, &Permissions::new(history, &[]), |lane| results.push(lane.result()));
+    results
 }
 
-pub(crate) fn judgments<'a>(
-    history: &'a History,
+fn with_judgments(
+    history: &History,
     permissions: &Permissions<'_>,
-) -> Vec<Judgment<'a>> {
+    mut visit: impl FnMut(Judgment<'_>),
+) {
     let mut lanes: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for event in &history.lanes {
         lanes.entry(&event.value.lane).or_default().push(event);
     }
-    let conditions = Conditions { history, permissions };
-    lanes.into_iter().map(|(name, events)| inheritance::judge(name, &events, conditions)).collect()
+    if lanes.is_empty() {
+        return;
+    }
+    let conditions = Conditions { history, permissions, outages: &Outages::new(history) };
+    for (name, events) in lanes {
+        visit(inheritance::judge(name, &events, conditions));
+    }
 }

@@ -1,8 +1,9 @@
 //! A value with one sequential writer, whose writes may be indeterminate.
 //!
-//! The register holds every value that a read may return. An acknowledged write replaces them. An
-//! indeterminate write may take effect at any later time, even after a newer one, so its value stays
-//! possible. A read eliminates the values that it did not return, which is why state that was
+//! The register holds every value that a read may return. An acknowledged write replaces them. A
+//! write that may still be in flight can take effect at any later time, even after a newer one, so its
+//! value stays possible. One that has failed with a response can only precede the next acknowledged
+//! write. A read eliminates the values that it did not return, which is why state that was
 //! observed before a restart must be the same after it.
 
 use history::internal::lane::{Outcome, Request, Write};
@@ -46,6 +47,9 @@ const REJECTIONS: &[&str] = &[
 pub(super) enum Certainty {
     Applied,
     Rejected,
+    /// The broker may have appended it before its response, to be committed later.
+    Unconfirmed,
+    /// It may still be on its way, to the broker or from there to the controller.
     Unknown,
 }
 
@@ -59,6 +63,7 @@ impl Certainty {
             it if checks_topic_first && it.is_error(&["UNKNOWN_TOPIC_OR_PARTITION"]) => {
                 Self::Rejected
             }
+            Outcome::Error(_) if !matches!(write.request, Request::Admin(_)) => Self::Unconfirmed,
             _ => Self::Unknown,
         }
     }
@@ -67,8 +72,10 @@ impl Certainty {
 #[derive(Clone, Debug)]
 pub(super) struct Register<T> {
     current: Vec<T>,
-    /// The values of indeterminate writes.
+    /// The values of the writes that may be in flight.
     pending: Vec<T>,
+    /// The values and indices of the unconfirmed writes since the last acknowledged one.
+    unconfirmed: Vec<(T, u64)>,
     /// Every value since the last reset, because a lagging broker may still act on an old one.
     past: Vec<T>,
     /// The values read in `round`. Reads of one round are concurrent.
@@ -81,7 +88,8 @@ pub(super) struct Register<T> {
 impl<T: Default> Default for Register<T> {
     fn default() -> Self {
         let (current, past) = (vec![T::default()], vec![T::default()]);
-        Self { current, pending: Vec::new(), past, seen: Vec::new(), round: 0, written: None }
+        let (pending, unconfirmed, seen) = (Vec::new(), Vec::new(), Vec::new());
+        Self { current, pending, unconfirmed, past, seen, round: 0, written: None }
     }
 }
 
@@ -96,7 +104,13 @@ impl<T: Clone + PartialEq> Register<T> {
         match certainty {
             Certainty::Rejected => {}
             Certainty::Unknown => include(&mut self.pending, value),
+            Certainty::Unconfirmed => {
+                include(&mut self.past, value);
+                self.unconfirmed.push((value.clone(), index));
+            }
             Certainty::Applied => {
+                // A transactional commit is applied after the writes that followed its request.
+                self.unconfirmed.retain(|(_, written)| *written > index);
                 (self.current, self.seen, self.written) = (Vec::new(), Vec::new(), Some(index));
                 self.allow(value);
             }
@@ -135,7 +149,7 @@ impl<T: Clone + PartialEq> Register<T> {
     }
 
     pub(super) fn possible(&self) -> impl Iterator<Item = &T> {
-        self.current.iter().chain(&self.pending)
+        self.current.iter().chain(&self.pending).chain(self.unconfirmed.iter().map(|it| &it.0))
     }
 
     pub(super) fn ever(&self) -> impl Iterator<Item = &T> {

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::verdict::anomaly::AnomalyKind;
 
-/// The state that a rule is about. It determines which permissions and contexts apply.
+/// The state that a rule is about. It determines which contexts apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Area {
     Metadata,
@@ -19,8 +19,19 @@ pub(super) enum Area {
     Members,
 }
 
+/// The data whose loss can make a correct cluster break a rule.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    Nothing,
+    /// The log of the lane's partition.
+    Log,
+    /// The state of a coordinator.
+    Coordinator,
+    Either,
+}
+
 macro_rules! rules {
-    ($($area:ident { $($variant:ident = $name:literal, $anomaly:ident;)* })*) => {
+    ($($area:ident { $($variant:ident = $name:literal, $anomaly:ident, $loss:ident;)* })*) => {
         /// A way in which a cluster can contradict a lane's model.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         pub enum Rule {
@@ -43,6 +54,11 @@ macro_rules! rules {
                 Self::ANOMALIES[self as usize]
             }
 
+            pub(super) const fn follows_from(self) -> Loss {
+                const LOSSES: &[Loss] = &[$($(Loss::$loss,)*)*];
+                LOSSES[self as usize]
+            }
+
             pub(super) const fn area(self) -> Area {
                 match self {
                     $($(Self::$variant)|* => Area::$area,)*
@@ -54,94 +70,88 @@ macro_rules! rules {
 
 rules! {
     Metadata {
-        WrongTopic = "wrong-topic", WrongTopic;
-        WrongConfig = "wrong-config", WrongTopic;
-        InheritedConfig = "inherited-config", LeftoverSettings;
-        LostCredential = "lost-credential", WrongUser;
-        WrongCredential = "wrong-credential", WrongUser;
-        StuckTopic = "stuck-topic", Unavailable;
+        WrongTopic = "wrong-topic", WrongTopic, Nothing;
+        WrongConfig = "wrong-config", WrongTopic, Nothing;
+        InheritedConfig = "inherited-config", LeftoverSettings, Nothing;
+        LostCredential = "lost-credential", WrongUser, Nothing;
+        WrongCredential = "wrong-credential", WrongUser, Nothing;
+        StuckTopic = "stuck-topic", Unavailable, Nothing;
     }
     Replicas {
-        WrongReplicas = "wrong-replicas", WrongTopic;
-        Leaderless = "leaderless", Leaderless;
-        StuckReassignment = "stuck-reassignment", StuckReassignment;
-        StuckReplica = "stuck-replica", StuckReplica;
-        Unwritable = "unwritable", Unavailable;
-        Unreadable = "unreadable", Unavailable;
-        WrongLogDir = "wrong-log-dir", WrongAnswer;
-        StuckLogDirMove = "stuck-log-dir-move", StuckReassignment;
-        StuckOffload = "stuck-offload", Unavailable;
+        WrongReplicas = "wrong-replicas", WrongTopic, Nothing;
+        Leaderless = "leaderless", Leaderless, Log;
+        StuckReassignment = "stuck-reassignment", StuckReassignment, Log;
+        StuckReplica = "stuck-replica", StuckReplica, Log;
+        Unwritable = "unwritable", Unavailable, Log;
+        Unreadable = "unreadable", Unavailable, Log;
+        WrongLogDir = "wrong-log-dir", WrongAnswer, Nothing;
+        StuckLogDirMove = "stuck-log-dir-move", StuckReassignment, Log;
+        StuckOffload = "stuck-offload", Unavailable, Log;
     }
     Log {
-        LostRecord = "lost-record", LostWrite;
-        DeletedEarly = "deleted-early", LostWrite;
-        VanishedRecord = "vanished-record", ReadUncommittedHw;
-        DivergentFollower = "divergent-follower", ReplicaDivergence;
-        EndRegressed = "end-regressed", HwRegression;
-        AboveHighWatermark = "above-high-watermark", HwViolation;
-        UnorderedRead = "unordered-read", IntNonmonotonicPoll;
-        ForeignRecord = "foreign-record", ForeignRecord;
-        AlteredRecord = "altered-record", CorruptRecord;
-        RejectedRecord = "rejected-record", G1a;
-        DuplicateRecord = "duplicate-record", Duplicate;
-        UndeletedRecords = "undeleted-records", WrongAnswer;
-        RejectedSequence = "rejected-sequence", SequenceRefused;
-        FencedBatch = "fenced-batch", ZombieWrite;
-        ForgottenProducer = "forgotten-producer", WrongAnswer;
-        UnstableUpload = "unstable-upload", WrongAnswer;
+        LostRecord = "lost-record", LostWrite, Log;
+        DeletedEarly = "deleted-early", LostWrite, Log;
+        VanishedRecord = "vanished-record", ReadUncommittedHw, Log;
+        DivergentFollower = "divergent-follower", ReplicaDivergence, Log;
+        EndRegressed = "end-regressed", HwRegression, Log;
+        AboveHighWatermark = "above-high-watermark", HwViolation, Log;
+        UnorderedRead = "unordered-read", IntNonmonotonicPoll, Nothing;
+        ForeignRecord = "foreign-record", ForeignRecord, Nothing;
+        AlteredRecord = "altered-record", CorruptRecord, Log;
+        RejectedRecord = "rejected-record", G1a, Nothing;
+        DuplicateRecord = "duplicate-record", Duplicate, Log;
+        UndeletedRecords = "undeleted-records", WrongAnswer, Log;
+        RejectedSequence = "rejected-sequence", SequenceRefused, Log;
+        FencedBatch = "fenced-batch", ZombieWrite, Log;
+        ForgottenProducer = "forgotten-producer", WrongAnswer, Log;
+        UnstableUpload = "unstable-upload", WrongAnswer, Log;
     }
     Lookup {
-        LookupAtDeleted = "lookup-at-deleted", LookupAtDeleted;
-        EmptyLookup = "empty-lookup", WrongLookup;
-        WrongLookup = "wrong-lookup", WrongLookup;
-        WrongMaxTimestamp = "wrong-max-timestamp", WrongLookup;
-        WrongEpochEnd = "wrong-epoch-end", WrongLookup;
+        LookupAtDeleted = "lookup-at-deleted", LookupAtDeleted, Nothing;
+        EmptyLookup = "empty-lookup", WrongLookup, Nothing;
+        WrongLookup = "wrong-lookup", WrongLookup, Nothing;
+        WrongMaxTimestamp = "wrong-max-timestamp", WrongLookup, Nothing;
+        WrongEpochEnd = "wrong-epoch-end", WrongLookup, Nothing;
     }
     Share {
-        ShareSkipped = "share-skipped", ShareSkip;
-        ShareRedelivered = "share-redelivered", ShareRedelivery;
-        ShareLockBroken = "share-lock-broken", ShareRedelivery;
-        ShareStartRegressed = "share-start-regressed", OffsetCommitLost;
-        ShareCountRegressed = "share-count-regressed", WrongAnswer;
-        ShareWrongCount = "share-wrong-count", WrongAnswer;
-        ShareStuck = "share-stuck", StuckGroup;
+        ShareSkipped = "share-skipped", ShareSkip, Either;
+        ShareRedelivered = "share-redelivered", ShareRedelivery, Either;
+        ShareLockBroken = "share-lock-broken", ShareRedelivery, Either;
+        ShareStartRegressed = "share-start-regressed", OffsetCommitLost, Either;
+        ShareCountRegressed = "share-count-regressed", WrongAnswer, Either;
+        ShareWrongCount = "share-wrong-count", WrongAnswer, Either;
+        ShareStuck = "share-stuck", StuckGroup, Either;
     }
     Transaction {
-        UncommittedRecord = "uncommitted-record", G1a;
-        HiddenRecord = "hidden-record", TornTxn;
-        FencedTransaction = "fenced-transaction", ZombieWrite;
-        EpochRegressed = "epoch-regressed", WrongAnswer;
-        HangingTransaction = "hanging-transaction", HangingTxn;
-        StuckTransactionalId = "stuck-transactional-id", Unavailable;
+        UncommittedRecord = "uncommitted-record", G1a, Either;
+        HiddenRecord = "hidden-record", TornTxn, Either;
+        PassedTransaction = "passed-transaction", LsoViolation, Either;
+        FencedTransaction = "fenced-transaction", ZombieWrite, Coordinator;
+        EpochRegressed = "epoch-regressed", WrongAnswer, Coordinator;
+        HangingTransaction = "hanging-transaction", HangingTxn, Either;
+        StuckTransactionalId = "stuck-transactional-id", Unavailable, Coordinator;
     }
     Group {
-        LostOffset = "lost-offset", OffsetCommitLost;
-        LostTxnOffset = "lost-txn-offset", OffsetCommitLost;
-        WrongOffset = "wrong-offset", OffsetCommitLost;
-        RevivedOffset = "revived-offset", OffsetCommitLost;
-        UncommittedOffset = "uncommitted-offset", TornTxn;
-        FencedCommit = "fenced-commit", FencedCommit;
-        WrongAssignment = "wrong-assignment", WrongAssignment;
-        StuckCoordinator = "stuck-coordinator", Unavailable;
+        LostOffset = "lost-offset", OffsetCommitLost, Coordinator;
+        LostTxnOffset = "lost-txn-offset", OffsetCommitLost, Coordinator;
+        WrongOffset = "wrong-offset", OffsetCommitLost, Coordinator;
+        RevivedOffset = "revived-offset", OffsetCommitLost, Coordinator;
+        UncommittedOffset = "uncommitted-offset", TornTxn, Coordinator;
+        FencedCommit = "fenced-commit", FencedCommit, Coordinator;
+        WrongAssignment = "wrong-assignment", WrongAssignment, Coordinator;
+        StuckCoordinator = "stuck-coordinator", Unavailable, Coordinator;
     }
     Members {
-        TwoOwners = "two-owners", WrongAssignment;
-        OverlappingAssignments = "overlapping-assignments", WrongAssignment;
-        GroupEpochRegressed = "group-epoch-regressed", WrongAnswer;
-        LostMember = "lost-member", WrongAnswer;
-        RevivedMember = "revived-member", WrongAnswer;
-        WrongMember = "wrong-member", WrongAnswer;
-        CoordinatorError = "coordinator-error", WrongAnswer;
-        StaleAssignment = "stale-assignment", StuckGroup;
-        EndlessRebalance = "endless-rebalance", StuckGroup;
-        StuckGroup = "stuck-group", StuckGroup;
-    }
-}
-
-impl Rule {
-    /// Returns true if breaking this rule cannot make the lane break another.
-    pub(crate) fn is_isolated(self) -> bool {
-        self.area() == Area::Lookup || matches!(self, Self::LostCredential | Self::WrongCredential)
+        TwoOwners = "two-owners", WrongAssignment, Coordinator;
+        OverlappingAssignments = "overlapping-assignments", WrongAssignment, Nothing;
+        GroupEpochRegressed = "group-epoch-regressed", WrongAnswer, Coordinator;
+        LostMember = "lost-member", WrongAnswer, Coordinator;
+        RevivedMember = "revived-member", WrongAnswer, Coordinator;
+        WrongMember = "wrong-member", WrongAnswer, Coordinator;
+        CoordinatorError = "coordinator-error", WrongAnswer, Nothing;
+        StaleAssignment = "stale-assignment", StuckGroup, Coordinator;
+        EndlessRebalance = "endless-rebalance", StuckGroup, Nothing;
+        StuckGroup = "stuck-group", StuckGroup, Coordinator;
     }
 }
 
@@ -149,46 +159,17 @@ impl Rule {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LaneSignature {
     pub rule: Rule,
-    /// The most unusual thing that the lane had done to that state, such as `late-end-txn-v1`.
+    /// What can have caused it, such as `late-end-txn-v1` (`contexts.rs`).
     pub context: Option<String>,
 }
 
 impl LaneSignature {
-    pub(crate) const PREFIX: &str = "lane.";
+    pub const PREFIX: &str = "lane.";
 }
 
 impl fmt::Display for LaneSignature {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}{}", Self::PREFIX, self.rule.name())?;
         self.context.as_ref().map_or(Ok(()), |context| write!(f, ".{context}"))
-    }
-}
-
-/// The event that the models are processing, and the rules that it breaks.
-#[derive(Debug, Default)]
-pub(super) struct Now {
-    pub(super) index: u64,
-    pub(super) time_ns: u64,
-    pub(super) wall_ms: i64,
-    /// The most by which clock faults can have increased the apparent age of data.
-    pub(super) skew_ms: i64,
-    /// True after a clock fault in either direction.
-    pub(super) has_skew: bool,
-    /// True after the last fault.
-    pub(super) is_closing: bool,
-    /// Each rule with the index of the event that this one contradicts, and an explanation.
-    pub(super) broken: Vec<(Rule, Option<u64>, String)>,
-}
-
-impl Now {
-    pub(super) fn report(&mut self, rule: Rule, earlier: Option<u64>, text: String) {
-        self.broken.push((rule, earlier, text));
-    }
-
-    /// Returns true if a broker may consider `duration_ms` to have passed since `since_ms`.
-    pub(super) const fn may_have_elapsed(&self, since_ms: i64, duration_ms: i64) -> bool {
-        const TOLERANCE_MS: i64 = 100;
-        let age_ms = self.wall_ms.saturating_sub(since_ms).saturating_add(self.skew_ms);
-        age_ms.saturating_add(TOLERANCE_MS) >= duration_ms
     }
 }

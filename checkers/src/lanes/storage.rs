@@ -14,8 +14,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::lane::{LogRead, StorageEvent};
 
+use super::broken::Now;
 use super::metadata::Metadata;
-use super::rule::{Now, Rule};
+use super::rule::Rule;
 
 #[derive(Debug, Default)]
 pub(super) struct Storage<'a> {
@@ -23,13 +24,33 @@ pub(super) struct Storage<'a> {
     destinations: BTreeMap<(i32, i32), (usize, u64)>,
     /// The replicas with a request that may still be in flight.
     unsettled: BTreeSet<(i32, i32)>,
-    pub(super) has_moves: bool,
+    /// The partition and index of each request to move a replica.
+    moves: Vec<(i32, u64)>,
+    /// The index, partition and earliest local offset of all the lane's reads, also the later ones.
+    pub(super) local_starts: Vec<(u64, i32, i64)>,
     /// The brokers with a view since remote storage was last enabled.
     pub(super) tiered_brokers: BTreeSet<i32>,
     pub(super) last_read: Option<&'a LogRead>,
 }
 
 impl Storage<'_> {
+    pub(super) fn moves_of(&self, partition: i32) -> impl Iterator<Item = u64> {
+        self.moves.iter().filter(move |it| it.0 == partition).map(|it| it.1)
+    }
+
+    /// Returns true if the lane has moved a replica of `partition`, or else of any partition.
+    pub(super) fn has_moved(&self, partition: Option<i32>) -> bool {
+        self.moves.iter().any(|it| partition.is_none_or(|own| own == it.0))
+    }
+
+    /// Returns the highest local log start offset of a leader between two events. A read's own is
+    /// recorded just after it, so the first one after `to` counts too.
+    pub(super) fn local_start(&self, partition: i32, from: u64, to: u64) -> Option<i64> {
+        let own = self.local_starts.iter().filter(|it| it.1 == partition && it.0 > from);
+        let (earlier, later): (Vec<&(u64, i32, i64)>, Vec<_>) = own.partition(|it| it.0 < to);
+        earlier.into_iter().chain(later.first().copied()).map(|it| it.2).max()
+    }
+
     /// Returns an offset from which `read` proves that disabling remote storage has removed nothing.
     pub(super) fn retained_from(
         &self,
@@ -54,7 +75,7 @@ impl Storage<'_> {
         match *event {
             StorageEvent::Move { partition, broker, dir, error_code } => {
                 let replica = (partition, broker);
-                self.has_moves = true;
+                self.moves.push((partition, now.index));
                 self.unsettled.extend(error_code.is_none().then_some(replica));
                 // A request can cancel the previous move before it fails.
                 self.destinations.remove(&replica);
@@ -71,6 +92,7 @@ impl Storage<'_> {
                         "broker {broker} has partition {partition} in the log directories {dirs:?} \
                          after it accepted a move to {dir}"
                     );
+                    now.partition = Some(partition);
                     now.report(Rule::WrongLogDir, Some(index), text);
                 }
             }
@@ -83,6 +105,7 @@ impl Storage<'_> {
                         "partition {partition} is tiered up to offset {offset}, but its last \
                          stable offset is {last_stable}"
                     );
+                    now.partition = Some(partition);
                     now.report(Rule::UnstableUpload, None, text);
                 }
             }

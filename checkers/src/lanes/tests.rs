@@ -1,4 +1,6 @@
 mod consumers;
+mod excuses;
+mod signatures;
 
 use std::collections::BTreeSet;
 
@@ -131,8 +133,8 @@ fn history_with_defaults(defaults: &Json, events: &Json) -> History {
     let all = json!([started, {"defaults": defaults}, create(), {"created": {"id": "a"}}, events]);
     let lines = flatten(&all).into_iter().enumerate().map(|(index, event)| {
         let lane = ("observer", "lane", json!({"lane": "x", "wall_ms": NOW_MS, "event": event}));
-        let fault = ["power-off", "reassign", "kill", "start"].into_iter().find_map(|f| Some(("nemesis", f, event.get(f)?.clone())));
-        let logged = event.get("node-log").map(|it| ("observer", "node-log", it.clone()));
+        let fault = ["power-off", "power-on", "reassign", "kill", "start", "partition"].into_iter().find_map(|f| Some(("nemesis", f, event.get(f)?.clone())));
+        let logged = ["node-log", "recovery", "promise"].into_iter().find_map(|f| Some(("observer", f, event.get(f)?.clone())));
         let (process, f, value) = fault.or(logged).unwrap_or(lane);
         json!({"index": index, "time": index, "process": process, "type": "info", "f": f, "value": value})
     });
@@ -207,6 +209,20 @@ fn log_cases() -> Vec<Case> {
         case(Rule::LostRecord, (false, true), |it| {
             json!([compact(), first(), in_txn(2), end(it, LOST), read(&[0, 0])])
         }),
+        // Retention removes only a prefix.
+        case(Rule::LostRecord, (0, 1), |start| {
+            let read = with(read(&[0, 2]), "/log_start", start);
+            json!([configure("retention.bytes", "1", DONE), first(), produce(2, at(1)), read])
+        }),
+        case(Rule::DeletedEarly, (1, 0), |it| edited("/bounds/0", it)),
+        case(Rule::DeletedEarly, ("NOT_LEADER_OR_FOLLOWER", LOST), |it| {
+            let all = with(delete_records(it), "/request/delete-records/before", -1);
+            json!([all, first(), with(read(&[0]), "/log_start", 1)])
+        }),
+        case(Rule::DeletedEarly, ("OFFSET_OUT_OF_RANGE", "REQUEST_TIMED_OUT"), |it| {
+            let all = with(delete_records(it), "/request/delete-records/before", -1);
+            json!([first(), all, with(read(&[0]), "/log_start", 1)])
+        }),
         case(Rule::DeletedEarly, ("5000", "0"), |it| {
             json!([configure("retention.ms", it, DONE), first(), with(read(&[0]), "/log_start", 1)])
         }),
@@ -220,6 +236,19 @@ fn log_cases() -> Vec<Case> {
             json!([with(first(), "/request/produce/acks", acks), read(&[])])
         }),
         case(Rule::AboveHighWatermark, (0, 1), |it| edited("/high_watermark", it)),
+        // A record may be committed during a Fetch, so only the next read bounds it.
+        case(Rule::AboveHighWatermark, (&[][..], &[1][..]), |ids| {
+            let ahead = with(with(read(&[1]), "/high_watermark", 0), "/bounds/1", 0);
+            json!([produce(1, LOST), with(ahead, "/last_stable", 0), read(ids)])
+        }),
+        case(Rule::AboveHighWatermark, (json!([0, 1]), Json::Null), |bounds| {
+            json!([first(), with(with(read(&[1]), "/high_watermark", 0), "/bounds", bounds)])
+        }),
+        case(Rule::AboveHighWatermark, (1, 0), |offset| {
+            let lookup = json!([{"time": {"time_ms": 0, "found": [offset, NOW_MS]}}]);
+            with(read(&[0]), "/lookups", lookup)
+        }),
+        case(Rule::EndRegressed, (0, 1), |it| with(read(&[0]), "/high_watermark", it)),
         case(Rule::AlteredRecord, (1, 0), |it| edited("/records/0/digest", it)),
         case(Rule::AlteredRecord, (NOW_MS * 1_000, NOW_MS + 60_000), |time_ms| {
             let mut log = with(read(&[1]), "/records/0/time_ms", time_ms);
@@ -316,6 +345,12 @@ fn coordinator_cases() -> Vec<Case> {
         case(Rule::HiddenRecord, (1, 0), |it| {
             json!([in_txn(1), in_txn(2), end(true, LOST), read(&[it, 0])])
         }),
+        case(Rule::PassedTransaction, (true, false), |it| {
+            json!([in_txn(1), read(&[0]), end(it, DONE)])
+        }),
+        case(Rule::PassedTransaction, (read(&[0]), end(true, LOST)), |it| {
+            json!([in_txn(1), it, with(read(&[1]), "/committed", false), end(true, DONE)])
+        }),
         case(Rule::FencedTransaction, (DONE, "PRODUCER_FENCED"), |it| {
             json!([in_txn(1), init(1), end(true, it)])
         }),
@@ -331,6 +366,16 @@ fn coordinator_cases() -> Vec<Case> {
         }),
         case(Rule::WrongOffset, (DONE, LOST), |it| {
             json!([commit(5, it), commit(6, DONE), offset(Some(5))])
+        }),
+        case(Rule::WrongOffset, ("NOT_COORDINATOR", LOST), |it| {
+            json!([commit(5, it), commit(6, DONE), offset(Some(5))])
+        }),
+        // An append that timed out may be committed after a read.
+        case(Rule::WrongOffset, ("ILLEGAL_GENERATION", "REQUEST_TIMED_OUT"), |it| {
+            json!([commit(4, DONE), commit(6, it), offset(Some(4)), offset(Some(6))])
+        }),
+        case(Rule::WrongOffset, ("ILLEGAL_GENERATION", "REQUEST_TIMED_OUT"), |it| {
+            json!([proposal(), commit(6, it), end(true, DONE), offset(Some(6))])
         }),
         case(Rule::LostTxnOffset, (1, 0), |it| {
             json!([in_txn(1), proposal(), end(true, LOST), read(&[it]), offset(None)])
@@ -389,7 +434,8 @@ fn every_rule_catches_its_case_and_allows_its_near_miss() {
         storage_cases(),
     ]
     .concat();
-    let failure = |events: &Json| judge_lanes(&history(events)).remove(0).failure;
+    let failure =
+        |events: &Json| judge_lanes(&history(events)).remove(0).failures.into_iter().next();
     for (rule, wrong, right) in &cases {
         assert_eq!(failure(wrong).map(|it| it.signature.rule), Some(*rule), "{wrong}");
         assert_eq!(failure(right), None, "{right}");
@@ -406,7 +452,7 @@ fn record_that_outlives_the_remote_log_must_stay() {
     let signature = |events: Json| {
         let removed = with(read(&[0]), "/log_start", 1);
         let all = json!([tiered("true"), deletes, produce(1, at(0)), switch, events, removed]);
-        judge_lanes(&history(&all)).remove(0).failure.map(|it| it.signature.to_string())
+        judge_lanes(&history(&all)).remove(0).failures.first().map(|it| it.signature.to_string())
     };
     let configs = json!({"remote.storage.enable": "true", "remote.log.delete.on.disable": "true"});
     let enabled = with(view(), "/topic/configs", configs);
@@ -430,14 +476,16 @@ fn loss_is_attributed_to_a_former_config_only_if_that_explains_it() {
     let inherited = with(clean.clone(), "/topic/configs", json!({"cleanup.policy": "compact"}));
     let delete = write(json!({"admin": {"delete": {"id": "b"}}}), DONE);
     let start = json!([compact, recreate(), produce(1, at(0)), produce(2, at(1)), clean]);
-    for (ids, next, context) in [
-        ([0, 2], &delete, "former-config"),
-        ([0, 2], &inherited, "former-config"),
-        ([0, 2], &clean, "recreated"),
-        ([1, 0], &delete, "recreated"),
+    let (restart, calm) = (while_down(&["n1"], json!([])), json!([]));
+    for (fault, ids, next, context) in [
+        (&restart, [0, 2], &delete, "former-config"),
+        (&calm, [0, 2], &delete, "recreated"),
+        (&calm, [0, 2], &inherited, "former-config"),
+        (&restart, [0, 2], &clean, "recreated"),
+        (&restart, [1, 0], &delete, "recreated"),
     ] {
-        let lane = judge_lanes(&history(&json!([start, read(&ids), next]))).remove(0);
-        let signature = lane.failure.unwrap().signature.to_string();
+        let lane = judge_lanes(&history(&json!([start, fault, read(&ids), next]))).remove(0);
+        let signature = lane.failures[0].signature.to_string();
         assert_eq!(signature, format!("lane.lost-record.{context}"), "{ids:?} {next}");
     }
 }
@@ -469,7 +517,7 @@ fn signature_names_the_minimum_isr_only_if_it_changed_during_a_fault() {
         (json!([outage(change(DONE)), recreate()]), Some("recreated")),
     ] {
         let lane = judge_lanes(&history(&json!([events, unmet]))).remove(0);
-        assert_eq!(lane.failure.unwrap().signature.context.as_deref(), context, "{events}");
+        assert_eq!(lane.failures[0].signature.context.as_deref(), context, "{events}");
     }
 }
 
@@ -493,21 +541,22 @@ fn signature_names_the_minimum_isr_only_if_all_replicas_of_a_partition_were_down
     ] {
         let change = while_down(&down, configure("min.insync.replicas", "1", DONE));
         let lane = judge_lanes(&history(&json!([started, setup, change, unmet]))).remove(0);
-        assert_eq!(lane.failure.unwrap().signature.context.as_deref(), context, "{setup} {down:?}");
+        assert_eq!(lane.failures[0].signature.context.as_deref(), context, "{setup} {down:?}");
     }
 }
 
 #[test]
 fn signature_names_a_power_loss_only_for_a_deletion_from_a_synced_log() {
-    let defaults = json!({"cleanup.policy": "delete", "log.flush.interval.messages": "1"});
+    let defaults = json!({"cleanup.policy": "delete", "retention.ms": "60000", "log.flush.interval.messages": "1"});
     for (fault, log_start, signature) in [
         (power_off("n1"), 1, "lane.deleted-early.synced-power-loss"),
         (power_off("n1"), 0, "lane.lost-record"),
+        (power_off("n2"), 1, "lane.deleted-early"),
         (json!([]), 1, "lane.deleted-early"),
     ] {
         let events = json!([produce(1, at(0)), fault, with(read(&[0]), "/log_start", log_start)]);
         let lane = judge_lanes(&history_with_defaults(&defaults, &events)).remove(0);
-        assert_eq!(lane.failure.unwrap().signature.to_string(), signature);
+        assert_eq!(lane.failures[0].signature.to_string(), signature);
     }
 }
 
@@ -520,7 +569,7 @@ fn signature_of_a_rejected_sequence_names_an_earlier_fenced_batch() {
         let delayed = with(produce(2, error), "/late", true);
         let events = json!([delayed, idempotent("OUT_OF_ORDER_SEQUENCE_NUMBER")]);
         let lane = judge_lanes(&history(&events)).remove(0);
-        assert_eq!(lane.failure.unwrap().signature.to_string(), signature);
+        assert_eq!(lane.failures[0].signature.to_string(), signature);
     }
 }
 
@@ -539,11 +588,12 @@ fn lane_is_valid_only_with_all_final_observations() {
 
 #[test]
 fn verdict_has_the_signature_and_the_records_of_a_lane() {
-    let late = with(end(true, DONE), "/late", true);
+    let late = with(with(end(false, DONE), "/late", true), "/request/txn/end/txn/number", 0);
     let verdict = crate::internal::judge(&history(&json!([
         in_txn(1),
         in_txn(2),
         late,
+        end(true, DONE),
         "closing",
         read(&[1, 0])
     ])));

@@ -2,12 +2,16 @@
 //!
 //! A transaction whose commit has no definite result may have either outcome. The first read that
 //! shows one decides it for all of its records and offsets.
+//!
+//! The last stable offset must not pass a transaction that is open. The coordinator may abort one at
+//! any time, so only its later commit proves that it was.
 
 use std::collections::BTreeMap;
 
-use history::internal::lane::{Outcome, Producer, Reply, Request, TxnRequest, Write};
+use history::internal::lane::{Outcome, Producer, Reply, Request, Txn, TxnRequest, Write};
 
-use super::rule::{Now, Rule};
+use super::broken::{Now, Record, Subject};
+use super::rule::Rule;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum TxnState {
@@ -18,9 +22,23 @@ pub(super) enum TxnState {
     Aborted,
 }
 
+/// A read whose last stable offset was above a record of a transaction.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Passage {
+    pub(super) partition: i32,
+    pub(super) last_stable: i64,
+    pub(super) record: Record,
+    /// The indices of the record's write and of the read.
+    pub(super) written: u64,
+    pub(super) index: u64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Transactions {
     states: BTreeMap<u32, TxnState>,
+    producers: BTreeMap<u32, Producer>,
+    /// The transactions that a last stable offset passed before their end was requested.
+    passed: BTreeMap<u32, Passage>,
     /// The newest epoch, and the index of the event that showed it.
     producer: Option<(Producer, u64)>,
 }
@@ -39,8 +57,46 @@ impl Transactions {
         self.state(number)
     }
 
+    /// Returns true if transaction `number` followed `txn` in the same producer epoch.
+    pub(super) fn follows(&self, number: u32, txn: Txn) -> bool {
+        number > txn.number && self.producers.get(&number) == Some(&txn.producer)
+    }
+
+    /// Returns those transactions that have not ended.
+    pub(super) fn open_after(&self, txn: Txn) -> Vec<u32> {
+        let is_open = |state| matches!(state, TxnState::Open | TxnState::CommitRequested);
+        let open = self.states.iter().filter(|(_, state)| is_open(**state));
+        open.map(|(number, _)| *number).filter(|it| self.follows(*it, txn)).collect()
+    }
+
+    pub(super) fn pass(&mut self, number: u32, passage: Passage) {
+        if self.state(Some(number)) == TxnState::Open {
+            self.passed.entry(number).or_insert(passage);
+        }
+    }
+
+    /// Reports the passed transactions that have since committed.
+    pub(super) fn check_passed(&mut self, now: &mut Now) {
+        for (number, passage) in std::mem::take(&mut self.passed) {
+            if self.state(Some(number)) != TxnState::Committed {
+                self.passed.insert(number, passage);
+                continue;
+            }
+            let Passage { partition, last_stable, record, written, index } = passage;
+            let text = format!(
+                "transaction {number} committed, although partition {partition} had reported last \
+                 stable offset {last_stable} while its record at offset {} was undecided",
+                record.offset
+            );
+            now.partition = Some(partition);
+            let subject = Subject { record: Some(record), ..Subject::txn(Some(number)) };
+            now.report_on(subject.since(written), Rule::PassedTransaction, Some(index), text);
+        }
+    }
+
     pub(super) fn write(&mut self, write: &Write, now: &mut Now) {
         if let Some(txn) = write.request.txn() {
+            self.producers.entry(txn.number).or_insert(txn.producer);
             self.states.entry(txn.number).or_default();
         }
         let Request::Txn(request) = write.request else { return };
@@ -59,7 +115,12 @@ impl Transactions {
                     (TxnState::Aborted, true, Outcome::Ok(_)) => {
                         let text =
                             format!("EndTxn committed transaction {} after its abort", txn.number);
-                        now.report(Rule::FencedTransaction, None, text);
+                        now.report_on(
+                            Subject::txn(Some(txn.number)),
+                            Rule::FencedTransaction,
+                            None,
+                            text,
+                        );
                     }
                     (_, true, Outcome::Ok(_)) => *state = TxnState::Committed,
                     (TxnState::Open, true, _) => *state = TxnState::CommitRequested,

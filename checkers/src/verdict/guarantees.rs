@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::anomaly::AnomalyKind as Kind;
 use super::class::Class;
+use super::ledger::is_zero;
 use super::{Validity, Verdict};
 use crate::verdict::names::VISIBILITY;
 
@@ -13,7 +14,7 @@ use crate::verdict::names::VISIBILITY;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Durability {
-    /// Unknown if no record was acknowledged, or if one is unverified.
+    /// Unknown if a record is unverified, or if none was acknowledged and had to survive.
     pub valid: Validity,
     /// The records whose write was acknowledged.
     pub acknowledged: u64,
@@ -21,6 +22,9 @@ pub struct Durability {
     pub verified: u64,
     /// Those that the history proves to be missing.
     pub lost: u64,
+    /// Those whose loss was permitted. They are not verified.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub excused: u64,
 }
 
 /// Whether only committed records were exposed, and stayed committed.
@@ -83,13 +87,13 @@ impl Verdict {
                     .application
                     .as_ref()
                     .map_or(0, |it| it.lost_by_cluster.saturating_sub(it.lost_inputs));
-            let valid = match (lost, ledger.unverified, ledger.acknowledged) {
+            let valid = match (lost, ledger.unverified, ledger.acknowledged - ledger.excused) {
                 (1.., ..) => Validity::False,
                 (_, 1.., _) | (.., 0) => Validity::Unknown,
                 _ => Validity::True,
             };
             let (acknowledged, verified) = (ledger.acknowledged, ledger.read_back + ledger.removed);
-            Durability { valid, acknowledged, verified, lost }
+            Durability { valid, acknowledged, verified, lost, excused: ledger.excused }
         });
     }
 

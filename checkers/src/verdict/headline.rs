@@ -149,8 +149,12 @@ impl Verdict {
                 format!("{}, accepted by --allow", losses(ledger))
             }
             (Validity::True, Some(ledger)) => format!(
-                "{} accounted for, no violations{}",
-                counted(ledger.acknowledged, "acknowledged write"),
+                "{} accounted for{}, no violations{}",
+                counted(ledger.acknowledged.saturating_sub(ledger.excused), "acknowledged write"),
+                match ledger.excused {
+                    0 => String::new(),
+                    count => format!(" and {count} excused"),
+                },
                 if self.allowed.is_empty() { " found" } else { " outside --allow" }
             ),
             (Validity::True, None) => "no violations found".to_owned(),

@@ -17,9 +17,11 @@ pub(crate) enum RecordState {
     Removed,
     Lost,
     Unverified,
+    /// Missing or unread, with a permission to lose it.
+    Excused,
 }
 
-/// Counts of acknowledged records by final state. The four states add up to `acknowledged`.
+/// Counts of acknowledged records by final state. The five states add up to `acknowledged`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Ledger {
@@ -33,6 +35,9 @@ pub struct Ledger {
     pub lost: u64,
     /// Records without evidence for any other state.
     pub unverified: u64,
+    /// Records of lanes that are missing or were not read, with a permission to lose them.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub excused: u64,
     /// Acknowledged writes that started before the last verified fault ended.
     pub exposed_to_faults: u64,
     /// Unacknowledged writes that were read before the last fault ended, as with `acks=0`. They
@@ -78,6 +83,7 @@ impl Ledger {
             RecordState::Removed => self.removed += 1,
             RecordState::Lost => self.lost += 1,
             RecordState::Unverified => self.unverified += 1,
+            RecordState::Excused => self.excused += 1,
         }
     }
 
@@ -87,6 +93,7 @@ impl Ledger {
         self.removed += other.removed;
         self.lost += other.lost;
         self.unverified += other.unverified;
+        self.excused += other.excused;
         self.exposed_to_faults += other.exposed_to_faults;
         self.exposed_unacknowledged += other.exposed_unacknowledged;
         // Only one checker fills in each of these.
@@ -99,6 +106,11 @@ impl Ledger {
             *self.expected_losses.entry(config).or_default() += count;
         }
     }
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+pub(super) const fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 /// Formats `count` with `noun` in the singular or the plural.

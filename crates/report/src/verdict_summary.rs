@@ -28,8 +28,12 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
         let origin = if application.is_some() { " (inputs and the rig's workload)" } else { "" };
         rows.push(("writes", writes + origin));
         let states = format!(
-            "{} read back, {} removed on purpose, {} lost, {} unverified",
-            ledger.read_back, ledger.removed, ledger.lost, ledger.unverified
+            "{} read back, {} removed on purpose, {} lost, {} unverified{}",
+            ledger.read_back,
+            ledger.removed,
+            ledger.lost,
+            ledger.unverified,
+            if_any(ledger.excused, "excused")
         );
         rows.push(("ledger", states));
         rows.extend(ledger.transactions.map(|counts| ("transactions", transactions(&counts))));
@@ -74,8 +78,15 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     rows
 }
 
-fn durability(&Durability { valid, acknowledged, verified, lost, .. }: &Durability) -> String {
-    let counts = format!("{verified} of {acknowledged} acknowledged writes accounted for");
+/// Continues a list with `count`, unless it is zero.
+fn if_any(count: u64, state: &str) -> String {
+    if count == 0 { String::new() } else { format!(", {count} {state}") }
+}
+
+fn durability(durability: &Durability) -> String {
+    let &Durability { valid, acknowledged, verified, lost, excused, .. } = durability;
+    let excused = if_any(excused, "excused by a permission to lose them");
+    let counts = format!("{verified} of {acknowledged} acknowledged writes accounted for{excused}");
     match valid {
         Validity::True => format!("holds: {counts}"),
         Validity::False => format!("violated: {lost} lost; {counts}"),
@@ -93,7 +104,8 @@ fn visibility(Visibility { valid, anomalies, reason, evidence, .. }: &Visibility
         (evidence.high_watermarks, "high watermark"),
     ];
     let [reads, acks, watermarks] = counts.map(|(count, noun)| counted(count, noun));
-    let counts = format!("{reads}, {acks} and {watermarks} checked");
+    let uncompared = if_any(evidence.uncompared, "not compared");
+    let counts = format!("{reads}, {acks} and {watermarks} checked{uncompared}");
     match valid {
         Validity::True if evidence.log_ends == 0 => {
             format!("holds: {counts}; replicas not observed")

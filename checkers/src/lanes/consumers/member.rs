@@ -6,7 +6,8 @@ use history::internal::lane::{
     TopicSelection,
 };
 
-use crate::lanes::rule::{Now, Rule};
+use crate::lanes::broken::{Now, Subject};
+use crate::lanes::rule::Rule;
 
 /// How long a coordinator may still accept heartbeats after it has moved without a fault.
 const HANDOVER_MS: i64 = 2_000;
@@ -252,12 +253,14 @@ impl<'a> Member<'a> {
         let Some(session) = &mut self.session else { return };
         let previous = session.described.replace((group, found, now.index));
         let group_epoch = previous.map_or(0, |it| it.0.epoch).max(session.epoch);
-        for (subject, before, after) in
+        for (owner, before, after) in
             [(id, session.epoch, found.epoch), ("the group", group_epoch, group.epoch)]
         {
             if after < before {
-                let text = format!("the epoch of {subject} went from {before} to {after}");
-                now.report(Rule::GroupEpochRegressed, Some(session.index), text);
+                let text = format!("the epoch of {owner} went from {before} to {after}");
+                let since = previous.map_or(session.index, |it| it.2.min(session.index));
+                let subject = Subject::default().since(since);
+                now.report_on(subject, Rule::GroupEpochRegressed, Some(session.index), text);
             }
         }
         let (is_exact, index) = (session.is_exact, session.index);

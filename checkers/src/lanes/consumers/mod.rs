@@ -27,14 +27,17 @@ use history::internal::lane::{
 };
 
 use self::member::{Member, Timeouts};
+use super::broken::{Detail, Now, Subject};
 use super::conditions::Conditions;
-use super::rule::{Now, Rule};
+use super::rule::Rule;
 
 /// The group epochs that a member can cause without a join: by a pending change of its subscription,
 /// and by its timeout.
 const EPOCHS_PER_MEMBER: usize = 2;
 /// The group epochs that pending changes of topics and regular expressions can cause.
 const EPOCHS_PER_GROUP: usize = 6;
+/// The context of a group that has used both protocols.
+const MIXED: &str = "mixed";
 
 /// Two members that processed one partition at the same time.
 #[derive(Debug)]
@@ -42,6 +45,7 @@ struct Conflict<'a> {
     /// The owners that may have been removed by then.
     unproven: Vec<&'a str>,
     index: u64,
+    has_classic_owner: bool,
     text: String,
 }
 
@@ -107,7 +111,8 @@ impl<'a> Consumers<'a> {
             ConsumerEvent::Settled(subscribers) => self.check_assignment(subscribers, now),
         }
         for conflict in self.conflicts.extract_if(.., |it| it.unproven.is_empty()) {
-            now.report(Rule::TwoOwners, Some(conflict.index), conflict.text);
+            let subject = Subject::default().with(Detail::ClassicOwner, conflict.has_classic_owner);
+            now.report_on(subject, Rule::TwoOwners, Some(conflict.index), conflict.text);
         }
     }
 
@@ -136,17 +141,19 @@ impl<'a> Consumers<'a> {
         self.features.contains(&Feature::Classic)
     }
 
-    /// Returns the most unusual feature that the group has used.
-    pub(super) fn context(&self) -> Option<&'static str> {
+    /// Returns the most unusual feature that the group has used. A migration between the protocols
+    /// counts only if it `may_be_migration`.
+    pub(super) fn context(&self, may_be_migration: bool) -> Option<&'static str> {
         let contexts: [(&[Feature], _); 5] = [
             (&[Feature::FailedFirstJoin], "failed-first-join"),
-            (&[Feature::Classic, Feature::Consumer], "mixed"),
+            (&[Feature::Classic, Feature::Consumer], MIXED),
             (&[Feature::Classic], "classic"),
             (&[Feature::Pattern], "pattern"),
             (&[Feature::Static], "static"),
         ];
         let is_used = |features: &[Feature]| features.iter().all(|it| self.features.contains(it));
-        contexts.into_iter().find(|it| is_used(it.0)).map(|it| it.1)
+        let mut used = contexts.into_iter().filter(|it| is_used(it.0)).map(|it| it.1);
+        used.find(|it| may_be_migration || *it != MIXED)
     }
 
     fn exchange(&mut self, exchange: &'a MemberExchange, is_disturbed: bool, now: &mut Now) {
@@ -217,6 +224,7 @@ impl<'a> Consumers<'a> {
             self.conflicts.push(Conflict {
                 unproven: unproven.map(|it| it.id).collect(),
                 index: other.owned_index,
+                has_classic_owner: member.is_classic || other.is_classic,
                 text: format!(
                     "{id} received partition {index} of topic {topic} while {} still owned it",
                     other.id
@@ -289,8 +297,11 @@ impl<'a> Consumers<'a> {
         }));
         // Coordinators space their assignments by the wall clock.
         self.is_unsettled = now.skew_ms > 0 && !broken.is_empty();
+        let mut members = subscribers.keys().filter_map(|id| self.members.get(id.as_str()));
+        let subject =
+            Subject::default().with(Detail::ClassicOwner, members.any(|it| it.is_classic));
         for (rule, text) in broken.into_iter().filter(|_| !self.is_unsettled) {
-            now.report(rule, None, format!("the group has settled, and {text}"));
+            now.report_on(subject, rule, None, format!("the group has settled, and {text}"));
         }
     }
 }

@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::Effect;
 use history::internal::lane::ShareEvent;
 
-use super::partition::{Conflict, Library, SharePartition, Terms};
+use super::partition::{Conflict, Isolation, Library, SharePartition, Terms};
+use crate::lanes::broken::{Broken, Now};
 use crate::lanes::conditions::Conditions;
+use crate::lanes::judgment::LaneGap;
 use crate::lanes::log::Log;
 use crate::lanes::metadata::Metadata;
-use crate::lanes::rule::{Now, Rule};
+use crate::lanes::rule::Rule;
 use crate::lanes::transactions::Transactions;
+use crate::verdict::gaps::GapOrigin;
 
 /// Errors that a broker returns before it changes a config or a start offset.
 const REJECTIONS: [&str; 4] =
@@ -22,6 +25,7 @@ const FETCH_REJECTIONS: [&str; 4] = [
     "UNKNOWN_TOPIC_ID",
     "UNKNOWN_TOPIC_OR_PARTITION",
 ];
+const ISOLATION: &str = "share.isolation.level";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reset {
@@ -68,8 +72,10 @@ pub(in super::super) struct ShareGroup<'a> {
     /// lost, so a conflict counts only once that session has proved to be alive.
     conflicts: BTreeMap<u32, Conflict>,
     library: Library,
-    /// The fetches that failed with `UNKNOWN_SERVER_ERROR`.
-    internal_errors: usize,
+    /// The partition and index of each fetch that failed with `UNKNOWN_SERVER_ERROR`.
+    internal_errors: Vec<(i32, u64)>,
+    /// The index of the first event.
+    pub(in super::super) started: Option<u64>,
     /// An overloaded host can cause a failover without any fault.
     may_have_failed_over: bool,
     last_reset: Option<Reset>,
@@ -77,6 +83,11 @@ pub(in super::super) struct ShareGroup<'a> {
     is_uncertain: bool,
     /// The index of the last event.
     index: Option<u64>,
+}
+
+/// Returns true for the name of a response's error code. Other failures have a description.
+fn is_error_code(error: &str) -> bool {
+    error.bytes().all(|it| it.is_ascii_uppercase() || it == b'_')
 }
 
 fn suggests_failover(event: &ShareEvent) -> bool {
@@ -99,6 +110,7 @@ impl<'a> ShareGroup<'a> {
         now: &mut Now,
     ) {
         self.index = Some(now.index);
+        self.started.get_or_insert(now.index);
         self.may_have_failed_over |= suggests_failover(event);
         match event {
             ShareEvent::Configured { error: Some(error), .. }
@@ -131,12 +143,14 @@ impl<'a> ShareGroup<'a> {
             ShareEvent::FetchFailed { partition, error } => {
                 // Without a fault, a broker's own exception must not use up deliveries.
                 let may_acquire = if error == "UNKNOWN_SERVER_ERROR" {
-                    self.internal_errors += 1;
+                    self.internal_errors.push((*partition, now.index));
                     lane.conditions.is_disturbed(now.time_ns, now.time_ns)
                 } else {
                     !FETCH_REJECTIONS.contains(&error.as_str())
                 };
-                self.partitions.entry(*partition).or_default().fail_fetch(may_acquire);
+                let until = if is_error_code(error) { now.index } else { u64::MAX };
+                let partition = self.partitions.entry(*partition).or_default();
+                partition.fail_fetch(may_acquire.then_some(until));
             }
             ShareEvent::Acknowledged { session, partition, sent_ns, offsets, error } => {
                 if matches!(error.as_deref(), None | Some("INVALID_RECORD_STATE")) {
@@ -191,8 +205,9 @@ impl<'a> ShareGroup<'a> {
         &'b mut self,
         partition: i32,
         lane: &Surroundings<'b>,
-        now: &Now,
+        now: &mut Now,
     ) -> (&'b mut SharePartition, Terms<'b>) {
+        now.partition = Some(partition);
         let &Surroundings { metadata, logs, transactions, conditions } = lane;
         let range = |name| {
             let numbers = self.values(name, metadata).into_iter().map(|it| it?.parse::<i64>().ok());
@@ -212,7 +227,11 @@ impl<'a> ShareGroup<'a> {
             limits: range("share.delivery.count.limit"),
             lock_ms: range("share.record.lock.duration.ms").0,
             first: is_always("share.auto.offset.reset", "earliest").then_some(0),
-            is_read_committed: is_always("share.isolation.level", "read_committed"),
+            isolation: match (is_always(ISOLATION, "read_committed"), self.may_filter()) {
+                (true, _) => Isolation::ReadCommitted,
+                (_, true) => Isolation::Either,
+                _ => Isolation::ReadUncommitted,
+            },
             is_uncertain: self.is_uncertain,
             is_calm: !self.may_have_failed_over
                 && !metadata.moves.contains_key(&partition)
@@ -240,26 +259,39 @@ impl<'a> ShareGroup<'a> {
         strategies.any(|it| it.1.is_some_and(|value| value.starts_with("by_duration")))
     }
 
-    pub(in super::super) fn context(
-        &self,
-        rule: Rule,
-        compacted: Option<String>,
-    ) -> Option<String> {
-        let filters = self.configs.contains(&("share.isolation.level", Some("read_committed")));
-        let error =
-            (filters && self.internal_errors > 0).then(|| "read-committed-error".to_owned());
-        let reset = self.last_reset.map(|it| it.context().to_owned());
-        // Progress depends on the log's current gaps, and the other rules on the group's past.
-        error.or(if rule == Rule::ShareStuck { compacted.or(reset) } else { reset.or(compacted) })
+    /// Returns true if `read_committed` was ever requested. It is not the default.
+    fn may_filter(&self) -> bool {
+        self.configs.contains(&(ISOLATION, Some("read_committed")))
+    }
+
+    /// Returns true if a `read_committed` fetch failed in the broker while it may have held the record.
+    pub(in super::super) fn follows_filter_error(&self, broken: &Broken) -> bool {
+        let is_its = |&(partition, index): &(i32, u64)| {
+            broken.partition.is_none_or(|it| it == partition) && broken.earlier < Some(index)
+        };
+        self.may_filter() && self.internal_errors.iter().any(is_its)
+    }
+
+    pub(in super::super) fn may_have_new_leader(&self, lane: &Surroundings<'_>, now: &Now) -> bool {
+        self.may_have_failed_over
+            || !lane.metadata.moves.is_empty()
+            || lane.conditions.is_disturbed(0, now.time_ns)
+    }
+
+    /// Returns the context of the last reset.
+    pub(in super::super) fn last_reset(&self) -> Option<&'static str> {
+        self.last_reset.map(Reset::context)
     }
 
     /// Returns the evidence that is missing.
-    pub(in super::super) fn gap(&self) -> Option<String> {
-        let gap = match self.stage {
-            Stage::Unsupported => "the cluster has no share groups",
-            Stage::Started if !self.partitions.is_empty() => "its share group was not drained",
+    pub(in super::super) fn gap(&self) -> Option<LaneGap> {
+        let (origin, reason) = match self.stage {
+            Stage::Unsupported => (GapOrigin::Test, "the cluster has no share groups"),
+            Stage::Started if !self.partitions.is_empty() => {
+                (GapOrigin::Unexplained, "its share group was not drained")
+            }
             _ => return None,
         };
-        Some(gap.to_owned())
+        Some(LaneGap::new(origin, reason))
     }
 }

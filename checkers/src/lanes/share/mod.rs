@@ -9,8 +9,8 @@
 //! 5. Its delivery count grows by one with each delivery, up to the limit.
 //!
 //! Acknowledgements are durable, but acquisitions are not: a new leader drops all locks and may
-//! repeat a delivery count. An acknowledgement with any error may have taken effect, and a fetch
-//! without a response may have used up one delivery of any record. After an operator's reset
+//! repeat a delivery count. An acknowledgement with any error may have taken effect, and a failed
+//! fetch may have used up one delivery of any record that was sent before its response. After an operator's reset
 //! without a definite result, only guarantee 4 and progress are checked.
 //!
 //! `group.rs` tracks the configs and sessions, and `partition.rs` the state of each record.

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 
 use history::internal::lane::{AckType, AcquiredRecord, ShareDelivery};
 
+use crate::lanes::broken::{Now, Subject};
 use crate::lanes::conditions::Conditions;
 use crate::lanes::log::{Log, Origin};
 use crate::lanes::metadata::Cleanup;
-use crate::lanes::rule::{Now, Rule};
+use crate::lanes::rule::Rule;
 use crate::lanes::transactions::{Transactions, TxnState};
 
 /// The members that use a client library, whose fetches the history does not show.
@@ -15,6 +16,14 @@ use crate::lanes::transactions::{Transactions, TxnState};
 pub(super) struct Library {
     pub(super) members: u8,
     pub(super) closes_ns: Vec<u64>,
+}
+
+/// The isolation levels that a group may have had.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Isolation {
+    ReadUncommitted,
+    ReadCommitted,
+    Either,
 }
 
 /// Everything besides its own events that determines what a partition may do.
@@ -30,7 +39,7 @@ pub(super) struct Terms<'a> {
     pub(super) lock_ms: i64,
     /// The initial start offset, if the configs determine it.
     pub(super) first: Option<i64>,
-    pub(super) is_read_committed: bool,
+    pub(super) isolation: Isolation,
     /// A reset may take effect at any time.
     pub(super) is_uncertain: bool,
     /// No fault, reassignment or error suggests that the leader or a coordinator has moved.
@@ -96,8 +105,9 @@ struct Record {
 pub(super) struct SharePartition {
     records: BTreeMap<i64, Record>,
     locks: BTreeMap<i64, Lock>,
-    /// The fetches that may have acquired records without returning them.
-    lost_fetches: i64,
+    /// For each fetch that may have acquired records without returning them, the index of its
+    /// response, or `u64::MAX` if it had none.
+    lost_fetches: Vec<u64>,
     /// For each leader epoch, the index of the last Produce request that it is known to have served.
     epochs: BTreeMap<i32, u64>,
     was_reset: bool,
@@ -145,7 +155,7 @@ impl SharePartition {
         // A library may fetch from a deposed leader. None that has the record can have missed its
         // acknowledgement if the leader that wrote it was still accepting writes afterwards.
         let is_current = |index| is_wire || terms.is_calm || self.epochs.get(&epoch) > Some(&index);
-        let max_count = i64::from(state.max_count) + self.lost_fetches + 1;
+        let max_count = i64::from(state.max_count) + self.lost_deliveries(origin) + 1;
         // A record that one replica has removed is acquired there as a gap.
         let has_jumped = is_wire && !origin.may_be_removed && i64::from(count) > max_count;
         let (rule, earlier, problem) = match (state.done, self.altered, state.released) {
@@ -168,7 +178,7 @@ impl SharePartition {
             _ => return,
         };
         let problem = format!("was delivered to the share group with count {count} {problem}");
-        now.report(rule, earlier, terms.describe(offset, &problem));
+        now.report_on(origin.subject, rule, earlier, terms.describe(offset, &problem));
     }
 
     fn lock(
@@ -197,9 +207,14 @@ impl SharePartition {
         })
     }
 
-    pub(super) fn fail_fetch(&mut self, may_acquire: bool) {
-        self.lost_fetches += i64::from(may_acquire);
+    /// The fetch may have acquired the records that were sent before the index `acquires_until`.
+    pub(super) fn fail_fetch(&mut self, acquires_until: Option<u64>) {
+        self.lost_fetches.extend(acquires_until);
         self.locks.clear();
+    }
+
+    fn lost_deliveries(&self, origin: Origin) -> i64 {
+        self.lost_fetches.iter().map(|until| i64::from(origin.index < *until)).sum()
     }
 
     pub(super) fn acknowledge(
@@ -242,9 +257,10 @@ impl SharePartition {
 
     /// Returns true if the start offset may pass a record that no member has acknowledged.
     fn may_skip(&self, state: Record, origin: Origin, terms: &Terms<'_>, now: &Now) -> bool {
-        let unseen = self.lost_fetches + terms.hidden_deliveries(origin, now);
+        let unseen = self.lost_deliveries(origin) + terms.hidden_deliveries(origin, now);
+        let may_filter = terms.isolation != Isolation::ReadUncommitted;
         origin.may_be_removed
-            || origin.txn != Some(TxnState::Committed)
+            || (may_filter && origin.txn != Some(TxnState::Committed))
             || i64::from(state.max_count) + unseen >= terms.limits.0
     }
 
@@ -294,7 +310,8 @@ impl SharePartition {
                      or rejected it, and its delivery count is {} of {}",
                     state.max_count, terms.limits.0
                 );
-                return now.report(
+                now.report_on(
+                    origin.subject,
                     Rule::ShareSkipped,
                     Some(origin.index),
                     terms.describe(offset, &problem),
@@ -319,13 +336,15 @@ fn check_content(
             (Rule::AboveHighWatermark, "is not below the high watermark")
         }
         Some(Origin { txn: Some(TxnState::Open | TxnState::Aborted), .. })
-            if terms.is_read_committed =>
+            if terms.isolation == Isolation::ReadCommitted =>
         {
             (Rule::UncommittedRecord, "its transaction did not commit")
         }
         _ => return origin,
     };
     let text = terms.describe(offset, &format!("was delivered to the share group, but {problem}"));
-    now.report(rule, origin.map(|it| it.index), text);
+    let subject = origin.map_or_else(Subject::default, |it| it.subject);
+    let subject = subject.inexcusable_if(rule != Rule::UncommittedRecord);
+    now.report_on(subject, rule, origin.map(|it| it.index), text);
     origin
 }

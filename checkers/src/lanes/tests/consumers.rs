@@ -171,7 +171,7 @@ fn lane_is_valid_only_after_its_group_has_settled() {
 fn signature_distinguishes_a_failed_first_join_from_a_later_one() {
     for (before, expected) in [(json!([]), "failed-first-join"), (group(), "static")] {
         let events = json!([before, beat("y", 0, error("UNKNOWN_SERVER_ERROR"))]);
-        let failure = judge_lanes(&history(&events)).remove(0).failure.unwrap();
+        let failure = judge_lanes(&history(&events)).remove(0).failures.remove(0);
         assert_eq!(failure.signature.context.as_deref(), Some(expected));
     }
 }
@@ -186,7 +186,7 @@ fn signature_names_a_topic_that_shrank_under_a_classic_member() {
         (grown, "failed-first-join"),
     ] {
         let events = json!([before, recreate(), beat("y", 0, error("UNKNOWN_SERVER_ERROR"))]);
-        let failure = judge_lanes(&history(&events)).remove(0).failure.unwrap();
+        let failure = judge_lanes(&history(&events)).remove(0).failures.remove(0);
         assert_eq!(failure.signature.context.as_deref(), Some(expected));
     }
 }

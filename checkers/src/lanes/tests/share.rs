@@ -146,6 +146,15 @@ pub(super) fn cases() -> Vec<Case> {
         case(Rule::ShareSkipped, (DONE, LOST), |it| {
             json!([group(0), in_txn(1), end(true, it), start(1)])
         }),
+        // A fetch that has a response cannot acquire a later record.
+        case(Rule::ShareSkipped, ("FENCED_LEADER_EPOCH", "timeout"), |it| {
+            json!([group(0), fail(it), fail(it), produce(1, at(0)), start(1)])
+        }),
+        case(Rule::ShareSkipped, ("read_uncommitted", "read_committed"), |level| {
+            let mut group = group(0);
+            group[1] = set("isolation.level", level);
+            json!([group, in_txn(1), end(false, DONE), start(1)])
+        }),
         case(Rule::VanishedRecord, (0, 1), |it| {
             json!([group(0), produce(1, LOST), deliver(1, 1), produce(2, at(it)), start(0)])
         }),
@@ -171,15 +180,27 @@ fn share_group_is_valid_only_if_it_was_drained() {
 }
 
 #[test]
+fn group_that_a_permitted_loss_has_stalled_is_a_gap_of_the_test() {
+    let unmet = json!({"unmet": {"goal": "share-group", "expiry": "elapsed", "state": ""}});
+    let events = json!([group(0), start(0), power_off("n1"), "closing", unmet, view(), "finished"]);
+    let lane = judge_lanes(&history(&events)).remove(0);
+    assert_eq!((lane.valid, lane.gap.unwrap().origin), (Validity::Unknown, crate::GapOrigin::Test));
+}
+
+#[test]
 fn signature_of_a_stuck_group_names_a_defect_only_with_its_trigger() {
     let deleted = share("reset", json!({"start": null, "error": null}));
     let fenced = json!({"node-log": {"node": "n1", "event": "fenced-share-state", "line": 7}});
     let tiering = |value| configure("remote.storage.enable", value, DONE);
+    let compact = configure("cleanup.policy", "compact", DONE);
     let by_duration = set("auto.offset.reset", "by_duration:PT2S");
     let unmet = json!({"unmet": {"goal": "share-group", "expiry": "elapsed", "state": ""}});
     for (events, context) in [
         (json!([tiering("true"), by_duration]), Some("tiered-by-duration")),
         (json!([tiering("true"), tiering("false"), tiering("true")]), Some("tiered-again")),
+        (json!([compact, fail("timeout")]), Some("compacted")),
+        (compact, None),
+        (fail("UNKNOWN_SERVER_ERROR"), Some("read-committed-error")),
         (tiering("true"), None),
         (by_duration, None),
         (json!([deleted, fenced]), Some("fenced-state")),
@@ -187,6 +208,6 @@ fn signature_of_a_stuck_group_names_a_defect_only_with_its_trigger() {
         (fenced, None),
     ] {
         let lane = judge_lanes(&history(&json!([group(0), events, unmet]))).remove(0);
-        assert_eq!(lane.failure.unwrap().signature.context.as_deref(), context, "{events}");
+        assert_eq!(lane.failures[0].signature.context.as_deref(), context, "{events}");
     }
 }

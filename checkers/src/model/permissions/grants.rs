@@ -38,19 +38,23 @@ const SETTLE_NS: u64 = 10_000_000_000;
 
 pub(super) fn all(history: &History, logs: &[ReplicatedLog<'_>]) -> Vec<Permission> {
     let faults = history.faults();
-    let (mut permissions, mut damages) = (Vec::new(), Vec::new());
+    let mut permissions = Vec::new();
     for fault in faults.possible() {
         let grant = Grant { fault, faults };
         fault.effects.iter().for_each(|effect| grant.of_effect(*effect, &mut permissions));
-        damages.extend(grant.damages());
         permissions.push(grant.permit(Act::Reorder, Scope::All).until(grant.after_end(SETTLE_NS)));
     }
-    permissions.extend(replica_losses::permissions(history, logs, &damages));
+    permissions.extend(replica_losses::permissions(history, logs, &damages(history)));
     permissions.sort();
     permissions.dedup();
     permissions.extend(removals::permissions(history));
     permissions.extend(open_commits::permissions(history));
     permissions
+}
+
+pub(super) fn damages(history: &History) -> Vec<Damage<'_>> {
+    let faults = history.faults();
+    faults.possible().flat_map(|fault| Grant { fault, faults }.damages()).collect()
 }
 
 struct Grant<'a> {

@@ -18,6 +18,7 @@ mod grants;
 pub(crate) mod late_requests;
 mod loss_index;
 mod open_commits;
+mod outages;
 mod periods;
 mod permission;
 mod removals;
@@ -38,6 +39,7 @@ use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::assignments::Nodes;
 
 pub(crate) use loss_index::LossIndex;
+pub(crate) use outages::{Copies, Outages, STOPPING};
 pub(crate) use periods::Periods;
 pub(crate) use permission::{Act, Permission, Scope, Size};
 pub(crate) use report::Waivers;

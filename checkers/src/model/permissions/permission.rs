@@ -132,6 +132,8 @@ pub(crate) enum Size {
     Skew { ms: i64 },
     /// The sends that one producer had not completed.
     Pending,
+    /// Data that was last written or read before the permission's end.
+    SeenEarlier,
 }
 
 impl fmt::Display for Size {
@@ -148,6 +150,7 @@ impl fmt::Display for Size {
             Self::Keyed => f.write_str("superseded records and tombstones"),
             Self::Skew { ms } => write!(f, "by {ms:+} ms"),
             Self::Pending => f.write_str("one producer's pending sends"),
+            Self::SeenEarlier => f.write_str("data that was last seen before its end"),
         }
     }
 }

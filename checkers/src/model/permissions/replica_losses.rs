@@ -45,7 +45,7 @@ pub(super) struct Damage<'a> {
 
 impl Damage<'_> {
     /// Returns false if the controller knows of the loss, and so must not elect the replica.
-    fn can_spread(&self) -> bool {
+    pub(super) fn can_spread(&self) -> bool {
         self.act != Some(Act::RemoveReplica)
     }
 }

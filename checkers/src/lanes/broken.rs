@@ -1,0 +1,107 @@
+//! What the models report while they process one event.
+
+use super::rule::Rule;
+
+/// A record of the lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Record {
+    pub(super) id: u32,
+    pub(super) offset: i64,
+}
+
+/// A property of one occurrence that its rule does not imply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Detail {
+    /// The leader lacks the record.
+    Lost,
+    /// No loss of data can explain it.
+    Inexcusable,
+    /// One of two owners is a classic member.
+    ClassicOwner,
+    /// `OffsetForLeaderEpoch` did not know the epoch.
+    UnknownEpoch,
+}
+
+/// What a broken rule concerns. Permissions and contexts apply only to that.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Subject {
+    pub(super) record: Option<Record>,
+    pub(super) txn: Option<u32>,
+    /// The index of the event since which a loss would explain it. By default, that is the event
+    /// which this one contradicts.
+    pub(super) since: Option<u64>,
+    pub(super) detail: Option<Detail>,
+}
+
+impl Subject {
+    pub(super) fn record(id: u32, offset: i64) -> Self {
+        Self { record: Some(Record { id, offset }), ..Self::default() }
+    }
+
+    pub(super) fn txn(txn: Option<u32>) -> Self {
+        Self { txn, ..Self::default() }
+    }
+
+    pub(super) const fn since(self, index: u64) -> Self {
+        Self { since: Some(index), ..self }
+    }
+
+    pub(super) const fn with(self, detail: Detail, applies: bool) -> Self {
+        if applies { Self { detail: Some(detail), ..self } } else { self }
+    }
+
+    pub(super) const fn inexcusable_if(self, applies: bool) -> Self {
+        self.with(Detail::Inexcusable, applies)
+    }
+}
+
+/// One occurrence of a broken rule.
+#[derive(Debug)]
+pub(super) struct Broken {
+    pub(super) rule: Rule,
+    pub(super) partition: Option<i32>,
+    pub(super) subject: Subject,
+    /// The index of the event that this one contradicts.
+    pub(super) earlier: Option<u64>,
+    pub(super) text: String,
+}
+
+/// The event that the models are processing, and the rules that it breaks.
+#[derive(Debug, Default)]
+pub(super) struct Now {
+    pub(super) index: u64,
+    pub(super) time_ns: u64,
+    pub(super) wall_ms: i64,
+    /// The most by which clock faults can have increased the apparent age of data.
+    pub(super) skew_ms: i64,
+    /// True after a clock fault in either direction.
+    pub(super) has_skew: bool,
+    /// True after the last fault.
+    pub(super) is_closing: bool,
+    /// The partition that is being checked, if the event concerns a single one.
+    pub(super) partition: Option<i32>,
+    pub(super) broken: Vec<Broken>,
+}
+
+impl Now {
+    pub(super) fn report(&mut self, rule: Rule, earlier: Option<u64>, text: String) {
+        self.report_on(Subject::default(), rule, earlier, text);
+    }
+
+    pub(super) fn report_on(
+        &mut self,
+        subject: Subject,
+        rule: Rule,
+        earlier: Option<u64>,
+        text: String,
+    ) {
+        self.broken.push(Broken { rule, partition: self.partition, subject, earlier, text });
+    }
+
+    /// Returns true if a broker may consider `duration_ms` to have passed since `since_ms`.
+    pub(super) const fn may_have_elapsed(&self, since_ms: i64, duration_ms: i64) -> bool {
+        const TOLERANCE_MS: i64 = 100;
+        let age_ms = self.wall_ms.saturating_sub(since_ms).saturating_add(self.skew_ms);
+        age_ms.saturating_add(TOLERANCE_MS) >= duration_ms
+    }
+}

@@ -1,0 +1,92 @@
+//! Accounts for a lane's records after its last event, and finds the evidence that it lacks.
+
+use history::Effect;
+
+use super::broken::Now;
+use super::judgment::{Judgment, Key, LaneGap};
+use super::lane::Lane;
+use super::rule::Rule;
+use super::transactions::TxnState;
+use crate::verdict::gaps::GapOrigin::{Cluster, Test, Unexplained};
+use crate::verdict::ledger::{RecordState, counted};
+
+/// The failures that keep a lane from reading its records.
+const BLOCKING_READS: [Rule; 3] = [Rule::StuckTopic, Rule::Leaderless, Rule::Unreadable];
+/// The errors for a topic that a plan can describe, but that the cluster need not accept.
+const UNACCEPTABLE: &[&str] = &[
+    "INVALID_CONFIG",
+    "INVALID_REQUEST",
+    "INVALID_TOPIC_EXCEPTION",
+    "POLICY_VIOLATION",
+    "TOPIC_AUTHORIZATION_FAILED",
+];
+
+impl<'a> Lane<'a> {
+    pub(super) fn conclude(mut self, is_finished: bool, now: &Now) -> Judgment<'a> {
+        let mut judgment = std::mem::take(&mut self.judgment);
+        let is_blocked = judgment.has_waived(&BLOCKING_READS);
+        let last_fault = self.conditions.history.faults().last_verified();
+        for (&partition, log) in &self.logs {
+            judgment.visibility.append(log.visibility.evidence());
+            for (&id, record) in &log.acknowledged {
+                if self.transactions.state(record.txn) != TxnState::Committed {
+                    continue;
+                }
+                // A waived outage excuses only the unread records that may have been lost.
+                let mut state = record.state;
+                if state == RecordState::Unverified
+                    && is_blocked
+                    && let Some(permission) =
+                        self.loss(Some(partition), self.start_ns(record.confirmed), now.time_ns)
+                {
+                    let key = Key { rule: Rule::LostRecord, record: Some(id), index: None };
+                    judgment.waived.insert(key, permission);
+                    state = RecordState::Excused;
+                }
+                judgment.ledger.count(state);
+                judgment.ledger.exposed_to_faults += u64::from(Some(record.index) < last_fault);
+            }
+        }
+        let unverified = judgment.ledger.unverified;
+        let gap = judgment.gap.take().or_else(|| self.gap(is_finished, unverified, &judgment));
+        let rules = || judgment.occurrences.iter().map(|it| it.key.rule);
+        let is_explained = rules().any(|it| BLOCKING_READS.contains(&it));
+        let gap = gap.filter(|_| rules().next().is_none() || unverified > 0);
+        Judgment { gap: gap.map(|gap| LaneGap { is_explained, ..gap }), ..judgment }
+    }
+
+    fn gap(&self, is_finished: bool, unverified: u64, judgment: &Judgment<'_>) -> Option<LaneGap> {
+        let is_rejected = self.creation.is_some_and(|it| it.is_error(UNACCEPTABLE));
+        Some(if !is_finished {
+            LaneGap::new(Unexplained, "it did not finish")
+        } else if unverified > 0 {
+            let reason = format!("no final read covered {}", counted(unverified, "record"));
+            match self.stalled.first() {
+                _ if judgment.has_waived(&BLOCKING_READS) => LaneGap::new(Test, reason),
+                Some(partition) => LaneGap::new(
+                    Cluster,
+                    format!(
+                        "{reason}: partition {partition} stopped serving records below its end offset"
+                    ),
+                ),
+                None => LaneGap::new(Unexplained, reason),
+            }
+        } else if self.brokers.is_empty() || self.surveyed.len() < self.brokers.len() {
+            LaneGap::new(Unexplained, "its final metadata was not read from every broker")
+        } else if self.metadata.is_creating && self.metadata.incarnations == 0 {
+            LaneGap::new(if is_rejected { Test } else { Cluster }, "its topic could not be created")
+        } else if self.consumers.is_unsettled {
+            // Coordinators space their assignments by the wall clock.
+            let is_caused = self.conditions.has_had(&[Effect::ClockSkew], u64::MAX)
+                || judgment.has_waived(&[Rule::StuckGroup]);
+            LaneGap::new(if is_caused { Test } else { Unexplained }, "its group did not settle")
+        } else {
+            let gap = self.share.gap()?;
+            if judgment.has_waived(&[Rule::ShareStuck]) {
+                LaneGap::new(Test, gap.reason)
+            } else {
+                gap
+            }
+        })
+    }
+}

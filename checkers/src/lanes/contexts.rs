@@ -1,0 +1,166 @@
+//! Chooses the context in the signature of a failure.
+//!
+//! A known issue accepts every failure with its signature. A context that one names therefore needs
+//! evidence of the defect's mechanism, on the record, transaction, member or partition that failed.
+//! The other contexts only describe the most unusual thing that the lane had done.
+
+use history::{Effect, NodeEvent};
+
+use super::broken::{Broken, Detail, Now};
+use super::lane::Lane;
+use super::rule::{Area, Rule};
+
+/// The rules that a replica breaks if it lacks the producer state of the remote segments.
+const OF_PRODUCER_STATE: [Rule; 3] =
+    [Rule::ForgottenProducer, Rule::RejectedSequence, Rule::UncommittedRecord];
+
+fn first_of(contexts: &[(bool, &'static str)]) -> Option<&'static str> {
+    contexts.iter().find(|it| it.0).map(|it| it.1)
+}
+
+impl Lane<'_> {
+    pub(super) fn context(&self, broken: &Broken, now: &Now) -> Option<String> {
+        let late = self.late.context(broken, &self.transactions);
+        // A late batch is common, and explains less than a replica without producer state.
+        let mechanism = self.mechanism(broken, now).map(str::to_owned);
+        mechanism.or(late).or_else(|| self.description(broken, now).map(str::to_owned))
+    }
+
+    /// Returns the context of a known defect whose mechanism can have caused `broken`.
+    fn mechanism(&self, broken: &Broken, now: &Now) -> Option<&'static str> {
+        let (metadata, conditions) = (&self.metadata, self.conditions);
+        let is_again = metadata.moves_of(broken.partition) > 1;
+        let power_loss = || (self.follows_power_loss(broken, now), "synced-power-loss");
+        let tiered_again = (metadata.tiered_again_index().is_some(), "tiered-again");
+        let read_committed = (self.share.follows_filter_error(broken), "read-committed-error");
+        match broken.rule {
+            Rule::ShareStuck => first_of(&[
+                (metadata.is_tiered() && self.share.may_start_by_duration(), "tiered-by-duration"),
+                (
+                    self.share.has_deleted_state()
+                        && conditions.has_just_logged(NodeEvent::FencedShareState, now.time_ns),
+                    "fenced-state",
+                ),
+                tiered_again,
+                read_committed,
+                (
+                    self.is_compacted()
+                        && self.share.may_have_new_leader(&self.surroundings(), now),
+                    "compacted",
+                ),
+            ]),
+            Rule::ShareSkipped | Rule::ShareWrongCount => first_of(&[read_committed]),
+            Rule::CoordinatorError => first_of(&[(
+                metadata.has_shrunk() && self.consumers.has_had_classic_member(),
+                "shrunk-topic",
+            )]),
+            Rule::DeletedEarly => {
+                let is_timed = metadata.cleanup().retention_ms.is_some();
+                // Only a segment that was uploaded before the switch is not uploaded again.
+                let is_old = broken.earlier < metadata.tiered_again_index();
+                first_of(&[(is_timed && power_loss().0, power_loss().1), (is_old, tiered_again.1)])
+            }
+            Rule::EmptyLookup | Rule::WrongLookup => first_of(&[power_loss()]),
+            Rule::WrongMaxTimestamp => {
+                first_of(&[power_loss(), (self.is_remote(broken, now), "tiered")])
+            }
+            Rule::WrongEpochEnd => {
+                let is_unknown = broken.subject.detail == Some(Detail::UnknownEpoch);
+                first_of(&[(is_unknown && self.has_moved(broken, now), "moved")])
+            }
+            Rule::Unreadable => first_of(&[tiered_again]),
+            Rule::Leaderless => {
+                first_of(&[(metadata.has_changed_min_isr_offline, "min-isr-changed")])
+            }
+            Rule::WrongReplicas | Rule::StuckReassignment => {
+                first_of(&[(is_again, "reassigned-again")])
+            }
+            rule if OF_PRODUCER_STATE.contains(&rule) => {
+                let is_rebuilt = self.has_moved(broken, now) || self.has_had_outage(broken, now);
+                first_of(&[(is_rebuilt && self.is_remote(broken, now), "tiered")])
+            }
+            _ => None,
+        }
+    }
+
+    /// Returns a context that no known issue names together with this rule.
+    fn description(&self, broken: &Broken, now: &Now) -> Option<&'static str> {
+        let (rule, metadata) = (broken.rule, &self.metadata);
+        let recreated = (metadata.incarnations > 1, "recreated");
+        let moves = metadata.moves_of(broken.partition);
+        let reassigned = (moves > 0, if moves > 1 { "reassigned-again" } else { "reassigned" });
+        let compacted = (self.is_compacted(), "compacted");
+        let markers = if self.has_v1 { "late-markers-v1" } else { "late-markers-v2" };
+        let markers = (self.conditions.has_intercepted_markers(now.time_ns), markers);
+        let may_be_tiered = rule != Rule::WrongMaxTimestamp && !OF_PRODUCER_STATE.contains(&rule);
+        let tiered = (may_be_tiered && metadata.is_tiered(), "tiered");
+        let moved = (rule != Rule::WrongEpochEnd && self.has_moved(broken, now), "moved");
+        let reset = self.share.last_reset().map_or((false, ""), |name| (true, name));
+        match (rule, rule.area()) {
+            (Rule::ShareStuck, _) => first_of(&[reset, reassigned, recreated]),
+            (_, Area::Share) => first_of(&[reset, compacted, reassigned, recreated]),
+            _ if self.share.has_event(now) => first_of(&[markers, (true, "share")]),
+            // The known issue has no context, and needs a restart.
+            (Rule::LostCredential, _) => {
+                first_of(&[(!self.conditions.has_restart(0, now.time_ns), "without-restart")])
+            }
+            (Rule::EndlessRebalance | Rule::LookupAtDeleted | Rule::RevivedOffset, _)
+            | (_, Area::Metadata) => None,
+            (Rule::WrongLogDir | Rule::StuckLogDirMove, _) => first_of(&[tiered]),
+            // The controller decides these without regard to storage.
+            (Rule::WrongReplicas | Rule::Leaderless, _) => first_of(&[reassigned, recreated]),
+            (Rule::DeletedEarly | Rule::ForeignRecord | Rule::StuckReplica, _) => {
+                first_of(&[tiered, moved, recreated, reassigned])
+            }
+            (Rule::DuplicateRecord | Rule::RejectedSequence, _) | (_, Area::Lookup) => {
+                first_of(&[tiered, moved, compacted])
+            }
+            (_, Area::Replicas) => first_of(&[tiered, moved, reassigned, recreated]),
+            (_, Area::Log) => first_of(&[tiered, moved, compacted, reassigned, recreated]),
+            (_, Area::Members) => {
+                let is_classic = broken.subject.detail == Some(Detail::ClassicOwner);
+                self.consumers.context(rule != Rule::TwoOwners || is_classic)
+            }
+            (Rule::UncommittedRecord | Rule::HiddenRecord, _) => {
+                first_of(&[markers, tiered, moved])
+            }
+            (_, Area::Transaction | Area::Group) => first_of(&[markers]),
+        }
+    }
+
+    pub(super) fn is_compacted(&self) -> bool {
+        self.metadata.cleanup().tombstone_ms.is_some()
+    }
+
+    /// Returns true if a replica of the partition may have moved to another log directory.
+    fn has_moved(&self, broken: &Broken, now: &Now) -> bool {
+        self.storage.has_moved(broken.partition)
+            || self.conditions.has_had(&[Effect::LogDirMove], now.time_ns)
+    }
+
+    /// Returns true if a replica may have been added, or have fallen behind, since the record's write.
+    fn has_had_outage(&self, broken: &Broken, now: &Now) -> bool {
+        let since_ns = self.since_ns(broken);
+        let copies = self.copies(broken.partition);
+        copies.iter().any(|it| self.conditions.outages.has_outage(it, since_ns, now.time_ns))
+    }
+
+    /// Returns true if the record that `broken` concerns was only in the remote store.
+    fn is_remote(&self, broken: &Broken, now: &Now) -> bool {
+        let (created, record) = (self.metadata.created_index.unwrap_or(0), broken.subject.record);
+        let local_start =
+            broken.partition.and_then(|it| self.storage.local_start(it, created, now.index));
+        record.zip(local_start).is_some_and(|(record, start)| record.offset < start)
+    }
+
+    /// Returns true if a synced replica lost power after the record was written.
+    fn follows_power_loss(&self, broken: &Broken, now: &Now) -> bool {
+        let record = broken.partition.zip(broken.subject.record);
+        let written = record.and_then(|(it, record)| self.logs.get(&it)?.sent_index(record.id));
+        let since_ns = self.start_ns(written.or(self.metadata.created_index).unwrap_or(0));
+        let copies = self.copies(broken.partition);
+        let mut nodes = copies.iter().flat_map(|it| it.nodes(None));
+        self.metadata.is_synced()
+            && nodes.any(|node| self.conditions.has_lost_power(node, since_ns, now.time_ns))
+    }
+}

@@ -1,0 +1,121 @@
+//! The result of one lane.
+//!
+//! Every broken rule has its own signature. A failure is reported under that of another only if the
+//! other is the loss of the same record, so that no known issue accepts what else happens in its lane.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::rule::{LaneSignature, Rule};
+use crate::model::permissions::Permission;
+use crate::verdict::Validity;
+use crate::verdict::gaps::GapOrigin;
+use crate::verdict::guarantees::VisibilityEvidence;
+use crate::verdict::ledger::Ledger;
+
+/// A broken rule, with its evidence.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LaneFailure {
+    pub signature: LaneSignature,
+    /// The earlier loss of the record that this failure concerns.
+    pub cause: Option<LaneSignature>,
+    pub anomaly: String,
+    pub text: String,
+    /// The events that contradict each other.
+    pub indices: Vec<u64>,
+}
+
+impl LaneFailure {
+    /// Returns the check ID, by which known issues match the failure.
+    pub fn id(&self) -> String {
+        self.cause.as_ref().unwrap_or(&self.signature).to_string()
+    }
+}
+
+/// The evidence that a lane lacks.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LaneGap {
+    /// As the lane sees it. The verdict also considers the state of the host.
+    pub origin: GapOrigin,
+    pub reason: String,
+    /// True if a failure of the lane kept it from reading its records.
+    pub is_explained: bool,
+}
+
+impl LaneGap {
+    pub(super) fn new(origin: GapOrigin, reason: impl Into<String>) -> Self {
+        Self { origin, reason: reason.into(), is_explained: false }
+    }
+}
+
+/// The result of one lane.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LaneResult {
+    pub name: String,
+    pub valid: Validity,
+    /// The first failure with each signature and cause, in order.
+    pub failures: Vec<LaneFailure>,
+    /// A lane with failures has one only if it has unverified records.
+    pub gap: Option<LaneGap>,
+}
+
+/// Identifies an occurrence, so that a record that stays lost is reported once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Key {
+    pub(super) rule: Rule,
+    pub(super) record: Option<u32>,
+    /// The event, if the occurrence concerns no record.
+    pub(super) index: Option<u64>,
+}
+
+#[derive(Debug)]
+pub(super) struct Occurrence {
+    pub(super) key: Key,
+    pub(super) failure: LaneFailure,
+    pub(super) index: u64,
+    pub(super) time_ns: u64,
+    /// When the creation of its topic was requested.
+    pub(super) created_ns: u64,
+    /// True if the leader lacks the record.
+    pub(super) is_loss: bool,
+}
+
+/// Everything that the events of one lane show.
+#[derive(Debug, Default)]
+pub(crate) struct Judgment<'a> {
+    pub(super) name: &'a str,
+    pub(super) occurrences: Vec<Occurrence>,
+    pub(super) waived: BTreeMap<Key, Arc<Permission>>,
+    pub(super) gap: Option<LaneGap>,
+    pub(super) ledger: Ledger,
+    pub(super) visibility: VisibilityEvidence,
+}
+
+impl Judgment<'_> {
+    pub(super) fn has_waived(&self, rules: &[Rule]) -> bool {
+        self.waived.keys().any(|it| rules.contains(&it.rule))
+    }
+
+    pub(super) fn result(&self) -> LaneResult {
+        let mut losses: BTreeMap<u32, &LaneSignature> = BTreeMap::new();
+        let mut failures: Vec<LaneFailure> = Vec::new();
+        for Occurrence { key, failure, is_loss, .. } in &self.occurrences {
+            let cause = key.record.and_then(|id| losses.get(&id)).map(|it| (*it).clone());
+            if let Some(id) = key.record.filter(|_| *is_loss) {
+                losses.entry(id).or_insert(&failure.signature);
+            }
+            if failures.iter().all(|it| (&it.signature, &it.cause) != (&failure.signature, &cause))
+            {
+                failures.push(LaneFailure { cause, ..failure.clone() });
+            }
+        }
+        let valid = match (failures.is_empty(), &self.gap) {
+            (false, _) => Validity::False,
+            (true, Some(_)) => Validity::Unknown,
+            (true, None) => Validity::True,
+        };
+        LaneResult { name: self.name.to_owned(), valid, failures, gap: self.gap.clone() }
+    }
+}

@@ -1,0 +1,87 @@
+//! Tests that a signature of a known issue needs evidence of its mechanism.
+
+use super::*;
+use crate::lanes::LaneFailure;
+
+fn ids(events: &Json) -> Vec<String> {
+    judge_lanes(&history(events))[0].failures.iter().map(LaneFailure::id).collect()
+}
+
+/// A late commit of the transaction before [`txn`].
+fn late_commit(epoch: i16, outcome: &str) -> Json {
+    let earlier = json!({"number": 0, "producer": producer(epoch), "v2": false});
+    with(with(end(true, outcome), "/late", true), "/request/txn/end/txn", earlier)
+}
+
+#[test]
+fn late_end_txn_explains_only_a_transaction_of_its_epoch_that_was_open() {
+    for (events, context) in [
+        (json!([in_txn(1), late_commit(0, DONE)]), ".late-end-txn-v1"),
+        (json!([late_commit(0, LOST), in_txn(1)]), ".late-end-txn-v1"),
+        (json!([late_commit(0, DONE), in_txn(1)]), ""),
+        (json!([in_txn(1), late_commit(1, DONE)]), ""),
+        (json!([in_txn(1), late_commit(0, "INVALID_TXN_STATE")]), ""),
+    ] {
+        let found = ids(&json!([events, end(false, DONE), read(&[1])]));
+        assert_eq!(found, [format!("lane.uncommitted-record{context}")], "{events}");
+    }
+}
+
+#[test]
+fn loss_after_a_known_failure_has_its_own_signature() {
+    let known = json!([in_txn(1), late_commit(0, DONE), end(false, DONE), read(&[1])]);
+    let found = ids(&json!([known, produce(2, at(1)), read(&[1, 0])]));
+    assert_eq!(found, ["lane.uncommitted-record.late-end-txn-v1", "lane.lost-record"]);
+}
+
+#[test]
+fn failure_is_attributed_only_to_the_loss_of_its_own_record() {
+    let forgotten = |ids: &[u32]| with(read(ids), "/producers", json!([]));
+    for (left, second) in [([0, 2], "lane.lost-record"), ([1, 0], "lane.forgotten-producer")] {
+        let events = json!([idempotent(at(0)), produce(2, at(1)), forgotten(&left)]);
+        assert_eq!(ids(&events), ["lane.lost-record", second]);
+    }
+}
+
+#[test]
+fn tiering_explains_an_aborted_read_only_of_a_remote_record_on_a_new_replica() {
+    let moved = write(json!({"admin": {"reassign": {"partition": 0, "replicas": [2]}}}), DONE);
+    let start =
+        json!([configure("remote.storage.enable", "true", DONE), in_txn(1), end(false, DONE)]);
+    for (change, local_start, context) in
+        [(&moved, 1, ".tiered"), (&moved, 0, ""), (&json!([]), 1, "")]
+    {
+        let tiers = json!({"storage": {"tiers": {"local_start": local_start}}});
+        let found = ids(&json!([start, change, read(&[1]), tiers]));
+        assert_eq!(found, [format!("lane.uncommitted-record{context}")], "{change}");
+    }
+}
+
+#[test]
+fn enabling_remote_storage_again_explains_only_the_deletion_of_an_earlier_record() {
+    let switch =
+        json!(["true", "false", "true"].map(|it| configure("remote.storage.enable", it, DONE)));
+    for (events, context) in [
+        (json!([produce(1, at(0)), switch]), "tiered-again"),
+        (json!([switch, produce(1, at(0))]), "tiered"),
+    ] {
+        let found = ids(&json!([events, with(read(&[0]), "/log_start", 1)]));
+        assert_eq!(found, [format!("lane.deleted-early.{context}")]);
+    }
+}
+
+#[test]
+fn lost_credential_has_the_known_signature_only_after_a_restart() {
+    let user = write(json!({"admin": {"set-user": {"mechanism": 1, "iterations": 5}}}), DONE);
+    for (fault, context) in [(while_down(&["n1"], json!([])), ""), (json!([]), ".without-restart")]
+    {
+        assert_eq!(ids(&json!([user, fault, view()])), [format!("lane.lost-credential{context}")]);
+    }
+}
+
+#[test]
+fn hidden_record_explains_its_removal_only_by_the_cleaner() {
+    let hidden = json!([in_txn(1), late_commit(0, DONE), end(true, DONE), read(&[0])]);
+    let found = ids(&json!([hidden, with(read(&[0]), "/committed", false)]));
+    assert_eq!(found, ["lane.hidden-record.late-end-txn-v1", "lane.lost-record"]);
+}

@@ -1,0 +1,266 @@
+//! Grants permissions for a partition whose replicas are known, but not its ISR or its elections.
+//!
+//! Damage to one replica loses committed data only if that replica is elected, and a controller
+//! elects it only if no other replica is in the ISR. A loss is therefore permitted if, between the
+//! damage and the next recovery, every other replica may have been out of sync. With unclean
+//! elections, an outage takes the place of the damage.
+//!
+//! | cause | replicas that may be out of sync | until |
+//! |---|---|---|
+//! | a crash, a stop or a failing disk | those on its nodes | shortly after the next recovery |
+//! | any other disruptive fault, or a stall of the host | all | the same |
+//! | a reassignment | all of that partition | the same |
+//! | an ISR shrink in a leader's log | all of that partition | shortly after its next expansion |
+//!
+//! A recovery shows only that all brokers serve the run's own topics. By then a controller has
+//! elected any replica that it was waiting for, but other partitions may still be catching up.
+//!
+//! Invariant: data that was written or read after that recovery is not covered.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use history::internal::fault::Fault;
+use history::{Effect, History, NodeEvent, RecoveryValue};
+
+use super::grants::damages;
+use super::permission::{Act, Permission, Scope, Size};
+use super::replica_losses::Damage;
+use crate::model::starvation::is_stall;
+
+/// How long after a recovery the replicas of other topics may still be catching up.
+const CATCH_UP_NS: u64 = 3_000_000_000;
+/// How long before a node's log is read it may have written a line.
+const LOG_DELAY_NS: u64 = 2_000_000_000;
+/// The effects of the faults that can stop their nodes, and leave the others in sync.
+pub(crate) const STOPPING: [Effect; 7] = [
+    Effect::Crash,
+    Effect::Shutdown,
+    Effect::RollingRestart,
+    Effect::DiskFull,
+    Effect::DiskError,
+    Effect::LogDirFailure,
+    Effect::IoException,
+];
+
+/// Where some data is stored.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Copies {
+    /// `None` for the internal topics.
+    pub(crate) partition: Option<String>,
+    /// Each possible assignment, as some nodes and the number of them that have a replica.
+    pub(crate) assignments: Vec<(Vec<String>, usize)>,
+    /// The time of each request to move a replica.
+    pub(crate) moves_ns: Vec<u64>,
+    /// True if a replica syncs each write, so that a power loss does not damage it.
+    pub(crate) is_synced: bool,
+    pub(crate) has_unclean_elections: bool,
+}
+
+impl Copies {
+    fn is_in(&self, partition: &str) -> bool {
+        self.partition.as_ref().map_or(partition.starts_with("__"), |own| own == partition)
+    }
+
+    /// Iterates over the nodes that may have a replica, limited to `node` if it is given.
+    pub(crate) fn nodes<'a>(&'a self, node: Option<&'a str>) -> impl Iterator<Item = &'a str> {
+        let all = self.assignments.iter().flat_map(|it| &it.0).map(String::as_str);
+        all.filter(move |it| node.is_none_or(|node| node == *it))
+    }
+
+    fn scope(&self, node: &str) -> Scope {
+        let partition = self.partition.as_deref().unwrap_or("the internal topics").to_owned();
+        Scope::Replica { partition, node: node.to_owned() }
+    }
+}
+
+/// An interval in which replicas may have been out of sync.
+#[derive(Clone, Copy, Debug)]
+struct Outage<'a> {
+    /// `None` for all nodes.
+    node: Option<&'a str>,
+    /// `None` for all partitions.
+    partition: Option<&'a str>,
+    from_ns: u64,
+    until_ns: u64,
+    /// The event that records the cause, if it is not the caller's own request.
+    evidence: Option<u64>,
+}
+
+/// The damages and outages of a history.
+pub(crate) struct Outages<'a> {
+    damages: Vec<Damage<'a>>,
+    outages: Vec<Outage<'a>>,
+    recoveries_ns: Vec<u64>,
+}
+
+impl<'a> Outages<'a> {
+    pub(crate) fn new(history: &'a History) -> Self {
+        let recoveries = history.recovery.iter().filter(|it| is_recovered(&it.value));
+        let recoveries_ns = recoveries.map(|it| it.time_ns).collect();
+        let mut all = Self { damages: damages(history), outages: Vec::new(), recoveries_ns };
+        all.damages.retain(Damage::can_spread);
+        for fault in history.faults().possible() {
+            all.add_fault(fault);
+        }
+        for exit in &history.faults().crashes {
+            // The node may have been down since the previous recovery.
+            let earlier = all.recoveries_ns.iter().rfind(|it| **it < exit.time_ns);
+            let outage = all.outage(earlier.copied().unwrap_or(0), exit.time_ns, Some(exit.index));
+            all.outages.push(Outage { node: Some(&exit.value.node), ..outage });
+        }
+        for stall in history.starved.iter().filter(|it| is_stall(it)) {
+            all.outages.push(all.outage(stall.value.since_ns, stall.time_ns, Some(stall.index)));
+        }
+        all.add_isr_shrinks(history);
+        all
+    }
+
+    fn add_fault(&mut self, fault: &'a Fault) {
+        let outage =
+            self.outage(fault.requested.time_ns, fault.end().time_ns, Some(fault.requested.index));
+        if fault.has_any(&STOPPING) && !fault.nodes().is_empty() {
+            let nodes = fault.nodes().iter();
+            self.outages.extend(nodes.map(|node| Outage { node: Some(node), ..outage }));
+        } else if fault.has_any(&[Effect::Reassignment, Effect::ReplicaCorruption]) {
+            self.outages.push(Outage { partition: fault.targets.key.as_deref(), ..outage });
+        } else if fault.is_disruptive() {
+            self.outages.push(outage);
+        }
+    }
+
+    fn add_isr_shrinks(&mut self, history: &'a History) {
+        let mut expansions_ns: BTreeMap<&str, u64> = BTreeMap::new();
+        for event in history.node_logs.iter().rev() {
+            let Some(partition) = event.value.partition.as_deref() else { continue };
+            if event.value.event == NodeEvent::IsrExpansion {
+                expansions_ns.insert(partition, event.time_ns);
+            } else if event.value.event == NodeEvent::IsrShrink {
+                let expanded_ns = expansions_ns.get(partition).copied().unwrap_or(u64::MAX);
+                self.outages.push(Outage {
+                    node: None,
+                    partition: Some(partition),
+                    from_ns: event.time_ns.saturating_sub(LOG_DELAY_NS),
+                    until_ns: expanded_ns.saturating_add(CATCH_UP_NS),
+                    evidence: Some(event.index),
+                });
+            }
+        }
+    }
+
+    /// Returns the time of the first recovery from `time_ns` on, or `u64::MAX`.
+    fn recovered_ns(&self, time_ns: u64) -> u64 {
+        let earlier = self.recoveries_ns.partition_point(|it| *it < time_ns);
+        self.recoveries_ns.get(earlier).copied().unwrap_or(u64::MAX)
+    }
+
+    /// Returns the outage of all replicas whose cause lasted from `from_ns` to `end_ns`.
+    fn outage(&self, from_ns: u64, end_ns: u64, evidence: Option<u64>) -> Outage<'a> {
+        let until_ns = self.recovered_ns(end_ns).saturating_add(CATCH_UP_NS);
+        Outage { node: None, partition: None, from_ns, until_ns, evidence }
+    }
+
+    /// Returns the outages of `copies` that overlap the inclusive interval.
+    fn during(&self, copies: &Copies, from_ns: u64, to_ns: u64) -> Vec<Outage<'a>> {
+        let own = self.outages.iter().copied().filter(|it| {
+            it.partition.is_none_or(|name| copies.is_in(name))
+                && copies.nodes(it.node).next().is_some()
+        });
+        let moves = copies.moves_ns.iter().map(|time_ns| self.outage(*time_ns, *time_ns, None));
+        own.chain(moves).filter(|it| it.from_ns <= to_ns && from_ns <= it.until_ns).collect()
+    }
+
+    /// Returns true if `node` may have been the only replica in the ISR during the interval.
+    fn may_be_alone(&self, copies: &Copies, node: &str, from_ns: u64, to_ns: u64) -> bool {
+        let outages = self.during(copies, from_ns, to_ns);
+        let is_out = |other: &str| outages.iter().any(|it| it.node.is_none_or(|it| it == other));
+        copies.assignments.iter().any(|(nodes, replicas)| {
+            let others = nodes.iter().filter(|it| *it != node && is_out(it.as_str()));
+            nodes.iter().any(|it| it == node) && others.count() + 1 >= *replicas
+        })
+    }
+
+    /// Returns the permission to lack, at `now_ns`, data that was last observed at `seen_ns`.
+    pub(crate) fn loss(
+        &self,
+        copies: &Copies,
+        seen_ns: u64,
+        now_ns: u64,
+    ) -> Option<Arc<Permission>> {
+        let damages = self.damages.iter().filter(|it| {
+            it.from_ns <= now_ns
+                && it.partition.is_none_or(|name| copies.is_in(name))
+                && !(copies.is_synced && it.fault.has_any(&[Effect::UnsyncedDataLoss]))
+        });
+        for damage in damages {
+            let (from_ns, until_ns) = (damage.from_ns, self.recovered_ns(damage.done_ns));
+            let is_elected = |node: &&str| {
+                seen_ns <= until_ns
+                    && self.may_be_alone(copies, node, from_ns, until_ns.min(now_ns))
+            };
+            if let Some(node) = copies.nodes(damage.node).find(is_elected) {
+                let draft =
+                    Permission::of_fault(Act::LoseCommitted, damage.fault, copies.scope(node));
+                let permission = draft.starting(from_ns).until(until_ns);
+                return Some(Arc::new(Permission { size: Size::SeenEarlier, ..permission }));
+            }
+        }
+        self.unclean_election(copies, seen_ns, now_ns)
+    }
+
+    fn unclean_election(
+        &self,
+        copies: &Copies,
+        seen_ns: u64,
+        now_ns: u64,
+    ) -> Option<Arc<Permission>> {
+        let is_replicated = copies.nodes(None).min() != copies.nodes(None).max();
+        if !copies.has_unclean_elections || !is_replicated {
+            return None;
+        }
+        // The leader must fail too, which no reassignment and no ISR shrink shows.
+        let outages = self.during(copies, seen_ns, now_ns).into_iter();
+        outages.filter(|it| it.evidence.is_some() && it.partition.is_none()).find_map(|outage| {
+            let (from_ns, to_ns) = (outage.from_ns, outage.until_ns.min(now_ns));
+            let mut nodes = copies.nodes(outage.node);
+            let node = nodes.find(|node| self.may_be_alone(copies, node, from_ns, to_ns))?;
+            let cause = "unclean.leader.election.enable=true";
+            Some(outage.permit(Act::LoseCommitted, cause, copies.scope(node)))
+        })
+    }
+
+    /// Returns a permission for `act` if any replica may have been out of sync since `seen_ns`.
+    pub(crate) fn absence(
+        &self,
+        (act, cause): (Act, &str),
+        copies: &Copies,
+        seen_ns: u64,
+        now_ns: u64,
+    ) -> Option<Arc<Permission>> {
+        let outage = *self.during(copies, seen_ns, now_ns).first()?;
+        Some(outage.permit(act, cause, copies.scope(copies.nodes(outage.node).next()?)))
+    }
+
+    /// Returns true if any replica may have been out of sync during the inclusive interval.
+    pub(crate) fn has_outage(&self, copies: &Copies, from_ns: u64, to_ns: u64) -> bool {
+        !self.during(copies, from_ns, to_ns).is_empty()
+    }
+}
+
+impl Outage<'_> {
+    fn permit(self, act: Act, cause: &str, scope: Scope) -> Arc<Permission> {
+        let draft = Permission::draft(act, cause, scope, Size::SeenEarlier).starting(self.from_ns);
+        Arc::new(Permission { evidence: self.evidence, ..draft.until(self.until_ns) })
+    }
+}
+
+/// Returns true for a complete recovery. A scenario's other expectations have the same event.
+fn is_recovered(value: &RecoveryValue) -> bool {
+    value.step.is_none()
+        && value.leaderless.is_empty()
+        && value.stuck_replica.is_empty()
+        && value.stuck_hw.is_empty()
+        && value.silent.is_empty()
+        && value.ended.is_empty()
+        && value.behind.is_empty()
+}
