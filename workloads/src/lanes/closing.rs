@@ -5,14 +5,14 @@ use std::time::Duration;
 use anyhow::{anyhow, ensure};
 use cluster::deadline::Deadline;
 use history::internal::lane::{
-    AdminRequest, Codec, Goal, LaneEvent, Outcome, ProducerKind, RecordShape, Step,
+    AdminRequest, Codec, Goal, LaneEvent, Outcome, ProducerKind, RecordShape, Reply, Step,
 };
 use kafka_protocol::messages::ListPartitionReassignmentsRequest;
 use wire::{check_code, versions};
 
 use super::brokers::Retry;
 use super::lane::{Lane, RETRY_TIMEOUT, is_transient};
-use super::reads::Query;
+use super::reads::{Query, check_complete};
 use super::routes::Role;
 use crate::protocol::client::send;
 use crate::protocol::topic_admin::TIMEOUT_MS;
@@ -39,16 +39,28 @@ const GOALS: &[Goal] = &[
 pub(super) const CLOSING_RECORD: RecordShape =
     RecordShape { key: Some(9), bytes: Some(1), age_ms: 0 };
 
+/// Returns true if `goal` only gets a short try after the goals in `unmet` have failed. The reads
+/// verify the lane's records, so they get their full time unless a failure prevents them.
+pub(super) fn is_shortened(goal: Goal, unmet: &[Goal]) -> bool {
+    match goal {
+        Goal::Reads | Goal::RemoteReads => {
+            unmet.iter().any(|it| matches!(it, Goal::Topic | Goal::Leaders | Goal::Reads))
+        }
+        _ => !unmet.is_empty(),
+    }
+}
+
 impl Lane {
-    /// Waits up to `timeout` for each goal. After one has failed, the others only get a short try.
+    /// Waits up to `timeout` for each goal, unless an earlier failure [shortens](is_shortened) it.
     pub(super) async fn close(&mut self, timeout: Duration) {
         self.delay = None;
         self.unavailable.clear();
         self.deliver(|_| true).await;
         self.record(LaneEvent::Closing);
-        let (mut has_failed, mut since_us) = (false, 0);
+        let (mut unmet, mut since_us) = (Vec::new(), 0);
         for &goal in GOALS {
-            let mut retry = if has_failed {
+            let is_short = is_shortened(goal, &unmet);
+            let mut retry = if is_short {
                 Retry::within(RETRY_TIMEOUT)
             } else {
                 Retry::until(Deadline::after(timeout + self.permitted_delay(goal)))
@@ -61,9 +73,9 @@ impl Lane {
                 let expiry = retry.deadline.expiry();
                 let Err(error) = Box::pin(self.reach(goal, since_us)).await else { break };
                 if expiry.is_some() {
-                    let expiry = expiry.filter(|_| !has_failed);
+                    let expiry = expiry.filter(|_| !is_short);
                     self.record(LaneEvent::Unmet { goal, expiry, state: error.to_string() });
-                    has_failed = true;
+                    unmet.push(goal);
                     break;
                 }
                 retry.again().await;
@@ -115,7 +127,7 @@ impl Lane {
             Goal::Writes => self.write_closing().await?,
             Goal::StableLog => {
                 for partition in 0..self.topic.partitions {
-                    let read = self.read(partition, Query { percent: 100, ..Query::ALL }).await?;
+                    let read = self.read(partition, Query::END).await?;
                     let (stable, end) = (read.last_stable, read.high_watermark);
                     ensure!(
                         stable >= end,
@@ -154,6 +166,9 @@ impl Lane {
         for partition in 0..self.topic.partitions {
             let outcome = self.produce(partition, kind, Codec::None, &[CLOSING_RECORD]).await;
             let outcome = outcome.unwrap_or(Outcome::NoResponse);
+            if let Outcome::Ok(Reply::Offset(offset)) = outcome {
+                self.topic.closing_ends.insert(partition, offset.saturating_add(1));
+            }
             // Older releases reject records and markers if the partition has fewer replicas than
             // `min.insync.replicas`, until an operator lowers it.
             if outcome.is_error(&["NOT_ENOUGH_REPLICAS"]) {
@@ -171,19 +186,27 @@ impl Lane {
     async fn read_replicas(&mut self, since_us: u64) -> anyhow::Result<()> {
         let mut result = Ok(());
         for partition in self.routes.describe(since_us).await?.partitions {
-            match self.read_all(partition.partition_index).await {
-                Ok(read) => {
-                    for follower in partition.isr_nodes {
-                        if follower.0 != read.broker {
-                            // Replicas apply retention independently, so this may be out of range.
-                            let _ = self.read_follower(follower.0, &read).await;
-                        }
-                    }
-                }
-                Err(error) => result = Err(error.into()),
-            }
+            let isr = partition.isr_nodes.iter().map(|it| it.0).collect();
+            result = result.and(self.read_partition(partition.partition_index, isr).await);
         }
         result
+    }
+
+    /// Reads the leader to its end, and then the followers in `isr`.
+    async fn read_partition(&mut self, partition: i32, isr: Vec<i32>) -> anyhow::Result<()> {
+        // Older releases return no batch for a tail that compaction has emptied, such as a last
+        // marker. Only the closing record is certain to remain.
+        let limit = self.topic.closing_ends.get(&partition).copied().unwrap_or(0);
+        let reads = self.read_all(partition).await?;
+        reads.iter().try_for_each(|read| check_complete(read, limit))?;
+        let Some(read) = reads.last() else { return Ok(()) };
+        for follower in isr {
+            if follower != read.broker {
+                // Replicas apply retention independently, so this may be out of range.
+                let _ = self.read_follower(follower, read).await;
+            }
+        }
+        Ok(())
     }
 
     /// Frees the lane's resources for the next round on the same cluster.

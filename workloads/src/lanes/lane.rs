@@ -53,6 +53,8 @@ pub(super) struct Topic {
     pub(super) is_tiered: bool,
     /// True once the closing lane has ended the local retention.
     pub(super) is_remote_only: bool,
+    /// The offset after the last acknowledged closing write, by partition.
+    pub(super) closing_ends: BTreeMap<i32, i64>,
 }
 
 /// A producer epoch, with the next sequence number of each partition.

@@ -1,5 +1,6 @@
 //! Queries a lane's logs and coordinators. A query that fails is not recorded.
 
+use anyhow::ensure;
 use history::internal::lane::{Committed, LaneEvent, LogRead, Lookup, Producer, StorageEvent};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{DescribeGroupsRequest, DescribeTransactionsRequest};
@@ -31,20 +32,44 @@ pub(super) struct Query {
 impl Query {
     pub(super) const ALL: Self =
         Self { percent: 0, committed: false, max_bytes: 1 << 20, lookups: false };
+    /// Observes the offsets, and skips the committed records.
+    pub(super) const END: Self = Self { percent: 100, ..Self::ALL };
 }
 
 pub(super) fn offset_at((start, end): (i64, i64), percent: u8) -> i64 {
     start.saturating_add(end.saturating_sub(start).saturating_mul(percent.into()) / 100)
 }
 
+/// Returns true if `read` has a record at or above the high watermark of its last Fetch response.
+pub(super) fn passes_high_watermark(read: &LogRead) -> bool {
+    read.records.iter().any(|it| it.offset >= read.high_watermark)
+}
+
+/// Fails if `read` stopped below both `limit` and the end that its isolation level may see.
+pub(super) fn check_complete(read: &LogRead, limit: i64) -> anyhow::Result<()> {
+    let &LogRead { partition, broker, next, committed, last_stable, high_watermark, .. } = read;
+    let (name, end) = if committed {
+        ("last stable offset", last_stable)
+    } else {
+        ("high watermark", high_watermark)
+    };
+    ensure!(
+        next >= end.min(limit),
+        "broker {broker} returned nothing at offset {next} of partition {partition}, whose {name} \
+         is {end}"
+    );
+    Ok(())
+}
+
 impl Lane {
     /// Reads all of a partition, at each isolation level that matters to the lane.
-    pub(super) async fn read_all(&mut self, partition: i32) -> Result<LogRead, WireError> {
-        let read = self.read(partition, Query { lookups: self.uses_lookups, ..Query::ALL }).await?;
-        if !self.used.contains(&Role::TxnCoordinator) {
-            return Ok(read);
+    pub(super) async fn read_all(&mut self, partition: i32) -> Result<Vec<LogRead>, WireError> {
+        let query = Query { lookups: self.uses_lookups, ..Query::ALL };
+        let mut reads = vec![self.read(partition, query).await?];
+        if self.used.contains(&Role::TxnCoordinator) {
+            reads.push(self.read(partition, Query { committed: true, ..Query::ALL }).await?);
         }
-        self.read(partition, Query { committed: true, ..Query::ALL }).await
+        Ok(reads)
     }
 
     /// Reads from the leader, with retries.
@@ -56,6 +81,11 @@ impl Lane {
         let mut retry = Retry::within(RETRY_TIMEOUT / 2);
         loop {
             let result = Box::pin(self.read_leader(partition, query)).await;
+            // Kafka reads its high watermark before the records, so only a later `ListOffsets` can
+            // prove that they were uncommitted, and only until the followers have caught up.
+            if result.as_ref().is_ok_and(passes_high_watermark) {
+                let _ = Box::pin(self.read_leader(partition, Query::END)).await;
+            }
             let is_unavailable = self.unavailable.contains(&Role::Leader(partition));
             if result.is_ok() || is_unavailable || !retry.again().await {
                 self.unavailable.extend(result.is_err().then_some(Role::Leader(partition)));

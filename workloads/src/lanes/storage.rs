@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use history::internal::lane::{AdminRequest, LaneEvent, LogRead, Outcome, StorageEvent};
+use history::internal::lane::{AdminRequest, LaneEvent, Outcome, StorageEvent};
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use wire::log_dirs::{self, LogDirs};
@@ -12,7 +12,7 @@ use wire::{Connection, WireError, versions};
 
 use super::brokers::Retry;
 use super::lane::{Lane, RETRY_TIMEOUT};
-use super::reads::{EARLIEST_LOCAL, list_offset};
+use super::reads::{EARLIEST_LOCAL, check_complete, list_offset};
 use super::routes::Role;
 use super::storage_generator::{REMOTE_STORAGE, configs};
 use crate::protocol::client::send;
@@ -112,9 +112,11 @@ impl Lane {
 
     pub(super) async fn read_remote(&mut self) -> Result<()> {
         for partition in 0..self.topic.partitions {
-            // A remote Fetch that times out returns no records and no error.
-            let LogRead { next, last_stable, .. } = self.read_all(partition).await?;
-            ensure!(next >= last_stable, "partition {partition} returned nothing at offset {next}");
+            // A remote Fetch that times out returns no records and no error. A tiered topic is not
+            // compacted, so every offset up to its end has a batch.
+            for read in self.read_all(partition).await? {
+                check_complete(&read, i64::MAX)?;
+            }
         }
         Ok(())
     }

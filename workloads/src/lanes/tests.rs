@@ -2,11 +2,15 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use history::internal::lane::{Batch, Codec, LanePlan, Producer, RecordShape, Step, Txn};
+use history::internal::lane::{
+    Batch, Codec, Goal, LanePlan, LogRead, Producer, ReadRecord, RecordShape, Step, Txn,
+};
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData};
 
 use super::batches::{decode, encode, new_record};
+use super::closing::is_shortened;
+use super::reads::{check_complete, passes_high_watermark};
 use super::routes::Names;
 use super::{LaneStorage, generate_lanes};
 
@@ -218,5 +222,47 @@ fn transactional_batch_is_decoded_unless_it_is_aborted() {
             expected
         );
         assert_eq!(next, 2);
+    }
+}
+
+#[test]
+fn final_read_must_reach_the_closing_write_or_the_end_of_its_isolation_level() {
+    for (committed, next, limit, is_complete) in [
+        (false, 2, 7, false),
+        (false, 6, 7, false),
+        // Compaction has removed the marker at offset 7.
+        (false, 7, 7, true),
+        (false, 7, i64::MAX, false),
+        (false, 8, i64::MAX, true),
+        (true, 4, 7, false),
+        (true, 5, 7, true),
+    ] {
+        let read =
+            LogRead { committed, next, last_stable: 5, high_watermark: 8, ..LogRead::default() };
+        assert_eq!(check_complete(&read, limit).is_ok(), is_complete, "{read:?}, {limit}");
+    }
+}
+
+#[test]
+fn only_a_failure_that_prevents_reading_shortens_the_wait_for_reads() {
+    for (goal, unmet, expected) in [
+        (Goal::Reads, &[Goal::FullIsr, Goal::Writes, Goal::ShareGroup][..], false),
+        (Goal::Reads, &[Goal::Leaders], true),
+        (Goal::RemoteReads, &[Goal::Assignment], false),
+        (Goal::RemoteReads, &[Goal::Reads], true),
+        (Goal::Assignment, &[Goal::ShareGroup], true),
+        (Goal::Assignment, &[], false),
+    ] {
+        assert_eq!(is_shortened(goal, unmet), expected, "{goal:?} after {unmet:?}");
+    }
+}
+
+#[test]
+fn record_at_the_high_watermark_needs_another_read_but_one_below_does_not() {
+    for (offset, expected) in [(3, true), (2, false)] {
+        let record =
+            ReadRecord { offset, id: 1, time_ms: 0, append_time: false, epoch: 0, digest: 0 };
+        let read = LogRead { records: vec![record], high_watermark: 3, ..LogRead::default() };
+        assert_eq!(passes_high_watermark(&read), expected, "{offset}");
     }
 }
