@@ -3,8 +3,8 @@
 use std::fs::File;
 
 use checkers::Validity;
-use checkers::internal::Verdict;
 use checkers::internal::diagnosis::{Violation, violations};
+use checkers::internal::{Verdict, judge_lanes};
 use history::History;
 use report::internal::explain::config_citation;
 use rig::internal::plan::ScenarioPlan;
@@ -15,7 +15,8 @@ use tracing::warn;
 
 use super::crash::Crashes;
 use super::known::KnownIssues;
-use super::record::{Assessment, Finding, Release, Signature, findings_of};
+use super::lanes::JudgedLanes;
+use super::record::{Assessment, Finding, LANES, Release, Signature, findings_of, is_open};
 
 /// The combined result of a job's runs. A scenario with variants has several.
 #[derive(Debug, Default)]
@@ -36,10 +37,13 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
     for run in runs {
         // A killed run cannot clean up after itself.
         run.remove_program();
-        let Some(verdict) = run.read_verdict()? else {
+        let Some(mut verdict) = run.read_verdict()? else {
             result.lacks_verdict = true;
             continue;
         };
+        if verdict.gaps.iter().any(|it| it.checker == LANES && is_open(it.origin)) {
+            JudgedLanes::new(judge_lanes(&read_history(run)), &verdict).narrow_gaps(&mut verdict);
+        }
         result.assessment.situations.include(&verdict.situations);
         let plan = run.read_test().ok().map(|test| test.plan);
         let findings = || match plan.as_ref().zip(known) {
@@ -68,7 +72,8 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
                 let (all, release) = (diagnose(run, &verdict), Release::of(&plan.cluster));
                 for violation in &all {
                     let finding = finding(violation, &release, known);
-                    if !expected.accepts(violation, &all) {
+                    let is_foreign = known.is_some_and(|it| it.is_foreign_to(name, &finding));
+                    if is_foreign || !expected.accepts(violation, &all) {
                         result.assessment.classes.insert(finding.class, Validity::False);
                         result.assessment.findings.push(finding);
                     } else if known.is_some_and(|issues| issues.matches(&finding)) {
@@ -92,13 +97,18 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
     Ok(result)
 }
 
-fn diagnose(run: &RunDir, verdict: &Verdict) -> Vec<Violation> {
+/// Returns an empty history if the file is unreadable, so that nothing is explained.
+fn read_history(run: &RunDir) -> History {
     let path = run.history();
     let history = File::open(&path).map_err(Into::into).and_then(History::read);
-    let history = history.unwrap_or_else(|error| {
+    history.unwrap_or_else(|error| {
         warn!("cannot read {} to diagnose the run: {error}", path.display());
         History::default()
-    });
+    })
+}
+
+fn diagnose(run: &RunDir, verdict: &Verdict) -> Vec<Violation> {
+    let history = read_history(run);
     let crashes = Crashes::new(&history, run.path());
     let mut found =
         violations(&history, verdict, |anomaly, example| crashes.identify(anomaly, example));

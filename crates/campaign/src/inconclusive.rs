@@ -13,7 +13,7 @@ use rig::internal::run::store::RunDir;
 use rig::internal::scenario::Expectation;
 use tracing::warn;
 
-use super::record::{Assessment, Finding, INCONCLUSIVE, Outcome, RunRecord};
+use super::record::{Assessment, Finding, INCONCLUSIVE, LANES, Outcome, RunRecord, is_open};
 
 /// The sources of the gaps of a run without a verdict, and their keys in [`Assessment::reasons`].
 pub(super) const UNAVAILABLE: &str = "unavailable";
@@ -66,13 +66,18 @@ impl RunRecord {
     /// Turns the gaps of an undecided run into findings, unless something else explains them.
     pub(super) fn report_gaps(&mut self) {
         let Assessment { gaps, known, reasons, findings, .. } = &mut self.assessment;
-        // A known loss or outage can keep evidence from being collected. A wrong response cannot.
-        if self.outcome.is_judged() || known.iter().any(|it| it.class <= Class::Liveness) {
+        // A known loss or outage can keep evidence from being collected. A wrong response cannot,
+        // and a lane's failure affects only that lane.
+        let is_outage = |it: &Finding| it.class <= Class::Liveness && !it.is_of_lane();
+        if self.outcome.is_judged() || known.iter().any(is_outage) {
             return;
         }
-        let open = gaps
-            .iter()
-            .filter(|(_, _, origin)| !matches!(origin, GapOrigin::Host | GapOrigin::Test));
+        // A lane that was stopped lacks its evidence, even if another one made the run invalid.
+        let was_stopped = self.interrupted;
+        let open = gaps.iter().filter(|(source, _, origin)| {
+            is_open(*origin)
+                && !(was_stopped && source == LANES && *origin == GapOrigin::Unexplained)
+        });
         findings.extend(open.map(|(source, class, _)| Finding {
             anomaly: INCONCLUSIVE.to_owned(),
             check: Some(source.clone()),
@@ -118,9 +123,12 @@ mod tests {
     }
 
     #[test]
-    fn known_outage_explains_a_gap_but_a_known_wrong_response_does_not() {
-        for (known, expected) in [("stuck-hw", Outcome::Unknown), ("wrong-answer", Outcome::Failed)]
-        {
+    fn known_outage_explains_a_gap_but_a_known_wrong_response_or_failed_lane_does_not() {
+        for (known, expected) in [
+            ("stuck-hw", Outcome::Unknown),
+            ("wrong-answer", Outcome::Failed),
+            ("lost-write/lane.a", Outcome::Failed),
+        ] {
             let mut run = undecided(GapOrigin::Unexplained);
             run.assessment.known = record(&[known]).assessment.findings;
             run.report_gaps();

@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | `job.rs` | the description of one run, and defaults per system | yes |
 //! | `record.rs` | the result of one run, and how a rerun confirms it | yes |
+//! | `lanes.rs` | which failures and gaps of a run's lanes count | yes |
 //! | `confirmation.rs` | which findings other runs have confirmed | yes |
 //! | `scheduler.rs` | which run starts next | yes |
 //! | `throttle.rs` | the concurrency limit for a given CPU pressure | yes |
@@ -33,6 +34,7 @@ mod hunt;
 mod inconclusive;
 mod job;
 mod known;
+mod lanes;
 mod night;
 mod notify;
 mod optional_clients;

@@ -26,6 +26,11 @@ pub(super) const LANES: &str = "lanes";
 /// The start of that checker's check ids.
 pub(super) const LANE_CHECKS: &str = "lane.";
 
+/// Returns true if neither the host nor the test explains a gap of `origin`.
+pub(super) const fn is_open(origin: GapOrigin) -> bool {
+    !matches!(origin, GapOrigin::Host | GapOrigin::Test)
+}
+
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -323,13 +328,18 @@ impl RunRecord {
         self.interrupted && self.outcome == Outcome::Unknown && !self.has_findings()
     }
 
-    /// Removes the results of lanes, which their session has reported. It has not seen those of a
-    /// stopped round, whose conclusive findings therefore stay.
+    /// Removes the failures of lanes, which their session has reported, and their gaps unless one
+    /// is open. The session has not seen a stopped round or a rerun, whose conclusive findings
+    /// therefore stay.
     pub(super) fn discard_lanes(&mut self) {
-        let (assessment, was_stopped) = (&mut self.assessment, self.interrupted);
-        assessment.findings.retain(|it| !it.is_of_lane() || (was_stopped && it.is_conclusive()));
-        assessment.gaps.retain(|(checker, ..)| checker != LANES);
-        assessment.reasons.remove(LANES);
+        let is_unseen = self.interrupted || self.dir.ends_with(RERUN_DIR);
+        let assessment = &mut self.assessment;
+        assessment.findings.retain(|it| !it.is_of_lane() || (is_unseen && it.is_conclusive()));
+        if !assessment.gaps.iter().any(|(checker, _, origin)| checker == LANES && is_open(*origin))
+        {
+            assessment.gaps.retain(|(checker, ..)| checker != LANES);
+            assessment.reasons.remove(LANES);
+        }
         assessment.update_classes();
         if self.outcome == Outcome::Failed && assessment.findings.is_empty() {
             self.outcome = Outcome::Unknown;

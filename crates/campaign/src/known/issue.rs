@@ -35,8 +35,8 @@ pub struct Issue {
     /// Other signatures with which the issue makes a lane fail.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lanes: Vec<String>,
-    /// Restricts the issue to one anomaly. A check can report several, but those of a lane are
-    /// consequences of one failure.
+    /// Restricts the issue to one anomaly. A check can report several. The signature of a lane
+    /// names one rule, and has another anomaly only as a consequence of the same record's loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub anomaly: Option<String>,
     /// The scenario that demonstrates the issue.
@@ -136,6 +136,17 @@ impl KnownIssues {
     pub(crate) fn has_scenario(&self, scenario: &str, release: &Release) -> bool {
         let mut issues = self.issues.iter().filter(|issue| issue.system == release.system);
         issues.any(|issue| issue.scenario.as_deref() == Some(scenario))
+    }
+
+    /// Returns true if `scenario` demonstrates an issue, and `finding` is a lane's failure that no
+    /// issue names for any version of the system. The scenario's expectation must not accept it.
+    pub(crate) fn is_foreign_to(&self, scenario: &str, finding: &Finding) -> bool {
+        finding.signature.as_ref().is_some_and(|signature| {
+            let mut issues = self.issues.iter().filter(|it| it.system == signature.release.system);
+            finding.is_of_lane()
+                && self.has_scenario(scenario, &signature.release)
+                && !issues.any(|issue| issue.has_signature_of(finding))
+        })
     }
 
     pub(super) fn has_expired(&self, issue: &Issue) -> bool {

@@ -182,6 +182,26 @@ fn failed_lane_matches_a_listed_signature_with_any_anomaly() {
 }
 
 #[test]
+fn known_failure_of_a_lane_does_not_accept_its_other_failures() {
+    let entry = format!("{}anomaly = 'G1a'", ENTRY.replace("a.b", "lane.a.b"));
+    let violations = [("G1a/lane.a.b", Some("lane.a.b")), ("lost-write/lane.c", Some("lane.c"))];
+    assert_eq!(triaged(&violations, &entry).to_string(), "lost-write (lane.c)");
+    assert_eq!(triaged(&violations[..1], &entry).outcome, Outcome::Known);
+}
+
+#[test]
+fn scenario_of_an_issue_accepts_only_the_lane_failures_that_an_issue_names() {
+    let issues =
+        known(&format!("{}lanes = ['lane.a']\nscenario = 's'", ENTRY.replace("4.4", "4.3")));
+    for (scenario, id, expected) in
+        [("s", "lane.b", true), ("s", "lane.a", false), ("s", "c.d", false), ("t", "lane.b", false)]
+    {
+        let finding = caused_by(id, &[&format!("lost-write/{id}")]).assessment.findings.remove(0);
+        assert_eq!(issues.is_foreign_to(scenario, &finding), expected, "{id} in {scenario}");
+    }
+}
+
+#[test]
 fn crash_matches_its_own_id_or_its_check_id() {
     for (signature, matches) in [("crash:A:X.y", true), ("c.d", true), ("crash:A:X.z", false)] {
         let run =

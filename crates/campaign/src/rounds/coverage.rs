@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use checkers::Validity;
 use report::internal::document::Document;
 use report::internal::plain_text::shell_path;
 use serde::{Deserialize, Serialize};
 
 use crate::Shard;
+use crate::lanes::JudgedLanes;
 
 /// The length at which a summary truncates the leads. Its JSON is complete.
 const MAX_LISTED_LEADS: usize = 10;
@@ -18,7 +20,7 @@ const MAX_LISTED_LEADS: usize = 10;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Tally {
-    /// The faults were verified, and most lanes were judged.
+    /// The faults were verified, most lanes were judged, and none has an open gap.
     pub(super) judged: u64,
     /// No fault took effect, or the point of the precise fault did not occur.
     pub(super) unreached: u64,
@@ -46,6 +48,35 @@ pub(super) struct LaneCounts {
     pub(super) unknown: u64,
     /// By signature, including known issues.
     pub(super) failed: BTreeMap<String, FailedLanes>,
+    /// The counts in `failed` that are not the first signature of their lane.
+    further_failures: u64,
+}
+
+impl LaneCounts {
+    pub(super) fn of(lanes: &JudgedLanes) -> Self {
+        let mut counts = Self::default();
+        for lane in lanes.all() {
+            let is_unknown = lane.valid == Validity::Unknown;
+            counts.unknown += u64::from(is_unknown);
+            counts.judged += u64::from(!is_unknown);
+            for (position, failure) in lanes.failures_of(&lane.name).iter().enumerate() {
+                counts.failed.entry(failure.id()).or_default().lanes += 1;
+                counts.further_failures += u64::from(position > 0);
+            }
+        }
+        counts
+    }
+
+    pub(super) fn add(&mut self, other: &Self) {
+        self.judged += other.judged;
+        self.unknown += other.unknown;
+        self.further_failures += other.further_failures;
+        for (signature, failed) in &other.failed {
+            let sum = self.failed.entry(signature.clone()).or_default();
+            sum.lanes += failed.lanes;
+            sum.reduced = sum.reduced.take().into_iter().chain(failed.reduced.clone()).min();
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,14 +163,8 @@ impl Coverage {
             for (name, lead) in &one.leads {
                 total.add_lead(name.clone(), lead.clone());
             }
-            let Some(lanes) = &one.lanes else { continue };
-            let sum = total.lanes.get_or_insert_default();
-            sum.judged += lanes.judged;
-            sum.unknown += lanes.unknown;
-            for (signature, failed) in &lanes.failed {
-                let sum = total.failed_lanes(signature);
-                sum.lanes += failed.lanes;
-                sum.reduced = sum.reduced.take().into_iter().chain(failed.reduced.clone()).min();
+            if let Some(lanes) = &one.lanes {
+                total.lanes.get_or_insert_default().add(lanes);
             }
         }
         for one in latest.values() {
@@ -182,8 +207,9 @@ impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Tally { judged, unreached, unknown } = self.tally;
         write!(f, "{judged} judged, {unreached} not reached, {unknown} unknown")?;
-        if let Some(LaneCounts { judged, unknown, failed }) = &self.lanes {
-            let failed: u64 = failed.values().map(|it| it.lanes).sum();
+        if let Some(LaneCounts { judged, unknown, failed, further_failures }) = &self.lanes {
+            let failures: u64 = failed.values().map(|it| it.lanes).sum();
+            let failed = failures.saturating_sub(*further_failures);
             write!(f, "; lanes: {judged} judged ({failed} failed), {unknown} unknown")?;
         }
         if !self.untraced.is_empty() {

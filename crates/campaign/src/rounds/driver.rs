@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use checkers::internal::diagnosis::history_lines::by_line;
-use checkers::internal::{LaneFailure, LaneResult, Verdict, judge_lanes};
+use checkers::internal::{LaneFailure, Verdict, judge_lanes};
 use checkers::{Class, GapOrigin, Validity};
 use history::{Effect, History};
 use nemesis::internal::{Action, Condition, FaultClass, Site, least_tried};
@@ -24,10 +24,11 @@ use tracing::info;
 use workloads::internal::{add_share_steps, generate_lanes};
 use workloads::rng::stream;
 
-use super::coverage::{Lead, Tally};
+use super::coverage::{LaneCounts, Lead, Tally};
 use super::leads;
 use super::report::{LaneFinding, SessionReport};
 use super::session::{Goal, Session};
+use crate::lanes::JudgedLanes;
 use crate::record::{LANES, Signature};
 use crate::{Finding, Release};
 
@@ -63,7 +64,7 @@ impl<E: Into<Failure>> From<E> for Stop {
 /// A round that has run.
 struct Played {
     run: Finished,
-    lanes: Vec<LaneResult>,
+    lanes: JudgedLanes,
 }
 
 struct Driver<'a, 'c> {
@@ -162,10 +163,12 @@ impl Driver<'_, '_> {
         }
         let played = self.conclude(played)?;
         let (mut handled, mut reductions) = (BTreeSet::new(), 0);
+        let mut failures = Vec::new();
         for lane in &plan.lanes {
-            if let Some(signature) = played.failure(&lane.name).map(signature_of)
-                && handled.insert(signature.clone())
-            {
+            failures.extend(played.lanes.failures_of(&lane.name).iter().map(|it| (lane, it.id())));
+        }
+        for (lane, signature) in failures {
+            if handled.insert(signature.clone()) {
                 let before = self.played;
                 Box::pin(self.reduce(&signature, lane, &faults)).await?;
                 reductions += u32::from(self.played > before);
@@ -211,37 +214,28 @@ impl Driver<'_, '_> {
                 self.report.coverage.add_lead(name, lead);
             }
         }
-        let (mut lanes, is_intact) = (judge_lanes(&run.history), is_cluster_intact(&run.verdict));
-        for lane in &mut lanes {
-            // `--allow` accepts the anomalies that do not fail the verdict.
-            lane.failure.take_if(|it| run.verdict.broken().all(|name| name != it.anomaly));
-            // A broken cluster makes many lanes miss their deadlines, which adds nothing.
-            if lane.failure.take_if(|it| !is_intact && class_of(it) == Class::Liveness).is_some() {
-                lane.valid = Validity::Unknown;
-            }
-        }
+        let lanes = JudgedLanes::new(judge_lanes(&run.history), &run.verdict)
+            .without_shared_outage(&run.verdict);
         Ok(Played { run, lanes })
     }
 
     /// Counts a generated round and its lanes.
     fn count(&mut self, played: &Played, is_reached: bool) -> Tally {
         let (coverage, verdict) = (&mut self.report.coverage, &played.run.verdict);
-        let undecided = played.lanes.iter().filter(|lane| lane.valid == Validity::Unknown);
-        for LaneResult { name, reason, .. } in undecided.clone() {
-            info!("{name} is unknown: {}", reason.as_deref().unwrap_or("the cluster failed"));
+        for lane in played.lanes.all().iter().filter(|lane| lane.valid == Validity::Unknown) {
+            let reason =
+                lane.gap.as_ref().map_or("the cluster or the host failed", |it| &it.reason);
+            info!("{} is unknown: {reason}", lane.name);
         }
-        let unknown = undecided.count() as u64;
-        let judged = played.lanes.len() as u64 - unknown;
-        let counts = coverage.lanes.get_or_insert_default();
-        (counts.judged, counts.unknown) = (counts.judged + judged, counts.unknown + unknown);
-        for failure in played.failures() {
-            coverage.failed_lanes(&signature_of(failure)).lanes += 1;
-        }
+        let counts = LaneCounts::of(&played.lanes);
+        let (judged, unknown) = (counts.judged, counts.unknown);
+        coverage.lanes.get_or_insert_default().add(&counts);
         let mut tally = Tally::default();
+        let is_open = played.lanes.has_open_gap(verdict);
         match cluster_validity(verdict) {
             Validity::False => tally.judged = 1,
             _ if !is_reached => tally.unreached = 1,
-            Validity::True if judged > unknown => tally.judged = 1,
+            Validity::True if judged > unknown && !is_open => tally.judged = 1,
             _ => tally.unknown = 1,
         }
         coverage.tally.add(tally);
@@ -249,11 +243,12 @@ impl Driver<'_, '_> {
         tally
     }
 
-    /// Stores the failures of the latest round, and ends the session unless the cluster is intact.
+    /// Stores the failures of the latest round, and ends the session unless the cluster is intact
+    /// and no lane has an open gap.
     fn conclude(&mut self, played: Played) -> Result<Played, Stop> {
-        let distinct: BTreeMap<_, _> = played.failures().map(|it| (signature_of(it), it)).collect();
         let mut kept: Option<PathBuf> = None;
-        for (signature, failure) in distinct {
+        for failure in played.lanes.failures() {
+            let signature = failure.id();
             if let Some(earlier) = self.report.failures.get_mut(&signature) {
                 earlier.has_recurred = true;
                 continue;
@@ -267,7 +262,10 @@ impl Driver<'_, '_> {
                 .insert(signature, LaneFinding { finding, is_known, has_recurred: false });
         }
         self.report.write(&self.dir)?;
-        if self.cluster.is_interrupted() || !is_cluster_intact(&played.run.verdict) {
+        if self.cluster.is_interrupted()
+            || !is_cluster_intact(&played.run.verdict)
+            || played.lanes.has_open_gap(&played.run.verdict)
+        {
             return Err(Stop::Ended(Ended::Judged(played.run.verdict)));
         }
         Ok(played)
@@ -280,12 +278,12 @@ impl Driver<'_, '_> {
     }
 
     fn finding(&self, failure: &LaneFailure, run: PathBuf) -> Finding {
-        let (id, release) = (signature_of(failure), Release::of(&self.session.base.cluster));
+        let (id, release) = (failure.id(), Release::of(&self.session.base.cluster));
         let finding = Finding {
             anomaly: failure.anomaly.clone(),
             check: Some(id.clone()),
             signature: Some(Signature { id, release: release.clone() }),
-            class: class_of(failure),
+            class: Class::of(&failure.anomaly),
             example: by_line(&failure.text),
             in_rerun: false,
             lane_run: Some(run),
@@ -295,27 +293,9 @@ impl Driver<'_, '_> {
     }
 }
 
-impl Played {
-    fn failures(&self) -> impl Iterator<Item = &LaneFailure> {
-        self.lanes.iter().filter_map(|lane| lane.failure.as_ref())
-    }
-
-    fn failure(&self, lane: &str) -> Option<&LaneFailure> {
-        self.lanes.iter().find(|it| it.name == lane)?.failure.as_ref()
-    }
-}
-
 /// Returns the seed of a round. It has only 32 bits, because the names of its lanes contain it.
 pub(super) fn round_seed(session: u64, number: u32) -> u64 {
     stream(session, &format!("round {number}")).random::<u32>().into()
-}
-
-fn signature_of(failure: &LaneFailure) -> String {
-    failure.signature.to_string()
-}
-
-fn class_of(failure: &LaneFailure) -> Class {
-    Class::of(&failure.anomaly)
 }
 
 fn faults_of(plan: &Plan) -> String {

@@ -6,8 +6,8 @@
 //! Invariants:
 //! - A failed lane ends only itself. The session keeps its evidence as a run of its own, and
 //!   continues. The runner never sees it, so a known issue in a lane excuses nothing else.
-//! - Any other anomaly or unexplained gap ends the session. Its directory is then an ordinary run
-//!   of that round, which the runner assesses and reruns like any other.
+//! - Any other anomaly or open gap, also that of a single lane, ends the session. Its directory is
+//!   then an ordinary run of that round, which the runner assesses and reruns like any other.
 //! - A campaign shrinks each signature at most once, and a known issue never.
 //!
 //! | file | purpose | pure |

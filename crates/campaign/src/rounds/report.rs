@@ -76,8 +76,8 @@ impl SessionReport {
         assessment.situations = SituationCounts::sum([&assessment.situations, &self.situations]);
         for failure in self.failures.values() {
             let finding = failure.finding.clone();
-            // The stopped round may have been a rerun of this lane.
-            assessment.findings.retain(|it| it.label() != finding.label());
+            // A stopped round or a rerun may have repeated this lane.
+            assessment.findings.retain(|it| it.check != finding.check);
             if failure.is_known {
                 assessment.known.push(finding);
             } else if failure.is_confirmed() {

@@ -1,18 +1,21 @@
 use std::fs;
 use std::time::Duration;
 
-use checkers::GapOrigin;
+use checkers::{Class, GapOrigin};
 use futures_util::FutureExt as _;
 use rig::internal::plan::patch::PlanPatch;
-use serde_json::Value;
+use serde_json::{Value, from_value, json};
 
 use super::claims::Claims;
+use super::coverage::LaneCounts;
 use super::report::LaneFinding;
 use super::shrink::shrink;
 use super::store::Store;
 use super::*;
 use crate::fixtures::{record, undecided};
 use crate::known::KnownIssues;
+use crate::lanes::JudgedLanes;
+use crate::record::{LANES, RERUN_DIR};
 use crate::{Outcome, RunRecord};
 
 /// Returns the report of one judged round with a failed lane.
@@ -63,6 +66,72 @@ fn known_issue_in_a_lane_does_not_excuse_a_gap_of_the_cluster() {
     run.report_gaps();
     report("lost-write", true, false).add_to(&mut run);
     assert_eq!(run.to_string(), "inconclusive (ledger)");
+}
+
+/// Returns the record of a session whose last round has `violations` and a gap of its lanes.
+fn with_gap(violations: &[&str], origin: GapOrigin) -> RunRecord {
+    let mut run = RunRecord { outcome: Outcome::Failed, ..record(violations) };
+    run.assessment.gaps.insert((LANES.into(), Class::Safety, origin));
+    run.assessment.reasons.insert(LANES.into(), "unread".into());
+    run
+}
+
+#[test]
+fn gap_of_a_lane_is_not_outvoted_unless_the_host_the_test_or_an_early_end_explains_it() {
+    for (origin, interrupted, expected) in [
+        (GapOrigin::Cluster, false, true),
+        (GapOrigin::Cluster, true, true),
+        (GapOrigin::Unexplained, false, true),
+        (GapOrigin::Unexplained, true, false),
+        (GapOrigin::Host, false, false),
+        (GapOrigin::Test, false, false),
+    ] {
+        let mut run = RunRecord { interrupted, ..with_gap(&["stuck-group/lane.a"], origin) };
+        run.discard_lanes();
+        run.report_gaps();
+        report("stuck-group", true, false).add_to(&mut run);
+        assert_eq!(run.to_string() == "inconclusive (lanes)", expected, "{origin:?}: {run}");
+        assert_eq!(run.has_findings(), expected, "{origin:?}: {run}");
+    }
+}
+
+#[test]
+fn known_outage_of_the_cluster_explains_the_gaps_of_its_lanes() {
+    for (known, expected) in [("node-crash", Outcome::Unknown), ("wrong-answer", Outcome::Failed)] {
+        let mut run = with_gap(&[known, "unavailable/lane.a"], GapOrigin::Cluster);
+        run.discard_lanes();
+        run.accept_known(|it| it.anomaly == known);
+        run.report_gaps();
+        assert_eq!(run.outcome, expected, "{known}");
+    }
+}
+
+#[test]
+fn rerun_of_a_round_keeps_only_the_conclusive_failures_of_its_lanes() {
+    let mut run = record(&["lost-write/lane.a", "stuck-group/lane.b"]);
+    run.dir.push(RERUN_DIR);
+    run.discard_lanes();
+    assert_eq!(run.to_string(), "lost-write (lane.a)");
+}
+
+#[test]
+fn lane_with_two_signatures_counts_as_one_failed_lane() {
+    let lane = |ids: &[&str]| {
+        let failure = |rule: &&str| json!({ "signature": { "rule": rule }, "anomaly": "G1a", "text": "", "indices": [] });
+        let failures: Vec<Value> = ids.iter().map(failure).collect();
+        from_value(json!({ "name": ids.concat(), "valid": false, "failures": failures })).unwrap()
+    };
+    let verdict = json!({
+        "valid": false, "checkers": {},
+        "anomalies": { "G1a": { "count": 3, "valid": false, "examples": [] } },
+    });
+    let lanes = vec![lane(&["lost-record", "two-owners"]), lane(&["lost-record"]), lane(&[])];
+    let counts = LaneCounts::of(&JudgedLanes::new(lanes, &from_value(verdict).unwrap()));
+    assert_eq!(counts.failed.values().map(|it| it.lanes).collect::<Vec<_>>(), [2, 1]);
+    let mut one = Coverage::default();
+    one.lanes.replace(counts);
+    let total = Coverage::combine([&one, &one]).unwrap().to_string();
+    assert!(total.ends_with("lanes: 6 judged (4 failed), 0 unknown"), "{total}");
 }
 
 #[test]

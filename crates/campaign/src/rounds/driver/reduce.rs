@@ -17,7 +17,7 @@ use tracing::info;
 
 use super::super::coverage::Reduced;
 use super::super::shrink::shrink;
-use super::{Driver, Played, Stop, faults_of, signature_of};
+use super::{Driver, Played, Stop, faults_of};
 use crate::artifacts::SCENARIO_FILE;
 use crate::plan_job::write_file;
 
@@ -120,7 +120,8 @@ impl Driver<'_, '_> {
     ) -> Result<bool, Stop> {
         let attempt = self.attempt(target, vec![phases.to_vec(); COPIES], faults).await?;
         let Some(Attempt { mut plan, played, failed }) = attempt else { return Ok(false) };
-        let Some(failure) = played.failures().find(|it| signature_of(it) == target.signature)
+        let Some(failure) =
+            played.lanes.failures().into_iter().find(|it| it.id() == target.signature)
         else {
             return Ok(false);
         };
@@ -168,7 +169,7 @@ impl Driver<'_, '_> {
         self.report.reduction_time += start.elapsed();
         let played = self.conclude(played)?;
         let fails = |lane: &LanePlan| {
-            played.failure(&lane.name).is_some_and(|it| signature_of(it) == target.signature)
+            played.lanes.failures_of(&lane.name).iter().any(|it| it.id() == target.signature)
         };
         Ok(Some(Attempt { failed: plan.lanes.iter().map(fails).collect(), plan, played }))
     }
