@@ -36,14 +36,23 @@ impl SituationCounts {
         Self(self.0.clone().into_iter().filter(|(_, runs)| *runs > 0).collect())
     }
 
+    /// Returns the number of situations that the runs could have shown.
+    pub(crate) fn total(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Returns the situations that no run reached.
+    pub(crate) fn missed(&self) -> Vec<String> {
+        self.0.iter().filter(|(_, runs)| **runs == 0).map(|(name, _)| name.clone()).collect()
+    }
+
     /// Adds an item about `subject` to the current section, unless no run had probes.
     pub(crate) fn list(&self, subject: &str, document: &mut Document) {
         if self.is_empty() {
             return;
         }
-        let (reached, missed): (Vec<_>, Vec<_>) = self.0.iter().partition(|(_, runs)| **runs > 0);
+        let (reached, missed) = (self.reached().0, self.missed());
         document.item(&format!("{subject}: {} of {} reached", reached.len(), self.0.len()));
-        let missed: Vec<_> = missed.into_iter().map(|(name, _)| name.clone()).collect();
         let reached: Vec<_> =
             reached.iter().map(|(name, runs)| format!("{name} ({runs})")).collect();
         for (label, names) in [("not reached", missed), ("reached (runs)", reached)] {

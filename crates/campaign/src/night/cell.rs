@@ -58,6 +58,8 @@ pub struct Cell {
     pub(super) timeout: Option<Timeout>,
     /// The time limit of a run's load, or 0 if the cell has none.
     pub(super) time_limit_ms: u64,
+    /// True if the runs aim at the situations of replication. An application's run has its own.
+    pub(super) is_steered: bool,
     /// The cluster, with the prerequisites that every run of the cell has.
     pub(super) cluster: ClusterPlan,
     pub(super) client: ClientChoice,

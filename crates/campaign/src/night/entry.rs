@@ -70,6 +70,9 @@ pub struct Entry {
     /// Metrics for comparison with other runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub figures: Option<Figures>,
+    /// True if the run aimed at the situations of replication. Earlier releases did not store it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) steered: bool,
     /// The results of a session of rounds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) experiments: Option<Coverage>,
@@ -171,6 +174,7 @@ impl Entry {
             took_ms: 1,
             ended_ms: 0,
             figures: None,
+            steered: false,
             experiments: None,
             assessment: Assessment::default(),
         }

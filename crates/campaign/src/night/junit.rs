@@ -107,6 +107,9 @@ fn all_cases(summary: &Summary<'_>) -> Vec<Case> {
     all.extend(summary.shards.iter().map(|it| {
         night_case(format!("shard {}", it.shard), (!it.is_finished()).then(|| it.describe()))
     }));
+    for it in &summary.too_few_situations {
+        all.push(night_case(format!("situations of {}", it.system), Some(it.describe())));
+    }
     if detailed.is_empty() && summary.untested.iter().all(|it| it.cell.optional) {
         all.push(night_case("any cell".to_owned(), Some("no run reached a verdict".to_owned())));
     }

@@ -16,6 +16,7 @@
 //! | `merge.rs` | copies shards into one night | no |
 //! | `news.rs` | changes since earlier nightlies | yes |
 //! | `untested.rs` | cells without a verdict | yes |
+//! | `shortfall.rs` | systems whose steered runs reached too few situations | yes |
 //! | `summary.rs` | the result of a night | yes |
 //! | `render.rs`, `junit.rs` | format a summary | yes |
 
@@ -31,6 +32,7 @@ mod run;
 mod scratch;
 mod selector;
 mod shards;
+mod shortfall;
 mod software;
 mod store;
 mod suite;

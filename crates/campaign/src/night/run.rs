@@ -212,6 +212,7 @@ fn skip(cell: &Cell, reason: &str, night_dir: &Path) -> anyhow::Result<Entry> {
         took_ms: 0,
         ended_ms: 0,
         figures: None,
+        steered: false,
         experiments: None,
         assessment: Assessment { reasons, ..Assessment::default() },
     };
@@ -288,6 +289,7 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
         took_ms: as_millis(record.took),
         ended_ms: 0,
         figures: None,
+        steered: cell.is_steered,
         experiments: None,
         assessment: record.assessment,
     }

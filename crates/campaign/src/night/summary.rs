@@ -11,6 +11,7 @@ use super::cell::CellInfo;
 use super::entry::Entry;
 use super::news::{News, news};
 use super::shards::ShardReport;
+use super::shortfall::{Shortfall, shortfalls};
 use super::software::Builds;
 use super::untested::{Untested, untested, verdict};
 use crate::known::{IssueStatus, KnownIssues, NewFindings, Sighting, statuses};
@@ -61,6 +62,9 @@ pub struct Summary<'a> {
     pub(crate) classes: BTreeMap<Class, Validity>,
     /// The situations that the runs reached, by system.
     pub(super) situations: BTreeMap<&'a str, SituationCounts>,
+    /// The systems whose steered runs reached too few of them. Empty for one of several shards.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) too_few_situations: Vec<Shortfall<'a>>,
     /// The runs with a finding that no rerun reproduced.
     pub unconfirmed: Vec<&'a Entry>,
     /// The runs whose history, logs and data were deleted for lack of space.
@@ -144,8 +148,13 @@ pub fn summary<'a>(
     let tested = cells.iter().filter(|cell| verdict(cell, tonight).is_some() && has_started(cell));
     let tested: Vec<_> = tested.map(|cell| &cell.release).collect();
     let earlier: Vec<_> = nights.iter().map(|night| assessments(night)).collect();
-    let is_complete =
-        has_all_shards && !frame.interrupted && untested.iter().all(|it| it.cell.optional);
+    // A shard has only a part of the night's runs, so the merge decides.
+    let is_whole = frame.shard.is_none_or(|shard| shard.count() == 1);
+    let too_few_situations = if is_whole { shortfalls(cells, tonight) } else { Vec::new() };
+    let is_complete = has_all_shards
+        && !frame.interrupted
+        && untested.iter().all(|it| it.cell.optional)
+        && too_few_situations.is_empty();
     Summary {
         outcome: outcome(tonight, is_complete),
         new_findings: new_findings(cells, tonight, &frame.dir),
@@ -167,6 +176,7 @@ pub fn summary<'a>(
         ignored: frame.ignored,
         classes: classes(&Vec::from_iter(tonight)),
         situations: situations(cells, tonight),
+        too_few_situations,
         unconfirmed: tonight.iter().filter(|run| !run.assessment.unconfirmed.is_empty()).collect(),
         evicted: frame.evicted,
         new: news(tonight, nights),
@@ -175,8 +185,8 @@ pub fn summary<'a>(
     }
 }
 
-/// Returns the worst outcome of any run. A night that was interrupted, or that lacks a shard or
-/// the verdict of a required cell, is unknown at best.
+/// Returns the worst outcome of any run. A night that was interrupted, or that lacks a shard, the
+/// verdict of a required cell or most situations, is unknown at best.
 fn outcome(tonight: &[Entry], is_complete: bool) -> Outcome {
     if !tonight.is_empty() && tonight.iter().all(Entry::lacks_cluster) {
         return Outcome::Unavailable;
@@ -317,6 +327,8 @@ impl Summary<'_> {
             let caveat = if has_known { " (apart from known issues)" } else { "" };
             notes.push(classes.collect::<Vec<_>>().join(", ") + caveat);
         }
+        let shortfalls = self.too_few_situations.iter();
+        notes.extend(shortfalls.map(|it| format!("incomplete: {}", it.describe())));
         notes.extend(self.software.describe());
         notes.extend(self.omitted.iter().map(|part| format!("not tested: {part}")));
         let coverage =
@@ -355,6 +367,7 @@ impl Summary<'_> {
             (self.unconfirmed_findings().count(), "unconfirmed"),
             (self.changes().iter().filter(|it| it.change.is_bad()).count(), "regressions"),
             (self.shards.iter().filter(|it| !it.is_finished()).count(), "incomplete shards"),
+            (self.too_few_situations.len(), "systems with too few situations"),
             (self.untested.len() - optional, "required cells not tested"),
             (optional, "optional cells not tested"),
         ] {

@@ -300,3 +300,58 @@ fn situations_of_stored_entries_are_summed_per_system() {
         assert!(text.contains(expected), "{text}");
     }
 }
+
+/// Returns a stored steered run that reached those of the situations `a` to `d` in `reached`.
+fn steered(cell: &str, outcome: Outcome, reached: &str) -> Entry {
+    let mut entry = serde_json::json!(Entry { steered: true, ..Entry::example(cell, outcome) });
+    for name in ["a", "b", "c", "d"] {
+        entry["situations"][name] = u64::from(reached.contains(name)).into();
+    }
+    serde_json::from_value(entry).unwrap()
+}
+
+#[test]
+fn judged_steered_runs_of_each_system_must_together_reach_half_of_the_situations() {
+    let cells = cells("systems = ['highwater', 'kafka']");
+    let other = |outcome, reached| steered("kafka", outcome, reached);
+    for (second, expected) in [
+        (other(Outcome::Passed, "b"), Outcome::Passed),
+        (other(Outcome::Known, "b"), Outcome::Known),
+        (other(Outcome::Passed, "a"), Outcome::Unknown),
+        (other(Outcome::Unknown, "b"), Outcome::Unknown),
+        (Entry { steered: false, ..other(Outcome::Passed, "b") }, Outcome::Unknown),
+        (other(Outcome::Failed, ""), Outcome::Failed),
+    ] {
+        let full = steered("highwater", Outcome::Passed, "abcd");
+        let tonight = [full, other(Outcome::Passed, "a"), second];
+        assert_eq!(summary(&cells, &tonight, &[], frame()).outcome, expected, "{:?}", tonight[2]);
+    }
+}
+
+#[test]
+fn night_with_too_few_situations_says_so_in_every_format() {
+    let (cells, tonight) = (cells("systems=['kafka']"), [steered("kafka", Outcome::Passed, "a")]);
+    let summary = summary(&cells, &tonight, &[], frame());
+    for page in [text(&summary), markdown(&summary), junit(&summary)] {
+        assert!(page.contains("runs of kafka reached only 1 of 4 situations"), "{page}");
+    }
+    assert_eq!(junit_cases(&junit(&summary))[1..], ["nightly/situations of kafka:error"]);
+    assert_eq!(serde_json::json!(summary)["too_few_situations"][0]["missed"][0], "b");
+}
+
+#[test]
+fn situations_are_not_required_of_a_shard_an_optional_cell_or_an_unsteered_run() {
+    let run = steered("kafka", Outcome::Passed, "");
+    let without_probes = Entry { steered: true, ..Entry::example("kafka", Outcome::Passed) };
+    for (tables, shard, run, expected) in [
+        ("", "1/1", run.clone(), Outcome::Unknown),
+        ("", "1/2", run.clone(), Outcome::Passed),
+        ("[[optional]]", "1/1", run.clone(), Outcome::Passed),
+        ("", "1/1", Entry { steered: false, ..run }, Outcome::Passed),
+        ("", "1/1", without_probes, Outcome::Passed),
+    ] {
+        let (cells, tonight) = (cells(&format!("systems=['kafka']\n{tables}")), [run]);
+        let frame = Frame { shard: shard.parse().ok(), ..frame() };
+        assert_eq!(summary(&cells, &tonight, &[], frame).outcome, expected, "{tables} {shard}");
+    }
+}

@@ -24,6 +24,7 @@ fn built_in_suite_expands_to_valid_cells() {
     for cell in cells.iter().filter(|cell| cell.kind == Kind::Test) {
         let plan = resolve(&[&cell.flags.as_ref().unwrap().patch]).unwrap();
         assert_eq!(plan.is_steered(), cell.name().ends_with(" steered"), "{}", cell.name());
+        assert_eq!(cell.is_steered, plan.is_steered(), "{}", cell.name());
     }
     let info = |name: &str| &cells.iter().find(|cell| cell.name() == name).unwrap().info;
     for name in ["kafka drawn", "highwater power", "highwater scenario disk-full"] {
