@@ -108,3 +108,17 @@ fn summary_names_the_fewer_situations_and_full_report_names_all() {
         assert!(text.contains(expected), "{text}");
     }
 }
+
+#[test]
+fn shortest_report_names_excused_records_apart_from_verified_ones() {
+    for excused in [0, 3] {
+        let mut verdict = verdict(usize::MAX);
+        verdict.ledger.as_mut().unwrap().excused = excused;
+        verdict.durability.as_mut().unwrap().excused = excused;
+        let text = report(&verdict, false);
+        for part in ["accounted for, 3 excused", "0 unverified, 3 excused"] {
+            assert_eq!(text.contains(part), excused > 0, "{text}");
+        }
+        assert_eq!(text.contains("excused"), excused > 0, "{text}");
+    }
+}
