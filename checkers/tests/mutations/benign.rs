@@ -4,7 +4,8 @@ use serde_json::json;
 
 use crate::Mutate;
 use crate::consumers::{final_offset, steps};
-use crate::faults::{FAULTS, Placement};
+use crate::faults::{FAULTS, Fault, Placement, Site};
+use crate::lanes::{fetch_with_older_high_watermark, lose_tail};
 use crate::records::UNSENT;
 use crate::trace::{Trace, merge, observer, operation};
 
@@ -109,13 +110,23 @@ pub(crate) const MUTATIONS: &[(&str, Mutate)] = &[
         trace.insert(at, observer("custom.note", json!({})));
         Some(())
     }),
-    ("faults-skipped", |trace| {
-        add_faults(trace, &Placement::Skipped { key: "orders-0".to_owned() })
-    }),
-    ("faults-elsewhere", |trace| add_faults(trace, &Placement::Elsewhere)),
+    ("faults-skipped", |trace| add_faults(trace, Placement::Skipped, None)),
+    ("faults-elsewhere", |trace| add_faults(trace, Placement::Elsewhere, None)),
     ("faults-without-consequences", |trace| {
         let after = trace.pick(1..trace.workload_end());
-        add_faults(trace, &Placement::Later { key: "orders-0".to_owned(), after })
+        add_faults(trace, Placement::Later, after)
+    }),
+    // These show that no placement is itself the anomaly that a test expects.
+    ("faults-earlier", |trace| add_earlier_faults(trace, Placement::Earlier)),
+    ("faults-before-kill", |trace| add_earlier_faults(trace, Placement::BeforeKill)),
+    ("faults-throughout", |trace| add_faults(trace, Placement::Beside, None)),
+    ("faults-on-one-broker", |trace| add_faults(trace, Placement::OneBroker, None)),
+    ("lane-fetch-with-older-high-watermark", fetch_with_older_high_watermark),
+    ("lane-tail-lost-in-power-loss-of-all-replicas", |trace| {
+        lose_tail(trace)?;
+        let site = Site::new(trace, None, Some(trace.workload_end() - 1));
+        *trace = Placement::Later.insert(trace, &site, &[Fault::named("power-off")?.clone()]);
+        Some(())
     }),
 ];
 
@@ -128,7 +139,12 @@ fn unwritten_send(trace: &mut Trace, kind: &str, error: &str) -> Option<()> {
     Some(())
 }
 
-fn add_faults(trace: &mut Trace, placement: &Placement) -> Option<()> {
-    *trace = placement.insert(trace, &FAULTS);
+fn add_earlier_faults(trace: &mut Trace, placement: Placement) -> Option<()> {
+    *trace = Placement::make_room(trace);
+    add_faults(trace, placement, None)
+}
+
+fn add_faults(trace: &mut Trace, placement: Placement, after: Option<usize>) -> Option<()> {
+    *trace = placement.insert(trace, &Site::new(trace, None, after), &FAULTS);
     FAULTS.first().map(drop)
 }

@@ -2,7 +2,8 @@
 //!
 //! Every violation is planted at a seeded position in histories that have a place for it. It must be
 //! reported on its own, and also with faults that cannot explain it (`faults.rs`). Benign mutations
-//! must never make a history invalid. A mutation that applies nowhere fails.
+//! must never make a history invalid. A mutation that applies nowhere fails. `workloads.rs` tries some
+//! violations of each workload with the faults at further times and places.
 //!
 //! A fault only ever adds permissions, so all kinds are inserted together. A failure names the kinds
 //! that cause it, and stores the history under `target/tmp`.
@@ -26,6 +27,7 @@ mod records;
 mod requests;
 mod trace;
 mod transactions;
+mod workloads;
 
 use std::fs;
 use std::hash::{Hash as _, Hasher as _};
@@ -41,7 +43,7 @@ use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
 use rustc_hash::FxHasher;
 
-use faults::{FAULTS, Placement};
+use faults::{FAULTS, Fault, Placement, Site};
 use trace::Trace;
 
 const SEEDS: &str = "HIGHWATER_MUTATION_SEEDS";
@@ -73,23 +75,40 @@ const VIOLATIONS: &[&[Violation]] = &[
     lanes::VIOLATIONS,
 ];
 
-static RECORDINGS: LazyLock<Vec<(String, Trace)>> = LazyLock::new(|| {
-    let script = source("checkers/tests/mutations/record.sh");
-    let names = script.lines().filter_map(|line| line.strip_prefix("record ")?.split(' ').next());
-    names.map(|name| (name.to_owned(), Trace::recorded(name))).collect()
+struct Recording {
+    name: String,
+    /// The argument of `--workload`.
+    workloads: String,
+    trace: Trace,
+}
+
+impl Recording {
+    fn has(&self, workload: &str) -> bool {
+        self.workloads.split(',').any(|it| it == workload)
+    }
+}
+
+static RECORDINGS: LazyLock<Vec<Recording>> = LazyLock::new(|| {
+    let recording = |line: &str| {
+        let name = line.strip_prefix("record ")?.split(' ').next()?;
+        let workloads = line.split(' ').skip_while(|it| *it != "--workload").nth(1);
+        let workloads = workloads.unwrap_or(workloads::QUEUE).to_owned();
+        Some(Recording { name: name.to_owned(), workloads, trace: Trace::recorded(name) })
+    };
+    source("checkers/tests/mutations/record.sh").lines().filter_map(recording).collect()
 });
 
 fn main() -> ExitCode {
     let mut trials = vec![
         Trial::test("recorded_histories_are_valid", check_recordings),
         Trial::test("aborted_run_has_no_false_finding", check_prefixes),
-        Trial::test("every_workload_is_recorded", check_workloads),
         Trial::test("every_fault_and_effect_is_recorded", faults::check_completeness),
     ];
     for violation in VIOLATIONS.iter().copied().flatten() {
         let name = format!("violation/{}", violation.0);
         trials.push(Trial::test(name, move || check_violation(violation)));
     }
+    trials.extend(workloads::trials());
     for (name, mutate) in benign::MUTATIONS {
         trials.push(Trial::test(format!("benign/{name}"), move || check_benign(name, *mutate)));
     }
@@ -106,7 +125,7 @@ fn source(path: &str) -> String {
 }
 
 fn check_recordings() -> Result<(), Failed> {
-    for (name, trace) in &*RECORDINGS {
+    for Recording { name, trace, .. } in &*RECORDINGS {
         let verdict = trace.verdict()?;
         if verdict.valid != Validity::True {
             return Err(failure(name, trace, &verdict).into());
@@ -119,7 +138,7 @@ fn check_recordings() -> Result<(), Failed> {
 fn check_prefixes() -> Result<(), Failed> {
     let count = PREFIXES_PER_SEED * usize::try_from(requested_seeds().unwrap_or(1))?;
     let mut failures = Vec::new();
-    for (name, trace) in &*RECORDINGS {
+    for Recording { name, trace, .. } in &*RECORDINGS {
         let text = trace.text();
         let mut ends: Vec<_> = (1..).zip(text.match_indices('\n').map(|(end, _)| end)).collect();
         ends.shuffle(&mut ChaCha8Rng::seed_from_u64(stream(name, 0)));
@@ -131,18 +150,6 @@ fn check_prefixes() -> Result<(), Failed> {
         }
     }
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n").into()) }
-}
-
-/// Reads the registry as text, because this crate must not depend on the workloads.
-fn check_workloads() -> Result<(), Failed> {
-    let script = source("checkers/tests/mutations/record.sh");
-    let lists = script.split("--workload ").skip(1).filter_map(|it| it.split_whitespace().next());
-    let recorded: Vec<&str> = lists.flat_map(|list| list.split(',')).collect();
-    let registered = source("workloads/src/registry.rs").matches("    &crate::").count();
-    if recorded.len() == registered {
-        return Ok(());
-    }
-    Err(format!("record.sh runs {recorded:?}, but {registered} workloads are registered").into())
 }
 
 fn requested_seeds() -> Option<u64> {
@@ -157,16 +164,25 @@ fn stream(name: &str, seed: u64) -> u64 {
     hasher.finish()
 }
 
-/// Applies `mutate` to recordings that have a place for it, in a seeded order, and labels the results.
 fn mutants(name: &str, mutate: Mutate, seed: u64) -> Result<Vec<(String, Trace)>, Failed> {
-    let mut recordings: Vec<_> = RECORDINGS.iter().collect();
+    mutants_of(RECORDINGS.iter().collect(), name, mutate, seed, MAX_HISTORIES)
+}
+
+/// Applies `mutate` to recordings that have a place for it, in a seeded order, and labels the results.
+fn mutants_of(
+    mut recordings: Vec<&Recording>,
+    name: &str,
+    mutate: Mutate,
+    seed: u64,
+    default_limit: usize,
+) -> Result<Vec<(String, Trace)>, Failed> {
     recordings.shuffle(&mut ChaCha8Rng::seed_from_u64(stream(name, seed)));
-    let mutants = recordings.into_iter().filter_map(|(recording, original)| {
-        let label = format!("{name}.{recording}.{seed}");
-        let mut trace = original.seeded(stream(&label, seed));
+    let mutants = recordings.into_iter().filter_map(|recording| {
+        let label = format!("{name}.{}.{seed}", recording.name);
+        let mut trace = recording.trace.seeded(stream(&label, seed));
         mutate(&mut trace).map(|()| (label, trace))
     });
-    let limit = requested_seeds().map_or(MAX_HISTORIES, |_| usize::MAX);
+    let limit = requested_seeds().map_or(default_limit, |_| usize::MAX);
     let mutants: Vec<_> = mutants.take(limit).collect();
     if mutants.is_empty() { Err("no history has a place for it".into()) } else { Ok(mutants) }
 }
@@ -191,8 +207,10 @@ fn check_violation((name, expected, mutate): &Violation) -> Result<(), Failed> {
             if !expected.is_met(&verdict) {
                 failures.push(failure(label, trace, &verdict));
             } else if number == 0 || requested_seeds().is_some() {
-                for placement in expected.placements(&verdict) {
-                    failures.extend(hiding_faults(label, trace, *expected, &placement)?);
+                let site = expected.site(trace, &verdict);
+                for placement in [Placement::Skipped, Placement::Elsewhere, Placement::Later] {
+                    let place = (placement, &site);
+                    failures.extend(hiding_faults(label, trace, *expected, place, &FAULTS)?);
                 }
             }
         }
@@ -208,16 +226,17 @@ fn hiding_faults(
     label: &str,
     trace: &Trace,
     expected: Expected,
-    placement: &Placement,
+    (placement, site): (Placement, &Site),
+    faults: &[Fault],
 ) -> Result<Option<String>, Failed> {
-    let combined = placement.insert(trace, &FAULTS);
+    let combined = placement.insert(trace, site, faults);
     let verdict = combined.verdict()?;
     if expected.is_met(&verdict) {
         return Ok(None);
     }
     let mut names = Vec::new();
-    for fault in FAULTS.chunks(1) {
-        if !expected.is_met(&placement.insert(trace, fault).verdict()?) {
+    for fault in faults.chunks(1) {
+        if !expected.is_met(&placement.insert(trace, site, fault).verdict()?) {
             names.push(fault[0].name.as_str());
         }
     }
@@ -244,8 +263,8 @@ impl Expected {
         }
     }
 
-    /// Returns the placements at which no fault explains the violation in `verdict`.
-    fn placements(self, verdict: &Verdict) -> [Placement; 3] {
+    /// Returns where the violation in `verdict` was observed.
+    fn site(self, trace: &Trace, verdict: &Verdict) -> Site {
         let example = match self {
             Self::Invalid(name) | Self::Either(name, _) => {
                 verdict.anomalies.get(name).and_then(|it| it.examples.first())
@@ -253,14 +272,9 @@ impl Expected {
             Self::Unknown(_) => None,
         };
         let key = example.and_then(|example| example.key.clone());
-        let key = key.filter(|key| key.contains('-')).unwrap_or_else(|| "orders-0".to_owned());
         let last = example.and_then(|example| example.ops.iter().max());
-        let after = last.and_then(|index| usize::try_from(*index).ok());
-        [
-            Placement::Skipped { key: key.clone() },
-            Placement::Elsewhere,
-            Placement::Later { key, after },
-        ]
+        let last = last.and_then(|index| usize::try_from(*index).ok());
+        Site::new(trace, key.filter(|key| key.contains('-')), last)
     }
 }
 

@@ -244,6 +244,32 @@ impl Trace {
         events.first().map(drop)
     }
 
+    pub(crate) fn retain(&mut self, keeps: impl Fn(&Json) -> bool) {
+        self.events.retain(|event| keeps(&event.json));
+    }
+
+    /// Returns true if the events named one of `names` are those of `other`.
+    pub(crate) fn shares_all(&self, other: &Self, names: &[&str]) -> bool {
+        let [own, others] = [self, other].map(|trace| {
+            let named = trace.events.iter().filter(|it| names.iter().any(|f| it.json["f"] == *f));
+            named.map(Arc::as_ptr).collect::<Vec<_>>()
+        });
+        own == others
+    }
+
+    /// Lets the events from `first` on occur later, with all the times that they contain.
+    pub(crate) fn postpone(&mut self, first: usize, by_ns: i64) {
+        for event in first..self.len() {
+            let json = self.edit(event);
+            for name in ["time", "scheduled"] {
+                if let Some(time) = json.get_mut(name) {
+                    *time = json!(int(time) + by_ns);
+                }
+            }
+            postpone(json, by_ns);
+        }
+    }
+
     pub(crate) fn truncate(&mut self, len: usize) {
         self.events.truncate(len);
     }
@@ -421,6 +447,22 @@ impl Trace {
 
     pub(crate) fn retains_all(&self) -> Option<()> {
         self.retains_all_at(self.len() - 1).then_some(())
+    }
+}
+
+/// Increases the fields of `json`, at any depth, whose names end with `_ns`.
+fn postpone(json: &mut Json, by_ns: i64) {
+    match json {
+        Json::Array(items) => items.iter_mut().for_each(|item| postpone(item, by_ns)),
+        Json::Object(fields) => {
+            for (name, value) in fields {
+                match value.as_i64() {
+                    Some(time_ns) if name.ends_with("_ns") => *value = json!(time_ns + by_ns),
+                    _ => postpone(value, by_ns),
+                }
+            }
+        }
+        _ => {}
     }
 }
 
