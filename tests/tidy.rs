@@ -1,5 +1,8 @@
-//! Checks the project structure: crate dependencies, import cycles, licences and links.
+//! Checks the project structure: crate dependencies, import cycles, excuses, licences and links.
 #![allow(clippy::expect_used, reason = "tests panic on failure")]
+
+#[path = "tidy/excuses.rs"]
+mod excuses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
