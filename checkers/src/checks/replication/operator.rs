@@ -11,6 +11,10 @@
 //! A voter is a node with a directory ID. After a failed request, it may or may not be a member
 //! until the next acknowledged one, because a leader also describes uncommitted changes. A request
 //! without a response may take effect at any later time.
+//!
+//! A leader returns `DUPLICATE_VOTER` and `VOTER_NOT_FOUND` only for a committed set of voters, so
+//! they acknowledge the requested state. That does not hold for a deposed leader, nor for an addition
+//! while the node may be a voter with another directory: `DUPLICATE_VOTER` compares only node IDs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +32,9 @@ use crate::verdict::class::Class;
 const QUORUM: &str = "operator.quorum";
 const UNREGISTERED: &str = "operator.unregistered";
 
+const DUPLICATE_VOTER: i16 = 126;
+const VOTER_NOT_FOUND: i16 = 127;
+
 /// The effects that can neither delay a registration nor keep a deposed controller active.
 const TRANSPARENT: [Effect; 3] = [Effect::Crash, Effect::Shutdown, Effect::DiskLoss];
 /// The effects after whose heal a node may still exit, and stay down until the next recovery.
@@ -40,6 +47,8 @@ pub(crate) const CHECKER: Checker = gray_box("operator", &[Unavailable, WrongAns
 struct Voters<'a> {
     /// The description with the highest epoch.
     latest: Option<&'a Quorum>,
+    /// True if the last description came from a deposed leader, which then gets the next request.
+    is_outdated: bool,
     high_watermark: i64,
     members: BTreeSet<&'a Voter>,
     /// The memberships that failed requests may have caused, and that requests in flight may cause.
@@ -51,7 +60,7 @@ impl<'a> Voters<'a> {
     fn change(&mut self, voter: &'a Voter, adds: bool, error_code: Option<i16>) {
         match error_code {
             None => self.in_flight.insert((voter, adds)),
-            Some(0) => {
+            Some(code) if self.is_acknowledged(voter, adds, code) => {
                 self.uncommitted.retain(|it| it.0 != voter);
                 if adds { self.members.insert(voter) } else { self.members.remove(voter) }
             }
@@ -59,13 +68,28 @@ impl<'a> Voters<'a> {
         };
     }
 
+    /// Returns true if a response with `error_code` shows that the requested state is committed.
+    fn is_acknowledged(&self, voter: &Voter, adds: bool, error_code: i16) -> bool {
+        let pending = self.uncommitted.iter().chain(&self.in_flight);
+        let mut possible = pending.filter(|it| it.1).map(|it| &it.0).chain(&self.members);
+        match (error_code, adds) {
+            (0, _) => true,
+            (DUPLICATE_VOTER, true) => {
+                !self.is_outdated && !possible.any(|it| it.id == voter.id && *it != voter)
+            }
+            (VOTER_NOT_FOUND, false) => !self.is_outdated,
+            _ => false,
+        }
+    }
+
     /// Returns the way in which `quorum` contradicts the earlier events.
     fn observe(&mut self, quorum: &'a Quorum) -> Option<String> {
         let &Quorum { leader, epoch, high_watermark, .. } = quorum;
         let found: BTreeSet<&Voter> = quorum.voters.iter().collect();
+        self.is_outdated = self.latest.is_some_and(|latest| epoch < latest.epoch);
         match self.latest {
             None => self.members.clone_from(&found),
-            Some(latest) if epoch < latest.epoch => return None,
+            Some(_) if self.is_outdated => return None,
             Some(latest) if epoch == latest.epoch && leader != latest.leader => {
                 return Some(format!("n{} and n{leader} both led epoch {epoch}", latest.leader));
             }
@@ -207,6 +231,31 @@ mod tests {
                 expected
             );
         }
+    }
+
+    #[test]
+    fn redundant_retry_acknowledges_a_change_that_timed_out() {
+        let removal = |code| [change(false, Some(TIMED_OUT)), change(false, Some(code))];
+        for (code, expected) in [(VOTER_NOT_FOUND, False), (DUPLICATE_VOTER, True)] {
+            assert_eq!(validity(&[&removal(code)[..], &[quorum("ab")]].concat()), expected);
+            assert_eq!(validity(&[&removal(code)[..], &[quorum("a")]].concat()), True);
+        }
+        let addition = |id: u32, code: i16| {
+            let voter = json!({"id": id, "directory": "c"});
+            [TIMED_OUT, code]
+                .map(|it| json!({"voter-change": {"voter": voter, "adds": true, "error_code": it}}))
+        };
+        let then_lost = |events: [Json; 2]| validity(&[&events[..], &[quorum("ab")]].concat());
+        assert_eq!(then_lost(addition(2, DUPLICATE_VOTER)), False);
+        assert_eq!(then_lost(addition(2, TIMED_OUT)), True);
+        assert_eq!(then_lost(addition(1, DUPLICATE_VOTER)), True, "n1 has another directory");
+    }
+
+    #[test]
+    fn deposed_leader_acknowledges_nothing_as_redundant() {
+        let rejected = change(false, Some(VOTER_NOT_FOUND));
+        assert_eq!(validity(&[led(2, 4, 9, "a"), rejected.clone(), quorum("ab")]), True);
+        assert_eq!(validity(&[rejected, quorum("ab")]), False);
     }
 
     #[test]
