@@ -96,6 +96,7 @@ pub(crate) const CHECKERS: &[&Checker] = &[
     &legacy::ASSIGNMENTS,
     &legacy::ADMIN,
     &coverage::final_offsets::CHECKER,
+    &coverage::idle_groups::CHECKER,
     &coverage::evidence::CHECKER,
     &events::CHECKER,
     &coverage::exposure::CHECKER,

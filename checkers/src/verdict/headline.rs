@@ -4,8 +4,8 @@ use crate::verdict::application_ledger::ApplicationLedger;
 use crate::verdict::class::Class;
 use crate::verdict::ledger::{Ledger, counted};
 use crate::verdict::names::{
-    APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, EXPOSURE, NO_FAULT, NOTHING_PROCESSED,
-    REFERENCE, TXN_OUTCOMES,
+    APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, EXPOSURE, IDLE_GROUPS, NO_FAULT,
+    NOTHING_PROCESSED, REFERENCE, TXN_OUTCOMES,
 };
 use crate::verdict::{SHORTAGE, Validity, Verdict};
 
@@ -183,6 +183,7 @@ impl Verdict {
         let is_unknown = |checker| {
             self.checkers.get(checker).is_some_and(|report| report.valid == Validity::Unknown)
         };
+        let idle_group = self.checkers.get(IDLE_GROUPS).and_then(|it| it.reasons.first());
         if is_unknown(SHORTAGE) {
             "the host ran out of resources".to_owned()
         } else if is_unknown(CLIENT_DRIVER) {
@@ -202,6 +203,8 @@ impl Verdict {
             let has_no_fault = reasons.iter().any(|reason| reason.starts_with(NO_FAULT));
             let missing = if has_no_fault { NO_FAULT } else { "no write was exposed to a fault" };
             format!("nothing was tested ({missing})")
+        } else if let Some((summary, _)) = idle_group.and_then(|reason| reason.split_once(": ")) {
+            summary.to_owned()
         } else {
             let unknown = self.classes.iter().filter(|(_, valid)| **valid == Validity::Unknown);
             let names: Vec<&str> = unknown.map(|(class, _)| class.name()).collect();

@@ -3,6 +3,7 @@
 pub(crate) const APPLICATION: &str = "application";
 pub(crate) const CLIENT_DRIVER: &str = "client-driver";
 pub(crate) const EXPOSURE: &str = "exposure";
+pub(crate) const IDLE_GROUPS: &str = "idle-groups";
 pub(crate) const TXN_OUTCOMES: &str = "txn-outcomes";
 pub(crate) const VISIBILITY: &str = "visibility";
 

@@ -4,6 +4,7 @@ pub(crate) mod client_driver;
 pub(crate) mod evidence;
 pub(crate) mod exposure;
 pub(crate) mod final_offsets;
+pub(crate) mod idle_groups;
 pub(crate) mod shortage;
 pub(crate) mod tiered_storage;
 pub(crate) mod unconfirmed_hooks;
