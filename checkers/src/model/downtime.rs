@@ -4,10 +4,12 @@
 //! start the node: a heal of that fault, another fault on the node, or a `boot` step. There is none
 //! if an earlier fault on the node was still active, because its heal may start the node, or if the
 //! node responded to a probe meanwhile, as it does if a supervisor restarts it.
+//!
+//! [`Downtime::with_pauses`] applies the same rules to a verified pause.
 
 use std::collections::BTreeMap;
 
-use history::internal::fault::{Fault, Moment, StartEvent};
+use history::internal::fault::{Fault, FaultOutcome, Moment, StartEvent};
 use history::{Effect, History};
 
 #[derive(Clone, Copy)]
@@ -16,11 +18,23 @@ struct Interval {
     until_ns: u64,
 }
 
+/// Returns the event from which a fault is known to have stopped a node.
+type Stop = fn(&str, &Fault) -> Option<Moment>;
+
 /// The disjoint intervals of each node, by their start times.
 pub(crate) struct Downtime<'a>(BTreeMap<&'a str, BTreeMap<u64, Interval>>);
 
 impl<'a> Downtime<'a> {
     pub(crate) fn new(history: &'a History) -> Self {
+        Self::of(history, exit)
+    }
+
+    /// Includes the intervals in which a node's process was suspended.
+    pub(crate) fn with_pauses(history: &'a History) -> Self {
+        Self::of(history, |node, fault| exit(node, fault).or_else(|| pause(fault)))
+    }
+
+    fn of(history: &'a History, stop: Stop) -> Self {
         let mut faults: BTreeMap<&str, Vec<&Fault>> = BTreeMap::new();
         for fault in history.faults().possible() {
             for node in fault.nodes() {
@@ -29,7 +43,7 @@ impl<'a> Downtime<'a> {
         }
         let by_node = faults
             .iter()
-            .map(|(node, faults)| (*node, intervals(node, faults, &starts(history, node))));
+            .map(|(node, faults)| (*node, intervals(node, faults, &starts(history, node), stop)));
         let mut downtime = Self(by_node.collect());
         for probe in &history.probes {
             let node = history.probed.get(probe.node);
@@ -66,10 +80,11 @@ fn intervals(
     node: &str,
     faults: &[&Fault],
     starts: &[(Moment, StartEvent<'_>)],
+    stop: Stop,
 ) -> BTreeMap<u64, Interval> {
     let (mut intervals, mut active_until) = (BTreeMap::new(), None);
     for fault in faults {
-        if let Some(exited) = exit(node, fault).filter(|_| active_until < Some(fault.requested)) {
+        if let Some(exited) = stop(node, fault).filter(|_| active_until < Some(fault.requested)) {
             let first = starts.partition_point(|(at, _)| at.time_ns < fault.requested.time_ns);
             let next = starts[first..]
                 .iter()
@@ -87,4 +102,11 @@ fn exit(node: &str, fault: &Fault) -> Option<Moment> {
         && !fault.has_any(&[Effect::RollingRestart]);
     let report = fault.injection.as_ref().filter(|_| stays_down)?;
     report.evidence.get(node)?.code.map(|_| report.at)
+}
+
+fn pause(fault: &Fault) -> Option<Moment> {
+    let report = fault.injection.as_ref().filter(|_| fault.has_any(&[Effect::Pause]))?;
+    let is_verified = report.outcome == FaultOutcome::Installed && report.problems.is_empty();
+    // Nobody records when a fault without an id ends.
+    (is_verified && fault.id.is_some()).then_some(report.at)
 }

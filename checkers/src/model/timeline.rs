@@ -11,6 +11,7 @@ use history::internal::application::{ApplicationValue, Location, Mode, SendResul
 use history::{At, ExtraValue, History, KeyLog, Operation, Outcome};
 use rustc_hash::FxHashMap;
 
+use super::downtime::Downtime;
 use super::order::recorded_txn;
 use super::replicas::{ReplicatedLog, Response, Sample};
 
@@ -92,6 +93,7 @@ pub(crate) struct Timeline<'a> {
 /// Builds timelines. Holds the events that the history does not group by partition.
 pub(crate) struct Timelines<'a> {
     history: &'a History,
+    downtime: Downtime<'a>,
     responses: BTreeMap<&'a str, Vec<Claim<'a>>>,
     /// Inclusive ranges of the values that were not sent with acks=all. They are sorted, and each
     /// end is the highest so far.
@@ -107,7 +109,12 @@ impl<'a> Timelines<'a> {
         for ranges in exempt.values_mut() {
             prepare_ranges(ranges);
         }
-        Self { history, responses: responses(history), exempt }
+        Self {
+            history,
+            downtime: Downtime::with_pauses(history),
+            responses: responses(history),
+            exempt,
+        }
     }
 
     pub(crate) fn of(&self, log: &'a ReplicatedLog<'a>) -> Timeline<'a> {
@@ -131,7 +138,13 @@ impl<'a> Timelines<'a> {
         );
         claims.retain(|claim| claim.end > 0);
         for claim in &mut claims {
-            claim.epoch = claim.epoch.or_else(|| log.leadership.latest_at(claim.time_ns));
+            claim.epoch = claim.epoch.or_else(|| match claim.source {
+                Source::Acknowledgement { .. } | Source::Poll { .. } => {
+                    log.leadership.latest_since(&self.downtime, claim.since_ns, claim.time_ns)
+                }
+                // A follower may repeat a high watermark of any age.
+                Source::Replica(_) | Source::Response => log.leadership.latest_at(claim.time_ns),
+            });
         }
         samples.retain(|sample| sample.leads && sample.epoch >= 0);
         let mut terms: BTreeMap<_, Vec<_>> = BTreeMap::new();

@@ -52,7 +52,7 @@ pub struct VisibilityEvidence {
     pub acknowledgements: u64,
     /// The same for the high watermarks in brokers' responses.
     pub high_watermarks: u64,
-    /// The claims that no later high watermark confirmed or contradicted.
+    /// The claims that the next high watermark neither confirmed nor contradicted.
     pub uncompared: u64,
     /// The leaders' high watermarks that were sampled periodically.
     pub leader_samples: u64,

@@ -151,3 +151,40 @@ fn verdict_starts_with_both_guarantees_and_their_evidence() {
     let accepted = cluster().close().read(&[0, 2]).allowing(&["safety"]);
     assert_eq!((accepted.valid, accepted.durability.unwrap().valid), (True, False));
 }
+
+#[test]
+fn claim_for_which_a_sample_was_skipped_is_not_counted_as_checked() {
+    let counts = |first| {
+        let script =
+            cluster().replica(1, (1, 0), &ALL, (first, 3)).replica(1, (1, 0), &ALL, (3, 3));
+        let visibility = script.verdict().visibility.unwrap();
+        (
+            visibility.anomalies.len(),
+            visibility.evidence.acknowledgements,
+            visibility.evidence.uncompared,
+        )
+    };
+    // No sample follows the last high watermark.
+    assert_eq!(counts(3), (0, 3, 1));
+    assert_eq!(counts(2), (0, 0, 4));
+}
+
+#[test]
+fn headline_names_a_group_that_received_no_record() {
+    let script = cluster().observe("plan", json!({ "queue": { "consumer": { "group": "g" } } }));
+    let script = ["invoke", "ok"]
+        .iter()
+        .fold(script, |it, kind| it.event(1, kind, "subscribe", json!(["t"])));
+    let script = (0..5).fold(script, |it, _| it.poll(&[])).close();
+    let script = script.event(2, "invoke", "assign", json!(["t-0"])).event(
+        2,
+        "ok",
+        "assign",
+        json!(["t-0"]),
+    );
+    let script = script.event(2, "invoke", "poll", json!([["poll"]]));
+    let script =
+        script.event(2, "ok", "poll", json!([["poll", {"t-0": [[0, 0], [1, 1], [2, 2]]}]]));
+    assert_eq!(script.verdict().headline(), "no subscribed consumer of group g received a record");
+    assert_eq!(script.allowing(&["liveness"]).valid, True);
+}

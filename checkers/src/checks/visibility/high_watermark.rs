@@ -8,7 +8,9 @@
 //! - The leader is new, and inherited the offset with an outdated high watermark. It must reject
 //!   `ListOffsets` until it has caught up (KIP-207), so this excuses only probes and fetches.
 //!
-//! The first sample that confirms a claim is a claim itself, so one comparison suffices.
+//! The first sample that confirms a claim is a claim itself, so one comparison suffices. A claim
+//! counts as checked only if its very next sample decides it: after a lower sample, a later one cannot
+//! show that the offset was already committed when the claim was made.
 
 use std::collections::BTreeSet;
 
@@ -45,20 +47,22 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
     let mut claims: Vec<_> = timeline.claims.iter().collect();
     claims.sort_by_key(|claim| !matches!(claim.source, Source::Poll { .. }));
     for claim in claims {
-        let mut later = requested_from(&timeline.leaders, claim.time_ns).iter().take(MAX_SAMPLES);
-        let result = later.find_map(|sample| Some((*sample, compare(partition, claim, sample)?)));
+        let later = requested_from(&timeline.leaders, claim.time_ns).iter().take(MAX_SAMPLES);
+        let result = later.enumerate().find_map(|(skipped, sample)| {
+            Some((skipped, *sample, compare(partition, claim, sample)?))
+        });
         let evidence = &mut findings.visibility;
         *match claim.source {
-            _ if result.is_none() => &mut evidence.uncompared,
+            _ if !matches!(result, Some((0, ..))) => &mut evidence.uncompared,
             Source::Poll { .. } => &mut evidence.polls,
             Source::Acknowledgement { .. } => &mut evidence.acknowledgements,
             Source::Replica(_) | Source::Response => &mut evidence.high_watermarks,
         } += claim.count;
         match result {
-            Some((_, Comparison::Confirmed)) if is_follower_fetch(claim) => {
+            Some((0, _, Comparison::Confirmed)) if is_follower_fetch(claim) => {
                 findings.passed(FOLLOWER_CHECK, Class::Safety);
             }
-            Some((sample, Comparison::Contradicted(anomaly))) => {
+            Some((_, sample, Comparison::Contradicted(anomaly))) => {
                 report(partition, (claim, sample), anomaly, &mut reported, findings);
             }
             _ => {}

@@ -3,7 +3,11 @@
 //!
 //! - `skew-timers`: until 10 s after its heal, a `clock` fault makes data appear older (`skew.rs`).
 //! - `restore-checkpoint`: until its heal, a fault that restarts the leader excuses
-//!   `hw-regression` and `lso-regression` within an epoch, as they occur with `ZooKeeper`.
+//!   `hw-regression` and `lso-regression` within an epoch, as they occur with `ZooKeeper`. Any
+//!   replica on that node may also return with an older leader epoch, while it replays its metadata.
+//! - `rebuild-replica`: a broker that restarts during a move between log directories may replace the
+//!   replica with its incomplete copy (KIP-858). On an existing cluster, an operator may replace a
+//!   disk or move a replica at any time.
 //! - `exit`: `power-off`, `corrupt`, a failing or full disk, a `throw` that was reached, or a start
 //!   during 55 s of other faults excuse `node-crash`, `dead-thread` and `fatal-fault` of that node,
 //!   but no panic. It ends 60 s after the heal or the restart, and 10 s after the heal of `throw`.
@@ -22,10 +26,12 @@
 use history::internal::fault::{Fault, FaultOutcome, Faults, StartEvent};
 use history::{Effect, History};
 
+use super::fault_index::{FAILING_DISK, FaultIndex, targets};
 use super::permission::{Act, Draft, Permission, Scope, Size};
 use super::replica_losses::{self, Damage};
 use super::{open_commits, removals};
 use crate::model::replicas::ReplicatedLog;
+use crate::verdict::anomaly::AnomalyKind;
 
 /// How long after its heal a failing disk can still make a node stop. Kafka handles a failed log
 /// directory asynchronously, and then shuts down gracefully.
@@ -38,13 +44,15 @@ const SETTLE_NS: u64 = 10_000_000_000;
 
 pub(super) fn all(history: &History, logs: &[ReplicatedLog<'_>]) -> Vec<Permission> {
     let faults = history.faults();
-    let mut permissions = Vec::new();
+    let (index, mut permissions, mut damages) = (FaultIndex::new(faults), Vec::new(), Vec::new());
     for fault in faults.possible() {
-        let grant = Grant { fault, faults };
+        let grant = Grant { fault, faults, index: &index };
+        damages.extend(grant.damages());
         fault.effects.iter().for_each(|effect| grant.of_effect(*effect, &mut permissions));
         permissions.push(grant.permit(Act::Reorder, Scope::All).until(grant.after_end(SETTLE_NS)));
     }
-    permissions.extend(replica_losses::permissions(history, logs, &damages(history)));
+    permissions.extend(replica_losses::permissions(history, logs, &damages));
+    permissions.extend(unmanaged_brokers(history));
     permissions.sort();
     permissions.dedup();
     permissions.extend(removals::permissions(history));
@@ -54,15 +62,27 @@ pub(super) fn all(history: &History, logs: &[ReplicatedLog<'_>]) -> Vec<Permissi
 
 pub(super) fn damages(history: &History) -> Vec<Damage<'_>> {
     let faults = history.faults();
-    faults.possible().flat_map(|fault| Grant { fault, faults }.damages()).collect()
+    let index = &FaultIndex::new(faults);
+    faults.possible().flat_map(|fault| Grant { fault, faults, index }.damages()).collect()
 }
 
-struct Grant<'a> {
+/// Permits what an operator does to brokers whose processes the run does not observe.
+fn unmanaged_brokers(history: &History) -> Option<Permission> {
+    let unobserved = &history.system.as_ref()?.unobserved;
+    unobserved.contains_key(AnomalyKind::NodeCrash.name()).then(|| {
+        let cause = "the operation of an existing cluster";
+        Permission::draft(Act::RebuildReplica, cause, Scope::All, Size::Unbounded)
+            .open("the history does not record its restarts, disks and reassignments")
+    })
+}
+
+struct Grant<'a, 'i> {
     fault: &'a Fault,
     faults: &'a Faults,
+    index: &'i FaultIndex<'a>,
 }
 
-impl<'a> Grant<'a> {
+impl<'a> Grant<'a, '_> {
     fn of_effect(&self, effect: Effect, permissions: &mut Vec<Permission>) {
         let Self { fault, .. } = self;
         let on_nodes = |act| self.permit(act, self.nodes());
@@ -98,15 +118,14 @@ impl<'a> Grant<'a> {
             }
             Effect::ReplicaCorruption => {
                 for Damage { node, partition, from_ns, done_ns, .. } in self.damages() {
-                    let scope = partition.zip(node).map_or(self.nodes(), |(partition, node)| {
-                        Scope::Replica { partition: partition.to_owned(), node: node.to_owned() }
-                    });
+                    let scope = replica(partition, node).unwrap_or_else(|| self.nodes());
                     permissions
                         .push(self.permit(Act::Corrupt, scope).open("no event shows a repair"));
                     let exit = on_nodes(Act::Exit).starting(from_ns);
                     permissions.push(exit.until(done_ns.saturating_add(EXIT_GRACE_NS)));
                 }
             }
+            Effect::LogDirMove => permissions.extend(self.interrupted_moves()),
             Effect::Pause
             | Effect::ThreadPause
             | Effect::NetworkPartition
@@ -136,7 +155,7 @@ impl<'a> Grant<'a> {
         let fault = self.fault;
         let is_corruption = fault.has_any(&[Effect::ReplicaCorruption]);
         // Recovery discards everything after a batch that is corrupt, or was written only in part.
-        let is_latent = is_corruption || fault.has_any(&[Effect::DiskFull, Effect::DiskError]);
+        let is_latent = is_corruption || fault.has_any(&FAILING_DISK);
         let act = if fault.targets.drains == Some(true) {
             Some(Act::RemoveReplica)
         } else if is_latent || fault.has_any(&[Effect::UnsyncedDataLoss, Effect::DiskLoss]) {
@@ -149,11 +168,7 @@ impl<'a> Grant<'a> {
         // Nobody verifies when a fault without an id ends. A corruption is never healed.
         let done = fault.id.map(|_| if is_corruption { fault.injected() } else { fault.end() });
         let mut damages = Vec::new();
-        let nodes =
-            fault.nodes().iter().filter(|it| !self.kept_disk(it) && !self.was_only_delayed(it));
-        for node in
-            nodes.map(|node| Some(node.as_str())).chain(fault.nodes().is_empty().then_some(None))
-        {
+        for node in targets(fault).filter(|node| !self.spares(*node)) {
             let damage = Damage {
                 fault,
                 node,
@@ -164,7 +179,7 @@ impl<'a> Grant<'a> {
                 done_ns: done.map_or(u64::MAX, |at| at.time_ns),
                 restarts: !is_latent && act.is_some(),
             };
-            for (from_ns, done_ns) in self.restarts(node).into_iter().filter(|_| is_latent) {
+            for (from_ns, done_ns) in if is_latent { self.restarts(node) } else { Vec::new() } {
                 damages.push(Damage {
                     from_ns,
                     running_ns: from_ns,
@@ -180,27 +195,41 @@ impl<'a> Grant<'a> {
 
     /// Returns the intervals in which `node` restarted after the fault's request, up to the first
     /// crash after its end. The recovery from that crash finds whatever damage remains.
-    fn restarts(&self, node: Option<&str>) -> Vec<(u64, u64)> {
-        const STOPPING: [Effect; 3] = [Effect::Crash, Effect::Shutdown, Effect::RollingRestart];
-        let Self { fault, faults } = self;
-        let stops =
-            faults.with_effects(&STOPPING).filter(|it| it.nodes().is_empty() || it.affects(node));
-        let scan = stops.clone().find(|it| {
-            it.requested > fault.end() && it.is_verified() && it.has_any(&[Effect::Crash])
-        });
-        let (from_ns, to_ns) =
-            (fault.requested.time_ns, scan.map_or(u64::MAX, |it| it.requested.time_ns));
-        // An exit is recorded only after the node was started again.
-        let exits =
-            faults.crashes.iter().filter(|it| node.is_none_or(|node| it.value.node == node));
-        let exits = exits.map(|exit| (exit.time_ns.saturating_sub(SETTLE_NS), exit.time_ns));
+    ///
+    /// A later failure of the same disk covers the restarts from its own request on, so they are left
+    /// to it. Each restart is thus one damage, however many failures precede it.
+    fn restarts(&self, node: Option<&'a str>) -> Vec<(u64, u64)> {
+        let (fault, Some(of_node)) = (self.fault, self.index.of(node)) else { return Vec::new() };
+        let successor = of_node
+            .failing_disks_after(fault.requested)
+            .iter()
+            .copied()
+            .find(|it| it.end() >= fault.end() && !Grant { fault: it, ..*self }.spares(node));
+        // A corruption also permits an exit at each restart.
+        let successor = successor.filter(|_| !fault.has_any(&[Effect::ReplicaCorruption]));
+        let ends = [of_node.crash_after(fault.end()), successor.map(|it| it.requested)];
+        let to_ns = ends.into_iter().flatten().min().map_or(u64::MAX, |at| at.time_ns);
+        let from_ns = fault.requested.time_ns;
         let mut heals = fault.heals.iter().flat_map(|heal| heal.evidence.values());
         let own = heals
             .any(|it| it.ended_by_itself == Some(true))
             .then(|| (from_ns, fault.end().time_ns));
-        let all = stops.map(|it| (it.requested.time_ns, it.end().time_ns)).chain(exits).chain(own);
-        let during = all.filter(|(start_ns, end_ns)| from_ns <= *end_ns && *start_ns <= to_ns);
-        during.map(|(start_ns, end_ns)| (start_ns.max(from_ns), end_ns)).collect()
+        of_node.restarts(from_ns, to_ns).chain(own).collect()
+    }
+
+    /// Permits each restart during a move between log directories to promote the incomplete copy.
+    fn interrupted_moves(&self) -> Vec<Permission> {
+        let (fault, mut permissions) = (self.fault, Vec::new());
+        for node in targets(fault) {
+            let Some(of_node) = self.index.of(node) else { continue };
+            let on_node = node.map_or(Scope::All, |node| Scope::Nodes(vec![node.to_owned()]));
+            let scope = replica(fault.targets.key.as_deref(), node).unwrap_or(on_node);
+            for (from_ns, to_ns) in of_node.restarts(fault.requested.time_ns, fault.end().time_ns) {
+                let draft = self.permit(Act::RebuildReplica, scope.clone());
+                permissions.push(draft.starting(from_ns).until(to_ns));
+            }
+        }
+        permissions
     }
 
     fn after_end(&self, delay_ns: u64) -> u64 {
@@ -220,6 +249,11 @@ impl<'a> Grant<'a> {
         }
         let nodes: Vec<String> = targets.iter().filter(|node| !spared(node)).cloned().collect();
         (!nodes.is_empty()).then_some(Scope::Nodes(nodes))
+    }
+
+    /// Returns true if the fault left the data of `node` intact, although it targeted that node.
+    fn spares(&self, node: Option<&str>) -> bool {
+        node.is_some_and(|node| self.kept_disk(node) || self.was_only_delayed(node))
     }
 
     fn kept_disk(&self, node: &str) -> bool {
@@ -242,7 +276,7 @@ impl<'a> Grant<'a> {
     /// Returns the earliest time at which the fault's nodes may run again. Until
     /// then, what they lost cannot spread to other replicas.
     fn running_ns(&self) -> u64 {
-        let Self { fault, faults } = self;
+        let Self { fault, faults, .. } = self;
         // Unless a crash was confirmed on every node, some may have kept running after losing data.
         let confirmed = fault.injection.as_ref().filter(|report| {
             report.outcome == FaultOutcome::Installed && report.problems.is_empty()
@@ -271,16 +305,47 @@ impl<'a> Grant<'a> {
     fn start_without_quorum(&self) -> Option<Permission> {
         let started = self.fault.heal_requested?;
         let deadline_ns = started.time_ns.saturating_add(REGISTRATION_TIMEOUT_NS);
-        let mut until_ns = started.time_ns;
-        for other in self.faults.attempts.iter().filter(|other| other.is_disruptive()) {
-            if other.requested.time_ns <= until_ns {
-                until_ns = until_ns.max(other.end().time_ns);
-            }
-        }
+        let until_ns = self.index.disrupted_until_ns(started.time_ns);
         let cause = "a start while other faults may have kept the controllers unreachable";
         (until_ns >= deadline_ns).then(|| {
             let permission = Permission::draft(Act::Exit, cause, self.nodes(), Size::Unbounded);
             permission.since(started.index, deadline_ns).until(deadline_ns + EXIT_GRACE_NS)
         })
+    }
+}
+
+fn replica(partition: Option<&str>, node: Option<&str>) -> Option<Scope> {
+    Some(Scope::Replica { partition: partition?.to_owned(), node: node?.to_owned() })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Returns a history in which each of `faults` is injected on `n1` and healed.
+    fn history_of(faults: &[&str]) -> History {
+        let events = faults.iter().enumerate().flat_map(|(id, name)| {
+            let injected = json!({"id": id, "nodes": ["n1"], "outcome": "installed"});
+            [(*name, injected), ("undo", json!({"id": id, "outcome": "healed", "of": name}))]
+        });
+        let lines = events.enumerate().map(|(index, (f, value))| {
+            let line = json!({"index": index, "time": index, "process": "nemesis", "type": "info", "f": f, "value": value});
+            line.to_string() + "\n"
+        });
+        History::read(lines.collect::<String>().as_bytes()).unwrap()
+    }
+
+    fn damaging_restarts(faults: &[&str]) -> Vec<u64> {
+        let history = history_of(faults);
+        damages(&history).iter().filter(|it| it.restarts).map(|it| it.from_ns / 2).collect()
+    }
+
+    #[test]
+    fn each_restart_up_to_the_next_crash_is_one_damage() {
+        let faults = ["stop", "disk-full", "stop", "disk-error", "stop", "kill", "stop"];
+        assert_eq!(damaging_restarts(&faults), [2, 4, 5]);
+        assert_eq!(damaging_restarts(&["disk-full", "stop"].repeat(100)).len(), 100);
     }
 }

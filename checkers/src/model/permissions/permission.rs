@@ -19,6 +19,8 @@ pub(crate) enum Act {
     ShortenReplica,
     /// Delete one replica, or start it with an empty log.
     RemoveReplica,
+    /// Replace one replica with a shorter copy, which excuses only the comparison with its own past.
+    RebuildReplica,
     /// Elect a leader that lacks committed records.
     LoseCommitted,
     /// Resume a leader epoch with the high watermark of the last checkpoint.
@@ -59,6 +61,7 @@ impl Act {
             Self::ExpireOffsets => "expire-offsets",
             Self::ShortenReplica => "shorten-replica",
             Self::RemoveReplica => "remove-replica",
+            Self::RebuildReplica => "rebuild-replica",
             Self::LoseCommitted => "lose-committed",
             Self::RestoreCheckpoint => "restore-checkpoint",
             Self::Corrupt => "corrupt",

@@ -11,7 +11,12 @@
 //!
 //! An election counts unless the samples rule it out. A partition without probes shows neither
 //! elections nor convergence, so it has `lose-committed` from the fault or the config on.
+//!
+//! Damages are granted in order of time, and an election that one of them has granted is not granted
+//! again by a later damage of the same replica. The number of permissions therefore stays linear even
+//! if that replica never catches up.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::fault::{Fault, Moment};
@@ -19,6 +24,7 @@ use history::{Effect, History, Probe};
 
 use super::permission::{Act, Draft, Permission, Scope, Size};
 use super::topic_of;
+use crate::model::replicas::convergence::Convergence;
 use crate::model::replicas::leadership::Term;
 use crate::model::replicas::{COORDINATOR_TOPICS, ReplicatedLog};
 
@@ -57,12 +63,10 @@ pub(super) fn permissions(
 ) -> Vec<Permission> {
     let configs = Configs::new(history);
     let mut permissions = without_probes(&configs, damages);
+    let mut damages: Vec<_> = damages.iter().collect();
+    damages.sort_by_key(|damage| damage.running_ns);
     for log in logs.iter().filter(|log| !log.probes.is_empty()) {
-        let mut grants = Grants {
-            log,
-            is_interrupted: history.closing.is_empty(),
-            permissions: &mut permissions,
-        };
+        let mut grants = Grants::new(log, history.closing.is_empty());
         let probed: BTreeSet<&str> = log.probes_from(0).map(|(node, _)| node).collect();
         let assigned = log.assignments.during(0, u64::MAX).map(|replicas| replicas.nodes);
         let nodes = assigned.as_ref().map_or(probed.clone(), |assigned| assigned | &probed);
@@ -77,13 +81,16 @@ pub(super) fn permissions(
             for node in nodes.iter().filter(|node| moved.involves(node)) {
                 let draft =
                     Permission::of_fault(Act::RemoveReplica, moved.fault, grants.replica(node));
-                let end_ns = moved.completed_ns.and_then(|time_ns| log.caught_up_ns(node, time_ns));
+                let caught_up =
+                    moved.completed_ns.and_then(|ns| grants.convergence().caught_up(node, ns));
+                let end_ns = caught_up.map(|probe| probe.answered_ns);
                 grants.add(draft.starting(moved.requested.time_ns), end_ns);
             }
         }
         if let Some(draft) = configs.unclean_election(log.name) {
             grants.unclean_elections(&draft);
         }
+        permissions.append(&mut grants.permissions);
         if !configs.is_recorded(topic_of(log.name)) {
             let (cause, scope) =
                 ("a workload's own reassignments", Scope::Replicas(log.name.into()));
@@ -179,34 +186,63 @@ struct Grants<'a> {
     log: &'a ReplicatedLog<'a>,
     /// True if an election may have followed the last sample.
     is_interrupted: bool,
-    permissions: &'a mut Vec<Permission>,
+    convergence: OnceCell<Convergence<'a>>,
+    /// The probes in which each node leads, in history order.
+    leading: BTreeMap<&'a str, Vec<&'a Probe>>,
+    /// For each node, the lowest epoch for which none of its damages has granted an election.
+    ungranted: BTreeMap<&'a str, i32>,
+    permissions: Vec<Permission>,
 }
 
 impl<'a> Grants<'a> {
+    fn new(log: &'a ReplicatedLog<'a>, is_interrupted: bool) -> Self {
+        let mut leading: BTreeMap<&str, Vec<&Probe>> = BTreeMap::new();
+        for (node, probe) in log.probes_from(0).filter(|(_, probe)| probe.leads) {
+            leading.entry(node).or_default().push(probe);
+        }
+        Self {
+            log,
+            is_interrupted,
+            convergence: OnceCell::new(),
+            leading,
+            ungranted: BTreeMap::new(),
+            permissions: Vec::new(),
+        }
+    }
+
+    fn convergence(&self) -> &Convergence<'a> {
+        self.convergence.get_or_init(|| Convergence::new(self.log))
+    }
+
     fn replica(&self, node: &str) -> Scope {
         Scope::Replica { partition: self.log.name.to_owned(), node: node.to_owned() }
     }
 
     /// Adds a permission that lasts until `end_ns`, or else as long as this incarnation of the topic.
-    /// Returns its end.
-    fn add(&mut self, draft: Draft, end_ns: Option<u64>) -> u64 {
+    fn add(&mut self, draft: Draft, end_ns: Option<u64>) {
         let last = self.log.samples.last().filter(|_| self.log.is_replaced);
         let until_ns = end_ns.or(last.map(|sample| sample.received_ns)).unwrap_or(u64::MAX);
         self.permissions.extend(Some(draft.until(until_ns)).filter(|it| it.from_ns <= until_ns));
-        until_ns
     }
 
-    /// Iterates over the epochs whose leader may have been elected at `from_ns` or later.
-    fn elections(&self, from_ns: u64) -> impl Iterator<Item = (i32, &'a Term<'a>)> + use<'a> {
-        let (terms, is_interrupted) = (self.log.leadership.terms.range(1..), self.is_interrupted);
-        let later =
-            terms.filter(move |(_, term)| term.seen_ns.map_or(is_interrupted, |ns| ns >= from_ns));
+    /// Iterates over the epochs from `lowest` on whose leader may have been elected at `from_ns` or
+    /// later.
+    fn elections(
+        &self,
+        from_ns: u64,
+        lowest: i32,
+    ) -> impl Iterator<Item = (i32, &'a Term<'a>)> + use<'a> {
+        let (leadership, is_interrupted) = (&self.log.leadership, self.is_interrupted);
+        let first = leadership.first_unseen(from_ns).into_iter();
+        let later = first.flat_map(move |first| leadership.terms.range(first.max(lowest)..));
+        let later = later.filter(move |(_, term)| term.seen_ns.is_some() || is_interrupted);
         later.map(|(epoch, term)| (*epoch, term))
     }
 
-    fn damage(&mut self, damage: &Damage<'_>, node: &str) {
+    fn damage(&mut self, damage: &Damage<'_>, node: &'a str) {
         let Damage { fault, running_ns, done_ns, .. } = *damage;
-        let (log, end_ns) = (self.log, self.log.caught_up_ns(node, done_ns));
+        let (log, caught_up) = (self.log, self.convergence().caught_up(node, done_ns));
+        let end_ns = caught_up.map(|probe| probe.answered_ns);
         if let Some(act) = damage.act {
             self.add(
                 Permission::of_fault(act, fault, self.replica(node)).starting(damage.from_ns),
@@ -216,24 +252,22 @@ impl<'a> Grants<'a> {
         if !damage.can_spread() || running_ns == u64::MAX {
             return;
         }
-        let until_ns = end_ns.unwrap_or(u64::MAX);
         let draft =
             Permission::of_fault(Act::LoseCommitted, fault, Scope::Replicas(log.name.to_owned()));
-        let elected = self.elections(running_ns).filter(|(_, term)| term.may_be_led_by(node));
-        let elected =
-            elected.map(|(epoch, term)| (epoch, log.leadership.before(node, epoch), term.seen_ns));
         // An election after the replica has caught up loses nothing.
-        let caught_up_in = log
-            .probes_from(done_ns)
-            .find(|(it, probe)| *it == node && probe.answered_ns >= until_ns);
-        let last_epoch = caught_up_in.map_or(i32::MAX, |(_, probe)| probe.state.leader_epoch);
-        let resumed = self.resumed(damage, node, until_ns);
+        let last_epoch = caught_up.map_or(i32::MAX, |probe| probe.state.leader_epoch);
+        let lowest = self.ungranted.get(node).copied().unwrap_or(1);
+        self.ungranted.insert(node, lowest.max(last_epoch.saturating_add(1)));
+        let elected = self
+            .elections(running_ns, lowest)
+            .take_while(|(epoch, _)| *epoch <= last_epoch)
+            .filter(|(_, term)| term.may_be_led_by(node))
+            .map(|(epoch, term)| (epoch, log.leadership.before(node, epoch), term.seen_ns));
+        let resumed = self.resumed(damage, node, end_ns.unwrap_or(u64::MAX));
         let resumed =
             resumed.map(|probe| (probe.state.leader_epoch, running_ns, Some(probe.asked_ns)));
-        for (epoch, from_ns, seen_ns) in
-            elected.take_while(|(epoch, ..)| *epoch <= last_epoch).chain(resumed)
-        {
-            let end_ns = seen_ns.and_then(|seen_ns| log.converged_ns(epoch, seen_ns));
+        for (epoch, from_ns, seen_ns) in elected.chain(resumed) {
+            let end_ns = seen_ns.and_then(|ns| self.convergence().converged_ns(epoch, ns));
             self.add(draft.clone().starting(from_ns.max(running_ns)), end_ns);
         }
     }
@@ -241,17 +275,11 @@ impl<'a> Grants<'a> {
     /// Returns the last probe in which the damaged replica leads an epoch from before the damage.
     /// Without KRaft, a leader that restarts within its session keeps its epoch.
     fn resumed(&self, damage: &Damage<'_>, node: &str, until_ns: u64) -> Option<&'a Probe> {
-        let terms = &self.log.leadership.terms;
-        let probes = self
-            .log
-            .probes_from(damage.running_ns)
-            .take_while(|(_, it)| it.answered_ns <= until_ns);
-        let resumed = probes.filter(|(probed, probe)| {
-            let seen_ns = terms.get(&probe.state.leader_epoch).and_then(|term| term.seen_ns);
-            let is_old = probe.state.leader_epoch == 0 || seen_ns < Some(damage.running_ns);
-            damage.restarts && *probed == node && probe.leads && is_old
-        });
-        resumed.last().map(|(_, probe)| probe)
+        let probes = self.leading.get(node).filter(|_| damage.restarts)?;
+        let new_epoch = self.log.leadership.first_unseen(damage.running_ns)?.max(1);
+        let older = probes
+            .partition_point(|it| it.answered_ns <= until_ns && it.state.leader_epoch < new_epoch);
+        probes[..older].last().copied().filter(|it| it.asked_ns >= damage.running_ns)
     }
 
     fn unclean_elections(&mut self, draft: &Draft) {
@@ -267,12 +295,12 @@ impl<'a> Grants<'a> {
             })
         });
         let clean: BTreeSet<i32> = clean.map(|probe| probe.state.leader_epoch).collect();
-        for (epoch, term) in self.elections(draft.start_ns()) {
+        for (epoch, term) in self.elections(draft.start_ns(), 1) {
             let previous = log.leadership.terms.get(&(epoch - 1));
             let keeps_leader =
                 previous.is_some_and(|it| !it.leaders.is_empty() && it.leaders == term.leaders);
             if !keeps_leader && !clean.contains(&epoch) {
-                let end_ns = term.seen_ns.and_then(|seen_ns| log.converged_ns(epoch, seen_ns));
+                let end_ns = term.seen_ns.and_then(|ns| self.convergence().converged_ns(epoch, ns));
                 self.add(draft.clone().starting(term.not_before_ns.max(draft.start_ns())), end_ns);
             }
         }

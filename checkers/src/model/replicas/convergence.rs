@@ -1,27 +1,111 @@
 //! Finds when a replica, or a whole partition, has recovered from a loss of data.
+//!
+//! A probe shows a recovery from all damage that was done by some time: the latest time at which
+//! the leader's log ended within what the replicas have now committed. One pass over the probes
+//! computes that time for each of them. A query is a binary search over the running maximum, so its
+//! cost does not depend on how long the recovery took, or on whether there was one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use history::Probe;
 
-use super::{ReplicatedLog, Response};
+use super::ReplicatedLog;
 
-impl<'a> ReplicatedLog<'a> {
-    /// Returns the time by which `node` was in the ISR and had committed all that its leader's log
-    /// held at some time after `from_ns`. It then has every record that it had reported to a leader
-    /// before, and that can still be committed.
-    pub(crate) fn caught_up_ns(&self, node: &str, from_ns: u64) -> Option<u64> {
-        // For each leader epoch, the leader's first log end offset and its latest ISR.
-        let mut leaders: BTreeMap<i32, (i64, &[i32])> = BTreeMap::new();
-        self.probes_from(from_ns).find_map(|(probed, probe)| {
+/// A probe that shows a recovery from the damage that was done by `since_ns`.
+struct Recovery<'a> {
+    probe: &'a Probe,
+    since_ns: u64,
+    /// The highest `since_ns` of this recovery and the earlier ones.
+    max_since_ns: u64,
+}
+
+/// In history order.
+#[derive(Default)]
+struct Recoveries<'a>(Vec<Recovery<'a>>);
+
+impl<'a> Recoveries<'a> {
+    fn push(&mut self, probe: &'a Probe, since_ns: u64) {
+        let max_since_ns = self.0.last().map_or(since_ns, |it| it.max_since_ns.max(since_ns));
+        self.0.push(Recovery { probe, since_ns, max_since_ns });
+    }
+
+    /// Iterates over the probes that show a recovery from damage at `time_ns`.
+    fn after(&self, time_ns: u64) -> impl Iterator<Item = &'a Probe> {
+        let earlier = self.0.partition_point(|it| it.max_since_ns < time_ns);
+        self.0[earlier..].iter().filter(move |it| it.since_ns >= time_ns).map(|it| it.probe)
+    }
+}
+
+/// What the probes so far show of one leader epoch.
+#[derive(Default)]
+struct Epoch<'a> {
+    /// The leader's log end offsets in ascending order, each with the last request that returned it.
+    log_ends: Vec<(i64, u64)>,
+    /// The leader's latest ISR.
+    isr: &'a [i32],
+    /// For each node, the latest time after which a record was appended that it has committed.
+    committed_since_ns: BTreeMap<&'a str, u64>,
+}
+
+impl<'a> Epoch<'a> {
+    fn add_leader(&mut self, probe: &'a Probe) {
+        let lower = self.log_ends.partition_point(|(end, _)| *end < probe.state.log_end);
+        self.log_ends.truncate(lower);
+        self.log_ends.push((probe.state.log_end, probe.asked_ns));
+        self.isr = &probe.state.isr;
+    }
+
+    /// Returns the latest time before `probe` at which the leader's log ended below `offset`.
+    fn ended_below_ns(&self, offset: i64, probe: &Probe) -> Option<u64> {
+        let lower = self.log_ends.partition_point(|(end, _)| *end < offset);
+        self.log_ends[..lower].last().map(|(_, time_ns)| probe.asked_ns.min(*time_ns))
+    }
+}
+
+/// The recoveries of one partition.
+#[derive(Default)]
+pub(crate) struct Convergence<'a> {
+    by_node: BTreeMap<&'a str, Recoveries<'a>>,
+    of_partition: Recoveries<'a>,
+}
+
+impl<'a> Convergence<'a> {
+    pub(crate) fn new(log: &ReplicatedLog<'a>) -> Self {
+        let mut convergence = Self::default();
+        let mut epochs: BTreeMap<i32, Epoch<'a>> = BTreeMap::new();
+        for (node, probe) in log.probes_from(0) {
             let state = &probe.state;
+            let epoch = epochs.entry(state.leader_epoch).or_default();
             if probe.leads {
-                leaders.entry(state.leader_epoch).or_insert((state.log_end, &[])).1 = &state.isr;
+                epoch.add_leader(probe);
             }
-            let (log_end, isr) = leaders.get(&state.leader_epoch).filter(|_| probed == node)?;
-            (state.high_watermark >= *log_end && isr.contains(&probe.id))
-                .then_some(probe.answered_ns)
-        })
+            let reached_ns = epoch.ended_below_ns(state.high_watermark.saturating_add(1), probe);
+            if let Some(since_ns) = reached_ns.filter(|_| epoch.isr.contains(&probe.id)) {
+                convergence.by_node.entry(node).or_default().push(probe, since_ns);
+            }
+            // A follower that has not truncated yet still has the high watermark of another log.
+            let has_truncated = probe.epochs.last().is_some_and(|it| it.0 == state.leader_epoch);
+            let passed_ns = epoch.ended_below_ns(state.high_watermark, probe);
+            if let Some(since_ns) = passed_ns.filter(|_| has_truncated) {
+                let known_ns = epoch.committed_since_ns.entry(node).or_default();
+                *known_ns = since_ns.max(*known_ns);
+            }
+            let replicas = log.assignments.during(probe.asked_ns, probe.answered_ns);
+            let all_ns = replicas.and_then(|replicas| {
+                replicas.nodes.iter().map(|it| epoch.committed_since_ns.get(it).copied()).min()?
+            });
+            if let Some(since_ns) = all_ns {
+                convergence.of_partition.push(probe, since_ns);
+            }
+        }
+        convergence
+    }
+
+    /// Returns the first probe in which `node` was in the ISR and had committed all that its leader's
+    /// log held at some time after `from_ns`. It then has every record that it had reported to a
+    /// leader before, and that can still be committed.
+    pub(crate) fn caught_up(&self, node: &str, from_ns: u64) -> Option<&'a Probe> {
+        self.by_node.get(node)?.after(from_ns).next()
     }
 
     /// Returns the time by which all replicas had the log of one leader of `epoch` or a later one.
@@ -30,30 +114,7 @@ impl<'a> ReplicatedLog<'a> {
     /// appended after `from_ns`: a follower truncates before it fetches in an epoch, and its high
     /// watermark is within its own log.
     pub(crate) fn converged_ns(&self, epoch: i32, from_ns: u64) -> Option<u64> {
-        // For each leader epoch, the leader's first log end offset and the nodes that have passed it.
-        let mut epochs: BTreeMap<i32, (i64, BTreeSet<&str>)> = BTreeMap::new();
-        self.probes_from(from_ns).find_map(|(node, probe)| {
-            let state = &probe.state;
-            if probe.leads && state.leader_epoch >= epoch {
-                epochs.entry(state.leader_epoch).or_insert((state.log_end, BTreeSet::new()));
-            }
-            let (log_end, nodes) = epochs.get_mut(&state.leader_epoch)?;
-            // A follower that has not truncated yet still has the high watermark of another log.
-            let (last_epoch, _) = probe.epochs.last()?;
-            if *last_epoch == state.leader_epoch && state.high_watermark > *log_end {
-                nodes.insert(node);
-            }
-            let replicas = self.assignments.during(probe.asked_ns, probe.answered_ns)?;
-            replicas.nodes.is_subset(nodes).then_some(probe.answered_ns)
-        })
-    }
-
-    /// Iterates over the probes that were requested at `from_ns` or later, with their nodes.
-    pub(crate) fn probes_from(&self, from_ns: u64) -> impl Iterator<Item = (&'a str, &'a Probe)> {
-        let earlier = self.samples.partition_point(|sample| sample.received_ns < from_ns);
-        self.samples[earlier..].iter().filter_map(move |sample| match sample.response {
-            Response::Probe(probe) if probe.asked_ns >= from_ns => Some((sample.node, probe)),
-            _ => None,
-        })
+        let mut probes = self.of_partition.after(from_ns);
+        probes.find(|probe| probe.state.leader_epoch >= epoch).map(|probe| probe.answered_ns)
     }
 }

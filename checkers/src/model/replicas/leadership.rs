@@ -3,14 +3,31 @@
 //! Samples show an election late or not at all, so every value is a bound. A node has not led an
 //! epoch while it still reports an earlier one. If the leader of an epoch is unknown, that must hold
 //! for every replica that may have led it.
+//!
+//! A node that is not probed would thus seem to lead from its last probe on. Two rules bound the
+//! time in which an epoch can have committed records:
+//!
+//! - A node that is down or paused commits nothing. It cannot have committed a record that was sent
+//!   after it stopped, and was observed before it ran again.
+//! - An epoch without an entry in a later leader's epoch cache has appended no committed record, but
+//!   may have committed inherited ones. To do so, its whole ISR had truncated to its leader's log, so
+//!   that leader had every earlier record that the later leader has. It was therefore elected after
+//!   the last of them was appended.
+//!
+//! The second rule assumes clean elections, so the permissions do not rely on these bounds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::AssignmentValue;
-use history::{At, Capability, History};
+use history::{At, Capability, History, Probe};
 
 use super::{ReplicatedLog, Response, Sample};
 use crate::model::capabilities::lacks;
+use crate::model::downtime::Downtime;
+use crate::model::survival::compaction::may_rewrite;
+
+/// The number of epochs that are ruled out for one record at most, to keep time linear.
+const MAX_EXCLUDED_TERMS: usize = 64;
 
 /// A leader epoch, or a range of epochs that no sample shows.
 #[derive(Debug, Default)]
@@ -22,6 +39,10 @@ pub(crate) struct Term<'a> {
     pub(crate) seen_ns: Option<u64>,
     /// A time at which no node had led it yet.
     pub(crate) not_before_ns: u64,
+    /// A time at which it had not committed anything yet. At least `not_before_ns`.
+    idle_until_ns: u64,
+    /// The nodes that may have led it, each with a time at which it had not. Empty if unknown.
+    candidates: Vec<(&'a str, u64)>,
     /// An upper bound for the leader's log end offset at its election, with the evidence.
     pub(crate) start: Option<(i64, Sample<'a>)>,
 }
@@ -29,6 +50,15 @@ pub(crate) struct Term<'a> {
 impl Term<'_> {
     pub(crate) fn may_be_led_by(&self, node: &str) -> bool {
         self.leaders.contains(node) || (self.leaders.is_empty() && !self.followers.contains(node))
+    }
+
+    /// Returns false if no leader of this epoch can have run during the inclusive interval.
+    fn may_commit(&self, downtime: &Downtime<'_>, from_ns: u64, to_ns: u64) -> bool {
+        let may_run = |&(node, before_ns): &(&str, u64)| {
+            before_ns < to_ns && downtime.exit_before(node, from_ns.max(before_ns), to_ns).is_none()
+        };
+        self.idle_until_ns < to_ns
+            && (self.candidates.is_empty() || self.candidates.iter().any(may_run))
     }
 }
 
@@ -57,8 +87,10 @@ pub(crate) struct Leadership<'a> {
     by_node: BTreeMap<&'a str, Progress>,
     /// From the leader lookups to which every broker responded.
     of_cluster: Progress,
-    /// Each epoch, with the time until which no later one had a leader. Both ascend.
+    /// Each epoch, with the time until which no later one committed anything. Both ascend.
     current_until: Vec<(i32, u64)>,
+    /// Each epoch with its [`Term::seen_ns`], or `u64::MAX`. Both ascend.
+    first_seen: Vec<(i32, u64)>,
 }
 
 impl<'a> Leadership<'a> {
@@ -79,22 +111,30 @@ impl<'a> Leadership<'a> {
         for epoch in successors {
             terms.entry(epoch).or_default();
         }
+        // The cache of a replica that has copied a compacted log lacks epochs that had records.
+        if !may_rewrite(history, log.name) {
+            bound_empty_terms(&log.probes, &mut terms);
+        }
         let replicas = log.assignments.during(0, u64::MAX).map(|replicas| replicas.nodes);
         let (mut seen_ns, mut until_ns) = (None, None::<u64>);
         for (epoch, term) in terms.iter_mut().rev() {
             seen_ns = seen_ns.into_iter().chain(term.seen_ns).min();
             term.seen_ns = seen_ns;
             let candidates = Some(&term.leaders).filter(|it| !it.is_empty()).or(replicas.as_ref());
-            let times = candidates.into_iter().flatten().filter(|node| term.may_be_led_by(node));
-            let earliest = times.map(|node| leadership.before(node, *epoch)).min();
+            let nodes = candidates.into_iter().flatten().filter(|node| term.may_be_led_by(node));
+            term.candidates = nodes.map(|node| (*node, leadership.before(node, *epoch))).collect();
+            let earliest = term.candidates.iter().map(|(_, time_ns)| *time_ns).min();
             // If every replica followed, the epoch had no leader.
             let otherwise = seen_ns.filter(|_| candidates.is_some());
             term.not_before_ns =
                 earliest.or(otherwise).unwrap_or_else(|| leadership.of_cluster.before(*epoch));
+            term.idle_until_ns = term.idle_until_ns.max(term.not_before_ns);
             leadership.current_until.extend(until_ns.map(|until_ns| (*epoch, until_ns)));
-            until_ns = Some(term.not_before_ns.min(until_ns.unwrap_or(u64::MAX)));
+            leadership.first_seen.push((*epoch, seen_ns.unwrap_or(u64::MAX)));
+            until_ns = Some(term.idle_until_ns.min(until_ns.unwrap_or(u64::MAX)));
         }
         leadership.current_until.reverse();
+        leadership.first_seen.reverse();
         Self { terms, ..leadership }
     }
 
@@ -104,7 +144,28 @@ impl<'a> Leadership<'a> {
         own_ns.max(self.of_cluster.before(epoch))
     }
 
-    /// Returns the latest epoch that can have had a leader at `time_ns`, if the samples bound it.
+    /// Returns the lowest epoch that had not been reported before `time_ns`.
+    pub(crate) fn first_unseen(&self, time_ns: u64) -> Option<i32> {
+        let seen = self.first_seen.partition_point(|(_, seen_ns)| *seen_ns < time_ns);
+        self.first_seen.get(seen).map(|(epoch, _)| *epoch)
+    }
+
+    /// Like [`Self::latest_at`], for a record that was sent at `sent_ns` or later.
+    pub(crate) fn latest_since(
+        &self,
+        downtime: &Downtime<'_>,
+        sent_ns: u64,
+        time_ns: u64,
+    ) -> Option<i32> {
+        let latest = self.latest_at(time_ns);
+        let terms = self.terms.range(..=latest.unwrap_or(i32::MAX)).rev();
+        let found =
+            terms.take(MAX_EXCLUDED_TERMS).find(|it| it.1.may_commit(downtime, sent_ns, time_ns));
+        found.map_or(latest, |(epoch, term)| term.seen_ns.map(|_| *epoch))
+    }
+
+    /// Returns the latest epoch that can have committed a record by `time_ns`, if the samples bound
+    /// it.
     pub(crate) fn latest_at(&self, time_ns: u64) -> Option<i32> {
         let ended = self.current_until.partition_point(|(_, until_ns)| *until_ns < time_ns);
         self.current_until.get(ended).map(|(epoch, _)| *epoch)
@@ -146,6 +207,30 @@ impl<'a> Leadership<'a> {
         let term = self.seen(epoch, sample.received_ns);
         if term.start.is_none_or(|(known, _)| offset < known) {
             term.start = Some((offset, *sample));
+        }
+    }
+}
+
+/// Sets [`Term::idle_until_ns`] for the epochs without a known leader that lie between the last two
+/// entries of a leader's epoch cache.
+fn bound_empty_terms(probes: &[&Probe], terms: &mut BTreeMap<i32, Term<'_>>) {
+    let mut leaders: BTreeMap<i32, Vec<&Probe>> = BTreeMap::new();
+    for probe in probes.iter().filter(|probe| probe.leads) {
+        leaders.entry(probe.state.leader_epoch).or_default().push(probe);
+    }
+    for (epoch, probes) in &leaders {
+        let entries = probes.iter().find_map(|probe| match probe.epochs[..] {
+            [.., (previous, _), (own, start)] if previous < own && own == *epoch => {
+                Some((previous, start))
+            }
+            _ => None,
+        });
+        let Some((previous, start)) = entries else { continue };
+        let mut earlier = leaders.get(&previous).into_iter().flatten();
+        let Some(shorter) = earlier.rfind(|probe| probe.state.log_end < start) else { continue };
+        let between = terms.range_mut(previous + 1..*epoch).rev().take(MAX_EXCLUDED_TERMS);
+        for (_, term) in between.filter(|it| it.1.leaders.is_empty() && it.1.start.is_none()) {
+            term.idle_until_ns = term.idle_until_ns.max(shorter.asked_ns);
         }
     }
 }

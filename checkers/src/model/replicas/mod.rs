@@ -5,7 +5,7 @@
 //! incarnation has its own [`ReplicatedLog`].
 
 pub(crate) mod assignments;
-mod convergence;
+pub(crate) mod convergence;
 pub(crate) mod leadership;
 pub(crate) mod min_isr;
 pub(crate) mod topic_ids;
@@ -124,6 +124,17 @@ pub(crate) struct ReplicatedLog<'a> {
     pub(crate) probes: Vec<&'a Probe>,
     pub(crate) leadership: Leadership<'a>,
     pub(crate) assignments: Assignments<'a>,
+}
+
+impl<'a> ReplicatedLog<'a> {
+    /// Iterates over the probes that were requested at `from_ns` or later, with their nodes.
+    pub(crate) fn probes_from(&self, from_ns: u64) -> impl Iterator<Item = (&'a str, &'a Probe)> {
+        let earlier = self.samples.partition_point(|sample| sample.received_ns < from_ns);
+        self.samples[earlier..].iter().filter_map(move |sample| match sample.response {
+            Response::Probe(probe) if probe.asked_ns >= from_ns => Some((sample.node, probe)),
+            _ => None,
+        })
+    }
 }
 
 /// Returns the logs of all partitions that have a sample, sorted by name.
