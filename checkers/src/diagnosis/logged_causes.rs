@@ -127,6 +127,19 @@ impl Symptom<'_> {
         undated_deletion(between, self.history, self.faults, last, "it")
     }
 
+    /// Matches a probe or a follower's Fetch response whose own node logged the deletion of an undated
+    /// segment with the cited offset.
+    pub(super) fn sample_after_undated_segment(&self) -> Option<Conclusion> {
+        let Self { history, example, faults } = *self;
+        let probes = history.probes.iter().map(|it| (it.index, it.node));
+        let mut samples =
+            probes.chain(history.follower_fetches.iter().map(|it| (it.index, it.node)));
+        let (_, node) = samples.find(|(index, _)| example.ops.contains(index))?;
+        let own = messages(history, example.key.as_deref()?)
+            .filter(|it| it.value.node == history.probed.get(node));
+        undated_deletion(own, history, faults, *example.offsets.first()?, "it")
+    }
+
     /// Matches only if every replica outside the ISR logged the error after a disk fault, and has
     /// not become a leader or a follower since.
     pub(super) fn follower_after_io_error(&self) -> Option<Conclusion> {

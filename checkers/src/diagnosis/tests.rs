@@ -692,6 +692,21 @@ fn early_deletion_in_the_log_workload_needs_an_undated_segment_below_its_log_sta
 }
 
 #[test]
+fn early_deletion_on_a_follower_needs_an_undated_segment_on_that_node() {
+    for (node, cause) in [("n2", "retention.time-index-lost"), ("n3", "wrong-deletion.unexplained")]
+    {
+        let mut fixture = Fixture::default();
+        fixture.observe("run-config", json!({})).observe("earlier-power-loss", json!(node));
+        fixture.send(0, 1).send(1, 2).log(node, "undated-segment-deletion", 0);
+        fixture
+            .follower(2, 0, 2, &[1, 2])
+            .with("log_start", json!(1))
+            .with("high_watermark", json!(2));
+        assert_eq!(fixture.read(&[1, 2]).cause_of("wrong-deletion"), cause, "{node}");
+    }
+}
+
+#[test]
 fn lookup_after_truncation_must_be_empty_and_follow_a_clean_restart_of_that_node() {
     let record = json!([{ "offset": 8, "value": 1, "time_ms": 70 }]);
     for (fault, node, records, cause) in [

@@ -175,7 +175,8 @@ anomalies! {
         /// The outputs of one key are in several partitions of a topic, where they have no order, in
         /// an application that promises order per key.
         ScatteredKey = "scattered-key",
-        /// A replica violates log start <= high watermark <= log end.
+        /// A replica violates log start <= high watermark <= log end, or its leader epoch decreased
+        /// while its node kept running.
         ReplicaBounds = "replica-bounds",
         /// Two replicas differ in records that both had committed.
         ReplicaDivergence = "replica-divergence",
@@ -191,7 +192,8 @@ anomalies! {
         /// After a mirror's source cluster is lost, a consumer group's offset on the target is past
         /// a mirrored record that the group had not consumed.
         TranslatedOffsetSkip = "translated-offset-skip",
-        /// A replica logged that it truncated records below its high watermark.
+        /// A replica logged that it truncated records below its high watermark, or its log ended
+        /// below its own earlier high watermark.
         TruncationBelowHw = "truncation-below-hw",
         /// A controller accepted an ISR change with an outdated partition or broker epoch, or with
         /// a broker that was shutting down.
@@ -201,8 +203,8 @@ anomalies! {
         /// In the `log` workload, compaction removed a key's latest value, or a tombstone before
         /// `delete.retention.ms`; or a deleted key reappeared although tombstones are retained.
         WrongCompaction = "wrong-compaction",
-        /// A leader's log, or a replica's log on disk, starts higher than any permission allows. In
-        /// the `log` workload, also expired records that are not deleted.
+        /// A replica's log starts higher than any permission allows, in a probe or on disk. In the
+        /// `log` workload, also expired records that are not deleted.
         WrongDeletion = "wrong-deletion",
         /// An application's output has another value than in two reference runs without faults, or
         /// has an id or a key that they do not have.

@@ -8,4 +8,5 @@ pub(crate) mod leader_epoch_caches;
 pub(crate) mod node_logs;
 pub(crate) mod operator;
 pub(crate) mod reassignments;
+mod regressions;
 pub(crate) mod replica_state;

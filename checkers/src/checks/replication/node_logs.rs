@@ -18,7 +18,7 @@ use crate::verdict::class::Class;
 
 const CHECK: &str = "logs.scanned";
 /// The time by which the rig has read a message, even on a busy host.
-const MAX_READ_DELAY_NS: u64 = 10_000_000_000;
+pub(super) const MAX_READ_DELAY_NS: u64 = 10_000_000_000;
 
 pub(crate) const CHECKER: Checker = gray_box(
     "node-logs",

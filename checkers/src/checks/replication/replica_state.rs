@@ -1,18 +1,23 @@
 //! Checks the roles, ISRs and offsets in replica probes for `isr-invalid` and `replica-bounds`.
+//! `regressions.rs` has the rules that compare a replica with its own past.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::{At, Capability, History, Probe, ReplicaState};
 
+use super::regressions;
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const CHECKER: Checker =
-    gray_box("replica-state", &[AnomalyKind::IsrInvalid, AnomalyKind::ReplicaBounds], check)
-        .requiring(Capability::ReplicaProbes);
+pub(crate) const CHECKER: Checker = gray_box(
+    "replica-state",
+    &[AnomalyKind::IsrInvalid, AnomalyKind::ReplicaBounds, AnomalyKind::TruncationBelowHw],
+    check,
+)
+.requiring(Capability::ReplicaProbes);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for log in &orders.replicas {
@@ -22,6 +27,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         }
         disagreements(history, &log.probes, findings);
         second_leaders(history, &log.probes, findings);
+        regressions::check(history, &orders.permissions, log, findings);
     }
     leaders_outside_isr(history, findings);
 }

@@ -162,7 +162,8 @@ causes! {
         recognizer(&[A::WrongAnswer], |it| it.configs_gained_in_restart());
     /// After a power loss, retention deleted a segment whose largest timestamp was 0.
     RetentionTimeIndexLost = "retention.time-index-lost",
-        recognizer(&[A::LostWrite, A::WrongDeletion], |it| it.read_after_undated_segment());
+        recognizer(&[A::LostWrite, A::WrongDeletion], |it| it.read_after_undated_segment()),
+        recognizer(&[A::WrongDeletion], |it| it.sample_after_undated_segment());
     /// After an I/O error during a shutdown, retention deleted a segment whose largest timestamp
     /// was 0.
     RetentionIndexNotClosed = "retention.index-not-closed";

@@ -37,13 +37,14 @@ impl PrefixBound {
     }
 }
 
-/// A log start offset that a leader reported in the event at `index`.
+/// A log start offset that a replica reported in the event at `index`.
 #[derive(Clone, Debug)]
 pub(crate) struct LogStart {
     pub(crate) offset: i64,
     pub(crate) index: u64,
     pub(crate) time_ns: u64,
-    pub(crate) leader: String,
+    pub(crate) node: String,
+    pub(crate) leads: bool,
 }
 
 /// The properties of a record that decide whether it may be removed.
@@ -79,8 +80,9 @@ pub(crate) struct Removal {
     /// [`Write::compaction`] by the invocation index of the send.
     compactable: BTreeMap<u32, (u64, Arc<Permission>)>,
     pub(crate) topic_deletion: Option<Arc<Permission>>,
-    /// Each log start offset that is higher than all earlier ones, in order.
-    pub(crate) leader_starts: Vec<LogStart>,
+    /// Each log start offset that is higher than all earlier ones of leaders, in order. That of a
+    /// follower is also higher than its own earlier ones.
+    pub(crate) log_starts: Vec<LogStart>,
 }
 
 impl Removal {
@@ -181,7 +183,7 @@ pub(crate) struct Removals<'a> {
     history: &'a History,
     /// The highest log start offset that a replica of each probed partition reported.
     probed_starts: BTreeMap<&'a str, i64>,
-    leader_starts: BTreeMap<&'a str, Vec<LogStart>>,
+    log_starts: BTreeMap<&'a str, Vec<LogStart>>,
 }
 
 impl<'a> Removals<'a> {
@@ -196,7 +198,7 @@ impl<'a> Removals<'a> {
         }
         let named = history.probed.iter().zip(starts);
         let probed_starts = named.filter_map(|(name, start)| Some((name, start?))).collect();
-        Self { history, probed_starts, leader_starts: leader_starts(history) }
+        Self { history, probed_starts, log_starts: log_starts(history) }
     }
 
     pub(crate) fn of(
@@ -206,7 +208,7 @@ impl<'a> Removals<'a> {
         permissions: &Permissions<'_>,
     ) -> Removal {
         let mut removal = Removal::new(partition, permissions);
-        removal.leader_starts = self.leader_starts.get(partition).cloned().unwrap_or_default();
+        removal.log_starts = self.log_starts.get(partition).cloned().unwrap_or_default();
         removal.bound = self.prefix_bound(partition, permissions);
         for permission in permissions.all(Act::Compact, Subject::Partition(partition)) {
             let Size::Superseded { tombstone_ms } = permission.size else { continue };
@@ -250,27 +252,36 @@ impl<'a> Removals<'a> {
     }
 }
 
-/// Returns [`Removal::leader_starts`] by partition, from `ListOffsets`, Fetch and probes.
-fn leader_starts(history: &History) -> BTreeMap<&str, Vec<LogStart>> {
-    let probes = history.probes.iter().filter(|it| it.leads);
-    let probes = probes.map(|it| (it.index, it.answered_ns, it.key, it.node, it.state.log_start));
-    let fetches = history.fetches.iter();
-    let fetches = fetches.map(|it| (it.index, it.answered_ns, it.key, it.node, it.value.log_start));
-    let samples = probes.chain(fetches).map(|(index, time_ns, key, node, offset)| {
-        (index, time_ns, history.probed.get(key), history.probed.get(node), offset)
+/// Returns [`Removal::log_starts`] by partition, from `ListOffsets`, Fetch and probes.
+fn log_starts(history: &History) -> BTreeMap<&str, Vec<LogStart>> {
+    let probes = history.probes.iter();
+    let probes =
+        probes.map(|it| (it.index, it.answered_ns, it.key, it.node, it.leads, it.state.log_start));
+    let fetches = [(&history.fetches, true), (&history.follower_fetches, false)].into_iter();
+    let fetches = fetches.flat_map(|(fetches, leads)| {
+        fetches
+            .iter()
+            .map(move |it| (it.index, it.answered_ns, it.key, it.node, leads, it.value.log_start))
+    });
+    let samples = probes.chain(fetches).map(|(index, time_ns, key, node, leads, offset)| {
+        (index, time_ns, history.probed.get(key), history.probed.get(node), leads, offset)
     });
     // Samples have the same name in every incarnation of a topic.
     let samples = samples.filter(|(_, _, partition, ..)| !history.deleted.contains(*partition));
     let bounds = history.log_bounds.iter().map(|At { index, time_ns, value }| {
-        (*index, *time_ns, value.partition.as_str(), value.leader.as_str(), value.log_start)
+        (*index, *time_ns, value.partition.as_str(), value.leader.as_str(), true, value.log_start)
     });
     let mut all: Vec<_> = samples.chain(bounds).filter(|(.., offset)| *offset > 0).collect();
     all.sort_unstable();
     let mut starts: BTreeMap<&str, Vec<LogStart>> = BTreeMap::new();
-    for (index, time_ns, partition, leader, offset) in all {
-        let known = starts.entry(partition).or_default();
-        if known.last().is_none_or(|last| last.offset < offset) {
-            known.push(LogStart { offset, index, time_ns, leader: leader.to_owned() });
+    // The highest offset of each partition's leaders (`None`), and of each of its followers.
+    let mut highest: BTreeMap<(&str, Option<&str>), i64> = BTreeMap::new();
+    for (index, time_ns, partition, node, leads, offset) in all {
+        let own = (partition, (!leads).then_some(node));
+        if [(partition, None), own].iter().all(|key| highest.get(key) < Some(&offset)) {
+            highest.insert(own, offset);
+            let start = LogStart { offset, index, time_ns, node: node.to_owned(), leads };
+            starts.entry(partition).or_default().push(start);
         }
     }
     starts
