@@ -235,7 +235,7 @@ impl Fault {
         self
     }
 
-    pub(crate) fn has_any(&self, effects: &[&str]) -> bool {
+    fn has_any(&self, effects: &[&str]) -> bool {
         let own = list(&self.events[0]["value"]["effects"]);
         own.iter().filter_map(Json::as_str).any(|effect| effects.contains(&effect))
     }

@@ -102,15 +102,16 @@ pub(crate) const VIOLATIONS: &[Violation] = &[
         })
     }),
     ("share-record-delivered-again", Invalid("share-redelivery"), |trace| {
+        in_lane(trace, |trace| has_library(trace, false).and_then(|()| deliver_again(trace)))
+    }),
+    ("share-record-delivered-again-after-library", Invalid("share-redelivery"), |trace| {
         in_lane(trace, |trace| {
-            // The closing member accepts every record.
+            has_library(trace, true)?;
+            // After this error, a library's own deliveries may come from a deposed leader.
+            let error = json!({"partition": 0, "error": "NOT_LEADER_OR_FOLLOWER"});
             let closing = closing(trace)?;
-            let deliveries = deliveries(trace).into_iter().filter(|it| *it > closing);
-            let mut again = trace.pick(deliveries).map(|it| trace.value(it).clone())?;
-            let drained = *events(trace, |it| it["share"] == "drained").first()?;
-            again["event"]["share"]["delivered"]["sent_ns"] = json!(trace.time(drained));
-            trace.insert(drained, observer("lane", again));
-            Some(())
+            insert(trace, closing, json!({"share": {"fetch-failed": error}}));
+            deliver_again(trace)
         })
     }),
     ("share-records-never-delivered", Invalid("share-skip"), |trace| in_lane(trace, skip_records)),
@@ -418,8 +419,24 @@ fn edit_final_offset(
     })
 }
 
+fn has_library(trace: &Trace, expected: bool) -> Option<()> {
+    let start = *events(trace, |it| it["share"]["started"].is_object()).first()?;
+    let members = int(&event(trace, start)["share"]["started"]["library_members"]);
+    ((members > 0) == expected).then_some(())
+}
+
+/// Repeats the last delivery to the closing member, which accepts every record.
+fn deliver_again(trace: &mut Trace) -> Option<()> {
+    let last = deliveries(trace).pop().filter(|it| Some(*it) > closing(trace))?;
+    let drained = *events(trace, |it| it["share"] == "drained").first()?;
+    let mut again = event(trace, last).clone();
+    again["share"]["delivered"]["sent_ns"] = json!(trace.time(drained));
+    insert(trace, drained, again);
+    Some(())
+}
+
 /// Removes all deliveries of a group whose fetches the history shows. A library hides some.
 fn skip_records(trace: &mut Trace) -> Option<()> {
-    events(trace, |it| it["share"]["started"]["library_members"] == 0).first()?;
+    has_library(trace, false)?;
     trace.remove_all(&deliveries(trace))
 }

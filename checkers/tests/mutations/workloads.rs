@@ -8,9 +8,11 @@ use std::collections::BTreeSet;
 
 use libtest_mimic::{Failed, Trial};
 
-use crate::faults::{FAULTS, Fault, Placement};
+use crate::faults::{FAULTS, Placement};
 use crate::trace::Trace;
-use crate::{Expected, RECORDINGS, VIOLATIONS, hiding_faults, mutants_of, requested_seeds, source};
+use crate::{
+    Expected, RECORDINGS, Recording, VIOLATIONS, hiding_faults, mutants_of, requested_seeds, source,
+};
 
 struct Workload {
     name: &'static str,
@@ -122,15 +124,9 @@ const WORKLOADS: &[Workload] = &[
     },
 ];
 
-/// The faults that hide a violation although they cannot explain it. Each must still do so.
-struct Exception {
-    violation: &'static str,
-    placements: &'static [&'static str],
-    effects: &'static [&'static str],
-    reason: &'static str,
-}
-
-const EXCEPTIONS: &[Exception] = &[];
+/// The workloads whose expected responses hold only on a healthy cluster. During a fault, a mismatch
+/// makes the verdict unknown.
+const NEED_HEALTH: [&str; 2] = ["conformance", "restart"];
 
 pub(crate) fn trials() -> Vec<Trial> {
     let mut trials = vec![Trial::test("every_workload_has_a_history_and_a_violation", check_table)];
@@ -166,7 +162,9 @@ impl Workload {
         let mut violations = VIOLATIONS.iter().copied().flatten();
         let &(_, expected, mutate) =
             violations.find(|it| it.0 == name).ok_or("no such violation")?;
-        let recordings: Vec<_> = RECORDINGS.iter().filter(|it| it.has(self.name)).collect();
+        // With a retention of seconds, a clock fault can explain a missing record.
+        let is_suitable = |it: &&Recording| it.has(self.name) && it.trace.retains_all().is_some();
+        let recordings: Vec<_> = RECORDINGS.iter().filter(is_suitable).collect();
         let mut failures = Vec::new();
         for seed in 0..requested_seeds().unwrap_or(1) {
             for (label, trace) in mutants_of(recordings.clone(), name, mutate, seed, 1)? {
@@ -196,31 +194,21 @@ impl Workload {
         let (site, mut failures) = (expected.site(trace, &verdict), Vec::new());
         let trace = &Placement::make_room(trace);
         for placement in Placement::UNRELATED {
-            let exception = EXCEPTIONS
-                .iter()
-                .find(|it| it.violation == name && it.placements.contains(&placement.name()));
-            let may_explain = |fault: &Fault| {
-                placement == Placement::Beside
-                    && self.after_loss.contains(&name)
-                    && fault.loses_data()
-            };
-            let (excepted, faults): (Vec<_>, Vec<_>) =
-                (FAULTS.iter().filter(|it| !may_explain(it)))
-                    .cloned()
-                    .partition(|fault| exception.is_some_and(|it| fault.has_any(it.effects)));
-            let hides = |faults: &[Fault]| {
-                hiding_faults(label, trace, expected, (placement, &site), faults)
-            };
-            failures.extend(hides(&faults)?);
-            if requested_seeds().is_some() {
-                // Among the others, a crash ends the damage that a failing disk may have left.
-                for fault in faults.chunks(1) {
-                    failures.extend(hides(fault)?);
+            let is_active = matches!(placement, Placement::Beside | Placement::OneBroker);
+            let expected = match expected {
+                Expected::Invalid(anomaly) if is_active && NEED_HEALTH.contains(&self.name) => {
+                    Expected::Either(anomaly, "fault was not healed")
                 }
-            } else if let Some(Exception { reason, .. }) = exception
-                && expected.is_met(&placement.insert(trace, &site, &excepted).verdict()?)
-            {
-                failures.push(format!("{}: remove the exception that {reason}", placement.name()));
+                _ => expected,
+            };
+            let mut faults = FAULTS.clone();
+            if placement == Placement::Beside && self.after_loss.contains(&name) {
+                faults.retain(|fault| !fault.loses_data());
+            }
+            // Among the others, a crash ends the damage that a failing disk may have left.
+            let alone = faults.chunks(1).filter(|_| requested_seeds().is_some());
+            for faults in [faults.as_slice()].into_iter().chain(alone) {
+                failures.extend(hiding_faults(label, trace, expected, (placement, &site), faults)?);
             }
         }
         Ok(failures)

@@ -133,7 +133,7 @@ impl SharePartition {
             let latest = self.epochs.entry(record.epoch).or_default();
             *latest = origin.index.max(*latest);
             if !terms.is_uncertain {
-                self.check_state(record, origin, delivery.sent_ns, terms, now);
+                self.check_state(record, origin, delivery, terms, now);
                 conflicts.extend(self.lock(record, delivery, terms, now));
             }
             let state = self.records.entry(offset).or_insert(Record { id, ..Record::default() });
@@ -146,15 +146,17 @@ impl SharePartition {
         &self,
         AcquiredRecord { offset, epoch, count, .. }: AcquiredRecord,
         origin: Origin,
-        sent_ns: u64,
+        &ShareDelivery { sent_ns, leader, .. }: &ShareDelivery,
         terms: &Terms<'_>,
         now: &mut Now,
     ) {
         let state = self.records.get(&offset).copied().unwrap_or_default();
         let is_wire = terms.library.members == 0;
         // A library may fetch from a deposed leader. None that has the record can have missed its
-        // acknowledgement if the leader that wrote it was still accepting writes afterwards.
-        let is_current = |index| is_wire || terms.is_calm || self.epochs.get(&epoch) > Some(&index);
+        // acknowledgement if the leader that wrote it was still accepting writes afterwards. Only
+        // the lane's own fetches have a `leader`.
+        let is_fresh = is_wire || leader.is_some() || terms.is_calm;
+        let is_current = |index| is_fresh || self.epochs.get(&epoch) > Some(&index);
         let max_count = i64::from(state.max_count) + self.lost_deliveries(origin) + 1;
         // A record that one replica has removed is acquired there as a gap.
         let has_jumped = is_wire && !origin.may_be_removed && i64::from(count) > max_count;
