@@ -702,7 +702,9 @@ fn early_deletion_on_a_follower_needs_an_undated_segment_on_that_node() {
             .follower(2, 0, 2, &[1, 2])
             .with("log_start", json!(1))
             .with("high_watermark", json!(2));
-        assert_eq!(fixture.read(&[1, 2]).cause_of("wrong-deletion"), cause, "{node}");
+        let history = fixture.observe("closing", json!({})).read(&[1, 2]).history();
+        let found = diagnose(&history, &crate::internal::judge(&history));
+        assert_eq!(found.iter().map(|it| it.cause.as_str()).collect::<Vec<_>>(), [cause], "{node}");
     }
 }
 

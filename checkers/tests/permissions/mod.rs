@@ -209,15 +209,20 @@ fn consumed_record_that_is_missing_after_a_recovery_is_reported_although_a_retry
 
 #[test]
 fn high_watermark_may_fall_within_an_epoch_only_if_its_leader_restarts() {
-    let fall = |name, node| {
-        let script = native(json!({})).probe("n1", 0, 0..3).on(name, node);
-        waivers(&script.probe("n1", 0, 0..2).probe("n1", 0, 0..2).finish())
+    let lower = |script: Script| {
+        let mut script = script.probe("n1", 0, 0..3);
+        script.0.last_mut().unwrap()["value"]["high_watermark"] = 2.into();
+        script
     };
+    let after = |name, node| native(json!({})).probe("n1", 0, 0..3).on(name, node);
+    let fall = |name, node| waivers(&lower(lower(after(name, node))).finish());
     assert_eq!(fall("kill", "n1"), waived("the kill fault: hw-regression x 1"));
     assert_eq!(fall("kill", "n2").0, False);
     assert_eq!(fall("pause", "n1").0, False);
-    let earlier = native(json!({})).on("kill", "n1").probe("n1", 0, 0..3).probe("n1", 0, 0..2);
-    assert_eq!(earlier.finish().valid, False);
+    let earlier = native(json!({})).on("kill", "n1").probe("n1", 0, 0..3);
+    assert_eq!(lower(earlier).finish().valid, False);
+    let truncated = after("kill", "n1").probe("n1", 0, 0..2).finish();
+    assert_eq!(truncated.broken().collect::<Vec<_>>(), ["truncation-below-hw"]);
 }
 
 #[test]

@@ -164,9 +164,8 @@ fn claim_for_which_a_sample_was_skipped_is_not_counted_as_checked() {
             visibility.evidence.uncompared,
         )
     };
-    // No sample follows the last high watermark.
-    assert_eq!(counts(3), (0, 3, 1));
-    assert_eq!(counts(2), (0, 0, 4));
+    assert_eq!(counts(3), (0, 3, 0));
+    assert_eq!(counts(2), (0, 0, 3));
 }
 
 #[test]
