@@ -8,10 +8,12 @@
 //!
 //! - Its anomaly is expected, and is not a safety anomaly that has a cause elsewhere in the run.
 //! - It is on the partition or node of such an occurrence, and is a safety anomaly only if that one
-//!   is. Nothing then shows whether they are related.
+//!   is. Nothing then shows whether they are related. That does not cover a safety anomaly of a lane,
+//!   which names its own evidence.
 //! - It is a liveness anomaly, and a node is expected to crash.
 
 use checkers::Class;
+use checkers::internal::LaneSignature;
 use checkers::internal::diagnosis::Violation;
 use checkers::internal::diagnosis::causes::family_of;
 
@@ -37,9 +39,13 @@ impl Expectation {
         let related = all.iter().filter(|it| {
             is_expected(it) && (it.class == Class::Safety || violation.class != Class::Safety)
         });
+        let is_of_lane =
+            violation.check.as_ref().is_some_and(|it| it.starts_with(LaneSignature::PREFIX));
+        let may_be_related = !is_of_lane || violation.class != Class::Safety;
         // The occurrences beyond the diagnosis's limit have no key, so the others decide.
         is_expected(violation)
-            || violation.keys.iter().all(|key| related.clone().any(|it| it.keys.contains(key)))
+            || (may_be_related
+                && violation.keys.iter().all(|key| related.clone().any(|it| it.keys.contains(key))))
             || (violation.class == Class::Liveness && anomalies.iter().any(|it| it == "node-crash"))
     }
 }
@@ -89,6 +95,18 @@ mod tests {
             assert_eq!(accepts(&["acks-1"], loss, other), is_accepted, "{other}");
         }
         assert!(!accepts(&["unclean-election"], loss, loss));
+    }
+
+    #[test]
+    fn expected_failure_of_a_lane_accepts_no_other_safety_anomaly_in_it() {
+        let expected = Expectation::Invalid { anomalies: vec!["G1a".into()], causes: Vec::new() };
+        for (other, is_accepted) in [("G1a", true), ("unavailable", true), ("lost-write", false)] {
+            let all = ["G1a", other].map(|anomaly| Violation {
+                check: Some("lane.rule".to_owned()),
+                ..violation(&format!("{anomaly} a"))
+            });
+            assert_eq!(expected.accepts(&all[1], &all), is_accepted, "{other}");
+        }
     }
 
     #[test]
