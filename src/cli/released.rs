@@ -15,7 +15,8 @@ macro_rules! releases {
     };
 }
 
-const RELEASES: [(&str, &str); 4] = releases!["b35f487", "7d970f6", "846ed543", "c959a88d"];
+const RELEASES: [(&str, &str); 5] =
+    releases!["b35f487", "7d970f6", "846ed543", "c959a88d", "8f52f42c"];
 
 /// Returns everything in `listing` that the current command line rejects.
 fn rejected(listing: &str) -> Vec<String> {
