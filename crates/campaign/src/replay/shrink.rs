@@ -92,3 +92,6 @@ impl Trials for ClusterTrials<'_> {
         self.started.elapsed() > self.budget
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -35,6 +35,8 @@ mod session;
 mod shrink;
 mod store;
 #[cfg(test)]
+mod stored_tests;
+#[cfg(test)]
 mod tests;
 
 pub(crate) use coverage::Coverage;

@@ -15,6 +15,8 @@ mod protocol;
 mod session;
 mod share_consumer;
 #[cfg(test)]
+mod stored_tests;
+#[cfg(test)]
 mod tests;
 
 pub use client_driver::{ClientDriver, StartError};

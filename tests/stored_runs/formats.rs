@@ -1,0 +1,238 @@
+//! Reads every file of `tests/stored/8f52f42c.tar.gz` completely. Never edit that archive.
+//!
+//! | directory | origin |
+//! |---|---|
+//! | `making/` | the script that ran 8f52f42c, and its inputs |
+//! | `results/`, `state/` | what it stored, without logs, reports and most campaigns' runs |
+//! | `imports/` | the output of `import` and `check` for Kafka's logs, data files and tools |
+//! | `plans/` | the output of `test --print-plan` |
+//! | `inputs/` | that commit's scenarios and examples, and the TOML files that it prints |
+//! | `values/` | values that no short run writes, serialized by that commit's types |
+//!
+//! `values/` has placeholders for every field and variant of the events, verdicts, lanes, nights
+//! and proofs, and for faults on pods. Its events do not form a history.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::{fs, io, thread};
+
+use campaign::internal::known;
+use campaign::internal::night::{Entry, Manifest, Suite};
+use campaign::internal::prove::Proof;
+use checkers::internal::Verdict;
+use highwater::Plan;
+use history::internal::ObserverKind;
+use history::internal::fault::{Evidence, FaultEvent};
+use history::{Draft, Event, Process};
+use nemesis::hooks::Journal;
+use regex_lite::Regex;
+use rig::internal::run::hooks::HookSource;
+use rig::internal::run::leftovers::Leftovers;
+use rig::internal::run::store::{RunDir, TestFile};
+use rig::internal::scenario::Scenario;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use crate::archive::{assert_contains, assert_same_result, files_in, read_json, stored_by};
+use crate::program::stdout_of;
+use crate::runs::assert_all_metrics_compare;
+
+/// Reads a file, and panics if any part of it is lost.
+type Reader = fn(&Path);
+
+/// Patterns for the end of a path, with a reader of those files.
+const READERS: &[(&str, Reader)] = &[
+    (r"/(history|events)\.jsonl(\.zst)?", events),
+    (r"/(verdict|check)\.json", same_result),
+    (r"/values/events\.jsonl", typed_faults),
+    (r"/verdict(-\d+)?\.json", round_trip::<Verdict>),
+    (r"/test\.json", round_trip::<TestFile>),
+    (r"/(plans/.*|plan)\.json", round_trip::<Plan>),
+    (r"/file-calls\.json", file_calls),
+    (r"/faults\.jsonl", journal),
+    (r"/cleanup\.json", round_trip::<Leftovers>),
+    (r"/(night|superseded)\.json", round_trip::<Manifest>),
+    (r"/entry(-\d+)?\.json", round_trip::<Entry>),
+    (r"/proof\.json", round_trip::<Proof>),
+    (r"/bench\.json", bench),
+    (r"/inputs/suite\.toml", suite),
+    (r"/known(-issues)?\.toml", known_issues),
+    (r"/hooks(/.*)?\.toml", hooks),
+    (r"/(apps/.*|app)\.toml", application),
+    (r"/application-steps\.toml", steps),
+    (r"/system\.toml", system),
+    (r"/existing\.properties", broker_config),
+];
+
+const SCENARIOS: &str = r"/(scenarios/.*|scenario)\.toml";
+
+/// The files that the tests in `runs.rs` read.
+const READ_BY_COMMANDS: &str = r"/(summary|cluster)\.json";
+
+/// The script's inputs, the files that examples refer to, and results that no command reads again.
+const UNREAD: &str = concat!(
+    r"/making/.*|/inputs/(apps|systems)/.*",
+    r"|/(availability|comparison|scenarios|hunt|track-record|rounds)\.json"
+);
+
+#[test]
+fn every_file_stored_by_8f52f42c_is_read_completely() {
+    let directory = stored_by("8f52f42c");
+    let files = files_in(directory.path());
+    let name = |path: &Path| {
+        format!("/{}", path.strip_prefix(directory.path()).expect("a file in it").display())
+    };
+    let mut unmatched: BTreeSet<&PathBuf> = files.iter().collect();
+    let mut matching = |pattern: &str| {
+        let regex = Regex::new(&format!("({pattern})$")).expect("a pattern");
+        let found: Vec<_> = files.iter().filter(|it| regex.is_match(&name(it))).collect();
+        assert!(!found.is_empty(), "no file matches {pattern}");
+        unmatched.retain(|path| !found.contains(path));
+        found
+    };
+    thread::scope(|scope| {
+        for (pattern, read) in READERS {
+            let found = matching(pattern);
+            scope.spawn(move || found.into_iter().for_each(|path| read(path)));
+        }
+        scenarios(&matching(SCENARIOS));
+    });
+    matching(READ_BY_COMMANDS);
+    matching(UNREAD);
+    assert!(unmatched.is_empty(), "these files have no reader: {unmatched:?}");
+}
+
+fn round_trip<T: Serialize + DeserializeOwned>(path: &Path) {
+    let (of, then) = (path.to_string_lossy(), read_json(path));
+    let now = T::deserialize(&then).unwrap_or_else(|error| panic!("{of}: {error}"));
+    assert_contains(&of, &json!(now), &then);
+}
+
+fn json_lines(path: &Path) -> Vec<Value> {
+    let (input, _) = history::decoded(fs::File::open(path).expect("a file")).expect("a header");
+    let text = io::read_to_string(input).expect("UTF-8");
+    text.lines().map(|line| line.parse().expect("JSON")).collect()
+}
+
+/// Asserts that every event has a known type, which keeps all of its fields.
+fn events(path: &Path) {
+    let events = Event::read_all(fs::File::open(path).expect("a file")).expect("events");
+    let lines = json_lines(path);
+    assert_eq!(events.len(), lines.len(), "{}", path.display());
+    for (event, then) in events.into_iter().zip(lines) {
+        let name = event.body.function.as_str();
+        let of = format!("{}, {name} at index {}", path.display(), event.index);
+        assert_contains(&of, &json!(event), &then);
+        let typed: Draft = match event.body.process {
+            Process::Client(_) => continue,
+            Process::Nemesis => FaultEvent::parse(name, &then["value"]).expect(&of).into(),
+            Process::Observer => {
+                ObserverKind::named(name).expect(&of).parse(&then["value"]).expect(&of).into()
+            }
+        };
+        assert_contains(&of, &json!(typed.value), &then["value"]);
+    }
+}
+
+/// Asserts that no typed field of a fault has become an opaque detail, which [`events`] accepts.
+fn typed_faults(path: &Path) {
+    for then in json_lines(path).iter().filter(|line| line["f"] == "kill") {
+        let Some(FaultEvent::Fault { value, .. }) = FaultEvent::parse("kill", &then["value"])
+        else {
+            panic!("not a fault: {then}");
+        };
+        assert_eq!(value.targets.details.keys().collect::<Vec<_>>(), ["a"]);
+        let evidence = &then["value"]["evidence"]["n1"];
+        assert_contains("evidence", &json!(Evidence::from_stored(evidence.clone())), evidence);
+    }
+}
+
+/// Checks a history again, and asserts that it has the result that is stored at `path`.
+fn same_result(path: &Path) {
+    let (run, mut then) = (directory_of(path), read_json(path));
+    if !RunDir::open(run.to_owned()).history().exists() {
+        // A night keeps no history of a run that passed.
+        return;
+    }
+    let code = then["valid"].as_bool().map_or(2, |valid| i32::from(!valid));
+    let mut now: Value = stdout_of(&["check", "--format=json"], run, code).parse().expect("JSON");
+    // A later release may need fewer permissions, and compare other events, for the same verdict.
+    then.as_object_mut().expect("an object").remove("permissions");
+    if let Some(Value::Object(visibility)) = then.get_mut("visibility") {
+        visibility.remove("evidence");
+    }
+    for result in [&mut now, &mut then] {
+        if let Some(Value::Array(diagnoses)) = result.get_mut("diagnoses") {
+            for it in diagnoses {
+                *it = json!([it["cause"], it["partition"], it["offsets"], it["sources"]]);
+            }
+        }
+    }
+    assert_same_result(&path.to_string_lossy(), &now, &then);
+}
+
+fn bench(path: &Path) {
+    // 8f52f42c stores this rate, but has it in neither its summary nor its comparisons.
+    assert_all_metrics_compare(path, &["fetch throughput_records_per_s"]);
+}
+
+fn file_calls(path: &Path) {
+    let now = RunDir::open(directory_of(path).to_owned()).read_file_calls();
+    assert_contains(&path.to_string_lossy(), &json!(now), &read_json(path));
+}
+
+fn journal(path: &Path) {
+    let (of, lines) = (path.to_string_lossy(), json_lines(path));
+    let entries = |kind: &'static str| lines.iter().filter(move |line| line["entry"] == kind);
+    let unhealed = entries("inject")
+        .filter(|inject| entries("healed").all(|healed| healed["number"] != inject["number"]))
+        .map(|inject| &inject["injection"]);
+    let journal = Journal::open(directory_of(path)).expect(&of);
+    assert_contains(
+        &of,
+        &json!([journal.hooks(), journal.pods(), journal.unhealed()]),
+        &json!([lines[0]["hooks"], lines[0]["pods"], unhealed.collect::<Vec<_>>()]),
+    );
+}
+
+fn scenarios(files: &[&PathBuf]) {
+    let (last, others) = files.split_last().expect("a file");
+    let others = others.iter().map(|path| path.to_str().expect("UTF-8"));
+    stdout_of(&["scenario", "check"].into_iter().chain(others).collect::<Vec<_>>(), last, 0);
+}
+
+/// Parses a scenario that `scenario check` rejects, because it can be played only with `--app`.
+fn steps(path: &Path) {
+    let scenario = Scenario::parse("stored", &fs::read_to_string(path).expect("a file"));
+    scenario.expect("a scenario").parsed_steps().expect("steps");
+}
+
+fn suite(path: &Path) {
+    Suite::parse(&fs::read_to_string(path).expect("a file"), &[]).expect("a suite");
+}
+
+fn known_issues(path: &Path) {
+    known::load(&[path.display().to_string()], &[]).expect("known issues");
+}
+
+fn hooks(path: &Path) {
+    HookSource::read(path, false).expect("hooks");
+}
+
+fn application(path: &Path) {
+    stdout_of(&["test", "--print-plan", "--app"], path, 0);
+}
+
+fn system(path: &Path) {
+    let directory = directory_of(path).to_string_lossy();
+    highwater::SystemKind::from_directory(&directory).expect("a system");
+}
+
+fn broker_config(path: &Path) {
+    broker::config::Config::read(path).expect("a config");
+}
+
+fn directory_of(file: &Path) -> &Path {
+    file.parent().expect("a directory")
+}

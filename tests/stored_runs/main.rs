@@ -1,0 +1,8 @@
+//! Compatibility with data stored by earlier releases (CONTRIBUTING.md, "Promises").
+#![allow(clippy::expect_used, reason = "tests panic on failure")]
+
+mod archive;
+mod formats;
+mod incidents;
+mod program;
+mod runs;

@@ -1,0 +1,140 @@
+//! Commands on stored runs, nights and benchmarks.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use serde_json::Value;
+
+use crate::archive::{assert_contains, assert_same_result, read_json, stored_by};
+use crate::program::{highwater, primary_diagnosis, stdout_of};
+
+#[test]
+fn stored_runs_keep_their_verdicts() {
+    for (commit, name, code) in [
+        ("b35f487", "run", 0),
+        ("c959a88d", "steps", 0),
+        ("c959a88d", "loss", 1),
+        ("97214b01", "spoof", 1),
+    ] {
+        let directory = stored_by(commit);
+        let run = directory.path().join(name);
+        let mut then = read_json(&run.join("verdict.json"));
+        // A later release may need fewer permissions for the same verdict.
+        then.as_object_mut().expect("an object").remove("permissions");
+        stdout_of(&["show"], &run, 0);
+        let now = stdout_of(&["check", "--format", "json"], &run, code);
+        assert_same_result(&format!("{name} of {commit}"), &now.parse().expect("JSON"), &then);
+    }
+}
+
+#[test]
+fn run_stored_by_c959a88d_can_be_explained_and_replayed() {
+    let directory = stored_by("c959a88d");
+    let run = directory.path().join("loss");
+    assert_eq!(primary_diagnosis(&[], &run)["cause"], "acks-1.isolated-leader");
+    let scenario = stdout_of(&["replay", "--print-scenario"], &run, 0);
+    assert!(scenario.contains("acks=1") && scenario.contains("lost-write"), "{scenario}");
+}
+
+#[test]
+fn shard_stored_by_c959a88d_can_be_merged() {
+    let directory = stored_by("c959a88d");
+    let results = format!("--results={}/merged", directory.path().display());
+    let arguments = ["nightly", "merge", "--format=json", &results];
+    let summary: Value =
+        stdout_of(&arguments, &directory.path().join("night"), 0).parse().expect("JSON");
+    assert_eq!(summary["cells"][0]["name"], "highwater scenario calm");
+    assert_eq!(summary["cells"][0]["passed"], 1);
+}
+
+#[test]
+fn shards_stored_by_8f52f42c_merge_to_the_same_summary() {
+    let directory = stored_by("8f52f42c");
+    let root = directory.path().canonicalize().expect("a directory");
+    let (stored, merged) = (root.join("results"), root.join("merged"));
+    let results = format!("--results={}", merged.display());
+    let first = stored.join("nightly-shard-1-of-2");
+    let arguments = ["nightly", "merge", "--format=json", &results, &first.to_string_lossy()];
+    let now = stdout_of(&arguments, &stored.join("nightly-shard-2-of-2"), 1);
+    // Findings name the directory of the merged night.
+    let night = |results: &Path| {
+        let name = fs::read_link(results.join("nightly/latest")).expect("a link");
+        format!("nightly/{}", name.display())
+    };
+    let now = now.replace(
+        &format!("{}/{}", merged.display(), night(&merged)),
+        &format!("results/{}", night(&stored)),
+    );
+    let mut then = read_json(&stored.join("nightly/latest/summary.json"));
+    // This is the host that merges.
+    then.as_object_mut().expect("an object").remove("host");
+    assert_contains("summary", &now.parse().expect("JSON"), &then);
+}
+
+#[test]
+fn runs_stored_by_8f52f42c_are_listed() {
+    let directory = stored_by("8f52f42c");
+    let results = directory.path().join("results");
+    let listed = stdout_of(&["runs", "--format=json", "--results"], &results, 0);
+    let listed: Vec<Value> = serde_json::from_str(&listed).expect("a JSON array");
+    let names = fs::read_dir(&results).expect("a directory").flatten();
+    assert_eq!(
+        listed.len(),
+        names.filter(|it| it.path().join("latest/test.json").exists()).count()
+    );
+    for row in listed {
+        assert!(row["seed"].is_u64() && row["verdict"] != "broken", "{row}");
+    }
+}
+
+#[test]
+fn fault_left_by_8f52f42c_would_be_healed() {
+    let directory = stored_by("8f52f42c");
+    let text = stdout_of(&["heal", "--dry-run", "--results"], &directory.path().join("results"), 0);
+    assert_eq!(text.matches("would heal").count(), 1, "{text}");
+    assert!(text.contains("would heal pause n1"), "{text}");
+}
+
+#[test]
+fn cluster_started_by_8f52f42c_is_known_to_have_exited() {
+    let directory = stored_by("8f52f42c");
+    let mut status = Command::new(env!("CARGO_BIN_EXE_highwater"));
+    status.args(["cluster", "status"]).env("XDG_STATE_HOME", directory.path().join("state"));
+    let text = String::from_utf8(status.output().expect("it runs").stderr).expect("UTF-8");
+    assert!(text.contains("no cluster is running"), "{text}");
+}
+
+#[test]
+fn bench_stored_by_c163012_compares_all_metrics() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored");
+    assert_all_metrics_compare(&stored.join("bench-c163012.json"), &[]);
+}
+
+/// Compares the benchmark at `path` with itself. Only the metrics in `unreported` may be omitted.
+pub(crate) fn assert_all_metrics_compare(path: &Path, unreported: &[&str]) {
+    let old = path.to_string_lossy();
+    let output = highwater(&["bench", "--format", "json", "--against", &old, "--compare"], path);
+    assert_eq!(output.status.code(), Some(0), "{}", String::from_utf8_lossy(&output.stderr));
+    let compared: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let then = read_json(path);
+    let medians = |rows: &Value, side: fn(&Value) -> &Value| -> Vec<Value> {
+        rows.as_array().expect("rows").iter().map(|row| side(row)["median"].clone()).collect()
+    };
+    assert_eq!(
+        medians(&compared["changes"], |row| &row["new"]),
+        medians(&then["summary"], |row| &row["systems"][0]["spread"])
+    );
+    for nothing in ["differences", "only_old", "only_new", "failures"] {
+        assert_eq!(compared[nothing], Value::Array(Vec::new()), "{nothing}");
+    }
+    for metric in compared["unknown_metrics"].as_array().expect("metrics") {
+        assert!(unreported.iter().any(|name| metric == name), "{metric} is unknown");
+    }
+}
+
+#[test]
+fn stored_plan_of_a_default_run_stays_steered() {
+    let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/plan-c28249aa.json");
+    assert!(stdout_of(&["test", "--print-plan", "--plan"], &plan, 0).contains(" aim "));
+}
