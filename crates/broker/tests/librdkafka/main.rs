@@ -50,7 +50,7 @@ fn main() {
         groups::consumer_group_rebalances_and_survives_coordinator_crash,
         transactions::aborted_and_fenced_transactions_are_invisible,
         transactions::open_transaction_survives_killing_every_broker,
-        transactions::transactions_written_by_8b6e0c5_are_readable,
+        transactions::transactions_written_by_earlier_releases_are_readable,
         nodes::single_node_recovers_quickly_after_kill,
         nodes::simultaneous_shutdown_does_not_hang,
         nodes::connection_limit_does_not_block_replication,
@@ -62,6 +62,8 @@ fn main() {
         settings::ignored_broker_config_is_stored,
         settings::unsupported_configs_are_rejected,
         stored::data_written_by_earlier_releases_is_readable,
+        stored::gap_limit_and_static_min_isr_of_8f52f42c_are_kept,
+        stored::consumer_group_of_8f52f42c_keeps_its_assignment_epochs,
     ];
     let trials = cases.into_iter().map(|(name, case)| {
         Trial::test(name, move || {

@@ -206,8 +206,12 @@ impl Cluster {
 
     /// Reads the first segment file of partition 0 of `topic` from the node's disk.
     pub(crate) fn segment(&self, node: usize, topic: &str) -> Vec<u8> {
-        let data = self.nodes[node - 1].config.with_file_name("data");
-        fs::read(data.join(format!("{topic}-0/00000000000000000000.log"))).unwrap()
+        self.data_file(node, &format!("{topic}-0/00000000000000000000.log"))
+    }
+
+    /// Reads a file in the node's data directory.
+    pub(crate) fn data_file(&self, node: usize, name: &str) -> Vec<u8> {
+        fs::read(self.nodes[node - 1].config.with_file_name("data").join(name)).unwrap()
     }
 
     /// Returns `bootstrap.servers`.

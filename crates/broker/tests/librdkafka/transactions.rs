@@ -7,6 +7,7 @@ use rdkafka::producer::{FutureProducer, FutureRecord, Producer as _};
 
 use crate::client::{Client, config};
 use crate::node::{Cluster, TIMEOUT, eventually};
+use crate::stored::start_on_stored;
 use crate::topics::committed;
 
 /// Starts a cluster with the topics `a` and `b`.
@@ -96,13 +97,13 @@ pub(crate) fn open_transaction_survives_killing_every_broker() {
 
 /// The broker was stopped in the third transaction, which left a producer snapshot, and killed in
 /// the fourth.
-pub(crate) fn transactions_written_by_8b6e0c5_are_readable() {
-    let archive = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/8b6e0c5/transactions.tar.gz");
-    let cluster = Cluster::start_on(archive.as_ref());
-    cluster.await_serving(1, 1);
-    let (client, successor) = (Client::of(&cluster), producer(&cluster));
-    assert_committed(&client, &["first", "second"], 3);
-    begin(&client, &successor, "last", 5);
-    successor.commit_transaction(TIMEOUT).unwrap();
-    assert_committed(&client, &["first", "second", "last"], 5);
+pub(crate) fn transactions_written_by_earlier_releases_are_readable() {
+    for name in ["8b6e0c5/transactions", "8f52f42c/killed"] {
+        let cluster = start_on_stored(name);
+        let (client, successor) = (Client::of(&cluster), producer(&cluster));
+        assert_committed(&client, &["first", "second"], 3);
+        begin(&client, &successor, "last", 5);
+        successor.commit_transaction(TIMEOUT).unwrap();
+        assert_committed(&client, &["first", "second", "last"], 5);
+    }
 }
