@@ -87,8 +87,8 @@ impl Lane<'_> {
     fn description(&self, broken: &Broken, now: &Now) -> Option<&'static str> {
         let (rule, metadata) = (broken.rule, &self.metadata);
         let recreated = (metadata.incarnations > 1, "recreated");
-        let moves = metadata.moves_of(broken.partition);
-        let reassigned = (moves > 0, if moves > 1 { "reassigned-again" } else { "reassigned" });
+        let count = metadata.moves_of(broken.partition);
+        let reassigned = (count > 0, if count > 1 { "reassigned-again" } else { "reassigned" });
         let compacted = (self.is_compacted(), "compacted");
         let markers = if self.has_v1 { "late-markers-v1" } else { "late-markers-v2" };
         let markers = (self.conditions.has_intercepted_markers(now.time_ns), markers);

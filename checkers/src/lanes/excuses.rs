@@ -101,8 +101,8 @@ impl Lane<'_> {
             // A replica misses a marker if it is offline for longer than markers are retained.
             Rule::UncommittedRecord | Rule::HiddenRecord | Rule::HangingTransaction => {
                 let age_ms = now.time_ns.saturating_sub(since_ns) / 1_000_000;
-                let since_ms = now.wall_ms.saturating_sub_unsigned(age_ms);
-                now.may_have_elapsed(since_ms, self.metadata.cleanup().tombstone_ms?)
+                let written_ms = now.wall_ms.saturating_sub_unsigned(age_ms);
+                now.may_have_elapsed(written_ms, self.metadata.cleanup().tombstone_ms?)
                     .then_some((Act::Compact, "an outage with a short delete.retention.ms"))
             }
             _ => None,

@@ -251,8 +251,8 @@ impl Trace {
     /// Returns true if the events named one of `names` are those of `other`.
     pub(crate) fn shares_all(&self, other: &Self, names: &[&str]) -> bool {
         let [own, others] = [self, other].map(|trace| {
-            let named = trace.events.iter().filter(|it| names.iter().any(|f| it.json["f"] == *f));
-            named.map(Arc::as_ptr).collect::<Vec<_>>()
+            let found = trace.events.iter().filter(|it| names.iter().any(|f| it.json["f"] == *f));
+            found.map(Arc::as_ptr).collect::<Vec<_>>()
         });
         own == others
     }

@@ -222,8 +222,8 @@ impl<'a> Grant<'a, '_> {
         let (fault, mut permissions) = (self.fault, Vec::new());
         for node in targets(fault) {
             let Some(of_node) = self.index.of(node) else { continue };
-            let on_node = node.map_or(Scope::All, |node| Scope::Nodes(vec![node.to_owned()]));
-            let scope = replica(fault.targets.key.as_deref(), node).unwrap_or(on_node);
+            let all_replicas = node.map_or(Scope::All, |node| Scope::Nodes(vec![node.to_owned()]));
+            let scope = replica(fault.targets.key.as_deref(), node).unwrap_or(all_replicas);
             for (from_ns, to_ns) in of_node.restarts(fault.requested.time_ns, fault.end().time_ns) {
                 let draft = self.permit(Act::RebuildReplica, scope.clone());
                 permissions.push(draft.starting(from_ns).until(to_ns));

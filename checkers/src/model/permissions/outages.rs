@@ -90,7 +90,7 @@ struct Outage<'a> {
 /// The damages and outages of a history.
 pub(crate) struct Outages<'a> {
     damages: Vec<Damage<'a>>,
-    outages: Vec<Outage<'a>>,
+    intervals: Vec<Outage<'a>>,
     recoveries_ns: Vec<u64>,
 }
 
@@ -98,7 +98,7 @@ impl<'a> Outages<'a> {
     pub(crate) fn new(history: &'a History) -> Self {
         let recoveries = history.recovery.iter().filter(|it| is_recovered(&it.value));
         let recoveries_ns = recoveries.map(|it| it.time_ns).collect();
-        let mut all = Self { damages: damages(history), outages: Vec::new(), recoveries_ns };
+        let mut all = Self { damages: damages(history), intervals: Vec::new(), recoveries_ns };
         all.damages.retain(Damage::can_spread);
         for fault in history.faults().possible() {
             all.add_fault(fault);
@@ -107,10 +107,10 @@ impl<'a> Outages<'a> {
             // The node may have been down since the previous recovery.
             let earlier = all.recoveries_ns.iter().rfind(|it| **it < exit.time_ns);
             let outage = all.outage(earlier.copied().unwrap_or(0), exit.time_ns, Some(exit.index));
-            all.outages.push(Outage { node: Some(&exit.value.node), ..outage });
+            all.intervals.push(Outage { node: Some(&exit.value.node), ..outage });
         }
         for stall in history.starved.iter().filter(|it| is_stall(it)) {
-            all.outages.push(all.outage(stall.value.since_ns, stall.time_ns, Some(stall.index)));
+            all.intervals.push(all.outage(stall.value.since_ns, stall.time_ns, Some(stall.index)));
         }
         all.add_isr_shrinks(history);
         all
@@ -121,11 +121,11 @@ impl<'a> Outages<'a> {
             self.outage(fault.requested.time_ns, fault.end().time_ns, Some(fault.requested.index));
         if fault.has_any(&STOPPING) && !fault.nodes().is_empty() {
             let nodes = fault.nodes().iter();
-            self.outages.extend(nodes.map(|node| Outage { node: Some(node), ..outage }));
+            self.intervals.extend(nodes.map(|node| Outage { node: Some(node), ..outage }));
         } else if fault.has_any(&[Effect::Reassignment, Effect::ReplicaCorruption]) {
-            self.outages.push(Outage { partition: fault.targets.key.as_deref(), ..outage });
+            self.intervals.push(Outage { partition: fault.targets.key.as_deref(), ..outage });
         } else if fault.is_disruptive() {
-            self.outages.push(outage);
+            self.intervals.push(outage);
         }
     }
 
@@ -137,7 +137,7 @@ impl<'a> Outages<'a> {
                 expansions_ns.insert(partition, event.time_ns);
             } else if event.value.event == NodeEvent::IsrShrink {
                 let expanded_ns = expansions_ns.get(partition).copied().unwrap_or(u64::MAX);
-                self.outages.push(Outage {
+                self.intervals.push(Outage {
                     node: None,
                     partition: Some(partition),
                     from_ns: event.time_ns.saturating_sub(LOG_DELAY_NS),
@@ -162,7 +162,7 @@ impl<'a> Outages<'a> {
 
     /// Returns the outages of `copies` that overlap the inclusive interval.
     fn during(&self, copies: &Copies, from_ns: u64, to_ns: u64) -> Vec<Outage<'a>> {
-        let own = self.outages.iter().copied().filter(|it| {
+        let own = self.intervals.iter().copied().filter(|it| {
             it.partition.is_none_or(|name| copies.is_in(name))
                 && copies.nodes(it.node).next().is_some()
         });
