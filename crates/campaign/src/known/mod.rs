@@ -12,6 +12,8 @@ mod candidates;
 mod file;
 mod issue;
 mod new_finding;
+#[cfg(test)]
+mod planted_loss_tests;
 mod status;
 #[cfg(test)]
 pub(crate) mod tests;
