@@ -251,7 +251,8 @@ fn verdict_schema_imports_nothing_and_only_the_registry_imports_legacy_checks() 
 fn module_imports(crates: &[&str]) -> BTreeSet<(String, String)> {
     let parents: Vec<PathBuf> = crates.iter().map(|it| crate_dir(it).join("src")).collect();
     let mut imports = BTreeSet::new();
-    let is_current = |file: &&PathBuf| !file.ends_with("tests.rs") && !file.ends_with("compat.rs");
+    let is_test = |file: &Path| file.to_string_lossy().ends_with("tests.rs");
+    let is_current = |file: &&PathBuf| !is_test(file) && !file.ends_with("compat.rs");
     for file in sources().iter().filter(is_current) {
         let Some(module) = parents.iter().find_map(|it| file.strip_prefix(it).ok()?.iter().next())
         else {
