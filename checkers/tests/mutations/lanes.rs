@@ -107,6 +107,9 @@ pub(crate) const VIOLATIONS: &[Violation] = &[
     ("share-record-delivered-again-after-library", Invalid("share-redelivery"), |trace| {
         in_lane(trace, |trace| {
             has_library(trace, true)?;
+            // A library's unseen deliveries can reach a low limit. The leader then confirms an
+            // acknowledgement without storing it.
+            events(trace, |it| it["share"]["configured"]["value"] == "25").first()?;
             // After this error, a library's own deliveries may come from a deposed leader.
             let error = json!({"partition": 0, "error": "NOT_LEADER_OR_FOLLOWER"});
             let closing = closing(trace)?;
