@@ -72,7 +72,8 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
                 let (all, release) = (diagnose(run, &verdict), Release::of(&plan.cluster));
                 for violation in &all {
                     let finding = finding(violation, &release, known);
-                    let is_foreign = known.is_some_and(|it| it.is_foreign_to(name, &finding));
+                    let is_foreign =
+                        known.is_some_and(|it| it.is_foreign_to(name, &release, &finding));
                     if is_foreign || !expected.accepts(violation, &all) {
                         result.assessment.classes.insert(finding.class, Validity::False);
                         result.assessment.findings.push(finding);

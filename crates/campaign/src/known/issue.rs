@@ -7,6 +7,7 @@
 //! - An entry with `fixed` and `anomaly` may omit `signature`. It then never matches, and is named
 //!   next to new findings with that anomaly in earlier releases.
 
+use checkers::Class;
 use chrono::NaiveDate;
 use semver::{Version, VersionReq};
 use serde::de::Error as _;
@@ -138,15 +139,22 @@ impl KnownIssues {
         issues.any(|issue| issue.scenario.as_deref() == Some(scenario))
     }
 
-    /// Returns true if `scenario` demonstrates an issue, and `finding` is a lane's failure that no
-    /// issue names for any version of the system. The scenario's expectation must not accept it.
-    pub(crate) fn is_foreign_to(&self, scenario: &str, finding: &Finding) -> bool {
-        finding.signature.as_ref().is_some_and(|signature| {
-            let mut issues = self.issues.iter().filter(|it| it.system == signature.release.system);
+    /// Returns true if `scenario` demonstrates an issue that cannot be `finding`, so that its
+    /// expectation must not accept it. That holds for a lane's failure that no issue names for any
+    /// version of the system, and for any such safety finding if the issue is one of lanes.
+    pub(crate) fn is_foreign_to(
+        &self,
+        scenario: &str,
+        release: &Release,
+        finding: &Finding,
+    ) -> bool {
+        let issues = || self.issues.iter().filter(|it| it.system == release.system);
+        let mut shown = issues().filter(|issue| issue.scenario.as_deref() == Some(scenario));
+        let needs_signature = |issue: &Issue| {
             finding.is_of_lane()
-                && self.has_scenario(scenario, &signature.release)
-                && !issues.any(|issue| issue.has_signature_of(finding))
-        })
+                || (finding.class == Class::Safety && issue.signature.starts_with(LANE_CHECKS))
+        };
+        shown.any(needs_signature) && !issues().any(|issue| issue.has_signature_of(finding))
     }
 
     pub(super) fn has_expired(&self, issue: &Issue) -> bool {

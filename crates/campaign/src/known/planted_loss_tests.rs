@@ -27,16 +27,10 @@ use crate::record::{Outcome, RunRecord};
 const EXTENSION: &str = ".tar.zst";
 
 /// The cases that end otherwise than they should, by their cause. Each must still do so.
-const EXCEPTIONS: &[(&str, &[&str])] = &[
-    (
-        "a scenario without `causes` accepts each undiagnosed occurrence of its anomaly outside lanes",
-        &["tiered-storage-enabled-again, queue, as a scenario"],
-    ),
-    (
-        "the defect keeps a partition from being read, and no known issue accepts missing evidence",
-        &["leader-cannot-open-its-log, unchanged, as a random run"],
-    ),
-];
+const EXCEPTIONS: &[(&str, &[&str])] = &[(
+    "the defect keeps a partition from being read, and no known issue accepts missing evidence",
+    &["leader-cannot-open-its-log, unchanged, as a random run"],
+)];
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src/known/recorded")

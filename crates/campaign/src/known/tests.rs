@@ -197,7 +197,12 @@ fn scenario_of_an_issue_accepts_only_the_lane_failures_that_an_issue_names() {
         [("s", "lane.b", true), ("s", "lane.a", false), ("s", "c.d", false), ("t", "lane.b", false)]
     {
         let finding = caused_by(id, &[&format!("lost-write/{id}")]).assessment.findings.remove(0);
-        assert_eq!(issues.is_foreign_to(scenario, &finding), expected, "{id} in {scenario}");
+        let release = &finding.signature.as_ref().unwrap().release;
+        assert_eq!(
+            issues.is_foreign_to(scenario, release, &finding),
+            expected,
+            "{id} in {scenario}"
+        );
     }
 }
 
