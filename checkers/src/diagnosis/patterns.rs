@@ -17,7 +17,7 @@ use history::{At, Effect, ExtraValue, History, ReadFrom};
 
 use super::causes::{Cause, recognize};
 use super::divergence::untruncated_follower;
-use super::faults::{Fault, STOPPING, reassignments, steps};
+use super::faults::{Fault, STOPPING, has_restarted, reassignments, steps};
 use super::finding::{Basis, Conclusion};
 use super::probes::probes_of;
 
@@ -138,20 +138,20 @@ impl Symptom<'_> {
         self.example.ops.last().is_some_and(|last| index < *last)
     }
 
-    /// Returns the last fault with one of `effects` before the symptom. If the symptom's partition
+    /// Returns the last fault before the symptom that `is_wanted`. If the symptom's partition
     /// was sampled, the fault must be on one of its replicas.
-    fn last_fault(&self, effects: &[Effect]) -> Option<&Fault> {
+    fn last_fault(&self, is_wanted: impl Fn(&Fault) -> bool) -> Option<&Fault> {
         let probes = self.example.key.iter().flat_map(|key| probes_of(self.history, key));
         let nodes: BTreeSet<&str> = probes.map(|it| self.history.probed.get(it.node)).collect();
         self.faults.iter().copied().rfind(|fault| {
-            fault.has_any(effects)
+            is_wanted(fault)
                 && self.follows(fault.injected().index)
                 && (nodes.is_empty() || nodes.iter().any(|node| fault.affects(Some(node))))
         })
     }
 
     fn after_restart(&self, conclusion: Conclusion) -> Option<Conclusion> {
-        let restart = self.last_fault(STOPPING)?;
+        let restart = self.last_fault(has_restarted)?;
         // A node replays only what happened before it started.
         let is_later = conclusion.events.iter().all(|index| *index < restart.end().index);
         is_later.then(|| conclusion.citing([restart.injected().index]))
@@ -177,7 +177,7 @@ impl Symptom<'_> {
 
     /// Matches only a timestamp lookup that found an intact, but too late, record.
     pub(super) fn lookup_after_power_loss(&self) -> Option<Conclusion> {
-        let power_loss = self.last_fault(&[Effect::UnsyncedDataLoss])?;
+        let power_loss = self.last_fault(|it| it.has_any(&[Effect::UnsyncedDataLoss]))?;
         let events = &self.history.extra;
         let is_too_late = match events.iter().rfind(|it| self.example.ops.last() == Some(&it.index))
         {

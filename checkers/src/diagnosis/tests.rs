@@ -885,6 +885,17 @@ fn restart_explains_a_rejected_retry_only_on_a_replica_of_the_partition() {
 }
 
 #[test]
+fn disk_error_counts_as_a_restart_only_if_its_node_exited() {
+    for has_exited in [true, false] {
+        let mut fixture = start("all", false);
+        let evidence = json!({ "n1": { "ended_by_itself": has_exited } });
+        fixture.fault("disk-error", "n1").heal().with("evidence", evidence);
+        let cause = fixture.cause_of("sequence-refused");
+        assert_eq!(cause == "producer.retry-rejected-after-restart", has_exited);
+    }
+}
+
+#[test]
 fn full_disk_does_not_explain_a_follower_that_stays_behind_after_an_election() {
     let state = json!({ "partitions": { "t-0": { "replicas": ["n1", "n2"], "isr": ["n1"] } } });
     for epoch in [0, 1] {
