@@ -126,7 +126,12 @@ fn library_cases() -> Vec<Case> {
         case(Rule::ShareRedelivered, (0, 1), |epoch| {
             let next = json!({"offset": 1, "id": 2, "digest": 0, "epoch": epoch, "count": 1});
             let next = with(deliver(1, 1), "/delivered/records/0", next);
-            json!([first(), reassign(), produce(2, at(1)), next, deliver(2, 1)])
+            let again = with(deliver(2, 1), "/delivered/leader", ());
+            json!([first(), reassign(), produce(2, at(1)), next, again])
+        }),
+        // The lane's own fetches name their leader, which is never a deposed one.
+        case(Rule::ShareRedelivered, (json!([0, 9]), Json::Null), |leader| {
+            json!([first(), reassign(), with(deliver(2, 1), "/delivered/leader", leader)])
         }),
         case(Rule::ShareSkipped, (1, 2), |members| {
             json!([group(members), produce(1, at(0)), start(1)])
