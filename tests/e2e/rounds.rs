@@ -31,7 +31,8 @@ pub(crate) fn session_ends_at_a_loss_of_an_earlier_rounds_records() {
     // Round N has the topic tN.
     let damage = r#"[ -d t1-0 ] && for log in t0-*/*.log; do : > "$log"; done"#;
     let (found, _) = hunt_lossy_broker(&dir, damage);
-    let job = Path::new(found["anomalies"]["lost-write"]["run"].as_str().expect("a lost write"));
+    let finding = found["anomalies"].as_object().and_then(|it| it.values().next());
+    let job = Path::new(finding.and_then(|it| it["run"].as_str()).expect("a failed run"));
     let (verdict, test) = (json(job, "verdict.json"), json(job, "test.json"));
     let examples = verdict["anomalies"]["lost-write"]["examples"].as_array().expect("examples");
     let is_of_first_round = |it: &Value| it["key"].as_str().is_some_and(|it| it.starts_with("t0-"));
