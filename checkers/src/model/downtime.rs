@@ -107,6 +107,6 @@ fn exit(node: &str, fault: &Fault) -> Option<Moment> {
 fn pause(fault: &Fault) -> Option<Moment> {
     let report = fault.injection.as_ref().filter(|_| fault.has_any(&[Effect::Pause]))?;
     let is_verified = report.outcome == FaultOutcome::Installed && report.problems.is_empty();
-    // Nobody records when a fault without an id ends.
+    // No event records the end of a fault without an id.
     (is_verified && fault.id.is_some()).then_some(report.at)
 }
