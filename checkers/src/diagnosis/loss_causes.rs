@@ -267,7 +267,12 @@ pub(super) fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
                 // Recovery runs when the node starts, so the disk must still be failing then.
                 let start = crash.heal_requested.unwrap_or_else(|| crash.end());
                 let mut boots = loss_case.history.faults().boots();
+                // A fault that waits for a call starts a crashed node itself.
+                let call = disk.injection.iter().filter(|it| {
+                    it.evidence.get(node).is_some_and(|it| it.at.is_some() && it.late_ms.is_none())
+                });
                 disk.overlaps(start.time_ns, crash.end().time_ns)
+                    || call.map(|it| it.at.time_ns).any(|ns| crash.overlaps(ns, ns))
                     || boots.any(|boot| {
                         [crash, disk].iter().all(|it| it.overlaps(boot.time_ns, boot.time_ns))
                     })

@@ -200,6 +200,20 @@ fn full_disk_that_is_healed_before_the_crash_explains_a_loss_only_with_a_boot() 
 }
 
 #[test]
+fn call_of_a_crashed_node_explains_a_loss_only_if_it_failed() {
+    for (evidence, cause) in [
+        (json!({ "at": {} }), "recovery.truncated-after-io-error"),
+        (json!({ "at": {}, "late_ms": 5 }), "isr.member-lost-records"),
+    ] {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).follower(2, 0, 3, &[1, 2]).fault("kill", "n2");
+        fixture.fault("io-error-at", "n2").with("evidence", json!({ "n2": evidence }));
+        fixture.heal().heal().with("id", json!(1));
+        assert_eq!(fixture.fail_over().cause, cause);
+    }
+}
+
+#[test]
 fn hole_explains_a_loss_only_on_the_faulted_replica_and_if_another_has_the_records() {
     for (faulted, holders, log_end, is_hole) in [
         ("n2", &["n1"][..], 3, true),
