@@ -149,7 +149,7 @@ fn kill_service(it: &mut Builder<'_>) {
     it.sleep(WRITES);
 }
 
-/// Like [`pause_in_turn`], for services that stand in for each other, such as brokers behind a proxy.
+/// Like [`pause_in_turn`], for interchangeable services, such as brokers behind a proxy.
 fn pause_services_in_turn(it: &mut Builder<'_>) {
     for (service, _) in &it.config.services {
         let pause =

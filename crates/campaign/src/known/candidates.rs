@@ -13,6 +13,8 @@ use rig::internal::scenario::{Scenario, find, track_record};
 use super::file::{built_in, parse};
 use super::issue::{Issue, numeric_version};
 use crate::assess::all_findings;
+use crate::crash::is_crash_id;
+use crate::record::Finding;
 
 fn kafka_issues() -> Result<Vec<Issue>, Failure> {
     let mut issues = parse(&built_in()?, &[])?;
@@ -53,13 +55,22 @@ pub fn candidates(overview: &Overview) -> Result<Vec<Candidate>, Failure> {
 /// Returns the known bug that is the `diagnosis` of `run`, unless its release has the fix.
 pub fn defect_of(run: &RunDir, diagnosis: &Diagnosis) -> Result<Option<Defect>, Failure> {
     let (findings, issues) = (all_findings(run)?, kafka_issues()?);
-    let own = || findings.iter().filter(|it| it.anomaly == diagnosis.anomaly);
-    let finding = own().find(|it| it.cause() == Some(&diagnosis.cause)).or_else(|| own().next());
+    let finding = diagnosed(&findings, &diagnosis.anomaly, &diagnosis.cause);
     let is_match = |issue: &Issue| {
         let release = finding.and_then(|it| it.signature.as_ref()).map(|it| &*it.release.version);
         finding.is_some_and(|it| issue.describes_in_any_version(it)) && !is_fixed(issue, release)
     };
     Ok(issues.into_iter().find(is_match).map(|it| Defect { title: it.title, link: it.link }))
+}
+
+/// Returns the finding that was diagnosed with `cause`. The signature of a crash or of a lane is not its
+/// diagnosis, so the only such finding of the anomaly is returned too.
+fn diagnosed<'a>(findings: &'a [Finding], anomaly: &str, cause: &str) -> Option<&'a Finding> {
+    let own: Vec<_> = findings.iter().filter(|it| it.anomaly == anomaly).collect();
+    match own[..] {
+        [only] if only.is_of_lane() || only.cause().is_some_and(is_crash_id) => Some(only),
+        _ => own.into_iter().find(|it| it.cause() == Some(cause)),
+    }
 }
 
 fn is_fixed(issue: &Issue, release: Option<&str>) -> bool {
@@ -93,6 +104,18 @@ pub(crate) fn scenario_of(cause: &str, release: Option<&str>) -> Option<Scenario
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::fixtures::caused_by;
+
+    #[test]
+    fn undiagnosed_loss_is_not_taken_for_another_loss_of_its_run() {
+        let finds = |signature, cause| {
+            let findings = caused_by(signature, &["lost-write"]).assessment.findings;
+            diagnosed(&findings, "lost-write", cause).is_some()
+        };
+        assert!(finds("elr.interrupted-start", "elr.interrupted-start"));
+        assert!(!finds("elr.interrupted-start", "unknown"));
+        assert!(finds("crash:panic:log.rs:1", "unknown"));
+    }
 
     #[test]
     fn bug_is_a_candidate_only_for_its_cause_and_before_its_fix() {

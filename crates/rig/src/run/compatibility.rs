@@ -17,7 +17,7 @@ use crate::process::exit::Failure;
 
 pub(super) const TOO_OLD: &str = "Highwater cannot test this cluster";
 /// The name under which a run reports that the rig's own client replaces librdkafka.
-pub(super) const LIBRDKAFKA: &str = "librdkafka and consumer groups";
+const LIBRDKAFKA: &str = "librdkafka and consumer groups";
 
 /// Fails if the brokers of an existing cluster lack an API that `plan` needs.
 pub(super) fn check_plan(apis: &SupportedApis, plan: &Plan) -> Result<(), Failure> {
@@ -28,12 +28,18 @@ pub(super) fn check_plan(apis: &SupportedApis, plan: &Plan) -> Result<(), Failur
     check_clients(apis, plan)
 }
 
+/// What [`adapt`] has changed in a plan.
+#[derive(Debug, Default)]
+pub(super) struct Adaptation {
+    /// The features that the plan does without, each with the reason.
+    pub(super) turned_off: BTreeMap<String, String>,
+    /// True if the rig's own client replaces librdkafka.
+    pub(super) is_direct: bool,
+}
+
 /// Turns off the features that the brokers lack and that only a default or the seed has chosen.
-/// Returns them, each with the reason. Fails if `plan` needs another such feature.
-pub(super) fn adapt(
-    apis: &SupportedApis,
-    plan: &mut Plan,
-) -> Result<BTreeMap<String, String>, Failure> {
+/// Fails if `plan` needs another such feature.
+pub(super) fn adapt(apis: &SupportedApis, plan: &mut Plan) -> Result<Adaptation, Failure> {
     let (is_drawn, mut turned_off) = (!plan.drawn.is_empty(), BTreeMap::new());
     let mut turns_off = |name: &str, feature, is_optional: bool| {
         let reason = apis.missing(feature).filter(|_| is_optional);
@@ -43,6 +49,7 @@ pub(super) fn adapt(
     let is_replaced =
         turns_off(LIBRDKAFKA, Feature::Librdkafka, is_replaceable && !plan.has_transactions());
     if is_replaced {
+        turns_off("the drawn client options", Feature::Librdkafka, !has_default_clients(plan));
         (plan.queue.producer, plan.queue.consumer) = own_clients(&Plan::default());
     }
     let (mut producer, queue) = (plan.queue.producer.clone().settled(), &mut plan.queue);
@@ -75,7 +82,7 @@ pub(super) fn adapt(
     if plan.client.is_built_in() && !is_replaced {
         require(apis, Feature::Librdkafka, "omit the clients' options, or use another --client")?;
     }
-    check_clients(apis, plan).map(|()| turned_off)
+    check_clients(apis, plan).map(|()| Adaptation { turned_off, is_direct: is_replaced })
 }
 
 /// Returns the options of the plan's clients, without the features that the rig's own client lacks.
@@ -213,7 +220,7 @@ mod tests {
     #[test]
     fn default_features_are_turned_off_but_requested_ones_are_required() {
         let (apis, mut plan) = (apis(&[(22, -1)]), Plan::default());
-        let turned_off = adapt(&apis, &mut plan).unwrap();
+        let turned_off = adapt(&apis, &mut plan).unwrap().turned_off;
         assert!(turned_off.keys().eq(["idempotence", "static membership"]));
         assert_eq!(turned_off["idempotence"], "broker 2 does not support InitProducerId");
         assert!(!plan.queue.producer.is_idempotent() && !plan.queue.consumer.static_membership);

@@ -1,6 +1,6 @@
 //! The parts of a run that differ on a system whose brokers must be discovered.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cluster::Cluster;
@@ -14,7 +14,7 @@ use tokio::runtime::Handle;
 use tracing::info;
 use workloads::QueueClients;
 
-use super::compatibility::{self, TOO_OLD};
+use super::compatibility::{self, Adaptation, TOO_OLD};
 use crate::plan::Plan;
 use crate::process::exit::Failure;
 
@@ -49,8 +49,7 @@ pub(super) async fn prepare_topics(
 /// A plan that fits the brokers.
 pub(super) struct Adapted {
     pub(super) plan: Plan,
-    /// The features that the plan does without, each with the reason.
-    turned_off: BTreeMap<String, String>,
+    changes: Adaptation,
 }
 
 impl Adapted {
@@ -58,11 +57,11 @@ impl Adapted {
     pub(super) fn new(plan: &Plan, cluster: &Cluster) -> Result<Self, Failure> {
         let mut plan = plan.clone();
         let adapted = cluster.discovery().map(|it| compatibility::adapt(&it.apis, &mut plan));
-        let turned_off = adapted.transpose()?.unwrap_or_default();
-        for (feature, reason) in &turned_off {
+        let changes = adapted.transpose()?.unwrap_or_default();
+        for (feature, reason) in &changes.turned_off {
             info!("turned off {feature}: {reason}");
         }
-        Ok(Self { plan, turned_off })
+        Ok(Self { plan, changes })
     }
 
     /// Records the system, and what was learned about it.
@@ -81,7 +80,7 @@ impl Adapted {
         let aims: BTreeSet<_> = aims.filter(|aim| aim.is_black_box()).collect();
         let value = DiscoveryValue {
             brokers: discovery.ids.iter().map(|(node, id)| (node.to_string(), *id)).collect(),
-            turned_off: self.turned_off.clone(),
+            turned_off: self.changes.turned_off.clone(),
             aims: aims.into_iter().map(ToString::to_string).collect(),
         };
         recorder.record(ObserverEvent::Discovery(value).into());
@@ -91,7 +90,7 @@ impl Adapted {
         if cluster.discovery().is_some() {
             clients.read_back_directly(Handle::current());
         }
-        if self.turned_off.contains_key(compatibility::LIBRDKAFKA) {
+        if self.changes.is_direct {
             clients.run_directly(Handle::current());
         }
         if !self.plan.cluster.has_kafka_replication() {
