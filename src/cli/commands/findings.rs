@@ -36,24 +36,13 @@ pub(super) fn dispatch(command: &FindingsCommand) -> Result<Exit, Failure> {
         FindingsCommand::Split { name, store } => {
             change(&store.results, name, |it| Ok(it.split(name)?.text(&store.results)))
         }
-        FindingsCommand::Export(store) => print(&read_existing(&store.results)?.export()?),
+        FindingsCommand::Export(store) => print(&Ledger::read_existing(&store.results)?.export()?),
     }?;
     Ok(Exit::Valid)
 }
 
-/// Reads the ledger, but fails without any night. A wrong path must not look like a clean record.
-fn read_existing(results: &Path) -> Result<Ledger, Failure> {
-    if !results.join("nightly").is_dir() {
-        return Err(Failure::usage(format!(
-            "{} has no nights; give --results the directory that contains `nightly`",
-            results.display()
-        )));
-    }
-    Ledger::read(results)
-}
-
 fn list(results: &Path, format: Format) -> Result<(), Failure> {
-    let ledger = read_existing(results)?;
+    let ledger = Ledger::read_existing(results)?;
     let table = ledger.table(|_, name| name.into());
     match format {
         Format::Json => print_json(&ledger.json()),

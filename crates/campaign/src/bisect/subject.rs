@@ -16,7 +16,7 @@ use rig::internal::scenario::{self, Scenario};
 
 use super::releases;
 use crate::assess::all_findings;
-use crate::findings::{LOST_WRITE, Ledger, Tracked, digest};
+use crate::findings::{LOST_WRITE, Ledger, Tracked, digest, is_digest};
 use crate::{Finding, track_record};
 
 /// The findings that count as a reproduction. An empty set does not restrict them.
@@ -73,8 +73,8 @@ impl Subject {
         if let Ok(run) = store::find(results, text) {
             return Self::of_run(&run, None);
         }
-        if text.len() == digest("").len() && text.bytes().all(|it| it.is_ascii_hexdigit()) {
-            ledger.find(text)?;
+        if is_digest(text) {
+            Ledger::read_existing(results)?.find(text)?;
         }
         let mut variants = scenario::find(&[text.to_owned()]).map_err(|failure| Failure {
             message: format!("no finding or run is named `{text}`; {failure}"),

@@ -27,6 +27,17 @@ impl Ledger {
         read_json(&path).map_err(|error| Failure::bad_data(format!("{error:#}")))
     }
 
+    /// Like [`Self::read`], but fails without any night. A wrong path must not look like a clean record.
+    pub fn read_existing(results: &Path) -> Result<Self, Failure> {
+        if !results.join("nightly").is_dir() {
+            return Err(Failure::usage(format!(
+                "{} has no nights; give --results the directory that contains `nightly`",
+                results.display()
+            )));
+        }
+        Self::read(results)
+    }
+
     /// Applies `change` to the stored ledger, unless it fails. The ledger has a lock of its own, so
     /// that a finding can be accepted while a night runs.
     pub fn update<T>(

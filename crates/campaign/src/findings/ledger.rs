@@ -26,6 +26,11 @@ pub(crate) fn digest(text: &str) -> String {
     format!("{:08x}", stream(0, text).random::<u64>() >> 32)
 }
 
+/// Returns true if `text` has the form of a [`digest`].
+pub(crate) fn is_digest(text: &str) -> bool {
+    text.len() == 8 && text.bytes().all(|it| it.is_ascii_hexdigit())
+}
+
 /// The contents of `findings.json`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ledger {

@@ -21,7 +21,7 @@ mod tests;
 pub(crate) use defect::{LOST_WRITE, Located, attribute, is_recovery_check};
 pub(crate) use fingerprint::Run;
 pub use ledger::Ledger;
-pub(crate) use ledger::digest;
+pub(crate) use ledger::{digest, is_digest};
 pub(crate) use life::Stamp;
 pub use life::{State, Tracked};
 pub(crate) use listing::minute;
