@@ -97,7 +97,9 @@ impl ClientSet {
 
     pub async fn finish(&self, timeout: Duration, retention_timeout: Option<Duration>) {
         let has_stuck_consumers = self.has_stuck_consumers.load(Ordering::Relaxed);
-        let recovered = Recovered { timeout, retention_timeout, has_stuck_consumers };
+        let precedes_restart = self.restarts_nodes().await;
+        let recovered =
+            Recovered { timeout, retention_timeout, has_stuck_consumers, precedes_restart };
         join_all(self.clients.lock().await.iter_mut().map(|it| it.finish(recovered))).await;
     }
 

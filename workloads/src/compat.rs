@@ -7,6 +7,28 @@ use crate::client_set::ClientSet;
 use crate::registry::with_queue;
 use crate::{ClientError, ClusterControl, QueueClients, QueueSummary, Stop, Workload};
 
+/// The topic for lookups and `DeleteRecords`, in the stored histories of the `log` workload.
+pub const LEDGER: &str = "highwater-ledger";
+pub const LEDGER_PARTITIONS: i32 = 2;
+/// The compacted topic in those histories. It has one partition.
+pub const COMPACTED: &str = "highwater-compacted";
+/// The topic with time-based retention in those histories. It has one partition.
+pub const EXPIRING: &str = "highwater-expiring";
+/// The `retention.ms` of [`EXPIRING`].
+pub const EXPIRES_AFTER_MS: i64 = 1_000;
+/// The recreated topic in the stored histories of the `admin` workload.
+pub const REMADE: &str = "highwater-remade";
+
+/// Returns true if, for this seed, [`COMPACTED`] retained tombstones for the whole run.
+pub const fn keeps_deletions(seed: u64) -> bool {
+    seed % 4 >= 2
+}
+
+/// Returns true if, for this seed, [`EXPIRING`] was also compacted.
+pub const fn compacts_expiring(seed: u64) -> bool {
+    seed.is_multiple_of(3)
+}
+
 /// A workload, as listed by `highwater workloads`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(hidden)]

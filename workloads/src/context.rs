@@ -1,5 +1,6 @@
 //! State shared by all clients of a run.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 
@@ -43,6 +44,8 @@ pub struct Context {
     pub(crate) writes_paused: Arc<AtomicBool>,
     pub(crate) values: Arc<NextValues>,
     pub(crate) next_transactional_value: Arc<AtomicI64>,
+    /// The conformance suites that a workload has taken.
+    pub(crate) suites: Arc<tokio::sync::Mutex<BTreeSet<&'static str>>>,
     /// An error of a workload's thread, which fails the run.
     pub(crate) failure: Arc<tokio::sync::Mutex<Option<ClientError>>>,
     /// How often the `queue` workload has started, and how it last ended.

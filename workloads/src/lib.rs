@@ -4,7 +4,6 @@
 //! clients share, and reads the `queue` topics back.
 #![forbid(unsafe_code)]
 
-mod admin;
 mod app;
 #[doc(hidden)]
 pub mod background_close;
@@ -15,13 +14,12 @@ mod conformance;
 mod context;
 #[doc(hidden)]
 pub mod driver;
-mod groups;
 mod journal;
 mod lanes;
 mod live;
-mod log;
 mod partitions;
 pub mod plan;
+mod presets;
 mod protocol;
 pub mod queue;
 mod records;
@@ -31,13 +29,16 @@ pub mod rng;
 mod stop;
 #[doc(hidden)]
 pub mod thread;
-mod topics;
 mod transactions;
+mod users;
 mod values;
 mod workload;
 
-pub use admin::recreated_topic::REMADE;
 pub use async_trait::async_trait;
+pub use compat::{
+    COMPACTED, EXPIRES_AFTER_MS, EXPIRING, LEDGER, LEDGER_PARTITIONS, REMADE, compacts_expiring,
+    keeps_deletions,
+};
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use compat::{WORKLOADS, WorkloadInfo};
 pub use conformance::{differences, record};
@@ -46,10 +47,6 @@ pub use driver::external::{ClientDriver, StartError};
 pub use driver::librdkafka::config::{check_settings, transaction_timeout_ms};
 pub use futures_util::future::BoxFuture;
 pub use live::{Counts, KeyProgress, LiveStats};
-pub use log::topics::{
-    COMPACTED, EXPIRES_AFTER_MS, EXPIRING, LEDGER, LEDGER_PARTITIONS, compacts_expiring,
-    keeps_deletions,
-};
 pub use plan::{
     Acks, Compression, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan,
 };
@@ -72,7 +69,6 @@ pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};
 pub mod internal {
     pub use schemas::internal::Schema;
 
-    pub use crate::admin::scram_users::ScriptedUsers;
     pub use crate::app::{
         AppSpec, Application, BUILT_IN_REGISTRY, Destination, Extract, Failover,
         INPUT_PLACEHOLDERS, IdRule, Input, Interrupted, MAX_ID_BYTES, Output, RecordPart,
@@ -84,7 +80,9 @@ pub mod internal {
         LANE_BROKER_CONFIGS, LaneStorage, Lanes, SHARE, SHARE_BROKER_CONFIGS, add_share_steps,
         generate_lanes, lane_configs,
     };
+    pub use crate::presets::PRESETS;
     pub use crate::records::batch::values_in;
     pub use crate::records::stamp::MAX_STAMP_BYTES;
     pub use crate::records::verifier::RecordVerifier;
+    pub use crate::users::ScriptedUsers;
 }

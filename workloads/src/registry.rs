@@ -6,9 +6,9 @@ use crate::workload::Workload;
 
 /// The workloads that a run can add to [`QUEUE`].
 pub static REGISTRY: &[&dyn Workload] = &[
-    &crate::log::Log,
-    &crate::groups::Groups,
-    &crate::admin::Admin,
+    &crate::presets::LOG,
+    &crate::presets::GROUPS,
+    &crate::presets::ADMIN,
     &crate::conformance::workload::ConformanceChecks,
     &crate::restart::workload::Restart,
     &crate::transactions::txn::Txn,

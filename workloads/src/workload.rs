@@ -105,6 +105,8 @@ pub struct Recovered {
     pub retention_timeout: Option<Duration>,
     /// A queue consumer failed to close and may still be a group member.
     pub(crate) has_stuck_consumers: bool,
+    /// A workload will restart nodes, after which [`Clients::read_back`] is called.
+    pub(crate) precedes_restart: bool,
 }
 
 /// Node operations for [`Clients::restart`]. The history records them as faults.

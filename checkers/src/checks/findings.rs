@@ -168,9 +168,14 @@ impl Findings {
         anomaly: AnomalyKind,
         example: impl FnOnce() -> Example,
     ) {
-        self.check(id, CheckReport { status: CheckStatus::Failed, class, reason: None });
+        self.failed_with_another(id, class);
         let example = || Example { check: Some(id.to_owned()), ..example() };
         self.add_as(class, anomaly, Validity::False, example);
+    }
+
+    /// Records that check `id` failed, where another check reports the anomaly.
+    pub(crate) fn failed_with_another(&mut self, id: &str, class: Class) {
+        self.check(id, CheckReport { status: CheckStatus::Failed, class, reason: None });
     }
 
     fn check(&mut self, id: &str, report: CheckReport) {

@@ -23,6 +23,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
                 ..Example::new(&key, failure.text.clone())
             });
         }
+        let broken: Vec<_> = result.failures.iter().map(|it| it.signature.rule).collect();
+        lane.former_checks.report(result.valid, &broken, findings);
         if result.valid == Validity::True {
             findings.passed("lanes.modelled", Class::Safety);
         }

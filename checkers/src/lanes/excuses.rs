@@ -168,8 +168,11 @@ impl Lane<'_> {
             // Kafka checkpoints log start offsets only periodically, and a new replica learns its
             // own with a delay.
             Rule::UndeletedRecords => Some((Act::RestoreCheckpoint, "a replica's outage or move")),
-            // A replica misses a marker if it is offline for longer than markers are retained.
-            Rule::UncommittedRecord | Rule::HiddenRecord | Rule::HangingTransaction => {
+            // A replica misses a marker or tombstone if it is offline for longer than they are retained.
+            Rule::UncommittedRecord
+            | Rule::HiddenRecord
+            | Rule::HangingTransaction
+            | Rule::RevivedKey => {
                 let age_ms = now.time_ns.saturating_sub(since_ns) / 1_000_000;
                 let written_ms = now.wall_ms.saturating_sub_unsigned(age_ms);
                 now.may_have_elapsed(written_ms, self.metadata.cleanup().tombstone_ms?)

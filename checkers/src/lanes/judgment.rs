@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::former_checks::FormerChecks;
 use super::rule::{LaneSignature, Rule};
 use crate::model::permissions::Permission;
 use crate::verdict::Validity;
@@ -85,6 +86,7 @@ pub(crate) struct Judgment<'a> {
     pub(super) occurrences: Vec<Occurrence>,
     pub(super) waived: BTreeMap<Key, Arc<Permission>>,
     pub(super) gap: Option<LaneGap>,
+    pub(super) former_checks: FormerChecks,
     pub(super) ledger: Ledger,
     pub(super) visibility: VisibilityEvidence,
 }

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::fault::Moment;
 use history::internal::lane::{
-    AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead, Outcome, Request, StorageEvent,
-    Write,
+    AWAITED_RETENTION_MS, AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead, Outcome,
+    Request, StorageEvent, Write,
 };
 use history::{At, Expiry};
 
@@ -13,6 +13,7 @@ use super::broken::{Broken, Detail, Now, Subject};
 use super::conditions::Conditions;
 use super::consumers::Consumers;
 use super::deletions::TopicDeletions;
+use super::former_checks::FormerChecks;
 use super::group::Group;
 use super::judgment::{Judgment, Key, LaneFailure, Occurrence};
 use super::last_stable::LastStable;
@@ -69,8 +70,9 @@ pub(super) fn replay<'a>(
     conditions: Conditions<'a>,
     inherited: &'a [&'a str],
 ) -> Judgment<'a> {
-    // After its last observation, a lane only removes its resources.
-    let finished = events.iter().position(|it| it.value.event == LaneEvent::Finished);
+    // After its last observation, a lane only removes its resources. It finishes again if a
+    // restart follows.
+    let finished = events.iter().rposition(|it| it.value.event == LaneEvent::Finished);
     let mut lane = Lane::new(name, &events[..finished.unwrap_or(events.len())], conditions);
     lane.metadata.inherited = inherited;
     for &event in events {
@@ -197,7 +199,8 @@ impl<'a> Lane<'a> {
             self.metadata.may_have_moved(partition, target, index);
         }
         match event {
-            LaneEvent::Started { topic, brokers } => {
+            LaneEvent::Started { topic, brokers, preset } => {
+                self.judgment.former_checks = FormerChecks::new(preset.as_deref(), self.events);
                 (self.topic, self.brokers) = (topic.as_str(), brokers.as_slice());
                 self.started_ms = now.wall_ms;
                 self.reassignments = conditions.reassignments(topic);
@@ -333,12 +336,24 @@ impl<'a> Lane<'a> {
         }
     }
 
+    /// Returns true if retention was due to delete every record of the topic.
+    fn must_have_expired(&self, now: &Now) -> bool {
+        let is_short =
+            |ms: &str| ms.parse().is_ok_and(|ms| (0..=AWAITED_RETENTION_MS).contains(&ms));
+        now.skew_ms == 0
+            && !self.metadata.is_tiered()
+            && self.metadata.is_certainly("retention.ms", is_short)
+            && self.metadata.is_certainly("cleanup.policy", |it| it.contains("delete"))
+    }
+
     fn unmet(&mut self, goal: Goal, expiry: Option<Expiry>, state: &str, now: &mut Now) {
         let (rule, awaited) = match goal {
             Goal::Topic => (Rule::StuckTopic, "the topic's creation or deletion"),
             Goal::Leaders => (Rule::Leaderless, "leaders"),
             Goal::Reassignments => (Rule::StuckReassignment, "reassignments"),
             Goal::FullIsr => (Rule::StuckReplica, "full ISRs"),
+            Goal::Retention if !self.must_have_expired(now) => return,
+            Goal::Retention => (Rule::RetainedRecords, "the deletion of expired records"),
             Goal::Fencing => (Rule::StuckTransactionalId, "a new producer epoch"),
             Goal::Writes => (Rule::Unwritable, "a closing write"),
             Goal::StableLog => (Rule::HangingTransaction, "the last stable offset"),

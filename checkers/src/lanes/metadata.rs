@@ -312,7 +312,12 @@ impl<'a> Metadata<'a> {
         if topic.id == NO_TOPIC_ID {
             return;
         }
+        let assigned = self.replicas.values().flat_map(Register::ever).flatten();
+        let factors: BTreeSet<usize> = assigned.map(Vec::len).collect();
         for (partition, found) in (0..).zip(&topic.replicas) {
+            // The controller gives an added partition as many brokers as the others have.
+            let count = BTreeSet::from_iter(found).len();
+            let has_factor = !self.moves.is_empty() || factors.contains(&count);
             let register = self.replicas.entry(partition).or_default();
             if !self.moves.contains_key(&partition) {
                 self.chosen.insert(partition, found);
@@ -326,9 +331,14 @@ impl<'a> Metadata<'a> {
                     || (self.unordered.contains(&partition) && target.len() == found.len());
                 target == found || (may_differ && target.iter().all(|it| found.contains(it)))
             };
-            if !register.possible().any(|target| target.as_ref().is_none_or(fits)) {
-                let expected: Vec<_> = register.possible().cloned().collect();
-                let expected = alternatives(&expected, |it| format!("{it:?}"));
+            let is_placed = has_factor && count == found.len();
+            if !register.possible().any(|target| target.as_ref().map_or(is_placed, fits)) {
+                let expected: Vec<_> = register.possible().flatten().map(Some).collect();
+                let expected = if expected.is_empty() {
+                    "as many distinct brokers as its topic was created with".to_owned()
+                } else {
+                    alternatives(&expected, |it| format!("{it:?}"))
+                };
                 let text = format!(
                     "broker {broker} has partition {partition} on {found:?}, expected {expected}"
                 );
@@ -341,13 +351,32 @@ impl<'a> Metadata<'a> {
 
     /// Returns every value that a config may have had during the life of the topic.
     pub(super) fn values(&self, name: &str) -> Vec<&'a str> {
+        self.effective(name, self.configs.get(name).unwrap_or(&self.other_configs).ever())
+    }
+
+    /// Returns true if every value that a config may have now satisfies `condition`.
+    pub(super) fn is_certainly(&self, name: &str, condition: impl Fn(&str) -> bool) -> bool {
         let register = self.configs.get(name).unwrap_or(&self.other_configs);
+        let values = self.effective(name, register.possible());
+        !values.is_empty() && values.into_iter().all(condition)
+    }
+
+    /// Returns the values that a config has with any of these overrides.
+    fn effective<'b>(
+        &self,
+        name: &str,
+        overrides: impl Iterator<Item = &'b Option<&'a str>>,
+    ) -> Vec<&'a str>
+    where
+        'a: 'b,
+    {
+        let overrides: Vec<_> = overrides.copied().collect();
         let defaults = self.defaults.iter().filter_map(|&it| it.get(name)).map(String::as_str);
-        let inherits = register.ever().any(Option::is_none);
+        let inherits = overrides.contains(&None);
         let former =
             self.former_configs.iter().filter(|it| it.0 == name && self.inherited.contains(&it.0));
         let fallbacks = defaults.chain(former.map(|it| it.1)).filter(|_| inherits);
-        register.ever().flatten().copied().chain(fallbacks).collect()
+        overrides.into_iter().flatten().chain(fallbacks).collect()
     }
 
     /// Returns the lowest such value, without the negative ones that disable a limit.

@@ -25,6 +25,7 @@ mod consumers;
 mod contexts;
 mod deletions;
 mod excuses;
+mod former_checks;
 mod group;
 mod inheritance;
 mod judgment;

@@ -42,7 +42,7 @@ macro_rules! rules {
             /// The anomaly of each rule, in the order of the variants.
             pub(crate) const ANOMALIES: &[AnomalyKind] = &[$($(AnomalyKind::$anomaly,)*)*];
 
-            const fn name(self) -> &'static str {
+            pub(super) const fn name(self) -> &'static str {
                 match self {
                     $($(Self::$variant => $name,)*)*
                 }
@@ -100,6 +100,8 @@ rules! {
         RejectedRecord = "rejected-record", G1a, Nothing;
         DuplicateRecord = "duplicate-record", Duplicate, Log;
         UndeletedRecords = "undeleted-records", WrongAnswer, Log;
+        RetainedRecords = "retained-records", WrongDeletion, Log;
+        RevivedKey = "revived-key", WrongCompaction, Log;
         RejectedSequence = "rejected-sequence", SequenceRefused, Log;
         FencedBatch = "fenced-batch", ZombieWrite, Log;
         ForgottenProducer = "forgotten-producer", WrongAnswer, Log;
@@ -143,6 +145,7 @@ rules! {
     Members {
         TwoOwners = "two-owners", WrongAssignment, Coordinator;
         OverlappingAssignments = "overlapping-assignments", WrongAssignment, Nothing;
+        AlteredRebalance = "altered-rebalance", WrongAssignment, Coordinator;
         GroupEpochRegressed = "group-epoch-regressed", WrongAnswer, Coordinator;
         LostMember = "lost-member", WrongAnswer, Coordinator;
         RevivedMember = "revived-member", WrongAnswer, Coordinator;

@@ -1,6 +1,7 @@
 mod consumers;
 mod excuses;
 mod permissions;
+mod presets;
 mod signatures;
 mod visibility;
 
@@ -463,6 +464,7 @@ fn every_rule_catches_its_case_and_allows_its_near_miss() {
     let cases = [
         metadata_cases(),
         log_cases(),
+        presets::cases(),
         lookup_cases(),
         consumers::ownership_cases(),
         consumers::membership_cases(),

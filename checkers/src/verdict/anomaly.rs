@@ -123,8 +123,8 @@ anomalies! {
         LsoViolation = "lso-violation",
         /// A batch on disk does not continue its producer's sequence numbers.
         MisnumberedBatch = "misnumbered-batch",
-        /// In the `log` workload, a record is in another partition, or in a later topic of the same
-        /// name.
+        /// In a history of an earlier release's `log` workload, a record is in another partition, or
+        /// in a later topic of the same name.
         MisplacedRecord = "misplaced-record",
         /// A leader's leader epoch cache lacks the epoch in which it leads.
         MissingLeaderEpoch = "missing-leader-epoch",
@@ -200,11 +200,11 @@ anomalies! {
         UncheckedIsrChange = "unchecked-isr-change",
         /// An acknowledged value was not read, and no read went past it. The verdict is unknown.
         Unseen = "unseen",
-        /// In the `log` workload, compaction removed a key's latest value, or a tombstone before
-        /// `delete.retention.ms`; or a deleted key reappeared although tombstones are retained.
+        /// In a lane, compaction removed a tombstone but kept an older value of its key. In a history
+        /// of an earlier release, it may also have removed a key's latest record.
         WrongCompaction = "wrong-compaction",
-        /// A replica's log starts higher than any permission allows, in a probe or on disk. In the
-        /// `log` workload, also expired records that are not deleted.
+        /// A replica's log starts higher than any permission allows, in a probe or on disk. In a
+        /// lane, expired records that are not deleted.
         WrongDeletion = "wrong-deletion",
         /// An application's output has another value than in two reference runs without faults, or
         /// has an id or a key that they do not have.
@@ -251,7 +251,7 @@ anomalies! {
         StuckShutdown = "stuck-shutdown",
         /// A partition of the healed cluster accepts no closing write, a transactional id commits
         /// no closing transaction, or the offsets of a group with an acknowledged commit cannot be
-        /// fetched. In the `log` workload, a write, a read to the high watermark or DeleteRecords
+        /// fetched. In a lane or a conformance suite, a request
         /// does not succeed after recovery.
         Unavailable = "unavailable",
     }
@@ -264,10 +264,10 @@ anomalies! {
         /// A broker returns the id of a topic that was recreated without configs, and then config
         /// overrides for it.
         LeftoverSettings = "leftover-settings",
-        /// In the `log` workload, a timestamp lookup that matches a deleted or compacted record
+        /// A timestamp lookup that matches a deleted or compacted record
         /// returned nothing, although matching records remain.
         LookupAtDeleted = "lookup-at-deleted",
-        /// In the `log` workload, an acks=0 write failed but the connection stayed open, so the
+        /// An acks=0 write failed but the connection stayed open, so the
         /// producer cannot detect the failure.
         SilentFailure = "silent-failure",
         /// A leader served a fetch with a wrong leader epoch, or far beyond its log end.
@@ -286,7 +286,7 @@ anomalies! {
         WrongAssignment = "wrong-assignment",
         /// A scenario expected a different leader.
         WrongLeader = "wrong-leader",
-        /// In the `log` workload or a scenario, a read by offset or timestamp started at the wrong
+        /// In a lane or a scenario, a read by offset or timestamp started at the wrong
         /// position or returned the wrong record, or the reported log end precedes an acknowledged
         /// record.
         WrongLookup = "wrong-lookup",
@@ -301,7 +301,7 @@ anomalies! {
         WronglyAccepted = "wrongly-accepted",
     }
     Performance {
-        /// In the `log` workload, after recovery, a long-polling fetch returns seconds after a new
+        /// After recovery, a long-polling fetch returns seconds after a new
         /// record was acknowledged.
         LateFetch = "late-fetch",
         /// After 3 s without a fault, an `--slo` limit was exceeded, or median send latency was at

@@ -40,10 +40,8 @@ record compaction $calm --time-limit 3s --topic-config cleanup.policy=compact \
   --topic-config segment.ms=300
 record txn $calm --time-limit 3s --workload txn
 record eos --nemesis none --time-limit 5s --workload eos --probe-interval 2s
-record log $calm --time-limit 2s --workload log --probe-interval 4s
-record groups $calm --time-limit 5s --workload groups --probe-interval 8s \
-  --system-config group.initial.rebalance.delay.ms=1000
-record admin $calm --time-limit 2s --workload admin --probe-interval 4s
+# The histories log, groups and admin are from before those workloads were presets of lanes. They
+# test the legacy checkers, and cannot be recorded again.
 record lanes $calm --time-limit 2s --workload lanes --probe-interval 8s
 record share $calm --time-limit 9s --workload share --probe-interval 8s --system kafka --brokers 1
 record conformance-restart $calm --time-limit 2s --workload conformance,restart --probe-interval 8s

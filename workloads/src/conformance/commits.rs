@@ -8,7 +8,9 @@ use wire::versions::Versions;
 use super::attempt::Attempt;
 use super::coordinator::Group;
 use super::observation::{Abort, require_success};
-use crate::log::topics::LEDGER;
+
+/// The topic whose offsets the suites commit.
+pub(super) const LEDGER: &str = "highwater-ledger";
 
 /// `OffsetCommit` versions that carry the leader epoch and identify topics by name.
 pub(super) const COMMIT_VERSIONS: Versions = 6..=9;

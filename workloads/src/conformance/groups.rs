@@ -15,12 +15,11 @@ use wire::{requests, versions};
 
 use super::attempt::Attempt;
 use super::commits;
-use super::commits::Offset;
+use super::commits::{LEDGER, Offset};
 use super::coordinator::{Group, find};
 use super::defaults::{GROUP_CLEANUP, overridden};
 use super::exchange::poll;
 use super::observation::{Abort, require_success};
-use crate::log::topics::LEDGER;
 
 const JOIN_VERSIONS: Versions = 5..=9;
 /// `DescribeGroups` versions that report an unknown group as `Dead`.

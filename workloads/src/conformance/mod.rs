@@ -22,7 +22,10 @@ mod elections;
 pub(crate) mod exchange;
 mod fetch_limits;
 pub(crate) mod groups;
+mod last_member;
 mod leader_hints;
+mod limits;
+mod notifications;
 pub(crate) mod observation;
 mod producer_ids;
 mod reassignment;
@@ -43,7 +46,6 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 use history::conformance::AttemptValue;
-use history::internal::ObserverEvent;
 use tokio::runtime::Handle;
 
 use self::attempt::Attempt;
@@ -54,8 +56,16 @@ pub use self::sessions::{differences, record};
 use self::suite::Suite;
 pub(crate) use self::suite::definite_mismatches;
 use crate::context::Context;
-use crate::journal::Journal;
+use crate::rng::stream;
 use crate::thread::on_thread;
+use crate::workload::Recovered;
+
+/// Broker configs for frequent compaction and retention checks, and short group sessions.
+pub(crate) const SHORT_TIMERS: &[(&str, &str)] = &[
+    ("log.cleaner.backoff.ms", "300"),
+    ("log.retention.check.interval.ms", "500"),
+    ("group.min.session.timeout.ms", "1000"),
+];
 
 /// Maximum number of concurrent sessions. Each creates topics, whose logs brokers open one at a
 /// time.
@@ -63,27 +73,42 @@ const MAX_CONCURRENT_SESSIONS: usize = 4;
 /// A suite's retry budget, as a multiple of the cluster's recovery timeout.
 const RETRY_BUDGET_FACTOR: u32 = 2;
 
-/// Runs the conformance suites.
+/// The suites of a workload.
+#[derive(Clone, Copy)]
+pub(crate) enum Selection {
+    /// All but `last-member`, which tests the group of another workload.
+    All,
+    Only(&'static [&'static str]),
+}
+
+/// Runs conformance suites.
 pub(crate) struct Conformance {
-    journal: Arc<Journal>,
-    bootstrap: Arc<str>,
+    context: Context,
     seed: u64,
+    selection: Selection,
     /// Sessions started before the faults.
     interrupted: Vec<Interrupted>,
 }
 
 impl Conformance {
-    /// Creates the runner. The cluster must have the topics of the log, group and admin workloads.
-    pub(crate) fn new(context: &Context, seed: u64) -> Self {
-        let (journal, bootstrap) = (Arc::clone(&context.journal), Arc::clone(&context.bootstrap));
-        Self { journal, bootstrap, seed, interrupted: Vec::new() }
+    pub(crate) fn new(context: &Context, seed: u64, selection: Selection) -> Self {
+        Self { context: context.clone(), seed, selection, interrupted: Vec::new() }
+    }
+
+    /// Returns true if `suite` is selected, and no other workload of the run has taken it.
+    async fn takes(&self, suite: &'static str) -> bool {
+        let is_selected = match self.selection {
+            Selection::All => suite != last_member::SUITE,
+            Selection::Only(suites) => suites.contains(&suite),
+        };
+        is_selected && self.context.suites.lock().await.insert(suite)
     }
 
     /// Replays the first steps of some recorded sessions before faults are injected.
     pub(crate) async fn begin(&mut self) {
         let (runtime, bootstrap, seed) =
-            (Handle::current(), Arc::clone(&self.bootstrap), self.seed);
-        let journal = Arc::clone(&self.journal);
+            (Handle::current(), Arc::clone(&self.context.bootstrap), self.seed);
+        let journal = Arc::clone(&self.context.journal);
         let started = on_thread("recorded-sessions", move || {
             runtime.block_on(sessions::begin(&bootstrap, seed, &journal))
         });
@@ -95,9 +120,9 @@ impl Conformance {
         }
     }
 
-    /// Runs all suites and records their attempts. `timeout` is the cluster's recovery timeout.
-    pub(crate) async fn finish(&mut self, timeout: Duration) {
-        let interrupted = std::mem::take(&mut self.interrupted);
+    /// Runs the selected suites and records their attempts.
+    pub(crate) async fn finish(&mut self, recovered: Recovered) {
+        let (interrupted, timeout) = (std::mem::take(&mut self.interrupted), recovered.timeout);
         self.run("elections", timeout, elections::run).await;
         tokio::join!(
             self.sessions(interrupted, timeout),
@@ -115,12 +140,26 @@ impl Conformance {
             self.run("users", timeout, users::run),
             self.run("broker-settings", timeout, broker_configs::run),
             self.run("descriptions", timeout, descriptions::run),
+            self.run("limits", timeout, limits::run),
+            self.run("notifications", timeout, notifications::run),
+            self.join_last(recovered.has_stuck_consumers),
         );
+    }
+
+    async fn join_last(&self, has_stuck_consumers: bool) {
+        if self.takes(last_member::SUITE).await {
+            let rng = stream(self.seed, last_member::SUITE);
+            let attempt = Attempt::new(String::new(), &self.context.bootstrap, rng);
+            self.record(&[last_member::run(attempt, &self.context, has_stuck_consumers).await]);
+        }
     }
 
     /// Finishes the interrupted sessions, then replays others in full if the recording applies to
     /// this cluster's version.
     async fn sessions(&self, interrupted: Vec<Interrupted>, timeout: Duration) {
+        if !self.takes("session").await {
+            return;
+        }
         let ends = interrupted.into_iter().map(Interrupted::end);
         let ended: Vec<_> = iter(ends).buffer_unordered(MAX_CONCURRENT_SESSIONS).collect().await;
         self.record(&ended);
@@ -144,17 +183,17 @@ impl Conformance {
         timeout: Duration,
         checks: impl AsyncFn(&mut Attempt) -> Result<(), Abort>,
     ) {
-        self.record(&self.suite(name, timeout).run(checks).await);
+        if self.takes(name).await {
+            self.record(&self.suite(name, timeout).run(checks).await);
+        }
     }
 
     fn suite(&self, name: &'static str, timeout: Duration) -> Suite<'_> {
         let budget = timeout * RETRY_BUDGET_FACTOR;
-        Suite { name, session: None, bootstrap: &self.bootstrap, seed: self.seed, budget }
+        Suite { name, session: None, bootstrap: &self.context.bootstrap, seed: self.seed, budget }
     }
 
     fn record(&self, attempts: &[AttemptValue]) {
-        for attempt in attempts {
-            self.journal.observe(ObserverEvent::Conformance(attempt.clone()));
-        }
+        self.context.record_attempts(attempts);
     }
 }

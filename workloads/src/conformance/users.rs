@@ -7,8 +7,8 @@ use wire::versions;
 
 use super::attempt::Attempt;
 use super::observation::{Abort, require_success};
-use crate::admin::scram_users::{SHA_256, SHA_512, alter_credential};
-use crate::protocol::metadata_query::describe_user;
+use crate::users::query::describe_user;
+use crate::users::{SHA_256, SHA_512, alter_credential};
 
 pub(super) async fn run(attempt: &mut Attempt) -> Result<(), Abort> {
     check_changes(attempt).await?;

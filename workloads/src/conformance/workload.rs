@@ -1,15 +1,16 @@
 //! The `conformance` workload.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::probe::TopicSpec;
 use futures_util::future::BoxFuture;
 
-use super::Conformance;
+use super::commits::LEDGER;
+use super::{Conformance, SHORT_TIMERS, Selection};
 use crate::context::Context;
 use crate::stop::Stop;
-use crate::topics::{SHORT_TIMERS, ledger};
 use crate::workload::{Clients, Recovered, Setup, Workload};
 
 pub(crate) struct ConformanceChecks;
@@ -28,12 +29,13 @@ impl Workload for ConformanceChecks {
     }
 
     fn topics(&self, setup: &Setup<'_>) -> Vec<TopicSpec> {
-        vec![ledger(setup)]
+        let (name, replication_factor) = (LEDGER.to_owned(), setup.replication_factor);
+        vec![TopicSpec { name, partitions: 2, replication_factor, config: BTreeMap::new() }]
     }
 
     fn clients(&self, context: &Context, seed: u64) -> Box<dyn Clients> {
         Box::new(ConformanceClients {
-            checks: Conformance::new(context, seed),
+            checks: Conformance::new(context, seed, Selection::All),
             is_durable: context.plan.keeps_acknowledged,
         })
     }
@@ -56,6 +58,6 @@ impl Clients for ConformanceClients {
     }
 
     async fn finish(&mut self, recovered: Recovered) {
-        Box::pin(self.checks.finish(recovered.timeout)).await;
+        Box::pin(self.checks.finish(recovered)).await;
     }
 }

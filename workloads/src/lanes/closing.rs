@@ -1,5 +1,6 @@
 //! Brings a lane to rest on the healed cluster, reads its state back, and removes it.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
@@ -15,7 +16,9 @@ use super::lane::{Lane, RETRY_TIMEOUT, is_transient};
 use super::reads::{Query, check_complete};
 use super::routes::Role;
 use crate::protocol::client::send;
+use crate::protocol::produce::now_ms;
 use crate::protocol::topic_admin::TIMEOUT_MS;
+use crate::workload::Recovered;
 
 /// Each goal may depend on the earlier ones.
 const GOALS: &[Goal] = &[
@@ -23,6 +26,7 @@ const GOALS: &[Goal] = &[
     Goal::Leaders,
     Goal::Reassignments,
     Goal::FullIsr,
+    Goal::Retention,
     Goal::Writes,
     Goal::Fencing,
     Goal::StableLog,
@@ -34,6 +38,9 @@ const GOALS: &[Goal] = &[
     Goal::Offload,
     Goal::RemoteReads,
 ];
+
+/// The goals after a restart that follows the closing.
+const REPEATED_GOALS: &[Goal] = &[Goal::Leaders, Goal::Reads, Goal::Coordinators];
 
 /// No generated record has this key, so it supersedes none.
 pub(super) const CLOSING_RECORD: RecordShape =
@@ -51,14 +58,29 @@ pub(super) fn is_shortened(goal: Goal, unmet: &[Goal]) -> bool {
 }
 
 impl Lane {
-    /// Waits up to `timeout` for each goal, unless an earlier failure [shortens](is_shortened) it.
-    pub(super) async fn close(&mut self, timeout: Duration) {
+    /// Ends the lane's requests, and waits for every goal.
+    pub(super) async fn close(&mut self, recovered: Recovered) {
         self.delay = None;
         self.unavailable.clear();
         self.deliver(|_| true).await;
         self.record(LaneEvent::Closing);
+        self.await_goals(GOALS, recovered).await;
+    }
+
+    /// Reads the state of a closed lane again.
+    pub(super) async fn read_again(&mut self, recovered: Recovered) {
+        self.await_goals(REPEATED_GOALS, recovered).await;
+    }
+
+    /// Waits for each goal in turn, unless an earlier failure [shortens](is_shortened) that.
+    async fn await_goals(&mut self, goals: &[Goal], recovered: Recovered) {
         let (mut unmet, mut since_us) = (Vec::new(), 0);
-        for &goal in GOALS {
+        for &goal in goals {
+            let timeout = match (goal, recovered.retention_timeout) {
+                (Goal::Retention, Some(timeout)) if unmet.is_empty() => timeout,
+                (Goal::Retention, _) => continue,
+                _ => recovered.timeout,
+            };
             let is_short = is_shortened(goal, &unmet);
             let mut retry = if is_short {
                 Retry::within(RETRY_TIMEOUT)
@@ -75,7 +97,8 @@ impl Lane {
                 if expiry.is_some() {
                     let expiry = expiry.filter(|_| !is_short);
                     self.record(LaneEvent::Unmet { goal, expiry, state: error.to_string() });
-                    unmet.push(goal);
+                    // No other goal depends on retention.
+                    unmet.extend((goal != Goal::Retention).then_some(goal));
                     break;
                 }
                 retry.again().await;
@@ -125,6 +148,8 @@ impl Lane {
                     .await
                     .inspect_err(|_| self.routes.invalidate(Role::AnyBroker))?;
             }
+            Goal::Retention if !self.topic.expires || self.topic.is_tiered => {}
+            Goal::Retention => self.check_retention().await?,
             Goal::Writes => self.write_closing().await?,
             Goal::StableLog => {
                 for partition in 0..self.topic.partitions {
@@ -159,6 +184,18 @@ impl Lane {
                 (it.partition_index, &it.adding_replicas, &it.removing_replicas);
             Err(anyhow!("partition {index} is adding {adding:?} and removing {removing:?}"))
         })
+    }
+
+    async fn check_retention(&mut self) -> anyhow::Result<()> {
+        for partition in 0..self.topic.partitions {
+            // A record from the future keeps its segment and all later ones.
+            let newest_ms = self.topic.timestamps.get(&partition).and_then(BTreeSet::last);
+            if newest_ms.is_some_and(|ms| *ms <= now_ms()) {
+                let (start, end) = self.read(partition, Query::END).await?.bounds.unwrap_or((0, 0));
+                ensure!(start >= end, "partition {partition} keeps the offsets {start} to {end}");
+            }
+        }
+        Ok(())
     }
 
     async fn write_closing(&mut self) -> anyhow::Result<()> {
@@ -212,7 +249,6 @@ impl Lane {
 
     /// Frees the lane's resources for the next round on the same cluster.
     pub(super) async fn remove(&mut self) {
-        self.record(LaneEvent::Finished);
         self.remove_consumers().await;
         self.remove_share_group().await;
         let mut steps = vec![Step::Leave, Step::Delete];

@@ -6,6 +6,7 @@
 //! that operations on the same state overlap.
 
 mod consumers;
+mod presets;
 
 use history::internal::lane::{
     Codec, Configs, DelayedApi, LanePlan, ProducerKind, RecordShape, Step,
@@ -13,6 +14,7 @@ use history::internal::lane::{
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
+pub(crate) use self::presets::{ADMIN, GROUPS, LOG, LanePreset};
 use super::sampler::Sampler;
 use super::values::{
     AGES_MS, ConfigChoices, ID_SUFFIXES, ITERATIONS, KEYS, MAIN_CONFIGS, METADATA_BYTES,
@@ -43,7 +45,7 @@ const SUBJECTS: &[Subject] = &[
         essential: &[Generator::produce],
         optional: &[
             |it| it.batch(ProducerKind::LeaderOnly),
-            |_| Step::BumpEpoch,
+            |it| if it.partition == 0 { Step::NewProducer } else { Step::BumpEpoch },
             |it| Step::DeleteRecords { partition: it.partition, percent: it.mostly(PERCENTAGES) },
             |it| Step::Lookup { partition: it.partition },
             Generator::read,
@@ -123,7 +125,8 @@ struct Generator {
     delayed: DelayedApi,
     config: ConfigChoices,
     is_idempotent: bool,
-    varies_timestamps: bool,
+    /// The ages that some records have.
+    ages_ms: &'static [i32],
 }
 
 impl Sampler for Generator {
@@ -134,7 +137,7 @@ impl Sampler for Generator {
 
 impl Generator {
     fn new(mut rng: Stream) -> Self {
-        let (is_idempotent, varies_timestamps) = (rng.random(), rng.random());
+        let (is_idempotent, varies_timestamps): (_, bool) = (rng.random(), rng.random());
         let partition = rng.random_range(0..MAX_PARTITIONS);
         let config = MAIN_CONFIGS[rng.random_range(0..MAIN_CONFIGS.len())];
         Self {
@@ -143,7 +146,7 @@ impl Generator {
             config,
             delayed: DelayedApi::Produce,
             is_idempotent,
-            varies_timestamps,
+            ages_ms: if varies_timestamps { AGES_MS } else { &[] },
         }
     }
 
@@ -258,7 +261,11 @@ impl Generator {
             // A compacted topic rejects the whole batch for one null key.
             key: (!self.one_in(16)).then(|| self.pick(KEYS)),
             bytes: self.mostly(VALUE_BYTES),
-            age_ms: if self.varies_timestamps && self.one_in(3) { self.pick(AGES_MS) } else { 0 },
+            age_ms: if !self.ages_ms.is_empty() && self.one_in(3) {
+                self.pick(self.ages_ms)
+            } else {
+                0
+            },
         });
         let records = records.collect();
         let codecs = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];

@@ -49,6 +49,8 @@ pub(super) struct Topic {
     pub(super) deleted: BTreeSet<Uuid>,
     /// The timestamps that were sent to or read from each partition.
     pub(super) timestamps: BTreeMap<i32, BTreeSet<i64>>,
+    /// True if the last view showed a retention that the closing lane waits for.
+    pub(super) expires: bool,
     /// True once an `offload` step has found remote storage enabled.
     pub(super) is_tiered: bool,
     /// True once the closing lane has ended the local retention.
@@ -104,7 +106,12 @@ pub(super) struct Lane {
 }
 
 impl Lane {
-    pub(super) fn start(brokers: &Arc<Brokers>, plan: &LanePlan, number: usize) -> Self {
+    pub(super) fn start(
+        brokers: &Arc<Brokers>,
+        plan: &LanePlan,
+        number: usize,
+        preset: Option<&str>,
+    ) -> Self {
         let names = Names::of(plan);
         let lane = Self {
             brokers: Arc::clone(brokers),
@@ -127,7 +134,8 @@ impl Lane {
             defaults: BTreeSet::new(),
             counter: 0,
         };
-        lane.record(LaneEvent::Started { topic: lane.names.topic.clone(), brokers: brokers.ids() });
+        let (topic, preset) = (lane.names.topic.clone(), preset.map(str::to_owned));
+        lane.record(LaneEvent::Started { topic, brokers: brokers.ids(), preset });
         lane
     }
 

@@ -2,7 +2,7 @@
 //!
 //! | part | file |
 //! |---|---|
-//! | a seed to steps | `generator.rs`, `sampler.rs`, `values.rs` |
+//! | a seed to steps | `generator.rs`, `generator/`, `sampler.rs`, `values.rs` |
 //! | the steps that any broker can run | `plain.rs` |
 //! | all lanes, phase by phase | `runner.rs`, `survey.rs` |
 //! | a step to requests, as a correct client sends them | `steps.rs`, `topic.rs`, `producers.rs` |
@@ -41,6 +41,7 @@ mod values;
 mod writes;
 
 pub use generator::generate_lanes;
+pub(crate) use generator::{ADMIN, GROUPS, LOG, LanePreset};
 pub use runner::Lanes;
 pub(crate) use share::Share;
 pub use share::{SHARE, SHARE_BROKER_CONFIGS, add_share_steps};

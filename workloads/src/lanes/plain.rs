@@ -25,6 +25,7 @@ pub(super) fn restrict(plan: &mut LanePlan) {
             }
             Step::Produce { .. }
             | Step::BumpEpoch
+            | Step::NewProducer
             | Step::DeleteRecords { .. }
             | Step::Read { .. }
             | Step::EndTransaction { .. }

@@ -55,8 +55,7 @@ impl Lane {
             ProducerKind::LeaderOnly | ProducerKind::Plain => (None, None),
             ProducerKind::Idempotent => {
                 if self.idempotent.is_none() {
-                    self.idempotent =
-                        Session::from_outcome(&self.admin(AdminRequest::NewProducer).await);
+                    self.new_producer().await;
                 }
                 (None, Some(self.idempotent.as_mut()?))
             }
@@ -85,6 +84,10 @@ impl Lane {
             (_, ProducerKind::Transactional) => self.fail_transaction().await,
         }
         Some(outcome)
+    }
+
+    pub(super) async fn new_producer(&mut self) {
+        self.idempotent = Session::from_outcome(&self.admin(AdminRequest::NewProducer).await);
     }
 
     pub(super) fn bump_epoch(&mut self) {

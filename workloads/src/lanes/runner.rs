@@ -6,11 +6,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use futures_util::future::{BoxFuture, join_all};
-use history::internal::lane::{LanePlan, Step};
+use history::internal::lane::{LaneEvent, LanePlan, Step};
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use super::brokers::{Brokers, Retry};
+use super::generator::LanePreset;
 use super::lane::Lane;
 use super::plain;
 use super::routes::Role;
@@ -44,6 +45,10 @@ pub struct Lanes {
     running: Arc<Mutex<Option<Running>>>,
     /// The share groups of this many lanes use the run's client library.
     pub(super) library_groups: usize,
+    /// The preset that the lanes belong to. They then remain for a restart after their closing.
+    preset: Option<&'static str>,
+    /// The conditions under which the lanes closed, while they wait for that restart.
+    closed: Option<Recovered>,
 }
 
 struct Running {
@@ -56,12 +61,21 @@ impl Lanes {
         if context.has_plain_lanes {
             plans.iter_mut().for_each(plain::restrict);
         }
-        Self {
-            context: context.clone(),
-            plans: plans.into(),
-            running: Arc::default(),
-            library_groups: 0,
+        Self::unrestricted(context, plans, None)
+    }
+
+    /// Creates the lanes of a preset.
+    pub(crate) fn of_preset(context: &Context, preset: &LanePreset, seed: u64) -> Self {
+        let mut plans = preset.generate(seed, phases_of(context));
+        if context.has_plain_lanes && !preset.needs_topic_configs {
+            plans.iter_mut().for_each(plain::restrict);
         }
+        Self::unrestricted(context, plans, Some(preset.name))
+    }
+
+    fn unrestricted(context: &Context, plans: Vec<LanePlan>, preset: Option<&'static str>) -> Self {
+        let (context, plans, running) = (context.clone(), plans.into(), Arc::default());
+        Self { context, plans, running, library_groups: 0, preset, closed: None }
     }
 
     /// Runs each lane's steps of `phase`, distributed over `spread`, and then observes its state.
@@ -94,13 +108,21 @@ impl Lanes {
         }
     }
 
-    /// Reads all state back from the healed cluster, and deletes it. `timeout` applies to each wait.
-    pub async fn finish(&self, timeout: Duration) {
-        let Some(Running { brokers, mut lanes }) = self.running.lock().await.take() else { return };
-        brokers.set_healed();
-        join_all(lanes.iter_mut().map(|lane| lane.close(timeout))).await;
-        survey(&brokers, &mut lanes, timeout).await;
+    /// Deletes the state of the lanes.
+    async fn remove(&self) {
+        let Some(Running { mut lanes, .. }) = self.running.lock().await.take() else { return };
         join_all(lanes.iter_mut().map(Lane::remove)).await;
+    }
+
+    /// Runs `reading` in every lane, and completes their evidence with the brokers' metadata.
+    async fn observe_finally(&self, timeout: Duration, reading: impl AsyncFn(&mut Lane)) {
+        let Some(Running { brokers, lanes }) = &mut *self.running.lock().await else { return };
+        brokers.set_healed();
+        join_all(lanes.iter_mut().map(|lane| reading(lane))).await;
+        survey(brokers, lanes, timeout).await;
+        for lane in lanes {
+            lane.record(LaneEvent::Finished);
+        }
     }
 
     fn phases(&self) -> usize {
@@ -115,7 +137,7 @@ impl Lanes {
             .plans
             .iter()
             .enumerate()
-            .map(|(number, plan)| Lane::start(&brokers, plan, number))
+            .map(|(number, plan)| Lane::start(&brokers, plan, number, self.preset))
             .collect();
         for lane in lanes.iter_mut().take(self.library_groups) {
             lane.share.library = Some(self.context.clone());
@@ -174,6 +196,17 @@ impl Clients for Lanes {
     }
 
     async fn finish(&mut self, recovered: Recovered) {
-        Self::finish(self, recovered.timeout).await;
+        self.observe_finally(recovered.timeout, async |lane| lane.close(recovered).await).await;
+        self.closed = Some(recovered).filter(|it| it.precedes_restart && self.preset.is_some());
+        if self.closed.is_none() {
+            self.remove().await;
+        }
+    }
+
+    async fn read_back(&mut self, timeout: Duration) {
+        let Some(closed) = self.closed.take() else { return };
+        let recovered = Recovered { timeout, ..closed };
+        self.observe_finally(timeout, async |lane| lane.read_again(recovered).await).await;
+        self.remove().await;
     }
 }

@@ -60,6 +60,7 @@ impl Lane {
                 self.produce(partition, producer, codec, &records, max_time_ms).await?;
             }
             Step::BumpEpoch => self.bump_epoch(),
+            Step::NewProducer => self.new_producer().await,
             Step::DeleteRecords { partition, percent } => {
                 self.delete_records(partition, percent).await?;
             }

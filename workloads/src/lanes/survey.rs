@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::internal::lane::{Configs, LaneEvent, TopicView, View};
+use history::internal::lane::{AWAITED_RETENTION_MS, Configs, LaneEvent, TopicView, View};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
 use wire::requests::{self, config_resource, resource};
@@ -68,11 +68,20 @@ pub(super) async fn survey(brokers: &Brokers, lanes: &mut [Lane], budget: Durati
                 lane.record(LaneEvent::Defaults(defaults.clone()));
             }
             let topic = topics.remove(&lane.names.topic);
+            lane.topic.expires = topic.as_ref().is_some_and(|it| expires(&it.configs, &defaults));
             let credentials =
                 users.as_ref().map(|it| it.get(&lane.names.id).cloned().unwrap_or_default());
             lane.record(LaneEvent::View(View { broker, survey, topic, credentials }));
         }
     }
+}
+
+/// Returns true if a topic with these overrides deletes its records within seconds.
+fn expires(overrides: &Configs, defaults: &Configs) -> bool {
+    let value = |name: &str| overrides.get(name).or_else(|| defaults.get(name));
+    let retention_ms = value("retention.ms").and_then(|it| it.parse().ok());
+    retention_ms.is_some_and(|ms| (0..=AWAITED_RETENTION_MS).contains(&ms))
+        && value("cleanup.policy").is_some_and(|it| it.contains("delete"))
 }
 
 /// Uses one connection, which rules out a restart after the barrier.

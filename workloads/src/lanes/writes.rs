@@ -22,10 +22,10 @@ use super::batches;
 use super::brokers::CREATE_TOPICS;
 use super::routes::Names;
 use super::values::commit_metadata;
-use crate::admin::scram_users::alter_credential;
 use crate::protocol::client::send;
 use crate::protocol::observe::omitted;
 use crate::protocol::topic_admin::TIMEOUT_MS;
+use crate::users::alter_credential;
 
 /// Members send no heartbeats, so the session is the longest that brokers allow by default.
 const JOIN: JoinOptions = JoinOptions {

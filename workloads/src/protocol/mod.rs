@@ -1,10 +1,8 @@
 //! Wire protocol requests and recording helpers that several workloads share.
 
-pub(crate) mod barrier;
 pub(crate) mod client;
 pub(crate) mod configs;
 pub(crate) mod marker;
-pub(crate) mod metadata_query;
 pub(crate) mod observe;
 pub(crate) mod produce;
 pub(crate) mod reads;

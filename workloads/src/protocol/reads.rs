@@ -1,6 +1,5 @@
 //! Decodes Fetch and `ListOffsets` responses.
 
-use history::ExtraRecord;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchResponse, ListOffsetsResponse};
 use wire::TopicPartition;
@@ -16,15 +15,16 @@ pub(crate) struct FetchedPartition {
     pub(crate) high_watermark: i64,
     /// The next offset to fetch.
     pub(crate) next: i64,
-    pub(crate) records: Vec<ExtraRecord>,
+    pub(crate) records: Vec<NumberedRecord>,
 }
 
-impl FetchedPartition {
-    /// Returns true if the batches extend past `from` but compaction removed their records there.
-    /// A response ends with its segment, so later records may still follow.
-    pub(crate) const fn is_compacted_gap(&self, from: i64) -> bool {
-        self.records.is_empty() && from < self.next && self.next < self.high_watermark
-    }
+/// A record whose key and value are numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct NumberedRecord {
+    pub(crate) offset: i64,
+    pub(crate) key: Option<i64>,
+    pub(crate) value: Option<i64>,
+    pub(crate) time_ms: i64,
 }
 
 pub(crate) fn find_partition<'a>(
@@ -55,7 +55,7 @@ pub(crate) fn decode_partition(
     let (records, next) = decode_batches(data.records.clone().unwrap_or_default(), from)?;
     served.next = next;
     served.records.extend(records.iter().filter(|record| record.offset >= from).map(|record| {
-        ExtraRecord {
+        NumberedRecord {
             offset: record.offset,
             key: record.key.as_deref().and_then(number),
             value: record.value.as_deref().and_then(number),
@@ -124,17 +124,5 @@ mod tests {
         let records: Vec<_> =
             served.records.iter().map(|record| (record.offset, record.key, record.value)).collect();
         assert_eq!(records, [(1, Some(7), Some(2)), (2, Some(7), Some(3))]);
-    }
-
-    #[test]
-    fn empty_fetch_is_compacted_gap_only_if_it_advances_below_high_watermark() {
-        let empty = |next| FetchedPartition {
-            error: 0,
-            log_start: 0,
-            high_watermark: 9,
-            next,
-            records: Vec::new(),
-        };
-        assert_eq!([3, 4, 9].map(|next| empty(next).is_compacted_gap(3)), [false, true, false]);
     }
 }

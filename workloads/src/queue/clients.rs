@@ -66,6 +66,7 @@ impl QueueClients {
             partitions: Arc::new(PartitionTable::new(&keys)),
             closing: BackgroundClose::default(),
             writes_paused: Arc::default(),
+            suites: Arc::default(),
             failure: Arc::default(),
             summary: Arc::default(),
             queue_runs: Arc::default(),

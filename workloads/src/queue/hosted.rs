@@ -2,10 +2,10 @@
 
 use tokio::sync::Mutex;
 
-use crate::admin::scram_users::ScriptedUsers;
 use crate::client_set::ClientSet;
 use crate::context::Context;
 use crate::registry::{EXTRA_TOPICS, select, with_queue};
+use crate::users::ScriptedUsers;
 
 /// The clients of a program that runs its phases through `QueueClients`. Highwater's runs own
 /// their [`ClientSet`] and leave this one unused.

@@ -24,6 +24,7 @@
 use std::collections::BTreeMap;
 
 use history::conformance::{AttemptValue, CONFIRMING_ATTEMPTS, Observation, Outcome};
+use history::observation::Check;
 use history::{At, Expiry, History};
 
 use crate::checks::checker::{Checker, overall};
@@ -36,8 +37,34 @@ use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::check_report::CheckStatus;
 use crate::verdict::class::Class;
 
-pub(crate) const CHECKER: Checker =
-    overall("conformance", &[AnomalyKind::WrongAnswer, AnomalyKind::Unavailable], check);
+pub(crate) const CHECKER: Checker = overall(
+    "conformance",
+    &[
+        AnomalyKind::WrongAnswer,
+        AnomalyKind::Unavailable,
+        AnomalyKind::LateFetch,
+        AnomalyKind::SilentFailure,
+        AnomalyKind::StuckGroup,
+        AnomalyKind::WrongTopic,
+    ],
+    check,
+);
+
+/// The checks that are older than their suites, and keep their IDs and anomalies.
+const NAMED: [(Check, AnomalyKind); 8] = [
+    (Check::AcksZeroDisconnects, AnomalyKind::SilentFailure),
+    (Check::DeleteRecords, AnomalyKind::Unavailable),
+    (Check::FetchWakesUp, AnomalyKind::LateFetch),
+    (Check::FutureTimestamp, AnomalyKind::WrongTopic),
+    (Check::LastMember, AnomalyKind::StuckGroup),
+    (Check::PastTimestamp, AnomalyKind::WrongTopic),
+    (Check::RecordSize, AnomalyKind::WrongTopic),
+    (Check::WithinLimits, AnomalyKind::WrongTopic),
+];
+
+fn own_anomaly(observation: &Observation) -> Option<AnomalyKind> {
+    NAMED.iter().find(|it| it.0.id() == observation.check).map(|it| it.1)
+}
 
 /// The check that compares a group's offsets before and after a restart or a failover.
 const GROUP_OFFSETS: &str = "group-offsets";
@@ -74,10 +101,11 @@ fn check_suite(
     let excuse = unhealthy_reason(history, last.index);
     for observation in &last.value.observations {
         let id = check_id(last, observation);
+        let class = own_anomaly(observation).map_or(Class::Conformance, AnomalyKind::class);
         if let Outcome::Skipped(reason) = &observation.actual {
-            findings.skipped(&id, Class::Conformance, reason.clone());
+            findings.skipped(&id, class, reason.clone());
         } else if observation.actual == observation.expected {
-            findings.passed(&id, Class::Conformance);
+            findings.passed(&id, class);
         } else if observation.check == GROUP_OFFSETS
             && let Some(permission) =
                 permissions.at(Act::ApplyCommit, Subject::Group(&observation.subject), last.time_ns)
@@ -91,7 +119,7 @@ fn check_suite(
             });
         } else {
             let cause = excuse.as_ref().map(|excuse| format!("; {excuse}")).unwrap_or_default();
-            findings.inconclusive(&id, Class::Conformance, describe(last, observation) + &cause);
+            findings.inconclusive(&id, class, describe(last, observation) + &cause);
         }
     }
 }
@@ -118,6 +146,10 @@ fn confirm(attempts: &[&Attempt], observation: &Observation) -> Option<Failure> 
     };
     let required = if last.one_shot { 1 } else { CONFIRMING_ATTEMPTS };
     let evidence: Vec<u64> = evidence.iter().rev().map(|attempt| attempt.index).collect();
+    // A request that keeps failing does not show what its check is about.
+    let is_on_topic =
+        observation.actual.is_definite() || matches!(observation.actual, Outcome::Pending { .. });
+    let anomaly = own_anomaly(observation).filter(|_| is_on_topic).unwrap_or(anomaly);
     (evidence.len() >= required).then_some(Failure { anomaly, evidence })
 }
 
@@ -148,7 +180,10 @@ fn note_intermittent_mismatches(history: &History, findings: &mut Findings) {
 }
 
 fn check_id(attempt: &Attempt, observation: &Observation) -> String {
-    format!("conformance.{}.{}", attempt.value.suite, observation.check)
+    match own_anomaly(observation) {
+        Some(_) => observation.check.clone(),
+        None => format!("conformance.{}.{}", attempt.value.suite, observation.check),
+    }
 }
 
 fn describe(At { index, value, .. }: &Attempt, observation: &Observation) -> String {

@@ -78,6 +78,8 @@ pub struct CauseSpec {
     pub refined_by: Vec<Cause>,
     /// The ends of the links of Kafka bugs that have no cause of their own and appear as this one.
     pub bugs: &'static [&'static str],
+    /// The signatures with which it makes a lane fail. A lane's failure has no diagnosis.
+    pub lanes: &'static [&'static str],
 }
 
 impl CauseSpec {
@@ -105,6 +107,10 @@ impl CauseSpec {
     fn refined_by(mut self, causes: &[Cause]) -> Self {
         self.refined_by.extend(causes);
         self
+    }
+
+    fn lanes(self, lanes: &'static [&'static str]) -> Self {
+        Self { lanes, ..self }
     }
 
     fn bugs(self, bugs: &'static [&'static str]) -> Self {

@@ -163,10 +163,21 @@ causes! {
     TopicDeleted = "topic.deleted";
     /// A recreated topic got the deleted topic's configs after a restart.
     TopicInheritedConfigs = "topic.inherited-configs",
+        lanes(&[
+            "lane.inherited-config",
+            "lane.deleted-early.former-config",
+            "lane.divergent-follower.former-config",
+            "lane.empty-lookup.former-config",
+            "lane.hidden-record.former-config",
+            "lane.lost-record.former-config",
+            "lane.share-skipped.former-config",
+            "lane.vanished-record.former-config",
+        ]),
         recognizer(&[A::LeftoverSettings], |it| it.configs_of_deleted_topic()),
         recognizer(&[A::WrongAnswer], |it| it.configs_gained_in_restart());
     /// After a power loss, retention deleted a segment whose largest timestamp was 0.
     RetentionTimeIndexLost = "retention.time-index-lost",
+        lanes(&["lane.deleted-early.synced-power-loss", "lane.vanished-record.synced-power-loss"]),
         recognizer(&[A::LostWrite, A::WrongDeletion], |it| it.read_after_undated_segment()),
         recognizer(&[A::WrongDeletion], |it| it.sample_after_undated_segment());
     /// After an I/O error during a shutdown, retention deleted a segment whose largest timestamp
@@ -216,11 +227,13 @@ causes! {
 
     /// A reassignment that replaced another left too many replicas.
     ReassignmentReplacedNeverCompletes = "reassignment.replaced-never-completes",
+        lanes(&["lane.stuck-reassignment.reassigned-again"]),
         recognizer(&[A::ContradictoryReassignment], |_| Some(never_completes())),
         recognizer(&[A::WrongTopic], |it| it.replicas_of_replaced_request()),
         recognizer(&[A::StuckReplica], |it| it.replaced_reassignment());
     /// A reassignment that replaced another left too few replicas.
     ReassignmentReplacedDropsReplica = "reassignment.replaced-drops-replica",
+        lanes(&["lane.wrong-replicas.reassigned-again"]),
         recognizer(&[A::WrongTopic], |it| it.replicas_of_replaced_request()),
         recognizer(&[A::StuckReplica], |it| it.replaced_reassignment());
     /// A replica kept divergent records, because its leader had copied a log in which compaction had
@@ -275,6 +288,7 @@ causes! {
         recognizer(&[A::StuckHw, A::Unavailable], |it| it.leader_after_io_error());
     /// A leader lost its own epoch when its replica moved to another log directory.
     LeaderEpochLostInMove = "leader.epoch-lost-in-move",
+        lanes(&["lane.wrong-epoch-end.moved"]),
         recognizer(&[A::MissingLeaderEpoch], |it| it.epoch_lost_in_move());
     /// A partition had no leader, because no eligible replica was available.
     PartitionOffline = "partition.offline",
@@ -289,14 +303,21 @@ causes! {
 
     /// A user disappeared after a deletion and a restart.
     ScramUserLostAfterRestart = "scram.user-lost-after-restart",
+        lanes(&["lane.lost-credential"]),
         recognizer(&[A::WrongUser], |it| it.lost_user()),
         recognizer(&[A::WrongAnswer], |it| it.users_lost_in_restart());
     /// A timestamp lookup found nothing after DeleteRecords or compaction.
     ListOffsetsEmptyAfterDeleteRecords = "list-offsets.empty-after-delete-records",
+        lanes(&["lane.lookup-at-deleted"]),
         recognizer(&[A::LookupAtDeleted], |_| Some(empty_lookup())),
         recognizer(&[A::WrongLookup], |it| it.lookup_after_deletion());
     /// A timestamp lookup skipped records after a power loss.
     ListOffsetsTimeIndexLost = "list-offsets.time-index-lost",
+        lanes(&[
+            "lane.empty-lookup.synced-power-loss",
+            "lane.wrong-lookup.synced-power-loss",
+            "lane.wrong-max-timestamp.synced-power-loss",
+        ]),
         recognizer(&[A::WrongLookup], |it| it.lookup_after_power_loss());
     /// A timestamp lookup missed a segment after a replica restarted cleanly and truncated its log.
     ListOffsetsTimestampLostInTruncation = "list-offsets.timestamp-lost-in-truncation",
@@ -325,7 +346,16 @@ causes! {
 
     /// With transaction version 1, a fault held an EndTxn request until a later transaction of the
     /// same producer was open, which it then ended.
-    TransactionDelayedEndTxn = "transaction.delayed-end-txn";
+    TransactionDelayedEndTxn = "transaction.delayed-end-txn",
+        lanes(&[
+            "lane.hidden-record.late-end-txn-v1",
+            "lane.lost-txn-offset.late-end-txn-v1",
+            "lane.passed-transaction.late-end-txn-v1",
+            "lane.share-skipped.late-end-txn-v1",
+            "lane.uncommitted-offset.late-end-txn-v1",
+            "lane.uncommitted-record.late-end-txn-v1",
+            "lane.wrong-offset.late-end-txn-v1",
+        ]);
     /// A marker contradicts the transaction's outcome or its other markers, or precedes the commit
     /// request, and no delayed EndTxn explains it.
     TransactionWrongMarker = "transaction.wrong-marker";

@@ -12,12 +12,15 @@
 //! 6. A member's epoch, subscription and assignment change only through its own heartbeats, and its
 //!    target only with the assignment epoch. Compaction and reloads therefore change nothing.
 //!
+//! `rebalances.rs` checks the data that a classic group forwards.
+//!
 //! The model does not predict assignments or timeouts. If a member may have timed out, its conflict
 //! with another owner is reported only after a later heartbeat proves that it had not. A request that
 //! failed may have been applied. One without a response may be applied at any later time, so only
 //! guarantee 2 is still checked for its member ID and instance ID.
 
 mod member;
+mod rebalances;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,6 +30,7 @@ use history::internal::lane::{
 };
 
 use self::member::{Member, Timeouts};
+use self::rebalances::Rebalances;
 use super::broken::{Detail, Now, Subject};
 use super::conditions::Conditions;
 use super::rule::Rule;
@@ -58,6 +62,7 @@ pub(super) struct Consumers<'a> {
     /// The member IDs and instance IDs with a request that may still arrive.
     in_doubt: BTreeSet<&'a str>,
     conflicts: Vec<Conflict<'a>>,
+    rebalances: Rebalances<'a>,
     timeouts: Timeouts,
     sizes: TopicSizes,
     /// After a deletion, a topic's name is ambiguous, and descriptions may omit its partitions.
@@ -90,7 +95,11 @@ impl<'a> Consumers<'a> {
         now: &mut Now,
     ) {
         self.timeouts.session_ms = session_ms;
+        self.rebalances.apply(event, &self.in_doubt, now);
         match event {
+            ConsumerEvent::Subscribes { .. }
+            | ConsumerEvent::Subscribers(_)
+            | ConsumerEvent::Assigns { .. } => {}
             ConsumerEvent::Started { instance, rebalance_timeout_ms } => {
                 self.is_unsettled = true;
                 self.timeouts.add_rebalance_timeout(*rebalance_timeout_ms, now);

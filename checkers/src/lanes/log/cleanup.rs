@@ -1,12 +1,14 @@
 //! Decides which records and producers a broker may have removed from a lane's partition.
 //!
 //! `DeleteRecords` and retention remove only records below a read's log start offset. Compaction
-//! may remove a record anywhere.
+//! may remove a record anywhere, but a tombstone only together with the older values of its key.
 
-use history::internal::lane::{LogRead, Outcome, Reply, Write};
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::internal::lane::{LogRead, Outcome, ReadRecord, Reply, Write};
 
 use super::{Log, Sent};
-use crate::lanes::broken::Now;
+use crate::lanes::broken::{Now, Subject};
 use crate::lanes::metadata::Cleanup;
 use crate::lanes::register::Certainty;
 use crate::lanes::rule::Rule;
@@ -64,6 +66,35 @@ impl RecordDeletions {
 }
 
 impl Log {
+    /// Reports a key's last value in `read` if a later tombstone is gone. One read is not enough,
+    /// because the cleaner may have removed both between two of its fetches.
+    pub(super) fn check_deleted_keys(&mut self, read: &LogRead, now: &mut Now) {
+        let key_of = |id| self.sent.get(&id).filter(|it| it.txn.is_none())?.record.key;
+        let last: BTreeMap<u8, &ReadRecord> =
+            read.records.iter().filter_map(|it| Some((key_of(it.id)?, it))).collect();
+        let mut undeleted = BTreeSet::new();
+        for (&offset, tombstone) in self.committed.range(read.from..read.next.max(read.from)) {
+            let is_tombstone = |id| self.sent.get(&id).is_some_and(|it| it.record.bytes.is_none());
+            let value = key_of(tombstone.id).and_then(|key| last.get(&key));
+            let Some(value) = value.filter(|it| it.offset < offset) else { continue };
+            if !is_tombstone(tombstone.id) || is_tombstone(value.id) {
+                continue;
+            }
+            undeleted.insert((read.broker, value.id));
+            if self.undeleted.contains(&(read.broker, value.id)) {
+                let text = format!(
+                    "on broker {}, partition {} keeps record {} at offset {}, but not the tombstone \
+                     of its key at offset {offset}",
+                    read.broker, read.partition, value.id, value.offset
+                );
+                let written = self.sent_index(value.id).unwrap_or(0);
+                let subject = Subject::record(value.id, value.offset).since(written);
+                now.report_on(subject, Rule::RevivedKey, Some(tombstone.index), text);
+            }
+        }
+        self.undeleted.extend(undeleted);
+    }
+
     /// A replica knows only the producers whose batches it has seen, until they expire.
     pub(super) fn may_forget_producers(&self, cleanup: Cleanup, now: &Now) -> bool {
         let mut times = self.sent.values().map(Sent::earliest_ms);

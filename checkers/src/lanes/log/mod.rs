@@ -121,6 +121,8 @@ pub(super) struct Log {
     /// The offset from which the deletion of the remote log explains no missing record.
     pub(super) retained_from: Option<i64>,
     producers: BTreeMap<i64, LastWrite>,
+    /// The broker and ID of each record that a read returned without the tombstone of its key.
+    undeleted: BTreeSet<(i32, u32)>,
 }
 
 impl Log {
@@ -305,6 +307,9 @@ impl Log {
             self.check_producers(read, now);
         }
         self.deletions.check(read, now);
+        if cleanup.tombstone_ms.is_some() {
+            self.check_deleted_keys(read, now);
+        }
         lookups::check(read, has_removals || read.log_start > 0, now);
     }
 

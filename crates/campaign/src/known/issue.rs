@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Class;
 use checkers::internal::LaneSignature;
+use checkers::internal::diagnosis::Cause;
 use chrono::NaiveDate;
 use semver::{Version, VersionReq};
 use serde::de::Error as _;
@@ -41,7 +42,7 @@ pub struct Issue {
     /// A cause id, crash id or check id. If it is empty, the issue never matches.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) signature: String,
-    /// Other signatures with which the issue makes a lane fail.
+    /// Other signatures with which the issue makes a lane fail, besides those of its cause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lanes: Vec<String>,
     /// Restricts the issue to one anomaly. A check can report several. The signature of a lane
@@ -127,9 +128,12 @@ impl Issue {
     /// A crash has no diagnosed cause, so its check id identifies it too.
     fn has_signature_of(&self, finding: &Finding) -> bool {
         finding.signature.as_ref().is_some_and(|it| {
+            let cause = Cause::from_id(&self.signature);
             let keeps_check_id = is_crash_id(&it.id) || it.id == FORMERLY_UNDIAGNOSED;
             it.id == self.signature
                 || self.lanes.contains(&it.id)
+                || cause.is_some_and(|cause| cause.spec().lanes.contains(&it.id.as_str()))
+                || LaneSignature::replaces(&it.id, &self.signature)
                 || (keeps_check_id && finding.check.as_ref() == Some(&self.signature))
         })
     }

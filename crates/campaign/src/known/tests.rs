@@ -32,6 +32,19 @@ pub(crate) fn triaged(violations: &[(&str, Option<&str>)], issues: &str) -> RunR
 const LOSS: (&str, Option<&str>) = ("lost-write", Some("a.b"));
 
 #[test]
+fn cause_or_former_check_id_matches_the_lanes_that_replaced_its_workload() {
+    for (signature, lane, matches) in [
+        ("scram.user-lost-after-restart", "lane.lost-credential", true),
+        ("scram.user-lost-after-restart", "lane.lost-credential.without-restart", false),
+        ("admin.user.credential", "lane.lost-credential.without-restart", true),
+        ("admin.user.credential", "lane.wrong-config", false),
+    ] {
+        let run = triaged(&[("wrong-user", Some(lane))], &ENTRY.replace("a.b", signature));
+        assert_eq!(run.assessment.findings.is_empty(), matches, "{signature} and {lane}");
+    }
+}
+
+#[test]
 fn issue_matches_only_its_system_versions_signature_anomaly_and_period() {
     for (from, to, matches) in [
         ("4.4", "4.4.0", true),

@@ -99,6 +99,18 @@ pub enum ConsumerEvent {
         rebalance_timeout_ms: i32,
     },
     Exchange(Box<MemberExchange>),
+    /// The topic names of a `JoinGroup` request that is about to be sent.
+    Subscribes {
+        id: String,
+        topics: BTreeSet<String>,
+    },
+    /// The topic names of each member, in the `JoinGroup` response of a classic group's leader.
+    Subscribers(BTreeMap<String, BTreeSet<String>>),
+    /// The assignments in a leader's `SyncGroup` request that is about to be sent.
+    Assigns {
+        generation: i32,
+        assignments: BTreeMap<String, TopicPartitions>,
+    },
     /// The partitions that a member processes from now on.
     Owns {
         id: String,

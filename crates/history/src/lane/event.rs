@@ -13,6 +13,9 @@ use super::share::ShareEvent;
 use super::storage::StorageEvent;
 use crate::run::expiry::Expiry;
 
+/// The longest `retention.ms` for which a lane waits on the healed cluster.
+pub const AWAITED_RETENTION_MS: i64 = 2_000;
+
 /// The value of a `lane` event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LaneValue {
@@ -28,6 +31,9 @@ pub enum LaneEvent {
     Started {
         topic: String,
         brokers: Vec<i32>,
+        /// The preset that the lane belongs to.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        preset: Option<String>,
     },
     /// A broker's values of the configs that let it discard records or producers.
     Defaults(Configs),
@@ -367,6 +373,8 @@ pub enum Goal {
     Leaders,
     Reassignments,
     FullIsr,
+    /// A topic whose `retention.ms` is at most [`AWAITED_RETENTION_MS`] has deleted its records.
+    Retention,
     /// A new producer takes over the transactional ID.
     Fencing,
     Writes,

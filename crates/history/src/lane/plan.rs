@@ -96,6 +96,8 @@ pub enum Step {
     },
     /// Bumps the idempotent producer's epoch, which restarts its sequence numbers.
     BumpEpoch,
+    /// Replaces the idempotent producer with one that has a new ID.
+    NewProducer,
     /// Deletes this percentage of the log. Without one, sends the offset -1 for the high watermark.
     DeleteRecords {
         partition: u8,
@@ -219,6 +221,7 @@ impl Step {
             Self::SetUser { .. } => "set-user",
             Self::Produce { .. } => "produce",
             Self::BumpEpoch => "bump-epoch",
+            Self::NewProducer => "new-producer",
             Self::DeleteRecords { .. } => "delete-records",
             Self::Read { .. } => "read",
             Self::Lookup { .. } => "lookup",

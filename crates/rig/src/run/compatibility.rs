@@ -8,6 +8,7 @@ use cluster::external::internal::{Feature, SupportedApis};
 use cluster::security::Security;
 use history::internal::LEADER_PROBES;
 use serde_json::Value;
+use workloads::internal::PRESETS;
 use workloads::internal::{Codec, take_codec};
 use workloads::{ConsumerMode, ConsumerPlan, ProducerPlan};
 
@@ -69,7 +70,8 @@ pub(super) fn adapt(apis: &SupportedApis, plan: &mut Plan) -> Result<Adaptation,
     if plan.has_transactions() {
         require(apis, Feature::Idempotence, "remove the capability transactions")?;
     }
-    if !plan.lanes.is_empty() || plan.workloads().iter().any(|it| it.name() == "lanes") {
+    let has_lanes = |name| name == "lanes" || PRESETS.contains(&name);
+    if !plan.lanes.is_empty() || plan.workloads().iter().any(|it| has_lanes(it.name())) {
         require(apis, Feature::PlainLanes, "lanes need that")?;
         if plan.cluster.has_kafka_replication() {
             require(apis, Feature::FullLanes, "lanes need that")?;

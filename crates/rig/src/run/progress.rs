@@ -11,11 +11,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
+use history::internal::ObserverKind;
 use history::internal::fault::FaultEvent;
-use history::observation::{OBSERVATION, Observation, Observed, WriteOutcome};
+use history::internal::lane::{AdminRequest, LaneEvent, LaneValue, Outcome, Request, Write};
 use history::{
-    COMMIT, CommitPhase, CommitValue, Draft, EXTRA, ExtraValue, Function, Kind, MEMBER,
-    MemberValue, MicroOp, Process, Record, TXN_INIT, TxnInitValue, Value,
+    COMMIT, CommitPhase, CommitValue, Draft, Function, Kind, MicroOp, Process, Record, TXN_INIT,
+    TxnInitValue, Value,
 };
 use nemesis::internal::{Action, Program};
 use serde::de::DeserializeOwned;
@@ -23,6 +24,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 use workloads::Acks;
+use workloads::internal::PRESETS;
 
 use crate::plan::Plan;
 
@@ -47,9 +49,11 @@ enum Milestone {
         ids: Vec<String>,
         producers: BTreeSet<u64>,
     },
-    LogWrite,
-    GroupCommit,
-    AdminWrite,
+    /// A write other than a topic's creation by one of `lanes`, those that `preset` has started.
+    LaneWrite {
+        preset: &'static str,
+        lanes: BTreeSet<String>,
+    },
 }
 
 impl Milestone {
@@ -67,9 +71,9 @@ impl Milestone {
             (sends && polls && queue.consumer.commits).then_some(Self::OffsetCommit),
         ];
         let of_others = plan.workloads().into_iter().map(|workload| match workload.name() {
-            "log" => Some(Self::LogWrite),
-            "groups" => Some(Self::GroupCommit),
-            "admin" => Some(Self::AdminWrite),
+            preset if PRESETS.contains(&preset) => {
+                Some(Self::LaneWrite { preset, lanes: BTreeSet::new() })
+            }
             name => {
                 let (ids, producers) = (workload.transactional_ids(), BTreeSet::new());
                 (sends && !ids.is_empty()).then_some(Self::Transaction {
@@ -103,14 +107,23 @@ impl Milestone {
                 is_ok(Function::Txn)
                     && matches!(event.process, Process::Client(it) if producers.contains(&it))
             }
-            Self::LogWrite => matches!(observed(event, EXTRA), Some(ExtraValue::Wrote { .. })),
-            Self::GroupCommit => matches!(
-                observed(event, MEMBER),
-                Some(MemberValue::Committed { error: Some(0), .. })
-            ),
-            Self::AdminWrite => observed(event, OBSERVATION).is_some_and(|it: Observation| {
-                matches!(it.observed, Observed::Write { outcome: WriteOutcome::Ok, .. })
-            }),
+            Self::LaneWrite { preset, lanes } => {
+                let Some(LaneValue { lane, event, .. }) =
+                    observed(event, ObserverKind::Lane.name())
+                else {
+                    return false;
+                };
+                match event {
+                    LaneEvent::Started { preset: Some(own), .. } if own == *preset => {
+                        lanes.insert(lane);
+                        false
+                    }
+                    LaneEvent::Write(Write { request, outcome: Outcome::Ok(_), .. }) => {
+                        lanes.contains(&lane) && !is_creation(&request)
+                    }
+                    _ => false,
+                }
+            }
         }
     }
 
@@ -121,11 +134,13 @@ impl Milestone {
             Self::ConsumedRecord => "a consumed record".to_owned(),
             Self::OffsetCommit => "an offset commit".to_owned(),
             Self::Transaction { workload, .. } => format!("a commit of the {workload} workload"),
-            Self::LogWrite => "a write of the log workload".to_owned(),
-            Self::GroupCommit => "a commit of the groups workload".to_owned(),
-            Self::AdminWrite => "a write of the admin workload".to_owned(),
+            Self::LaneWrite { preset, .. } => format!("a write of the {preset} workload"),
         }
     }
+}
+
+const fn is_creation(request: &Request) -> bool {
+    matches!(request, Request::Admin(AdminRequest::Create(_) | AdminRequest::Validate(_)))
 }
 
 /// Parses the value of `event` if it is the observer event `name`.
@@ -251,11 +266,12 @@ mod tests {
 
     #[test]
     fn only_milestones_that_the_plan_can_reach_are_required() {
-        use Milestone::{AcknowledgedSend, CompletedSend, ConsumedRecord, LogWrite, OffsetCommit};
+        use Milestone::{AcknowledgedSend, CompletedSend, ConsumedRecord, OffsetCommit};
+        let log = Milestone::LaneWrite { preset: "log", lanes: BTreeSet::new() };
         for (flags, expected) in [
             ("", &[AcknowledgedSend, ConsumedRecord, OffsetCommit][..]),
             ("--acks 0 --commits false", &[CompletedSend, ConsumedRecord]),
-            ("--consumers 0 --workload log", &[AcknowledgedSend, LogWrite]),
+            ("--consumers 0 --workload log", &[AcknowledgedSend, log]),
             ("--rate 1", &[AcknowledgedSend]),
             ("--rate 0.1", &[]),
         ] {

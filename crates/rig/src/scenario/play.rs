@@ -111,8 +111,9 @@ struct FinishingLanes(Lanes);
 
 #[async_trait(?Send)]
 impl Clients for FinishingLanes {
-    async fn finish(&mut self, recovered: Recovered) {
-        self.0.finish(recovered.timeout.min(LANE_TIMEOUT)).await;
+    async fn finish(&mut self, mut recovered: Recovered) {
+        recovered.timeout = recovered.timeout.min(LANE_TIMEOUT);
+        self.0.finish(recovered).await;
     }
 }
 

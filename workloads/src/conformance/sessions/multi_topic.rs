@@ -16,10 +16,10 @@ use wire::{requests, versions};
 use super::generator::TOPIC_CONFIGS;
 use super::player::{Player, STEP, format_code, format_result, format_sorted};
 use super::step::{Broker, Change, Name, TopicsStep};
-use crate::admin::scram_users::alter_credential;
 use crate::conformance::exchange::TIMEOUT_MS;
 use crate::conformance::observation::Abort;
-use crate::protocol::metadata_query::describe_user;
+use crate::users::alter_credential;
+use crate::users::query::describe_user;
 
 const METADATA_BY_ID: Versions = 12..=12;
 const DELETE_VERSIONS: Versions = 4..=6;

@@ -234,6 +234,18 @@ impl Lane {
         message: Message,
     ) -> InFlight {
         let (request, sent_ns) = (message.request.clone(), self.brokers.journal.now_ns());
+        // Other members can see this data before the exchange is recorded.
+        match (request.api, &request.subscription) {
+            (MemberApi::JoinGroup, Some(subscription)) if !request.id.is_empty() => {
+                let (id, topics) = (request.id.clone(), subscription.names.clone());
+                self.record_consumer(ConsumerEvent::Subscribes { id, topics });
+            }
+            (MemberApi::SyncGroup, _) if !message.assignments.is_empty() => {
+                let (generation, assignments) = (request.epoch, message.assignments.clone());
+                self.record_consumer(ConsumerEvent::Assigns { generation, assignments });
+            }
+            _ => {}
+        }
         InFlight {
             exchange: MemberExchange {
                 request,
@@ -254,6 +266,10 @@ impl Lane {
             self.consumers.last_failure = Some((exchange.request.api, response.outcome.clone()));
         }
         self.record_consumer(ConsumerEvent::Exchange(Box::new(exchange)));
+        if let Some((_, subscribers)) = response.joined.as_ref().filter(|it| !it.1.is_empty()) {
+            let topics = subscribers.iter().map(|(id, it)| (id.clone(), it.0.clone()));
+            self.record_consumer(ConsumerEvent::Subscribers(topics.collect()));
+        }
     }
 
     /// Makes a member abandon its partitions and its request in flight.

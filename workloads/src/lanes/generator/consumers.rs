@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use history::internal::lane::SubscribedTopic::{Missing, Own, Shared};
 use history::internal::lane::{
     Configs, ConsumerConfig, ConsumerStep, DelayedApi, GroupProtocol, Step, SubscribedTopic,
     Subscription,
@@ -19,8 +20,14 @@ const STEPS_PER_PHASE: usize = 16;
 
 type StepType = fn(&mut Members<'_>) -> Step;
 
-const ESSENTIAL: &[StepType] =
-    &[|it| it.start(), |it| it.poll(false, false), |_| Step::Consumer(ConsumerStep::PollAll)];
+const POLL_ALL: StepType = |_| Step::Consumer(ConsumerStep::PollAll);
+const SUBSCRIBE: StepType = |it| {
+    let (member, subscription) = (it.member(), it.subscription());
+    Step::Consumer(ConsumerStep::Subscribe { member, subscription })
+};
+const ESSENTIAL: &[StepType] = &[|it| it.start(), |it| it.poll(false, false), POLL_ALL];
+const VARIED: &[&[SubscribedTopic]] =
+    &[&[Own], &[Own], &[Own, Shared], &[Own, Missing], &[Shared], &[Missing]];
 
 /// Each entry is selected or omitted as a whole.
 const OPTIONAL: &[&[StepType]] = &[
@@ -29,10 +36,7 @@ const OPTIONAL: &[&[StepType]] = &[
         let slow = it.generator.one_in(2);
         it.poll(slow, true)
     }],
-    &[|it| {
-        let (member, subscription) = (it.member(), it.subscription());
-        Step::Consumer(ConsumerStep::Subscribe { member, subscription })
-    }],
+    &[SUBSCRIBE],
     &[|it| {
         let (permanent, rejoins) = (it.generator.one_in(2), it.generator.one_in(2));
         Step::Consumer(ConsumerStep::Leave { member: it.member(), permanent, rejoins })
@@ -76,40 +80,54 @@ impl Generator {
         if self.one_in(4) {
             types.push(|it| if it.generator.one_in(3) { Step::Delete } else { it.create() });
         }
-        let mut steps = Vec::from_iter(self.one_in(3).then(|| Step::Name {
+        let steps = Vec::from_iter(self.one_in(3).then(|| Step::Name {
             topic: self.pick(TOPIC_SUFFIXES).to_owned(),
             ids: self.pick(ID_SUFFIXES).to_owned(),
             longest: self.one_in(4),
         }));
-        let mut members = Members::new(self);
-        steps.extend([members.create(), members.start()]);
+        Members::new(self).phases(steps, &types, count)
+    }
+
+    /// Generates a lane whose classic group keeps rebalancing, because its subscriptions change.
+    pub(super) fn rebalancing_phases(
+        &mut self,
+        protocols: &'static [GroupProtocol],
+        count: usize,
+    ) -> Vec<Vec<Step>> {
+        let mut types = ESSENTIAL.to_vec();
+        types.extend([POLL_ALL, POLL_ALL, SUBSCRIBE, SUBSCRIBE, |it| it.commit()]);
+        let members =
+            Members { protocols, numbers: &[0, 1, 2], topics: VARIED, ..Members::new(self) };
+        members.phases(Vec::new(), &types, count)
+    }
+}
+
+impl<'a> Members<'a> {
+    /// Returns `count` phases, the first of which starts with `steps`.
+    fn phases(mut self, mut steps: Vec<Step>, types: &[StepType], count: usize) -> Vec<Vec<Step>> {
+        steps.extend([self.create(), self.start()]);
         let phases = (1..=count).map(|phase| {
             // A new pattern can take 10 s to resolve, for which the whole round would wait.
             if phase == count && phase > 1 {
-                members.uses_pattern = &[false];
+                self.uses_pattern = &[false];
             }
             for _ in 0..STEPS_PER_PHASE {
-                steps.push(members.generator.pick(&types)(&mut members));
+                steps.push(self.generator.pick(types)(&mut self));
             }
             // The next phase observes the state after its fault before changing it.
             std::mem::replace(&mut steps, vec![Step::Describe])
         });
         phases.collect()
     }
-}
 
-impl<'a> Members<'a> {
     fn new(generator: &'a mut Generator) -> Self {
         use GroupProtocol::{Consumer, Cooperative, Eager};
-        use SubscribedTopic::{Missing, Own, Shared};
         const NUMBERS: &[&[u8]] = &[&[0, 1], &[0, 1, 2], &[0, 1, 2, 3]];
         const PROTOCOLS: &[&[GroupProtocol]] =
-            &[&[Consumer], &[Consumer], &[Consumer, Eager], &[Consumer, Cooperative]];
+            &[&[Consumer], &[Consumer], &[Consumer, Eager], &[Consumer, Cooperative], &[Eager]];
         const FEATURE: &[&[bool]] = &[&[false], &[false], &[false, true], &[true]];
         const ASSIGNORS: &[&[Option<&str>]] =
             &[&[None], &[Some("range")], &[None, Some("range"), Some("uniform")]];
-        const VARIED: &[&[SubscribedTopic]] =
-            &[&[Own], &[Own], &[Own, Shared], &[Own, Missing], &[Shared], &[Missing]];
         const TOPICS: &[&[&[SubscribedTopic]]] = &[&[&[Own, Shared]], VARIED, VARIED];
         Self {
             numbers: generator.pick(NUMBERS),

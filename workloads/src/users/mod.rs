@@ -1,5 +1,8 @@
 //! Creates, alters and deletes SCRAM users, and reads them back after recovery.
 
+mod barrier;
+pub(crate) mod query;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -15,11 +18,10 @@ use kafka_protocol::protocol::StrBytes;
 use rand::RngExt as _;
 use wire::{Router, WireError, check_code, versions};
 
+use self::barrier::Barrier;
 use crate::context::Context;
 use crate::journal::Journal;
-use crate::protocol::barrier::Barrier;
 use crate::protocol::client::new_router;
-use crate::protocol::metadata_query::Query;
 use crate::protocol::observe::{CheckLog, omitted, write_outcome};
 use crate::rng::{Stream, stream};
 use crate::workload::{Clients, Recovered};
@@ -73,7 +75,7 @@ impl ScramUsers {
         let mut wait = self.barrier.raise(budget);
         for user in &self.users {
             let log = CheckLog::new(&self.journal, Check::Credential, user);
-            self.barrier.read_back(&log, Query::Credential, &mut wait).await;
+            self.barrier.read_back(&log, &mut wait).await;
         }
     }
 }

@@ -7,17 +7,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::observation::Observed;
+use history::observation::{Metadata, Observed};
 use kafka_protocol::ResponseError;
 use wire::{Connection, Router, WireError, check_code};
 
-use super::client::{REQUEST_TIMEOUT, connect, new_router, request_timeout};
-use super::marker::{Freshness, Marker};
-use super::metadata_query::Query;
-use super::observe::{CheckLog, Wait, not_ready};
-use super::topic_admin::create_topic;
+use super::query::iterations;
 use crate::context::Context;
 use crate::journal::Journal;
+use crate::protocol::client::{REQUEST_TIMEOUT, connect, new_router, request_timeout};
+use crate::protocol::marker::{Freshness, Marker};
+use crate::protocol::observe::{CheckLog, Wait, not_ready};
+use crate::protocol::topic_admin::create_topic;
 use crate::rng::stream;
 
 const MARKER: Marker = Marker { topic: "highwater-barrier", config: "retention.bytes" };
@@ -43,10 +43,10 @@ impl Barrier {
         Wait::new(budget)
     }
 
-    /// Records each broker's value, or the error that prevented reading it.
-    pub(crate) async fn read_back(&mut self, log: &CheckLog, query: Query, wait: &mut Wait) {
+    /// Records each broker's credential of a user, or the error that prevented reading it.
+    pub(crate) async fn read_back(&mut self, log: &CheckLog, wait: &mut Wait) {
         for broker in self.router.addresses() {
-            while let Err(error) = self.read(&broker, log, query).await {
+            while let Err(error) = self.read(&broker, log).await {
                 if !wait.retry(&error, log).await {
                     break;
                 }
@@ -54,44 +54,19 @@ impl Barrier {
         }
     }
 
-    /// Waits until each of `brokers` has applied a metadata write that is made after this call.
-    pub(crate) async fn sync(
-        &mut self,
-        brokers: &[String],
-        budget: Duration,
-    ) -> Result<(), WireError> {
-        let mut wait = self.raise(budget);
-        for broker in brokers {
-            while let Err(error) = self.pass(&mut *connect(broker).await?, broker).await {
-                if !wait.again().await {
-                    return Err(error);
-                }
-            }
-        }
-        Ok(())
-    }
-
     /// Makes one attempt to read and record a broker's value.
-    pub(crate) async fn read(
-        &mut self,
-        broker: &str,
-        log: &CheckLog,
-        query: Query,
-    ) -> Result<(), WireError> {
+    async fn read(&mut self, broker: &str, log: &CheckLog) -> Result<(), WireError> {
         let mut connection = connect(broker).await?;
         let as_of_ns = self.pass(&mut connection, broker).await?;
-        let value = query.read(&mut connection, log.subject()).await?;
+        let found = iterations(&mut connection, log.subject()).await?;
+        let value = found.map_or(Metadata::Absent, Metadata::Iterations);
         log.record(Observed::Read { broker: broker.to_owned(), as_of_ns, value });
         Ok(())
     }
 
     /// Returns the run time up to which the broker has applied metadata writes, or an error if that
     /// is before the barrier.
-    pub(crate) async fn pass(
-        &mut self,
-        connection: &mut Connection,
-        broker: &str,
-    ) -> Result<u64, WireError> {
+    async fn pass(&mut self, connection: &mut Connection, broker: &str) -> Result<u64, WireError> {
         let poll = MARKER.poll(connection, self.required_ns, self.journal.now_ns());
         match request_timeout(REQUEST_TIMEOUT).run(broker, poll).await? {
             Freshness::AsOf(time_ns) => return Ok(time_ns),
@@ -106,7 +81,7 @@ impl Barrier {
     }
 
     /// Creates the marker's topic unless it exists.
-    pub(crate) async fn ensure_topic(&mut self) -> Result<(), WireError> {
+    async fn ensure_topic(&mut self) -> Result<(), WireError> {
         let configs = [(MARKER.config, self.journal.now_ns().to_string())];
         check_code(MARKER.topic, create_topic(&mut self.router, MARKER.topic, &configs).await?)
     }

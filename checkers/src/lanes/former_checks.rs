@@ -1,0 +1,122 @@
+//! The check IDs that the workloads `log`, `groups` and `admin` had before they were presets of lanes.
+//!
+//! Programs read these IDs in `verdict.json`, and known-issues files name them. Each stands for some
+//! rules. It fails if a lane of its preset breaks one, and passes if a valid lane has tested them.
+
+use history::At;
+use history::internal::lane::{
+    AdminRequest, ConsumerEvent, LaneEvent, LaneValue, Outcome, Request, Write,
+};
+use history::observation::Check;
+
+use super::rule::{LaneSignature, Rule};
+use crate::checks::findings::Findings;
+use crate::verdict::Validity;
+
+struct Former {
+    preset: &'static str,
+    check: Check,
+    rules: &'static [Rule],
+    /// Returns true for an event that tests the rules.
+    is_evidence: fn(&LaneEvent) -> bool,
+}
+
+const fn former(
+    preset: &'static str,
+    check: Check,
+    rules: &'static [Rule],
+    is_evidence: fn(&LaneEvent) -> bool,
+) -> Former {
+    Former { preset, check, rules, is_evidence }
+}
+
+const fn applied(event: &LaneEvent) -> Option<&AdminRequest> {
+    match event {
+        LaneEvent::Write(Write {
+            request: Request::Admin(it), outcome: Outcome::Ok(_), ..
+        }) => Some(it),
+        _ => None,
+    }
+}
+
+const CONFIGURES: fn(&LaneEvent) -> bool =
+    |it| matches!(applied(it), Some(AdminRequest::Configure { .. }));
+const REASSIGNS: fn(&LaneEvent) -> bool =
+    |it| matches!(applied(it), Some(AdminRequest::Reassign { .. }));
+const RECREATES: fn(&LaneEvent) -> bool =
+    |it| matches!(applied(it), Some(AdminRequest::Delete { .. }));
+const DESCRIBES: fn(&LaneEvent) -> bool =
+    |it| matches!(it, LaneEvent::View(view) if view.topic.is_some());
+
+const ALL: &[Former] = &[
+    former("admin", Check::AlteredConfig, &[Rule::WrongConfig], CONFIGURES),
+    former("admin", Check::OtherConfigs, &[Rule::WrongConfig], CONFIGURES),
+    former("admin", Check::Replicas, &[Rule::WrongReplicas], DESCRIBES),
+    former("admin", Check::Credential, &[Rule::LostCredential, Rule::WrongCredential], |it| {
+        matches!(applied(it), Some(AdminRequest::SetUser { .. }))
+    }),
+    former("admin", Check::ReassignmentCompletes, &[Rule::StuckReassignment], REASSIGNS),
+    former("admin", Check::ReassignedReplicas, &[Rule::WrongReplicas], REASSIGNS),
+    former("admin", Check::NewTopic, &[Rule::InheritedConfig], RECREATES),
+    former("admin", Check::TopicExists, &[Rule::WrongTopic], DESCRIBES),
+    former("log", Check::Available, &[Rule::Unwritable, Rule::Unreadable], DESCRIBES),
+    former(
+        "log",
+        Check::Lookup,
+        &[Rule::WrongLookup, Rule::EmptyLookup, Rule::LookupAtDeleted],
+        |it| matches!(it, LaneEvent::Log(read) if !read.lookups.is_empty()),
+    ),
+    former(
+        "log",
+        Check::Retention,
+        &[Rule::RetainedRecords],
+        |it| matches!(it, LaneEvent::Log(read) if read.log_start > 0 && read.log_start == read.high_watermark),
+    ),
+    former("log", Check::ResentBatch, &[Rule::DuplicateRecord, Rule::RejectedSequence], |it| {
+        matches!(it, LaneEvent::Write(Write { late: true, outcome: Outcome::Ok(_), .. }))
+    }),
+    former("groups", Check::Rebalance, &[Rule::AlteredRebalance], |it| {
+        matches!(it, LaneEvent::Consumer(ConsumerEvent::Assigns { .. }))
+    }),
+    former(
+        "groups",
+        Check::GroupOffsets,
+        &[Rule::LostOffset, Rule::WrongOffset, Rule::RevivedOffset],
+        |it| matches!(it, LaneEvent::Offset { .. }),
+    ),
+];
+
+/// The former checks of one lane's preset, each with whether the lane has tested it.
+#[derive(Debug, Default)]
+pub(super) struct FormerChecks(Vec<(Check, &'static [Rule], bool)>);
+
+impl FormerChecks {
+    pub(super) fn new(preset: Option<&str>, events: &[&At<LaneValue>]) -> Self {
+        let own = ALL.iter().filter(|it| Some(it.preset) == preset);
+        let is_tested = |it: &Former| events.iter().any(|at| (it.is_evidence)(&at.value.event));
+        Self(own.map(|it| (it.check, it.rules, is_tested(it))).collect())
+    }
+
+    /// Reports the checks of a lane with the result `valid`, which has broken these rules.
+    pub(super) fn report(&self, valid: Validity, broken: &[Rule], findings: &mut Findings) {
+        for &(check, rules, is_tested) in &self.0 {
+            let Some(class) = rules.first().map(|rule| rule.anomaly().class()) else { continue };
+            if broken.iter().any(|it| rules.contains(it)) {
+                findings.failed_with_another(check.id(), class);
+            } else if is_tested && valid == Validity::True {
+                findings.passed(check.id(), class);
+            } else {
+                findings.skipped(check.id(), class, "no valid lane has tested it".to_owned());
+            }
+        }
+    }
+}
+
+impl LaneSignature {
+    /// Returns true if the failures with `signature` once had the check ID `former`.
+    pub fn replaces(signature: &str, former: &str) -> bool {
+        let rule = signature.strip_prefix(Self::PREFIX).and_then(|it| it.split('.').next());
+        let mut rules = ALL.iter().filter(|it| it.check.id() == former).flat_map(|it| it.rules);
+        rules.any(|it| Some(it.name()) == rule)
+    }
+}
