@@ -239,6 +239,23 @@ fn modules_of_the_program_do_not_import_each_other() {
     }
 }
 
+/// The table at the top of that crate lists its modules from top to bottom.
+#[test]
+fn workload_modules_import_only_from_those_below_them() {
+    let text =
+        fs::read_to_string(crate_dir("workloads").join("src/lib.rs")).expect("a source file");
+    let cells = text.lines().filter_map(|line| line.strip_prefix("//! | `")?.split(" | ").next());
+    let names = cells.flat_map(|cell| cell.split(", "));
+    let order: Vec<_> =
+        names.map(|it| it.trim_matches(['`', '/']).trim_end_matches(".rs")).collect();
+    let position = |name: &str| {
+        order.iter().position(|it| *it == name).unwrap_or_else(|| panic!("{name} is not listed"))
+    };
+    for (module, imported) in module_imports(&["workloads"]).iter().filter(|it| it.0 != "lib") {
+        assert!(position(module) <= position(imported), "{module} imports {imported}");
+    }
+}
+
 #[test]
 fn verdict_schema_imports_nothing_and_only_the_registry_imports_legacy_checks() {
     for (module, imported) in module_imports(&["checkers"]).iter().filter(|(a, b)| a != b) {
@@ -271,7 +288,8 @@ fn module_imports(crates: &[&str]) -> BTreeSet<(String, String)> {
                 "{}: import each module separately",
                 file.display()
             );
-            for path in line.split("crate::").skip(1) {
+            // An exported macro names the public paths that its callers need.
+            for path in line.replace("$crate::", "").split("crate::").skip(1) {
                 let name = path.split(|c: char| !c.is_alphanumeric() && c != '_').next();
                 imports.insert((module.clone(), name.unwrap_or_default().to_owned()));
             }

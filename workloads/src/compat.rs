@@ -3,9 +3,16 @@
 
 use std::time::Duration;
 
-use crate::client_set::ClientSet;
-use crate::registry::with_queue;
-use crate::{ClientError, ClusterControl, QueueClients, QueueSummary, Stop, Workload};
+use tokio::sync::Mutex;
+
+use crate::queue::clients::QueueClients;
+use crate::registry::{EXTRA_TOPICS, select, with_queue};
+use crate::shared::stop::Stop;
+use crate::shared::summary::QueueSummary;
+use crate::shared::thread::ClientError;
+use crate::users::ScriptedUsers;
+use crate::workload::client_set::ClientSet;
+use crate::workload::{ClusterControl, Workload};
 
 /// The topic for lookups and `DeleteRecords`, in the stored histories of the `log` workload.
 pub const LEDGER: &str = "highwater-ledger";
@@ -53,11 +60,22 @@ pub const WORKLOADS: &[WorkloadInfo] = &[WorkloadInfo {
 }];
 
 impl QueueClients {
+    fn hosted(&self) -> &ClientSet {
+        self.hosted.get_or_init(|| {
+            let others = select(if self.context().plan.extra_topics { &EXTRA_TOPICS } else { &[] });
+            ClientSet::new(with_queue(&others))
+        })
+    }
+
+    fn hosted_users(&self) -> &Mutex<ScriptedUsers> {
+        self.hosted_users.get_or_init(|| Mutex::new(ScriptedUsers::new(&self.context())))
+    }
+
     /// Sets the workloads that [`run`](Self::run) adds to `queue`. Their topics must exist.
     #[must_use]
     #[expect(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn with_workloads(mut self, workloads: Vec<&'static dyn Workload>) -> Self {
-        self.hosted.clients = ClientSet::new(with_queue(&workloads));
+        self.hosted = ClientSet::new(with_queue(&workloads)).into();
         self
     }
 
@@ -66,7 +84,7 @@ impl QueueClients {
     /// # Errors
     /// Fails if the driver rejects the config, or a thread cannot be spawned or panics.
     pub async fn run(&self, seed: u64, stop: &Stop) -> Result<QueueSummary, ClientError> {
-        self.hosted.clients.run(&self.context(), seed, stop).await
+        self.hosted().run(&self.context(), seed, stop).await
     }
 
     /// Creates or deletes a SCRAM user, which [`finish_extra`](Self::finish_extra) reads back.
@@ -74,37 +92,37 @@ impl QueueClients {
     /// # Errors
     /// Returns the last error if no attempt succeeds within `limit`.
     pub async fn set_user(&self, user: &str, exists: bool, limit: Duration) -> Result<(), String> {
-        self.hosted.users.lock().await.set(user, exists, limit).await
+        self.hosted_users().lock().await.set(user, exists, limit).await
     }
 
     /// Reads the SCRAM users back, and calls [`Clients::finish`](crate::Clients::finish).
     pub async fn finish_extra(&self, limit: Duration, expiry_limit: Option<Duration>) {
-        self.hosted.users.lock().await.0.finish(limit).await;
-        self.hosted.clients.finish(limit, expiry_limit).await;
+        self.hosted_users().lock().await.0.finish(limit).await;
+        self.hosted().finish(limit, expiry_limit).await;
     }
 
     /// Returns true if a workload needs [`restart`](Self::restart).
     pub async fn restarts_nodes(&self) -> bool {
-        self.hosted.clients.restarts_nodes().await
+        self.hosted().restarts_nodes().await
     }
 
     /// Lets each workload in turn restart nodes.
     pub async fn restart(&self, control: &mut dyn ClusterControl) {
-        self.hosted.clients.restart(control).await;
+        self.hosted().restart(control).await;
     }
 
     /// Retries the pipelined producers' pending batches for `limit`.
     pub async fn settle(&self, limit: Duration) {
-        self.hosted.clients.settle(limit).await;
+        self.hosted().settle(limit).await;
     }
 
     /// Commits the closing transactions, retrying for `timeout`.
     pub async fn closing_transactions(&self, timeout: Duration) {
-        self.hosted.clients.write_closing(timeout).await;
+        self.hosted().write_closing(timeout).await;
     }
 
     /// Repeats the other workloads' final reads after [`restart`](Self::restart).
     pub async fn reread_extra(&self, limit: Duration) {
-        self.hosted.clients.read_back(limit).await;
+        self.hosted().read_back(limit).await;
     }
 }

@@ -2,39 +2,52 @@
 //!
 //! Each implements [`Workload`] and is listed in [`registry`]. [`QueueClients`] holds what their
 //! clients share, and reads the `queue` topics back.
+//!
+//! | module | content |
+//! |---|---|
+//! | `registry.rs`, `presets.rs` | the workloads by name; those that select lanes and suites |
+//! | `restart/` | compares the whole cluster across a restart |
+//! | `transactions/`, `queue/` | load through a client library |
+//! | `lanes/` | generated requests during the faults |
+//! | `conformance/` | requests with known responses, on the healed cluster |
+//! | `users/` | the SCRAM users of scenario steps |
+//! | `workload/` | the interface of a workload, and the set of a run's clients |
+//! | `app/` | the inputs and outputs of the user's application |
+//! | `clients/` | librdkafka, client drivers and the rig's own clients |
+//! | `shared/` | options, records, randomness and the journal |
+//!
+//! A module imports only from those below it, which `tests/tidy.rs` checks.
 #![forbid(unsafe_code)]
 
 mod app;
-#[doc(hidden)]
-pub mod background_close;
-mod client_set;
-mod codec;
+mod clients;
 mod compat;
 mod conformance;
-mod context;
-#[doc(hidden)]
-pub mod driver;
-mod journal;
 mod lanes;
-mod live;
-mod partitions;
-pub mod plan;
 mod presets;
-mod protocol;
 pub mod queue;
-mod records;
 pub mod registry;
 mod restart;
-pub mod rng;
-mod stop;
-#[doc(hidden)]
-pub mod thread;
+mod shared;
 mod transactions;
 mod users;
-mod values;
 mod workload;
 
+#[doc(hidden)]
+pub use clients::background_close;
+#[doc(hidden)]
+pub use shared::thread;
+pub use shared::{plan, rng};
+
+/// The client libraries.
+#[doc(hidden)]
+pub mod driver {
+    pub use crate::clients::librdkafka;
+}
+
 pub use async_trait::async_trait;
+pub use clients::external::{ClientDriver, StartError};
+pub use clients::librdkafka::config::{check_settings, transaction_timeout_ms};
 pub use compat::{
     COMPACTED, EXPIRES_AFTER_MS, EXPIRING, LEDGER, LEDGER_PARTITIONS, REMADE, compacts_expiring,
     keeps_deletions,
@@ -42,26 +55,24 @@ pub use compat::{
 #[allow(deprecated, reason = "kept for compatibility")]
 pub use compat::{WORKLOADS, WorkloadInfo};
 pub use conformance::{differences, record};
-pub use context::Context;
-pub use driver::external::{ClientDriver, StartError};
-pub use driver::librdkafka::config::{check_settings, transaction_timeout_ms};
 pub use futures_util::future::BoxFuture;
-pub use live::{Counts, KeyProgress, LiveStats};
-pub use plan::{
-    Acks, Compression, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan,
-};
 pub use queue::clients::QueueClients;
 pub use queue::closing::{ClosingWrite, ClosingWrites};
 pub use queue::committed::SilentGroups;
 pub use queue::final_reads::UnreadKeys;
 pub use queue::scripted::{ScriptedClient, Sent};
-pub use queue::summary::QueueSummary;
 pub use queue::{ConsumerAction, ConsumerSchedule, PlannedSend, PlannedStep, SendSchedule};
-pub use records::writer::RecordKey;
 pub use restart::snapshot::{Since, Snapshot};
-pub use stop::Stop;
-pub use thread::ClientError;
+pub use shared::live::{Counts, KeyProgress, LiveStats};
+pub use shared::plan::{
+    Acks, Compression, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan,
+};
+pub use shared::records::writer::RecordKey;
+pub use shared::stop::Stop;
+pub use shared::summary::QueueSummary;
+pub use shared::thread::ClientError;
 pub use transactions::scripted::{ScriptedTransactions, TransactionStep};
+pub use workload::context::Context;
 pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};
 
 /// Items that only Highwater's own crates use.
@@ -74,15 +85,15 @@ pub mod internal {
         INPUT_PLACEHOLDERS, IdRule, Input, Interrupted, MAX_ID_BYTES, Output, RecordPart,
         Reference, Replay, Require, WHOLE_VALUE,
     };
-    pub use crate::client_set::ClientSet;
-    pub use crate::codec::{Codec, set_codec, take_codec};
     pub use crate::lanes::{
         LANE_BROKER_CONFIGS, LaneStorage, Lanes, SHARE, SHARE_BROKER_CONFIGS, add_share_steps,
         generate_lanes, lane_configs,
     };
     pub use crate::presets::PRESETS;
-    pub use crate::records::batch::values_in;
-    pub use crate::records::stamp::MAX_STAMP_BYTES;
-    pub use crate::records::verifier::RecordVerifier;
+    pub use crate::shared::codec::{Codec, set_codec, take_codec};
+    pub use crate::shared::records::batch::values_in;
+    pub use crate::shared::records::stamp::MAX_STAMP_BYTES;
+    pub use crate::shared::records::verifier::RecordVerifier;
     pub use crate::users::ScriptedUsers;
+    pub use crate::workload::client_set::ClientSet;
 }

@@ -9,9 +9,9 @@ use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 
 use crate::conformance::{Conformance, SHORT_TIMERS, Selection};
-use crate::context::Context;
 use crate::lanes::{self, LanePreset, Lanes};
-use crate::stop::Stop;
+use crate::shared::stop::Stop;
+use crate::workload::context::Context;
 use crate::workload::{Clients, Recovered, Workload};
 
 pub(crate) struct Preset {

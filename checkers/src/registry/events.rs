@@ -60,13 +60,15 @@ const fn use_of(kind: Kind) -> Use {
         Kind::Busy | Kind::Starved | Kind::Slo => {
             Use::Checked(&crate::checks::liveness::sluggish::CHECKER)
         }
-        Kind::SequenceRefused => Use::Checked(&crate::legacy::SEQUENCES),
-        Kind::Extra => Use::Checked(&crate::checks::durability::log_workload::CHECKER),
-        Kind::Member => Use::Checked(&crate::checks::groups::fenced_commit::CHECKER),
+        Kind::SequenceRefused => Use::Checked(&crate::legacy::decided::SEQUENCES),
+        Kind::Extra => Use::Checked(&crate::legacy::log_workload::CHECKER),
+        Kind::Member => Use::Checked(&crate::legacy::fenced_commit::CHECKER),
         Kind::Observation => Use::Checked(&crate::checks::protocol::observations::CHECKER),
         Kind::ProducerId => Use::Checked(&crate::checks::protocol::producer_ids::CHECKER),
-        Kind::Topic | Kind::Reassignment | Kind::User => Use::Checked(&crate::legacy::ADMIN),
-        Kind::Answer => Use::Checked(&crate::legacy::RESPONSES),
+        Kind::Topic | Kind::Reassignment | Kind::User => {
+            Use::Checked(&crate::legacy::decided::ADMIN)
+        }
+        Kind::Answer => Use::Checked(&crate::legacy::decided::RESPONSES),
         Kind::Conformance => Use::Checked(&crate::checks::protocol::conformance::CHECKER),
         Kind::IsrChange => Use::Checked(&crate::checks::replication::isr_changes::CHECKER),
         Kind::TxnWorkload | Kind::TxnEnd => {

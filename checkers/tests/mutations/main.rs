@@ -90,7 +90,8 @@ impl Recording {
 
 static RECORDINGS: LazyLock<Vec<Recording>> = LazyLock::new(|| {
     let recording = |line: &str| {
-        let name = line.strip_prefix("record ")?.split(' ').next()?;
+        let name =
+            line.strip_prefix("record ").or(line.strip_prefix("keep "))?.split(' ').next()?;
         let workloads = line.split(' ').skip_while(|it| *it != "--workload").nth(1);
         let workloads = workloads.unwrap_or(workloads::QUEUE).to_owned();
         Some(Recording { name: name.to_owned(), workloads, trace: Trace::recorded(name) })

@@ -27,6 +27,12 @@ record() {
     zstd -19 --quiet --force -o "$recorded/$name.jsonl.zst"
 }
 
+# These are from before their workloads were presets of lanes, and test the legacy checkers.
+keep() { ! is_wanted "$1" || echo "$1 cannot be recorded again, and is kept" >&2; }
+keep log --workload log
+keep groups --workload groups
+keep admin --workload admin
+
 calm="--nemesis none --topics orders"
 record assign $calm --time-limit 4s --consumer-mode assign --resubscribe-every 500ms --crash-every 2s
 record subscribe $calm --time-limit 6s --consumer-mode subscribe --static-members false \
@@ -40,8 +46,6 @@ record compaction $calm --time-limit 3s --topic-config cleanup.policy=compact \
   --topic-config segment.ms=300
 record txn $calm --time-limit 3s --workload txn
 record eos --nemesis none --time-limit 5s --workload eos --probe-interval 2s
-# The histories log, groups and admin are from before those workloads were presets of lanes. They
-# test the legacy checkers, and cannot be recorded again.
 record lanes $calm --time-limit 2s --workload lanes --probe-interval 8s
 record share $calm --time-limit 9s --workload share --probe-interval 8s --system kafka --brokers 1
 record conformance-restart $calm --time-limit 2s --workload conformance,restart --probe-interval 8s

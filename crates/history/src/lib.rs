@@ -10,6 +10,7 @@ mod event;
 mod fault;
 mod imported;
 mod lane;
+mod legacy;
 mod model;
 pub mod observation;
 mod observer;
@@ -20,19 +21,14 @@ mod replicas;
 mod run;
 mod situation;
 
-pub use clients::admin::{
-    ANSWER, AnswerValue, DELETED, DeletedValue, PRODUCER_ID, ProducerIdValue, REASSIGNMENT,
-    ReassignmentValue, TOPIC, TopicValue, USER, UserValue,
-};
 pub use clients::client;
 pub use clients::commits::{
     At, COMMIT, COMMITTED, COMMITTED_UNREAD, CommitPhase, CommitValue, CommittedUnreadValue,
     CommittedValue,
 };
 pub use clients::conformance;
-pub use clients::group_member::{MEMBER, MemberValue};
+pub use clients::deleted::{DELETED, DeletedValue};
 pub use clients::keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
-pub use clients::log_workload::{EXTRA, ExtraRecord, ExtraValue, ReadFrom};
 pub use clients::read_back::{CLOSING, ClosingValue, LOG_BOUNDS, LogBoundsValue};
 pub use clients::sequence::{SEQUENCE_REFUSED, SequenceRefusedValue};
 pub use clients::transactions::{
@@ -47,6 +43,12 @@ pub use fault::effect::Effect;
 pub use imported::broker;
 pub use imported::source;
 pub use imported::source::{SOURCE, SourceValue};
+pub use legacy::admin::{
+    ANSWER, AnswerValue, PRODUCER_ID, ProducerIdValue, REASSIGNMENT, ReassignmentValue, TOPIC,
+    TopicValue, USER, UserValue,
+};
+pub use legacy::group_member::{MEMBER, MemberValue};
+pub use legacy::log_workload::{EXTRA, ExtraRecord, ExtraValue, ReadFrom};
 pub use model::names::{NameId, Names};
 pub use model::note::Note;
 pub use model::operations::{

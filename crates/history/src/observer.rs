@@ -3,10 +3,6 @@
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use crate::clients::admin::{
-    ANSWER, AnswerValue, DELETED, DeletedValue, PRODUCER_ID, ProducerIdValue, REASSIGNMENT,
-    ReassignmentValue, TOPIC, TopicValue, USER, UserValue,
-};
 use crate::clients::application::{APPLICATION, ApplicationValue};
 use crate::clients::client::{CLIENT, ClientValue};
 use crate::clients::commits::{
@@ -14,9 +10,8 @@ use crate::clients::commits::{
     CommittedValue, ConsumerGroupValue,
 };
 use crate::clients::conformance::{AttemptValue, CONFORMANCE};
-use crate::clients::group_member::{MEMBER, MemberValue};
+use crate::clients::deleted::{DELETED, DeletedValue};
 use crate::clients::keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
-use crate::clients::log_workload::{EXTRA, ExtraValue};
 use crate::clients::producer::{PRODUCER, ProducerValue};
 use crate::clients::read_back::{CLOSING, ClosingValue, LOG_BOUNDS, LogBoundsValue};
 use crate::clients::record_check::{RECORD_CHECK, RecordCheckValue};
@@ -32,6 +27,12 @@ use crate::imported::source::{
     Origin, SOURCE, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SourceInfo, SourceValue,
 };
 use crate::lane::LaneValue;
+use crate::legacy::admin::{
+    ANSWER, AnswerValue, PRODUCER_ID, ProducerIdValue, REASSIGNMENT, ReassignmentValue, TOPIC,
+    TopicValue, USER, UserValue,
+};
+use crate::legacy::group_member::{MEMBER, MemberValue};
+use crate::legacy::log_workload::{EXTRA, ExtraValue};
 use crate::observation::{OBSERVATION, Observation};
 use crate::replicas::consumer_fetch::{
     READ_REPLICA, ReadReplicaValue, SESSION_FETCH, SessionFetchValue,

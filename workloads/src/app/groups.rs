@@ -19,8 +19,8 @@ use wire::versions::{self, Versions};
 use wire::{Api, Coordinator, Router, TopicPartition, WireError};
 
 use super::{Application, SAMPLE_INTERVAL};
-use crate::protocol::client::{REQUEST_TIMEOUT, request_timeout, send_to};
-use crate::rng::stream;
+use crate::clients::protocol::client::{REQUEST_TIMEOUT, request_timeout, send_to};
+use crate::shared::rng::stream;
 
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// Versions that can fetch all offsets of one group.

@@ -10,8 +10,8 @@ use rand::RngExt as _;
 use schemas::internal::Schema;
 use wire::records::Payload;
 
-use crate::protocol::produce::now_ms;
-use crate::rng::stream;
+use crate::shared::clock::now_ms;
+use crate::shared::rng::stream;
 
 /// The placeholders of a record template. The template of the id cannot use the first.
 pub const INPUT_PLACEHOLDERS: [&str; 6] = ["id", "number", "uuid", "key", "time", "index"];

@@ -19,7 +19,7 @@ use wire::{WireError, check_code, versions};
 
 use super::groups::{CONSUMER_GROUP_DESCRIBE, DESCRIBE_GROUPS};
 use super::{Application, SAMPLE_INTERVAL};
-use crate::protocol::client::send_to;
+use crate::clients::protocol::client::send_to;
 
 /// The member epoch with which a member leaves a consumer group (KIP-848).
 const LEAVE_EPOCH: i32 = -1;

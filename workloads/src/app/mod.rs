@@ -67,8 +67,8 @@ pub use self::spec::{
     WHOLE_VALUE,
 };
 use self::tally::Tally;
-use crate::protocol::client::{REQUEST_TIMEOUT, request_timeout};
-use crate::rng::stream;
+use crate::clients::protocol::client::{REQUEST_TIMEOUT, request_timeout};
+use crate::shared::rng::stream;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 /// Bounds of the time between two queries of a store while the faults run.

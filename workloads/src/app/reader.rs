@@ -7,9 +7,9 @@ use wire::records::decode_batches;
 use wire::requests::{self, EARLIEST, LATEST};
 use wire::{Router, TopicPartition, WireError, check_code, versions};
 
-use crate::protocol::client::REQUEST_TIMEOUT;
-use crate::protocol::observe::omitted;
-use crate::protocol::reads::find_partition;
+use crate::clients::protocol::client::REQUEST_TIMEOUT;
+use crate::clients::protocol::observe::omitted;
+use crate::clients::protocol::reads::find_partition;
 
 const READ_COMMITTED: i8 = 1;
 const MAX_FETCH_BYTES: i32 = 1 << 20;

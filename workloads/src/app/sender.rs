@@ -17,8 +17,8 @@ use wire::{Router, TopicPartition, WireError, check_code, requests, versions};
 
 use super::Application;
 use super::inputs::{Content, Destination, InputRecord};
-use crate::protocol::observe::omitted;
-use crate::protocol::produce::now_ms;
+use crate::clients::protocol::observe::omitted;
+use crate::shared::clock::now_ms;
 
 const TICK: Duration = Duration::from_millis(20);
 const BACKOFF: Duration = Duration::from_millis(200);

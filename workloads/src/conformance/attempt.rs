@@ -19,7 +19,7 @@ use wire::{Api, Message, Pool, RawResponse, TopicPartition, broker_addresses, re
 use super::canary::Canary;
 use super::exchange::{TIMEOUT_MS, bounded, poll, retry};
 use super::observation::{Abort, error_code, first_attempt, observation, require_success, values};
-use crate::rng::Stream;
+use crate::shared::rng::Stream;
 
 /// After this delay a broker may resend a request to the controller, which then applies it twice.
 const STALL_THRESHOLD: Duration = Duration::from_secs(1);
@@ -416,7 +416,7 @@ mod tests {
     use super::*;
 
     fn attempt() -> Attempt {
-        Attempt::new("t".to_owned(), "a:1", crate::rng::stream(1, "attempt"))
+        Attempt::new("t".to_owned(), "a:1", crate::shared::rng::stream(1, "attempt"))
     }
 
     #[test]

@@ -13,7 +13,7 @@ use wire::{Pool, requests, versions};
 
 use super::exchange::{TIMEOUT_MS, bounded, poll, retry, send};
 use super::observation::{Abort, require_success};
-use crate::protocol::marker::{Freshness, Marker};
+use crate::clients::protocol::marker::{Freshness, Marker};
 
 pub(crate) const TOPIC: &str = "highwater-canary";
 const CHECK: &str = "metadata-barrier";

@@ -17,7 +17,7 @@ use super::batches::{
 use super::exchange::{TIMEOUT_MS, WAIT_TIMEOUT, back_off, poll_for};
 use super::observation::Abort;
 use super::records::CODECS;
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 /// Timestamp types. The suite creates one topic for each.
 const TIMESTAMP_TYPES: [&str; 2] = ["CreateTime", "LogAppendTime"];

@@ -16,7 +16,7 @@ use super::attempt::Attempt;
 use super::batches::{batch, producer_id, record, write_first};
 use super::exchange::{TIMEOUT_MS, bounded};
 use super::observation::Abort;
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 const DESCRIBE_CLUSTER_VERSIONS: Versions = 0..=1;
 /// Byte positions at which a request is fragmented: inside its length prefix, header and body.

@@ -11,7 +11,7 @@ use super::attempt::Attempt;
 use super::batches::{single_to, write_first};
 use super::observation::Abort;
 use super::records::{FETCH_MAX_BYTES, TOPIC_CONFIGS};
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 /// Size of each partition's only record. Large enough that brokers send it directly from the
 /// segment file.

@@ -11,9 +11,9 @@ use history::{Expiry, Key, RebalanceKind};
 
 use super::attempt::Attempt;
 use super::observation::{Abort, pending, values};
-use crate::context::Context;
-use crate::driver::api::DriverError;
-use crate::thread::on_thread;
+use crate::clients::api::DriverError;
+use crate::shared::thread::on_thread;
+use crate::workload::context::Context;
 
 pub(super) const SUITE: &str = "last-member";
 const CHECK: &str = Check::LastMember.id();

@@ -7,7 +7,7 @@ use super::attempt::Attempt;
 use super::batches::{record, single};
 use super::observation::Abort;
 use super::records::{FETCH_MAX_BYTES, TOPIC_CONFIGS};
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 /// Leader ID in a response without a hint, as from older API versions or brokers.
 const NO_LEADER: i32 = -1;

@@ -8,7 +8,7 @@ use wire::records::Payload;
 use super::attempt::Attempt;
 use super::batches::{single, write};
 use super::observation::Abort;
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 const MINUTE_MS: i64 = 60_000;
 /// The timestamp limits differ, so that a broker that swaps them is detected.

@@ -55,10 +55,10 @@ use self::sessions::Interrupted;
 pub use self::sessions::{differences, record};
 use self::suite::Suite;
 pub(crate) use self::suite::definite_mismatches;
-use crate::context::Context;
-use crate::rng::stream;
-use crate::thread::on_thread;
+use crate::shared::rng::stream;
+use crate::shared::thread::on_thread;
 use crate::workload::Recovered;
+use crate::workload::context::Context;
 
 /// Broker configs for frequent compaction and retention checks, and short group sessions.
 pub(crate) const SHORT_TIMERS: &[(&str, &str)] = &[

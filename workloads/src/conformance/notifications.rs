@@ -15,7 +15,7 @@ use super::batches::{fetched, record, single, write, write_first};
 use super::exchange::{TIMEOUT_MS, bounded};
 use super::observation::{Abort, pending, values};
 use super::records::{FETCH_MAX_BYTES, TOPIC_CONFIGS};
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 const FETCH_MAX_WAIT_MS: i32 = 4_000;
 /// Lets the Fetch reach the broker before the Produce. A client cannot observe when its Fetch

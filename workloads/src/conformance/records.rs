@@ -14,7 +14,7 @@ use super::batches::{
 };
 use super::exchange::TIMEOUT_MS;
 use super::observation::Abort;
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 /// Topic configs that override any broker defaults that could affect the checks.
 pub(crate) const TOPIC_CONFIGS: [(&str, &str); 8] = [

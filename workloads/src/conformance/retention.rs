@@ -15,7 +15,7 @@ use super::batches::{fetched, lookup_offset, write_each};
 use super::exchange::back_off;
 use super::observation::Abort;
 use super::records::FETCH_MAX_BYTES;
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 const HOUR_MS: i64 = 3_600_000;
 /// Partitions per topic. Both get the same records and must retain the same ones, because retention

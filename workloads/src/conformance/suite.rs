@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::attempt::Attempt;
 use super::observation::Abort;
-use crate::rng::stream;
+use crate::shared::rng::stream;
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(300);
 /// Limit on disturbed attempts per suite. Each attempt creates topics, so further retries would

@@ -24,8 +24,8 @@ use super::coordinator::find;
 use super::exchange::TIMEOUT_MS;
 use super::observation::Abort;
 use super::{commits, reassignment};
-use crate::protocol::configs::topic_overrides;
-use crate::protocol::produce::now_ms;
+use crate::clients::protocol::configs::topic_overrides;
+use crate::shared::clock::now_ms;
 
 const DESCRIBE_LOG_DIRS_VERSIONS: Versions = 1..=4;
 

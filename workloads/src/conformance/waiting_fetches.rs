@@ -13,7 +13,7 @@ use super::batches::{consumed, fetched, record, single, write, write_each, write
 use super::exchange::{TIMEOUT_MS, bounded};
 use super::observation::Abort;
 use super::records::{FETCH_MAX_BYTES, TOPIC_CONFIGS};
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 /// `max_wait_ms` of a Fetch whose `min_bytes` of 1 MiB is never reached.
 const MAX_WAIT_MS: i32 = 500;

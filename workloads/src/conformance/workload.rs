@@ -9,8 +9,8 @@ use futures_util::future::BoxFuture;
 
 use super::commits::LEDGER;
 use super::{Conformance, SHORT_TIMERS, Selection};
-use crate::context::Context;
-use crate::stop::Stop;
+use crate::shared::stop::Stop;
+use crate::workload::context::Context;
 use crate::workload::{Clients, Recovered, Setup, Workload};
 
 pub(crate) struct ConformanceChecks;

@@ -14,11 +14,11 @@ use uuid::Uuid;
 use wire::versions::Versions;
 use wire::{Connection, Lease, Pool, WireError, broker_addresses, requests, versions};
 
-use crate::journal::Journal;
-use crate::protocol::client::{REQUEST_TIMEOUT, request_timeout, send, send_to};
-use crate::protocol::marker::{Freshness, Marker};
-use crate::protocol::produce::now_ms;
-use crate::protocol::topic_admin::TIMEOUT_MS;
+use crate::clients::protocol::client::{REQUEST_TIMEOUT, request_timeout, send, send_to};
+use crate::clients::protocol::marker::{Freshness, Marker};
+use crate::clients::protocol::topic_admin::TIMEOUT_MS;
+use crate::shared::clock::now_ms;
+use crate::shared::journal::Journal;
 
 /// The topic has no other override, so it also shows the defaults of topic configs.
 pub(super) const MARKER: Marker = Marker { topic: "lane-barrier", config: "flush.messages" };

@@ -15,9 +15,9 @@ use super::brokers::Retry;
 use super::lane::{Lane, RETRY_TIMEOUT, is_transient};
 use super::reads::{Query, check_complete};
 use super::routes::Role;
-use crate::protocol::client::send;
-use crate::protocol::produce::now_ms;
-use crate::protocol::topic_admin::TIMEOUT_MS;
+use crate::clients::protocol::client::send;
+use crate::clients::protocol::topic_admin::TIMEOUT_MS;
+use crate::shared::clock::now_ms;
 use crate::workload::Recovered;
 
 /// Each goal may depend on the earlier ones.

@@ -20,7 +20,7 @@ use super::values::{
     AGES_MS, ConfigChoices, ID_SUFFIXES, ITERATIONS, KEYS, MAIN_CONFIGS, METADATA_BYTES,
     OTHER_CONFIGS, PERCENTAGES, TOPIC_SUFFIXES, VALUE_BYTES,
 };
-use crate::rng::{Stream, stream};
+use crate::shared::rng::{Stream, stream};
 
 const STEPS_PER_PHASE: usize = 10;
 /// One lane in this many has a group with several members.

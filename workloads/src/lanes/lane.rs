@@ -18,7 +18,7 @@ use super::consumers::Consumers;
 use super::routes::{Names, Role, Routes};
 use super::share_state::ShareGroup;
 use super::writes::perform;
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 /// How long a request is retried. It is short, so that a lane keeps acting during an outage.
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_millis(1_500);

@@ -48,7 +48,7 @@ pub use share::{SHARE, SHARE_BROKER_CONFIGS, add_share_steps};
 pub use storage_generator::LaneStorage;
 pub use values::lane_configs;
 
-use crate::context::Context;
+use crate::workload::context::Context;
 use crate::workload::{Clients, Workload};
 
 /// Broker configs with which the periodic tasks run several times during a lane.

@@ -19,8 +19,8 @@ use kafka_protocol::messages::ApiVersionsRequest;
 use super::batches::new_record;
 use super::lane::{DEFAULT_TXN_TIMEOUT_MS, Lane, Session};
 use super::routes::Role;
-use crate::protocol::client::send;
-use crate::protocol::produce::now_ms;
+use crate::clients::protocol::client::send;
+use crate::shared::clock::now_ms;
 
 impl Session {
     const fn new(producer: Producer) -> Self {

@@ -12,7 +12,7 @@ use super::brokers::Retry;
 use super::lane::{Lane, RETRY_TIMEOUT};
 use super::routes::Role;
 use super::writes::first;
-use crate::protocol::client::send;
+use crate::clients::protocol::client::send;
 
 /// The number of known timestamps, and of leader epochs, that one query looks up.
 const MAX_LOOKUPS: usize = 4;

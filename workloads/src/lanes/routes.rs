@@ -19,8 +19,8 @@ use wire::versions::{self, Versions};
 use wire::{Connection, Lease, WireError, check_code};
 
 use super::brokers::Brokers;
-use crate::protocol::client::send;
-use crate::protocol::observe::omitted;
+use crate::clients::protocol::client::send;
+use crate::clients::protocol::observe::omitted;
 
 /// The versions that have topic IDs.
 const FETCH: Versions = 13..=17;

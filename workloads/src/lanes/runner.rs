@@ -16,8 +16,8 @@ use super::lane::Lane;
 use super::plain;
 use super::routes::Role;
 use super::survey::survey;
-use crate::context::Context;
-use crate::stop::Stop;
+use crate::shared::stop::Stop;
+use crate::workload::context::Context;
 use crate::workload::{Clients, Recovered};
 
 /// The time after which a lane skips the rest of a phase, in addition to its planned pauses.

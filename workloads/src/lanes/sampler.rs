@@ -2,7 +2,7 @@
 
 use rand::RngExt as _;
 
-use crate::rng::Stream;
+use crate::shared::rng::Stream;
 
 pub(super) trait Sampler {
     fn stream(&mut self) -> &mut Stream;

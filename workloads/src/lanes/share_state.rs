@@ -8,8 +8,8 @@ use tokio::time::Instant;
 use uuid::Uuid;
 use wire::Connection;
 
-use crate::context::Context;
-use crate::driver::api::ShareConsumer;
+use crate::clients::api::ShareConsumer;
+use crate::workload::context::Context;
 
 /// The number of members. Steps select one modulo this.
 pub(super) const MEMBERS: u8 = 3;

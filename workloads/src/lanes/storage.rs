@@ -15,8 +15,8 @@ use super::lane::{Lane, RETRY_TIMEOUT};
 use super::reads::{EARLIEST_LOCAL, check_complete, list_offset};
 use super::routes::Role;
 use super::storage_generator::{REMOTE_STORAGE, configs};
-use crate::protocol::client::send;
-use crate::protocol::configs::topic_overrides;
+use crate::clients::protocol::client::send;
+use crate::clients::protocol::configs::topic_overrides;
 
 /// Time for a roll, an upload and a local deletion, each of which waits for a periodic task.
 const OFFLOAD_TIMEOUT: Duration = Duration::from_secs(2);

@@ -5,7 +5,7 @@ use rand::RngExt as _;
 
 use super::sampler::Sampler;
 use super::values::PERCENTAGES;
-use crate::rng::{Stream, stream};
+use crate::shared::rng::{Stream, stream};
 
 pub(super) const REMOTE_STORAGE: &str = "remote.storage.enable";
 const ADDED_STEPS_PER_PHASE: usize = 3;

@@ -12,9 +12,9 @@ use wire::{Connection, WireError, check_code, versions};
 
 use super::brokers::{Brokers, MARKER, Retry};
 use super::lane::Lane;
-use crate::protocol::client::send;
-use crate::protocol::configs::topic_overrides;
-use crate::protocol::observe::omitted;
+use crate::clients::protocol::client::send;
+use crate::clients::protocol::configs::topic_overrides;
+use crate::clients::protocol::observe::omitted;
 
 /// The topic and broker configs that the models depend on.
 const DEFAULTS: &[&str] = &[

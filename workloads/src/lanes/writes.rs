@@ -22,9 +22,9 @@ use super::batches;
 use super::brokers::CREATE_TOPICS;
 use super::routes::Names;
 use super::values::commit_metadata;
-use crate::protocol::client::send;
-use crate::protocol::observe::omitted;
-use crate::protocol::topic_admin::TIMEOUT_MS;
+use crate::clients::protocol::client::send;
+use crate::clients::protocol::observe::omitted;
+use crate::clients::protocol::topic_admin::TIMEOUT_MS;
 use crate::users::alter_credential;
 
 /// Members send no heartbeats, so the session is the longest that brokers allow by default.

@@ -1,28 +1,29 @@
 //! The state of the `queue` topics, which all clients of a run share.
 
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
 use history::internal::ObserverEvent;
 use history::{DeletedValue, Key, Record};
 use tokio::runtime::Handle;
 
-use crate::QueuePlan;
-use crate::background_close::BackgroundClose;
-use crate::context::Context;
-use crate::driver::direct::Direct;
-use crate::driver::external::ClientDriver;
-use crate::driver::librdkafka::Librdkafka;
-use crate::journal::Journal;
-use crate::live::LiveStats;
-use crate::partitions::PartitionTable;
-use crate::protocol::produce::now_ms;
-use crate::queue::hosted::Hosted;
-use crate::records::codec::Codec;
-use crate::records::verifier::RecordVerifier;
-use crate::records::writer::Variety;
-use crate::thread::{ClientError, on_thread};
-use crate::values::{FIRST_TRANSACTIONAL_VALUE, NextValues};
+use crate::clients::background_close::BackgroundClose;
+use crate::clients::direct::Direct;
+use crate::clients::external::ClientDriver;
+use crate::clients::librdkafka::Librdkafka;
+use crate::shared::clock::now_ms;
+use crate::shared::journal::Journal;
+use crate::shared::live::LiveStats;
+use crate::shared::partitions::PartitionTable;
+use crate::shared::plan::QueuePlan;
+use crate::shared::records::codec::Codec;
+use crate::shared::records::verifier::RecordVerifier;
+use crate::shared::records::writer::Variety;
+use crate::shared::thread::{ClientError, on_thread};
+use crate::shared::values::{FIRST_TRANSACTIONAL_VALUE, NextValues};
+use crate::users::ScriptedUsers;
+use crate::workload::client_set::ClientSet;
+use crate::workload::context::Context;
 
 /// Limits the values in one response of a client driver, which is one line of JSON.
 const MAX_DRIVER_POLL_BYTES: u32 = 8 << 20;
@@ -35,7 +36,10 @@ pub struct QueueClients {
     /// Latest topic incarnation number. Starts at 1 and increases with each deletion.
     topics_made: AtomicU32,
     live: Arc<LiveStats>,
-    pub(crate) hosted: Hosted,
+    /// The clients of a program that runs its phases through this type. Highwater's runs own
+    /// theirs, and never create these.
+    pub(crate) hosted: OnceLock<ClientSet>,
+    pub(crate) hosted_users: OnceLock<tokio::sync::Mutex<ScriptedUsers>>,
 }
 
 impl QueueClients {
@@ -73,8 +77,13 @@ impl QueueClients {
             values: Arc::new(NextValues::new(keys.len())),
             next_transactional_value: Arc::new(FIRST_TRANSACTIONAL_VALUE.into()),
         };
-        let hosted = Hosted::new(&context);
-        Ok(Self { context: RwLock::new(context), topics_made: AtomicU32::new(1), live, hosted })
+        Ok(Self {
+            context: RwLock::new(context),
+            topics_made: AtomicU32::new(1),
+            live,
+            hosted: OnceLock::new(),
+            hosted_users: OnceLock::new(),
+        })
     }
 
     /// Runs the workload's producers and consumers in `driver`. Closing writes and final reads

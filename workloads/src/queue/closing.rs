@@ -10,14 +10,14 @@ use history::{ClosingValue, Key};
 
 use super::clients::QueueClients;
 use super::producer::{Completion, EndedSend, Producer};
-use crate::context::Context;
-use crate::driver::api::{DriverError, ProducerSpec, Queued};
-use crate::journal::millis;
-use crate::records::writer::Sizing;
-use crate::stop::Stop;
-use crate::thread::{ClientError, on_thread};
-use crate::values::NextValues;
-use crate::{Acks, ProducerPlan};
+use crate::clients::api::{DriverError, ProducerSpec, Queued};
+use crate::shared::journal::millis;
+use crate::shared::plan::{Acks, ProducerPlan};
+use crate::shared::records::writer::Sizing;
+use crate::shared::stop::Stop;
+use crate::shared::thread::{ClientError, on_thread};
+use crate::shared::values::NextValues;
+use crate::workload::context::Context;
 
 /// How long one attempt may take before a fresh value is tried.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);

@@ -8,11 +8,11 @@ use history::internal::ObserverEvent;
 use history::{CommittedUnreadValue, CommittedValue};
 
 use super::clients::QueueClients;
-use crate::context::Context;
-use crate::driver::api::DriverError;
-use crate::partitions::Target;
-use crate::stop::Stop;
-use crate::thread::{ClientError, on_thread};
+use crate::clients::api::DriverError;
+use crate::shared::partitions::Target;
+use crate::shared::stop::Stop;
+use crate::shared::thread::{ClientError, on_thread};
+use crate::workload::context::Context;
 
 /// Backoff after a failed `OffsetFetch`.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
@@ -45,7 +45,10 @@ impl QueueClients {
         let plan = &context.plan;
         let of_queue = (0..plan.consumers).map(|number| plan.consumer.group_of(number));
         let of_queue = of_queue.filter(|_| context.journal.has_commits());
-        let groups = of_queue.chain(self.hosted.groups()).chain(others).collect();
+        let groups = of_queue
+            .chain(self.hosted.get().into_iter().flat_map(|it| it.groups()))
+            .chain(others)
+            .collect();
         let stop = stop.clone();
         on_thread("committed", move || fetch_all(&context, groups, &Deadline::after(limit), &stop))?
             .joined()

@@ -8,11 +8,11 @@ use std::time::Duration;
 use history::{Draft, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, Value};
 use wire::TopicPartition;
 
-use crate::context::Context;
-use crate::driver::api::{self, Aftermath, Batch, ConsumerSpec, DriverError, Position};
-use crate::partitions::PartitionTable;
-use crate::stop::Stop;
-use crate::{ConsumerAction, ConsumerSchedule};
+use crate::clients::api::{self, Aftermath, Batch, ConsumerSpec, DriverError, Position};
+use crate::queue::schedule::{ConsumerAction, ConsumerSchedule};
+use crate::shared::partitions::PartitionTable;
+use crate::shared::stop::Stop;
+use crate::workload::context::Context;
 
 /// Steps that are more than this late are skipped, so a busy consumer does not catch up.
 const SKIP_AFTER_NS: u64 = 1_000_000_000;
@@ -377,8 +377,9 @@ fn by_topic_partition<T: Copy>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::journal::tests::Deaf;
-    use crate::{QueueClients, QueuePlan};
+    use crate::queue::clients::QueueClients;
+    use crate::shared::journal::tests::Deaf;
+    use crate::shared::plan::QueuePlan;
 
     #[test]
     fn client_that_looked_up_an_offset_is_replaced_even_after_it_returned_records() {

@@ -8,11 +8,11 @@ use history::{Draft, Function, Key, Kind, LogBoundsValue, MicroOp, Process, Valu
 
 use super::clients::QueueClients;
 use super::closing::{ClosingWrite, ClosingWrites};
-use crate::ConsumerPlan;
-use crate::context::Context;
-use crate::driver::api::{Aftermath, Batch, Consumer, ConsumerSpec, DriverError, Position};
-use crate::stop::Stop;
-use crate::thread::{ClientError, on_thread};
+use crate::clients::api::{Aftermath, Batch, Consumer, ConsumerSpec, DriverError, Position};
+use crate::shared::plan::ConsumerPlan;
+use crate::shared::stop::Stop;
+use crate::shared::thread::{ClientError, on_thread};
+use crate::workload::context::Context;
 
 /// Maximum number of topics read concurrently.
 const PARALLEL: usize = 4;

@@ -5,7 +5,6 @@ pub(crate) mod closing;
 pub(crate) mod committed;
 pub(crate) mod consumer;
 pub(crate) mod final_reads;
-pub(crate) mod hosted;
 pub(crate) mod in_flight;
 pub(crate) mod pace;
 pub(crate) mod pipelined;
@@ -13,7 +12,6 @@ pub(crate) mod producer;
 pub(crate) mod schedule;
 pub(crate) mod scripted;
 pub(crate) mod sender;
-pub(crate) mod summary;
 pub(crate) mod workload;
 
 pub use schedule::*;

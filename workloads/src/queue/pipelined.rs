@@ -17,18 +17,19 @@ use tokio::time::sleep;
 use wire::records::ProducerId;
 use wire::{Router, WireError, versions};
 
-use crate::context::Context;
-use crate::journal::{ProcessPool, send_value};
-use crate::plan::SendOrdering;
-use crate::protocol::client::{REQUEST_TIMEOUT, new_router};
-use crate::protocol::observe::{CheckLog, Wait, not_ready, request_error};
-use crate::protocol::produce::{
-    PartitionBatch, batch_outcomes, now_ms, produce, sequence_rejection,
+use crate::clients::protocol::client::{REQUEST_TIMEOUT, new_router};
+use crate::clients::protocol::observe::{CheckLog, Wait, not_ready, request_error};
+use crate::clients::protocol::produce::{
+    PartitionBatch, batch_outcomes, produce, sequence_rejection,
 };
-use crate::protocol::window::{BatchOutcome, SendWindow};
-use crate::records::writer::RecordWriter;
-use crate::rng::{Stream, stream};
-use crate::stop::Stop;
+use crate::clients::protocol::window::{BatchOutcome, SendWindow};
+use crate::shared::clock::now_ms;
+use crate::shared::journal::{ProcessPool, send_value};
+use crate::shared::plan::SendOrdering;
+use crate::shared::records::writer::RecordWriter;
+use crate::shared::rng::{Stream, stream};
+use crate::shared::stop::Stop;
+use crate::workload::context::Context;
 
 /// First record value. Above the main workload's values, so that all values are unique.
 const FIRST_VALUE: i64 = 1 << 40;

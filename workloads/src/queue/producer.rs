@@ -8,14 +8,14 @@ use std::time::Duration;
 use history::{Draft, Function, Kind, MicroOp, Process, Value};
 
 use super::in_flight::InFlight;
-use crate::context::Context;
-use crate::driver::api::{
+use crate::clients::api::{
     self, DeliveryReports, DriverError, OpenSend, Outcome, ProducerRecord, ProducerSpec, Queued,
 };
-use crate::journal::{Journal, ProcessPool, send_value};
-use crate::partitions::PartitionTable;
-use crate::protocol::produce::now_ms;
-use crate::records::writer::{RecordKey, RecordWriter, Sizing};
+use crate::shared::clock::now_ms;
+use crate::shared::journal::{Journal, ProcessPool, send_value};
+use crate::shared::partitions::PartitionTable;
+use crate::shared::records::writer::{RecordKey, RecordWriter, Sizing};
+use crate::workload::context::Context;
 
 /// A completed send.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -212,8 +212,9 @@ impl Producer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::journal::tests::Deaf;
-    use crate::{QueueClients, QueuePlan};
+    use crate::queue::clients::QueueClients;
+    use crate::shared::journal::tests::Deaf;
+    use crate::shared::plan::QueuePlan;
 
     #[test]
     fn send_without_a_delivery_report_ends_with_its_client() {

@@ -7,8 +7,8 @@ use rand::RngExt;
 use rand::distr::weighted::WeightedIndex;
 use rand::seq::SliceRandom;
 
-use crate::plan::QueuePlan;
-use crate::rng::{Stream, stream};
+use crate::shared::plan::QueuePlan;
+use crate::shared::rng::{Stream, stream};
 
 const NS_PER_S: f64 = 1e9;
 const NS_PER_MS: u64 = 1_000_000;
@@ -238,7 +238,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::plan::{ConsumerMode, ConsumerPlan};
+    use crate::shared::plan::{ConsumerMode, ConsumerPlan};
 
     fn plans() -> impl Strategy<Value = QueuePlan> {
         (1..4_usize, 1..5_u32, 1..6_u32, 1..5_u32, 10.0..3000.0_f64, 0.05..0.9_f64).prop_map(

@@ -11,12 +11,12 @@ use history::{ExemptValue, Key, KeyedRecordsValue};
 use super::clients::QueueClients;
 use super::closing::ClosingWrites;
 use super::producer::{Completion, EndedSend, Producer};
-use crate::context::Context;
-use crate::driver::api::{OpenSend, Queued};
-use crate::records::writer::{RecordKey, Sizing};
-use crate::stop::Stop;
-use crate::thread::{ClientError, on_thread};
-use crate::{Acks, ProducerPlan};
+use crate::clients::api::{OpenSend, Queued};
+use crate::shared::plan::{Acks, ProducerPlan};
+use crate::shared::records::writer::{RecordKey, Sizing};
+use crate::shared::stop::Stop;
+use crate::shared::thread::{ClientError, on_thread};
+use crate::workload::context::Context;
 
 /// First value of scripted sends. Far above the values that a workload sends to the same partition.
 const FIRST_VALUE: i64 = 1_000_000;

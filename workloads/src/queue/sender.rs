@@ -7,11 +7,11 @@ use std::time::Duration;
 use super::in_flight::{Entry, InFlight};
 use super::pace::{LATE_NS, Pace};
 use super::producer::{Completion, Producer};
-use crate::PlannedSend;
-use crate::context::Context;
-use crate::driver::api::{DriverError, ProducerSpec, Queued};
-use crate::stop::Stop;
-use crate::values::NextValues;
+use crate::clients::api::{DriverError, ProducerSpec, Queued};
+use crate::queue::schedule::PlannedSend;
+use crate::shared::stop::Stop;
+use crate::shared::values::NextValues;
+use crate::workload::context::Context;
 
 /// Minimum sleep. Sends scheduled within this interval go out together, at most this late.
 const SLEEP_MIN: Duration = Duration::from_millis(1);

@@ -9,12 +9,12 @@ use futures_util::future::{BoxFuture, join_all};
 use super::consumer::Consumer;
 use super::pipelined::PipelinedProducer;
 use super::sender::Sender;
-use super::summary::QueueSummary;
-use crate::context::Context;
-use crate::stop::Stop;
-use crate::thread::{ClientError, on_thread};
+use crate::queue::schedule::{ConsumerSchedule, PlannedSend, SendSchedule};
+use crate::shared::stop::Stop;
+use crate::shared::summary::QueueSummary;
+use crate::shared::thread::{ClientError, on_thread};
+use crate::workload::context::Context;
 use crate::workload::{Clients, Workload};
-use crate::{ConsumerSchedule, PlannedSend, SendSchedule};
 
 /// Timeout for consumers to finish their current operation. Longer than an assign that fetches
 /// committed offsets can take.

@@ -9,7 +9,7 @@ use history::conformance::AttemptValue;
 
 use super::snapshot::{Since, Snapshot};
 use super::topic_creation::create_topics_without_broker;
-use crate::context::Context;
+use crate::workload::context::Context;
 use crate::workload::{Clients, ClusterControl, Workload};
 
 /// Timeout for a stable snapshot of the cluster state from all brokers.

@@ -13,9 +13,9 @@ use rand::RngExt as _;
 use super::producer::{Consumed, TransactionalProducer};
 use super::reader::{Reader, Records, next_offsets};
 use super::workers::{BROKER_CONFIGS, Worker, Workers, worker_ids};
-use crate::ConsumerPlan;
-use crate::context::Context;
-use crate::driver::api::GroupMember;
+use crate::clients::api::GroupMember;
+use crate::shared::plan::ConsumerPlan;
+use crate::workload::context::Context;
 use crate::workload::{Clients, Workload};
 
 const NAME: &str = "eos";

@@ -15,14 +15,14 @@ use history::{
     TxnOffsetsValue, Value,
 };
 
-use crate::context::Context;
-use crate::driver::api::{
+use crate::clients::api::{
     DeliveryReports, GroupMember, OpenSend, Outcome, Producer, ProducerRecord, ProducerSpec,
     TRANSACTION_CALL_TIMEOUT, TransactionCall,
 };
-use crate::protocol::produce::now_ms;
-use crate::records::writer::{RecordWriter, Sizing};
-use crate::{Acks, ProducerPlan};
+use crate::shared::clock::now_ms;
+use crate::shared::plan::{Acks, ProducerPlan};
+use crate::shared::records::writer::{RecordWriter, Sizing};
+use crate::workload::context::Context;
 
 const DEADLINE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -268,9 +268,10 @@ mod tests {
     use std::sync::Mutex;
 
     use super::*;
-    use crate::driver::api::{Consumer, ConsumerSpec, Driver, DriverError, Queued};
-    use crate::journal::tests::Events;
-    use crate::{QueueClients, QueuePlan};
+    use crate::clients::api::{Consumer, ConsumerSpec, Driver, DriverError, Queued};
+    use crate::queue::clients::QueueClients;
+    use crate::shared::journal::tests::Events;
+    use crate::shared::plan::QueuePlan;
 
     /// A library in which one kind of call fails.
     struct FakeLibrary {

@@ -9,9 +9,9 @@ use history::{
     RebalanceKind, Value,
 };
 
-use crate::context::Context;
-use crate::driver::api::{Aftermath, Consumer, ConsumerSpec, GroupMember, Position};
-use crate::{ConsumerPlan, Isolation};
+use crate::clients::api::{Aftermath, Consumer, ConsumerSpec, GroupMember, Position};
+use crate::shared::plan::{ConsumerPlan, Isolation};
+use crate::workload::context::Context;
 
 pub(super) type Records = BTreeMap<Key, Vec<Pair>>;
 

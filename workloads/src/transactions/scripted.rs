@@ -8,9 +8,9 @@ use cluster::deadline::Deadline;
 use history::Key;
 
 use super::producer::{Consumed, TransactionalProducer};
-use crate::context::Context;
 use crate::queue::clients::QueueClients;
-use crate::thread::on_thread;
+use crate::shared::thread::on_thread;
+use crate::workload::context::Context;
 
 /// Time in which a new producer must obtain its ID, including retries.
 const INIT_TIMEOUT: Duration = Duration::from_secs(30);

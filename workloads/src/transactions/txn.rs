@@ -21,10 +21,10 @@ use rand::RngExt as _;
 use super::producer::{Consumed, TransactionalProducer};
 use super::reader::{Reader, Records, next_offsets};
 use super::workers::{BROKER_CONFIGS, WORKERS, Worker, Workers, worker_id, worker_ids};
-use crate::context::Context;
-use crate::rng::Stream;
+use crate::shared::plan::{ConsumerPlan, Isolation};
+use crate::shared::rng::Stream;
+use crate::workload::context::Context;
 use crate::workload::{Clients, Workload};
-use crate::{ConsumerPlan, Isolation};
 
 const NAME: &str = "txn";
 const MAX_OPERATIONS: usize = 8;
@@ -210,7 +210,7 @@ fn transact(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::stream;
+    use crate::shared::rng::stream;
 
     #[test]
     fn scripts_depend_only_on_the_seed_and_include_every_ending() {

@@ -11,11 +11,11 @@ use history::internal::ObserverEvent;
 use history::{TxnClosingValue, TxnWorkloadValue};
 
 use super::producer::TransactionalProducer;
-use crate::context::Context;
-use crate::rng::{Stream, stream};
-use crate::stop::Stop;
-use crate::thread::on_thread;
+use crate::shared::rng::{Stream, stream};
+use crate::shared::stop::Stop;
+use crate::shared::thread::on_thread;
 use crate::workload::Clients;
+use crate::workload::context::Context;
 
 pub(super) const WORKERS: usize = 3;
 

@@ -12,13 +12,13 @@ use kafka_protocol::ResponseError;
 use wire::{Connection, Router, WireError, check_code};
 
 use super::query::iterations;
-use crate::context::Context;
-use crate::journal::Journal;
-use crate::protocol::client::{REQUEST_TIMEOUT, connect, new_router, request_timeout};
-use crate::protocol::marker::{Freshness, Marker};
-use crate::protocol::observe::{CheckLog, Wait, not_ready};
-use crate::protocol::topic_admin::create_topic;
-use crate::rng::stream;
+use crate::clients::protocol::client::{REQUEST_TIMEOUT, connect, new_router, request_timeout};
+use crate::clients::protocol::marker::{Freshness, Marker};
+use crate::clients::protocol::observe::{CheckLog, Wait, not_ready};
+use crate::clients::protocol::topic_admin::create_topic;
+use crate::shared::journal::Journal;
+use crate::shared::rng::stream;
+use crate::workload::context::Context;
 
 const MARKER: Marker = Marker { topic: "highwater-barrier", config: "retention.bytes" };
 

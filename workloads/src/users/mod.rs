@@ -19,11 +19,11 @@ use rand::RngExt as _;
 use wire::{Router, WireError, check_code, versions};
 
 use self::barrier::Barrier;
-use crate::context::Context;
-use crate::journal::Journal;
-use crate::protocol::client::new_router;
-use crate::protocol::observe::{CheckLog, omitted, write_outcome};
-use crate::rng::{Stream, stream};
+use crate::clients::protocol::client::new_router;
+use crate::clients::protocol::observe::{CheckLog, omitted, write_outcome};
+use crate::shared::journal::Journal;
+use crate::shared::rng::{Stream, stream};
+use crate::workload::context::Context;
 use crate::workload::{Clients, Recovered};
 
 pub(crate) const SHA_256: i8 = 1;

@@ -6,8 +6,8 @@ use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::protocol::StrBytes;
 use wire::{Connection, WireError, check_code, versions};
 
-use crate::protocol::client::send;
-use crate::protocol::observe::omitted;
+use crate::clients::protocol::client::send;
+use crate::clients::protocol::observe::omitted;
 
 /// Returns the iterations of the user's first credential, or `None` if the user does not exist.
 pub(super) async fn iterations(

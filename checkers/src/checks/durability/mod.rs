@@ -1,11 +1,10 @@
 //! Durability: an acknowledged record survives, unless its removal was requested.
 //!
 //! `model/survival/` decides the fate of each record. `lost_write.rs` reports it for sends and
-//! polls, and `log_workload/` for the `log` workload. Both fill in the ledger through `tally.rs`.
+//! polls, and fills in the ledger through `tally.rs`.
 //! The other checks find records that one replica lacked, although consumers could read them back.
 
 pub(crate) mod final_ends;
 pub(crate) mod log_start;
-pub(crate) mod log_workload;
 pub(crate) mod lost_write;
-mod tally;
+pub(crate) mod tally;

@@ -6,17 +6,17 @@ use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::ledger::{RecordState, counted};
 
-pub(super) struct Tally<R> {
+pub(crate) struct Tally<R> {
     unverified: u64,
     first_unverified: Option<R>,
 }
 
 impl<R> Tally<R> {
-    pub(super) const fn new() -> Self {
+    pub(crate) const fn new() -> Self {
         Self { unverified: 0, first_unverified: None }
     }
 
-    pub(super) fn add<P>(&mut self, record: R, fate: &Fate<'_, P>, findings: &mut Findings) {
+    pub(crate) fn add<P>(&mut self, record: R, fate: &Fate<'_, P>, findings: &mut Findings) {
         let state = match fate {
             Fate::Lost(_) => RecordState::Lost,
             Fate::ReadBack => RecordState::ReadBack,
@@ -34,7 +34,7 @@ impl<R> Tally<R> {
     }
 
     /// Makes the verdict unknown if a record is unverified. `locate` continues "starting".
-    pub(super) fn finish(
+    pub(crate) fn finish(
         self,
         partition: &str,
         locate: impl FnOnce(R) -> String,

@@ -1,4 +1,3 @@
-//! Consumer groups keep their committed offsets and fence replaced members.
+//! Consumer groups keep their committed offsets.
 
-pub(crate) mod fenced_commit;
 pub(crate) mod offset_commit;

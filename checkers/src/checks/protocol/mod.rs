@@ -6,4 +6,3 @@ pub(crate) mod observations;
 pub(crate) mod producer_ids;
 pub(crate) mod raw_fetch;
 pub(crate) mod read_replicas;
-pub(crate) mod settled_lookups;

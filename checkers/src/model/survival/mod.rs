@@ -15,7 +15,6 @@
 //! | file | purpose |
 //! |---|---|
 //! | `queue.rs` | the evidence in polls and in the leaders' log bounds |
-//! | `log_workload.rs` | the evidence in the Fetch responses of the `log` workload |
 //! | `horizon.rs` | the point from which a poll counts as reading a record back |
 //! | `removal.rs`, `compaction.rs` | the records that each permission covers |
 //! | `expected_loss.rs` | the losses that a config explains, but does not permit |
@@ -26,7 +25,6 @@ pub(crate) mod client_logs;
 pub(crate) mod compaction;
 pub(crate) mod expected_loss;
 pub(crate) mod horizon;
-pub(crate) mod log_workload;
 pub(crate) mod lost_records;
 pub(crate) mod queue;
 pub(crate) mod removal;

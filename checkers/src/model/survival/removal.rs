@@ -50,13 +50,13 @@ pub(crate) struct LogStart {
 /// The properties of a record that decide whether it may be removed.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Write<'a> {
-    pub(super) offset: Option<i64>,
+    pub(crate) offset: Option<i64>,
     /// A lower bound for its timestamp.
-    pub(super) sent_ns: u64,
+    pub(crate) sent_ns: u64,
     /// The expiry time, if the history states it for each record.
-    pub(super) expires_ns: Option<u64>,
+    pub(crate) expires_ns: Option<u64>,
     /// The time from which compaction may remove it, and the permission for that.
-    pub(super) compaction: Option<(u64, &'a Arc<Permission>)>,
+    pub(crate) compaction: Option<(u64, &'a Arc<Permission>)>,
 }
 
 impl<'a> Write<'a> {
@@ -72,11 +72,11 @@ pub(crate) struct Removal {
     requests: Vec<(i64, Arc<Permission>)>,
     retention: Vec<Arc<Permission>>,
     bound: Option<PrefixBound>,
-    pub(super) skew: Skew,
+    pub(crate) skew: Skew,
     /// An upper bound on the log end offset at the end of each `retention.bytes`, by that time.
     max_log_ends: BTreeMap<u64, i64>,
     /// The earliest permission to compact.
-    pub(super) compaction: Option<Arc<Permission>>,
+    pub(crate) compaction: Option<Arc<Permission>>,
     /// [`Write::compaction`] by the invocation index of the send.
     compactable: BTreeMap<u32, (u64, Arc<Permission>)>,
     pub(crate) topic_deletion: Option<Arc<Permission>>,
@@ -105,7 +105,7 @@ impl Removal {
     }
 
     /// The log workload configures its own topics, so the run's retention does not apply.
-    pub(super) fn of_log_workload(partition: &str, permissions: &Permissions<'_>) -> Self {
+    pub(crate) fn of_log_workload(partition: &str, permissions: &Permissions<'_>) -> Self {
         let mut removal = Self::new(partition, permissions);
         removal.retention.retain(|permission| permission.size == Size::Expired);
         removal
@@ -149,7 +149,7 @@ impl Removal {
     }
 
     /// Returns the permission under which `write` may be gone by `time_ns`.
-    pub(super) fn covering<'a>(
+    pub(crate) fn covering<'a>(
         &'a self,
         write: Write<'a>,
         time_ns: u64,

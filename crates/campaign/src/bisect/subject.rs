@@ -219,8 +219,11 @@ mod tests {
 
     #[test]
     fn unknown_id_is_not_taken_for_a_scenario() {
-        let error = Subject::find(Path::new("none"), "18c4e639", None).unwrap_err().message;
-        assert!(error.starts_with("unknown finding `18c4e639`"), "{error}");
+        let results = tempfile::tempdir().unwrap();
+        let error = || Subject::find(results.path(), "18c4e639", None).unwrap_err().message;
+        assert!(error().contains("has no nights; give --results"), "{}", error());
+        std::fs::create_dir(results.path().join("nightly")).unwrap();
+        assert!(error().starts_with("unknown finding `18c4e639`"), "{}", error());
     }
 
     #[test]

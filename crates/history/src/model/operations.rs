@@ -7,17 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
-use crate::clients::admin::{
-    AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue,
-};
 use crate::clients::application::{ApplicationValue, Declaration};
 use crate::clients::client::ClientValue;
 use crate::clients::client_error::ClientError;
 use crate::clients::commits::{At, CommitValue, CommittedUnreadValue, CommittedValue};
 use crate::clients::conformance::AttemptValue;
-use crate::clients::group_member::MemberValue;
 use crate::clients::keyed_records::KeyedRecordsValue;
-use crate::clients::log_workload::ExtraValue;
 use crate::clients::producer::ProducerValue;
 use crate::clients::read_back::{ClosingValue, LogBoundsValue};
 use crate::clients::record_check::RecordCheckValue;
@@ -31,6 +26,11 @@ use crate::fault::{FaultCache, Faults, Moment};
 use crate::imported::broker::BrokerEvent;
 use crate::imported::source::Provenance;
 use crate::lane::LaneValue;
+use crate::legacy::admin::{
+    AnswerValue, ProducerIdValue, ReassignmentValue, TopicValue, UserValue,
+};
+use crate::legacy::group_member::MemberValue;
+use crate::legacy::log_workload::ExtraValue;
 use crate::model::names::{NameId, Names};
 use crate::model::note::Note;
 use crate::observation::Observation;

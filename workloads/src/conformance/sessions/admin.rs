@@ -5,12 +5,12 @@ use wire::{requests, versions};
 
 use super::player::{Player, STEP, format_code, format_codes, format_result};
 use super::step::{Broker, TopicStep};
+use crate::clients::protocol::configs::topic_overrides;
 use crate::conformance::attempt::Attempt;
 use crate::conformance::exchange::TIMEOUT_MS;
 use crate::conformance::observation::Abort;
 use crate::conformance::topics;
 use crate::conformance::users::credentials;
-use crate::protocol::configs::topic_overrides;
 use crate::users::alter_credential;
 
 impl Player<'_> {

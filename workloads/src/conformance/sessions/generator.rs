@@ -8,7 +8,7 @@ use super::groups::PROTOCOLS;
 use super::step::{
     Batch, BatchDefect, GroupStep, JoinDefect, LogStep, Name, Record, Step, TopicStep, TopicsStep,
 };
-use crate::rng::{Stream, stream};
+use crate::shared::rng::{Stream, stream};
 
 const STEPS: usize = 30;
 pub(super) const NAMES: [&str; 2] = ["a", "b"];

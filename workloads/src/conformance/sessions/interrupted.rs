@@ -17,8 +17,8 @@ use super::replay::{Exchange, replay};
 use super::step::{GroupStep, LogStep, Step, TopicStep, TopicsStep};
 use crate::conformance::attempt::Attempt;
 use crate::conformance::observation::{Abort, first_attempt};
-use crate::journal::Journal;
-use crate::rng::stream;
+use crate::shared::journal::Journal;
+use crate::shared::rng::stream;
 
 const SUITE: &str = "interrupted-session";
 /// Number of sessions started per run.

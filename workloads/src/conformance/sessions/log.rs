@@ -9,11 +9,11 @@ use wire::{TopicPartition, requests, versions};
 
 use super::player::{Player, STEP, format_code, format_codes, format_result};
 use super::step::{LogStep, Record};
+use crate::clients::protocol::reads::{decode_partition, listed_offset};
 use crate::conformance::batches::batch;
 use crate::conformance::exchange::{TIMEOUT_MS, poll};
 use crate::conformance::observation::Abort;
 use crate::conformance::records::{CODECS, FETCH_MAX_BYTES};
-use crate::protocol::reads::{decode_partition, listed_offset};
 
 /// `ListOffsets` sentinel for the local log start offset.
 const EARLIEST_LOCAL: i64 = -4;

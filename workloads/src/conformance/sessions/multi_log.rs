@@ -11,11 +11,11 @@ use wire::{TopicPartition, requests, versions};
 use super::log::payload;
 use super::player::{Player, STEP, format_result, format_sorted};
 use super::step::{LogsStep, Name, Record};
+use crate::clients::protocol::reads::decode_partition;
 use crate::conformance::batches::batch;
 use crate::conformance::exchange::TIMEOUT_MS;
 use crate::conformance::observation::Abort;
 use crate::conformance::records::FETCH_MAX_BYTES;
-use crate::protocol::reads::decode_partition;
 
 impl Player<'_> {
     pub(super) async fn run_logs_step(&mut self, step: &LogsStep) -> Result<String, Abort> {

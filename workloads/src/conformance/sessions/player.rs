@@ -10,7 +10,7 @@ use wire::requests::Member;
 use super::step::{Name, Step};
 use crate::conformance::attempt::Attempt;
 use crate::conformance::observation::Abort;
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 /// Placeholder check name, which the replay replaces with the name of the step.
 pub(super) const STEP: &str = "step";

@@ -20,8 +20,8 @@ use super::step::Step;
 use crate::conformance::attempt::Attempt;
 use crate::conformance::exchange::{WAIT_TIMEOUT, send};
 use crate::conformance::observation::Abort;
-use crate::protocol::produce::now_ms;
-use crate::rng::stream;
+use crate::shared::clock::now_ms;
+use crate::shared::rng::stream;
 
 /// The recorded cluster's `metadata.version` feature level, followed by one session per line.
 const RECORDED: &str = include_str!("kafka.jsonl");

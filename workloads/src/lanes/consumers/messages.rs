@@ -19,8 +19,8 @@ use wire::requests::{self, JoinOptions, topic_name};
 use wire::{Connection, WireError, check_code, error_name, versions};
 
 use super::member::{Response, Subscribers};
+use crate::clients::protocol::client::{request_timeout, send};
 use crate::lanes::writes::first;
-use crate::protocol::client::{request_timeout, send};
 
 const PROTOCOL_TYPE: &str = "consumer";
 /// The version of the embedded subscriptions and assignments.

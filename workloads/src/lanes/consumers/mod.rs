@@ -26,7 +26,7 @@ use self::messages::Message;
 use super::brokers::{MARKER, METADATA, Retry};
 use super::lane::{Lane, RETRY_TIMEOUT};
 use super::routes::Role;
-use crate::protocol::client::send;
+use crate::clients::protocol::client::send;
 
 const COORDINATOR: Role = Role::GroupCoordinator;
 /// How long a poll waits for a `JoinGroup` or `SyncGroup` response.

@@ -20,9 +20,9 @@ use wire::{WireError, check_code};
 
 use super::member::Consumer;
 use super::{COORDINATOR, Consumers, messages};
+use crate::clients::protocol::client::send;
 use crate::lanes::lane::Lane;
 use crate::lanes::writes::first;
-use crate::protocol::client::send;
 
 /// The number of group epochs after which the model has enough evidence of an endless rebalance.
 const MAX_EPOCHS: i32 = 32;

@@ -11,7 +11,7 @@ use rand::RngExt as _;
 use super::{Generator, MAX_PARTITIONS, StepType};
 use crate::lanes::sampler::Sampler as _;
 use crate::lanes::values::{ConfigChoices, ITERATIONS};
-use crate::rng::stream;
+use crate::shared::rng::stream;
 
 /// The lanes of a preset.
 pub(crate) struct LanePreset {

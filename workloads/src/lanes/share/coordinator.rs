@@ -22,12 +22,12 @@ use tokio::time::Instant;
 use wire::requests::{self, config_op, resource, topic_name};
 use wire::{Connection, WireError, check_code, error_name, versions};
 
+use crate::clients::protocol::client::send;
 use crate::lanes::brokers::Retry;
 use crate::lanes::lane::{Lane, RETRY_TIMEOUT};
 use crate::lanes::routes::Role;
 use crate::lanes::share_state::{MEMBERS, ShareMember};
 use crate::lanes::writes::first;
-use crate::protocol::client::send;
 
 const COORDINATOR: Role = Role::ShareGroupCoordinator;
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);

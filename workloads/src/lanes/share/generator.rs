@@ -8,7 +8,7 @@ use rand::RngExt as _;
 use crate::lanes::sampler::Sampler;
 use crate::lanes::share_state::MEMBERS;
 use crate::lanes::values::{KEYS, PERCENTAGES};
-use crate::rng::{Stream, stream};
+use crate::shared::rng::{Stream, stream};
 
 /// One in this many lanes has a share group.
 const STRIDE: usize = 4;

@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 use history::internal::lane::{AckType, AcquiredRecord, ShareDelivery, ShareEvent};
 
-use crate::driver::api::{SHARE_REQUEST_TIMEOUT_MS, SharedRecord};
+use crate::clients::api::{SHARE_REQUEST_TIMEOUT_MS, SharedRecord};
 use crate::lanes::batches::{digest, record_id};
 use crate::lanes::lane::Lane;
 use crate::lanes::share_state::LibraryMember;
-use crate::thread::on_thread;
+use crate::shared::thread::on_thread;
 
 /// The maximum age of a request in flight, with a margin for a busy host.
 const MAX_REQUEST_AGE_NS: u64 = (SHARE_REQUEST_TIMEOUT_MS + 2_000) * 1_000_000;

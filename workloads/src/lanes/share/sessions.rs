@@ -24,11 +24,11 @@ use wire::requests::Target;
 use wire::{Connection, WireError, check_code};
 
 use super::coordinator::{error_of, member_id};
+use crate::clients::protocol::client::{REQUEST_TIMEOUT, request_timeout, send};
 use crate::lanes::batches::decode;
 use crate::lanes::lane::Lane;
 use crate::lanes::routes::Role;
 use crate::lanes::share_state::{SessionPartition, ShareSession};
-use crate::protocol::client::{REQUEST_TIMEOUT, request_timeout, send};
 
 /// Long enough for a leader to load a partition's state.
 const MAX_WAIT_MS: i32 = 60;

@@ -1,8 +1,8 @@
 //! The `share` workload: lanes whose share groups use the run's client library.
 
 use super::generator::consuming_lane;
-use crate::context::Context;
 use crate::lanes::runner::{Lanes, phases_of};
+use crate::workload::context::Context;
 use crate::workload::{Clients, Workload};
 
 /// The workload's name.

@@ -14,7 +14,7 @@ use super::Since;
 use super::metadata::LeaderPartition;
 use crate::conformance::batches::decode_records;
 use crate::conformance::observation::values;
-use crate::protocol::produce::now_ms;
+use crate::shared::clock::now_ms;
 
 /// `ListOffsets` versions that support the max-timestamp lookup.
 const LIST_OFFSETS_VERSIONS: Versions = 7..=9;

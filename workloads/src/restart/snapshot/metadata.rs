@@ -9,8 +9,8 @@ use wire::{
 };
 
 use super::{BROKERS, Item, Reported};
+use crate::clients::protocol::configs::{format_configs, from_sources, topic_overrides};
 use crate::conformance::canary;
-use crate::protocol::configs::{format_configs, from_sources, topic_overrides};
 
 /// The dynamic per-broker and cluster-wide config sources.
 const DYNAMIC_BROKER_SOURCES: [i8; 2] = [2, 3];

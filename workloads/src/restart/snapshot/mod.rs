@@ -18,7 +18,7 @@ use self::logs::Log;
 use self::metadata::Topics;
 use crate::conformance::attempt::Attempt;
 use crate::conformance::observation::{Abort, pending, values};
-use crate::rng::stream;
+use crate::shared::rng::stream;
 
 /// Timeout for all snapshot requests on one broker connection.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);

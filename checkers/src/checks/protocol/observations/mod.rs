@@ -1,11 +1,8 @@
-//! Decides the checks of the admin, group and log clients from their `observation` events.
+//! Decides the checks of SCRAM steps and pipelined producers from their `observation` events.
 //!
 //! | file | decides |
 //! |---|---|
 //! | `register.rs` | configs, credentials and replicas that are read back after recovery |
-//! | `recreated_topic.rs` | a topic that is deleted and recreated |
-//! | `rebalances.rs` | subscriptions and assignments that a coordinator forwards |
-//! | `samples.rs` | responses to Produce and Fetch after recovery |
 //! | `waits.rs` | liveness, skips and reads that failed |
 //!
 //! `series.rs` groups the events and reports the results.
@@ -15,15 +12,9 @@
 //!   writes the time into a config of the topic `highwater-barrier`, waits until the broker returns
 //!   it, and reads on the same connection.
 //! - A wait fails if its budget elapses on a recovered cluster, without progress or CPU starvation.
-//! - A Produce or Fetch sample fails if all three responses are wrong. Timeouts and retriable
-//!   errors are retried.
-//! - A check that runs only during faults is skipped if none of its attempts completes.
 
-mod rebalances;
-mod recreated_topic;
 mod register;
-mod samples;
-mod series;
+pub(crate) mod series;
 mod waits;
 
 use history::History;
@@ -39,15 +30,10 @@ pub(crate) const CHECKER: Checker = overall(
     "observations",
     &[
         AnomalyKind::ContradictoryReassignment,
-        AnomalyKind::LateFetch,
-        AnomalyKind::LeftoverSettings,
         AnomalyKind::SequenceRefused,
-        AnomalyKind::SilentFailure,
         AnomalyKind::StuckGroup,
         AnomalyKind::StuckReassignment,
         AnomalyKind::Unavailable,
-        AnomalyKind::WrongAnswer,
-        AnomalyKind::WrongAssignment,
         AnomalyKind::WrongDeletion,
         AnomalyKind::WrongTopic,
         AnomalyKind::WrongUser,
@@ -66,10 +52,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             | Check::ReassignedReplicas => {
                 register::check(&series, AnomalyKind::WrongTopic, findings);
             }
-            Check::NewTopic => recreated_topic::check_initial_state(&series, findings),
-            Check::TopicExists => recreated_topic::check_exists(&series, findings),
-            Check::Rebalance => rebalances::check(&series, findings),
-            _ => samples::check(&series, history, findings),
+            _ => {}
         }
     }
 }

@@ -11,21 +11,21 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 
-pub(super) struct Series<'a> {
-    pub(super) check: Check,
-    pub(super) subject: &'a str,
+pub(crate) struct Series<'a> {
+    pub(crate) check: Check,
+    pub(crate) subject: &'a str,
     /// In history order.
-    pub(super) events: Vec<At<&'a Observed>>,
+    pub(crate) events: Vec<At<&'a Observed>>,
 }
 
 /// An anomaly and the event that shows it.
-pub(super) struct Violation {
-    pub(super) anomaly: AnomalyKind,
-    pub(super) index: u64,
-    pub(super) text: String,
+pub(crate) struct Violation {
+    pub(crate) anomaly: AnomalyKind,
+    pub(crate) index: u64,
+    pub(crate) text: String,
 }
 
-pub(super) fn group(history: &History) -> impl Iterator<Item = Series<'_>> {
+pub(crate) fn group(history: &History) -> impl Iterator<Item = Series<'_>> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for At { index, time_ns, value } in &history.observations {
         let event = At { index: *index, time_ns: *time_ns, value: &value.observed };
@@ -49,19 +49,19 @@ impl Series<'_> {
         }
     }
 
-    pub(super) fn pass(&self, findings: &mut Findings) {
+    pub(crate) fn pass(&self, findings: &mut Findings) {
         findings.passed(self.check.id(), self.class());
     }
 
-    pub(super) fn skip(&self, reason: &str, findings: &mut Findings) {
+    pub(crate) fn skip(&self, reason: &str, findings: &mut Findings) {
         findings.skipped(self.check.id(), self.class(), format!("{}: {reason}", self.subject));
     }
 
-    pub(super) fn inconclusive(&self, reason: &str, findings: &mut Findings) {
+    pub(crate) fn inconclusive(&self, reason: &str, findings: &mut Findings) {
         findings.inconclusive(self.check.id(), self.class(), format!("{}: {reason}", self.subject));
     }
 
-    pub(super) fn fail(&self, violation: Violation, findings: &mut Findings) {
+    pub(crate) fn fail(&self, violation: Violation, findings: &mut Findings) {
         let Violation { anomaly, index, text } = violation;
         findings.failed(self.check.id(), self.class(), anomaly, || {
             let text = format!("{}: {text} (index {index}).", self.subject);
@@ -71,7 +71,7 @@ impl Series<'_> {
 
     /// Reports a violation if the cluster had recovered when it was observed. Otherwise the check
     /// is inconclusive.
-    pub(super) fn fail_if_recovered(
+    pub(crate) fn fail_if_recovered(
         &self,
         violation: Violation,
         history: &History,
@@ -86,7 +86,7 @@ impl Series<'_> {
     }
 
     /// Makes the check inconclusive if the history ends before the subject was read back.
-    pub(super) fn require_final_read(&self, findings: &mut Findings) {
+    pub(crate) fn require_final_read(&self, findings: &mut Findings) {
         let last = self.events.last().map(|event| event.value);
         if !matches!(
             last,

@@ -1,0 +1,14 @@
+//! What all workloads and clients share: their options, their records, and how they record events.
+
+pub(crate) mod clock;
+pub(crate) mod codec;
+pub(crate) mod journal;
+pub(crate) mod live;
+pub(crate) mod partitions;
+pub mod plan;
+pub(crate) mod records;
+pub mod rng;
+pub(crate) mod stop;
+pub(crate) mod summary;
+pub mod thread;
+pub(crate) mod values;
