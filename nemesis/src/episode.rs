@@ -1,4 +1,4 @@
-//! Summarizes a steered incident, which has dozens of injections and heals, on one line.
+//! Summarizes a steered episode, which has dozens of injections and heals, on one line.
 
 use std::time::Duration;
 

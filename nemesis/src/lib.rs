@@ -13,7 +13,7 @@
 //! | how a schedule chooses its target nodes | `target.rs` | yes |
 //! | network partition shapes | `partition.rs` | yes |
 //! | programs: their steps, syntax and interpreter | `program/` | partly |
-//! | programs from rhythms, incidents, rounds and upgrades | `generators/` | yes |
+//! | programs from rhythms, episodes, rounds and upgrades | `generators/` | yes |
 //! | descriptions of targets, shapes and steps for users | `reference.rs`, `program/reference.rs` | yes |
 //! | scripted schedules | `script.rs` | yes |
 //! | injecting, healing and recording one fault | `runner.rs` | no |
@@ -71,14 +71,14 @@ pub mod internal {
     pub use crate::catalog::display_name;
     pub use crate::compat::to_schedule;
     pub use crate::generators::application::{
-        APPLICATION_FAULTS, ApplicationConfig, application_incidents,
+        APPLICATION_FAULTS, ApplicationConfig, application_episodes,
     };
-    pub use crate::generators::black_box::{BlackBoxConfig, black_box_incidents};
-    pub use crate::generators::incidents::steered::{
-        Focus, STEERED_FAULTS, SteeredConfig, steered_incidents,
+    pub use crate::generators::black_box::{BlackBoxConfig, black_box_episodes};
+    pub use crate::generators::episodes::steered::{
+        Focus, STEERED_FAULTS, SteeredConfig, steered_episodes,
     };
-    pub use crate::generators::incidents::{
-        INCIDENT_FAULTS, INCIDENT_SHAPES, IncidentConfig, incidents,
+    pub use crate::generators::episodes::{
+        EPISODE_FAULTS, EPISODE_SHAPES, EpisodeConfig, episodes,
     };
     pub use crate::generators::instances::{check_auxiliary_targets, with_instance_faults};
     pub use crate::generators::rhythm::{Rotation, rotation_track};

@@ -124,7 +124,7 @@ pub struct NemesisRunner {
     /// The group IDs and transactional IDs that the clients use.
     coordinated: BTreeMap<CoordinatorKind, Vec<String>>,
     zones: Vec<Vec<NodeName>>,
-    /// The current steered incident. Its faults are summarized instead of printed one by one.
+    /// The current steered episode. Its faults are summarized instead of printed one by one.
     pub(crate) episode: RefCell<Option<Episode>>,
     /// The arguments of [`Self::set_triggers`].
     pub(crate) triggers: Option<(LoggedEvents, Trigger, bool)>,

@@ -28,7 +28,7 @@ pub enum Needs {
     SlowDisks,
     /// Proxies between the nodes.
     Relays,
-    /// Interception of file system calls by the driver.
+    /// Interception of file system calls by the rig.
     FileCalls,
     /// A separate wall clock per node (Kafka nodes use `libfaketime`).
     Clocks,

@@ -31,7 +31,7 @@ const NEW_TOPIC_FLAGS: &str = "topics partitions replication-factor";
 
 /// Options for testing a cluster that is already running.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Existing cluster")]
+#[command(next_help_heading = "Plan (existing cluster)")]
 pub(crate) struct AttachArgs {
     /// Test an existing cluster instead of starting one.
     ///

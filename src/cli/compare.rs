@@ -24,43 +24,53 @@ pub(crate) struct CompareArgs {
         value_delimiter = ',',
         default_value = "highwater,kafka",
         value_name = "SYSTEMS",
-        help_heading = "Comparison"
+        help_heading = "Campaign (comparison)"
     )]
     pub(crate) systems: Vec<String>,
     /// Number of seeds to run on each system.
     ///
     /// A difference can be significant only with 4 or more.
-    #[arg(long, default_value_t = 5, value_name = "N", help_heading = "Comparison", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, default_value_t = 5, value_name = "N", help_heading = "Campaign (comparison)", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) seeds: u16,
     /// Print a Markdown table with confidence intervals.
-    #[arg(long, help_heading = "Comparison")]
+    #[arg(long, help_heading = "Campaign (comparison)")]
     pub(crate) markdown: bool,
     /// Play scenarios and list the steps at which the systems differ.
     ///
     /// Compares leader, ISR, high watermark, last stable offset and error code. Exits with 1 for a
     /// difference that is not accepted, and with 2 if a value is undecided or a run is inconclusive.
-    #[arg(long, help_heading = "Scenarios")]
+    #[arg(long, help_heading = "Campaign (scenarios)")]
     pub(crate) scenarios: bool,
     /// Play this many generated rounds of lanes, instead of the library.
     ///
     /// --seed selects another sample.
-    #[arg(long, requires = "scenarios", conflicts_with = "runs", value_name = "N", help_heading = "Scenarios", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, requires = "scenarios", conflicts_with = "runs", value_name = "N", help_heading = "Campaign (scenarios)", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) experiments: Option<u16>,
     /// Accept the differences in this file (repeatable).
     ///
     /// A comparison that finds differences writes them in this format to differences.toml.
-    #[arg(long, requires = "scenarios", value_name = "FILE", help_heading = "Scenarios")]
+    #[arg(
+        long,
+        requires = "scenarios",
+        value_name = "FILE",
+        help_heading = "Campaign (scenarios)"
+    )]
     pub(crate) accept: Vec<PathBuf>,
     /// Continue the latest comparison, playing only missing or inconclusive runs.
     ///
     /// The runs of a build that has changed are played again.
-    #[arg(long, requires = "scenarios", help_heading = "Scenarios")]
+    #[arg(long, requires = "scenarios", help_heading = "Campaign (scenarios)")]
     pub(crate) resume: bool,
     /// Compare the runs of the latest comparison without playing any.
-    #[arg(long, requires = "scenarios", conflicts_with = "resume", help_heading = "Scenarios")]
+    #[arg(
+        long,
+        requires = "scenarios",
+        conflicts_with = "resume",
+        help_heading = "Campaign (scenarios)"
+    )]
     pub(crate) stored: bool,
     /// Number of scenarios to play concurrently.
-    #[arg(long, requires = "scenarios", default_value_t = 1, value_name = "N", help_heading = "Scenarios", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, requires = "scenarios", default_value_t = 1, value_name = "N", help_heading = "Campaign (scenarios)", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: u16,
     #[command(flatten)]
     pub(crate) test: TestArgs,

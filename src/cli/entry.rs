@@ -17,7 +17,7 @@ pub fn main() -> ExitCode {
     commands::bisect::exit_code_for_git(run_process(run_command_line))
 }
 
-/// Runs `program` and prints its failure, unless the driver started this process as a helper.
+/// Runs `program` and prints its failure, unless the rig started this process as a helper.
 pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> ExitCode {
     if let Some(result) = sandbox::trial() {
         return match result {
@@ -52,7 +52,9 @@ pub(super) fn run_command_line() -> Result<Exit, Failure> {
     match Cli::try_parse() {
         Ok(cli) => commands::dispatch(cli),
         Err(error) => {
-            let error = help::command().try_get_matches().err().unwrap_or(error);
+            let is_long = std::env::args_os().any(|it| it == "--help" || it == "help");
+            let command = if is_long { help::long_command() } else { help::command() };
+            let error = command.try_get_matches().err().unwrap_or(error);
             let command = std::env::args_os().nth(1).unwrap_or_default();
             let error = tips::improve(error, &command.to_string_lossy());
             let _ = error.print();

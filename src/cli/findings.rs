@@ -11,7 +11,7 @@ pub(crate) struct FindingsArgs {
     /// Report the findings listed in this file as known instead of failing (repeatable).
     ///
     /// `builtin` selects the defects of Apache Kafka that `highwater nightly known-issues` prints.
-    #[arg(long, value_name = "FILE", help_heading = "Findings")]
+    #[arg(long, value_name = "FILE", help_heading = "Campaign (findings)")]
     pub(crate) known_issues: Vec<String>,
     #[command(flatten)]
     pub(crate) notify: NotifyArgs,
@@ -22,10 +22,10 @@ pub(crate) struct NotifyArgs {
     /// Post findings to this webhook when they appear or come back.
     ///
     /// Prefer the environment variable, because other users of the host can read a command line.
-    #[arg(long, value_name = "URL", env = URL_VARIABLE, hide_env_values = true, help_heading = "Findings")]
+    #[arg(long, value_name = "URL", env = URL_VARIABLE, hide_env_values = true, help_heading = "Campaign (findings)")]
     notify: Option<String>,
     /// Format of the notification (default: slack for hooks.slack.com, otherwise json).
-    #[arg(long, value_enum, value_name = "FORMAT", help_heading = "Findings")]
+    #[arg(long, value_enum, value_name = "FORMAT", help_heading = "Campaign (findings)")]
     notify_format: Option<Payload>,
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use clap::{Arg, Command, CommandFactory as _};
 use rig::internal::plan::Plan;
-use rig::internal::plan::patch::{PlanPatch, texts};
+use rig::internal::plan::patch::{PlanPatch, resolve, texts};
 
 use super::Cli;
 
@@ -59,50 +59,87 @@ Examples:
     highwater test --swarm --seed 7 --print-plan";
 
 /// The options whose defaults depend on something else, as their help explains.
-const DERIVED_DEFAULTS: [&str; 7] =
-    ["brokers", "replication-factor", "producers", "warm-up", "probe-interval", "seed", "name"];
+const DERIVED_DEFAULTS: [&str; 10] = [
+    "brokers",
+    "replication-factor",
+    "producers",
+    "warm-up",
+    "nemesis",
+    "nemesis-interval",
+    "nemesis-rhythm",
+    "probe-interval",
+    "seed",
+    "name",
+];
 
-/// Returns the command-line definition with the values of the default plan. It is only for
-/// display: parsing with it would make every option look set.
+/// The commands that take their plans from a seed or from a recording, instead of the defaults.
+const WITHOUT_DEFAULTS: [&str; 3] = ["hunt", "replay", "shrink"];
+
+/// Returns the command-line definition with the values that each command uses by default. It is
+/// only for display: parsing with it would make every option look set.
 pub(super) fn with_defaults() -> Command {
+    let unsteered = Plan::default();
+    let plain = resolve(&[&PlanPatch::default()]).unwrap_or_default();
     let options = <PlanPatch as clap::Args>::augment_args(Command::new("options"));
-    let values = PlanPatch::of(&Plan::default()).entries();
-    let defaults = options.get_arguments().filter_map(|option| {
-        let name = option.get_long().filter(|name| !DERIVED_DEFAULTS.contains(name))?;
-        let text = texts(values.get(name)?).join(",");
-        let takes_value = option.get_num_args().is_none_or(|count| count.takes_values());
-        // clap requires a `'static` value.
-        (takes_value && !text.is_empty()).then(|| (option, &*text.leak()))
-    });
-    add_defaults(Cli::command(), &defaults.collect::<Vec<_>>()).mut_subcommands(hide_rejected)
+    let defaults_of = |plan: &Plan| {
+        let values = PlanPatch::of(plan).entries();
+        let defaults = options.get_arguments().filter_map(|option| {
+            let name = option.get_long().filter(|name| !DERIVED_DEFAULTS.contains(name))?;
+            let text = texts(values.get(name)?).join(",");
+            let takes_value = option.get_num_args().is_none_or(|count| count.takes_values());
+            // clap requires a `'static` value.
+            (takes_value && !text.is_empty()).then(|| (option, &*text.leak()))
+        });
+        defaults.collect::<Vec<_>>()
+    };
+    let (unsteered, plain) = (defaults_of(&unsteered), defaults_of(&plain));
+    Cli::command().mut_subcommands(|command| {
+        let is_hidden = WITHOUT_DEFAULTS.contains(&command.get_name());
+        let defaults = if inherits_test(&command) { &plain } else { &unsteered };
+        hide_rejected(add_defaults(command, defaults, is_hidden))
+    })
+}
+
+fn inherits_test(command: &Command) -> bool {
+    command.get_arguments().any(|flag| flag.get_id() == "print_plan")
 }
 
 /// Hides the flags for existing clusters from the commands that inherit them from `test`, but
 /// always start their own clusters.
 fn hide_rejected(command: Command) -> Command {
-    let inherits = command.get_arguments().any(|flag| flag.get_id() == "print_plan");
-    if !inherits || command.get_name() == "test" {
+    if !inherits_test(&command) || command.get_name() == "test" {
         return command;
     }
     command.mut_args(|flag| match flag.get_help_heading() {
-        Some("Existing cluster") => flag.hide(true),
+        Some("Plan (existing cluster)") => flag.hide(true),
         _ => flag,
     })
 }
 
-fn add_defaults(command: Command, defaults: &[(&Arg, &'static str)]) -> Command {
-    command.mut_subcommands(|inner| add_defaults(inner, defaults)).mut_args(|flag| {
+fn add_defaults(command: Command, defaults: &[(&Arg, &'static str)], is_hidden: bool) -> Command {
+    command.mut_subcommands(|inner| add_defaults(inner, defaults, is_hidden)).mut_args(|flag| {
         // Some commands have a flag of their own with the name of an option.
         let is_same = |it: &Arg| it.get_id() == flag.get_id() && it.get_help() == flag.get_help();
         match defaults.iter().find(|(option, _)| is_same(option)) {
-            Some((_, value)) if flag.get_default_values().is_empty() => flag.default_value(*value),
+            Some((_, value)) if flag.get_default_values().is_empty() => {
+                flag.default_value(*value).hide_default_value(is_hidden)
+            }
             _ => flag,
         }
     })
 }
 
-/// Returns the command-line definition for help and error messages.
+/// Returns the command-line definition for `-h` and error messages.
 pub(super) fn command() -> Command {
+    layout(false)
+}
+
+/// Returns the definition for `--help`, in which the common flags are under their headings too.
+pub(super) fn long_command() -> Command {
+    layout(true)
+}
+
+fn layout(is_long: bool) -> Command {
     let command = with_defaults();
     let test_flags: Vec<String> = command
         .find_subcommand("test")
@@ -113,8 +150,23 @@ pub(super) fn command() -> Command {
     let template = grouped_template(&command);
     command
         .help_template(template)
-        .mut_subcommands(|command| shorten(command, &test_flags))
+        .mut_subcommands(|command| if is_long { command } else { shorten(command, &test_flags) })
+        .mut_subcommands(group_campaign_flags)
         .mut_subcommand("test", |test| test.after_long_help(TEST_EXAMPLES))
+}
+
+/// Puts the flags that a campaign's command has of its own under that concept.
+fn group_campaign_flags(command: Command) -> Command {
+    const CAMPAIGNS: [&str; 7] =
+        ["bench", "bisect", "nightly", "prove", "replay", "shrink", "track-record"];
+    if !CAMPAIGNS.contains(&command.get_name()) {
+        return command;
+    }
+    let is_own = |flag: &Arg| {
+        let is_common = flag.get_long().is_none_or(|name| COMMON_FLAGS.contains(&name));
+        flag.get_help_heading().is_none() && !is_common
+    };
+    command.mut_args(|flag| if is_own(&flag) { flag.help_heading("Campaign") } else { flag })
 }
 
 /// Builds a help template that lists the subcommands by group. Clap itself can list them under only
@@ -185,8 +237,41 @@ mod tests {
         let short = test.render_help().to_string();
         assert!(short.lines().count() <= 24, "{short}");
         assert!(COMMON_FLAGS.iter().all(|flag| short.contains(&format!("--{flag} "))), "{short}");
-        let long = test.render_long_help().to_string();
+        let long = long_help("test");
         assert!(long.contains("--linger") && long.contains("Examples:"), "{long}");
-        assert!(long.contains("[default: kill,pause,partition]"), "{long}");
+    }
+
+    fn long_help(name: &str) -> String {
+        long_command().find_subcommand(name).unwrap().clone().render_long_help().to_string()
+    }
+
+    #[test]
+    fn long_help_groups_every_flag_of_a_run_by_concept() {
+        let concepts =
+            ["Plan", "Workload", "Fault program", "History", "Verdict", "Campaign", "Output"];
+        for command in long_command().get_subcommands().filter(|it| inherits_test(it)) {
+            for flag in
+                command.get_arguments().filter(|it| !it.is_positional() && !it.is_hide_set())
+            {
+                let concept = flag.get_help_heading().and_then(|it| it.split(" (").next());
+                assert!(concepts.contains(&concept.unwrap_or_default()), "{flag} of {command}");
+            }
+        }
+    }
+
+    #[test]
+    fn help_has_the_defaults_that_each_command_uses() {
+        let root = with_defaults();
+        let default = |path: &[&str], name| {
+            let command = path.iter().fold(&root, |it, name| it.find_subcommand(name).unwrap());
+            let flag = command.get_arguments().find(|it| it.get_long() == Some(name)).unwrap();
+            let shown =
+                flag.get_default_values().first().filter(|_| !flag.is_hide_default_value_set());
+            shown.map(|it| it.to_string_lossy().into_owned())
+        };
+        assert_eq!(default(&["test"], "controllers").as_deref(), Some("1"));
+        assert_eq!(default(&["test"], "delivery-timeout").as_deref(), Some("20s"));
+        assert_eq!(default(&["cluster", "up"], "controllers").as_deref(), Some("0"));
+        assert_eq!([default(&["test"], "nemesis"), default(&["replay"], "rate")], [None, None]);
     }
 }

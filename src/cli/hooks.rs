@@ -26,7 +26,7 @@ const POD_FAULT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Options for faults on an existing cluster.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Existing cluster")]
+#[command(next_help_heading = "Plan (existing cluster)")]
 pub(crate) struct HookArgs {
     /// TOML file with the commands or HTTP requests that inject faults into an existing cluster.
     ///
@@ -44,7 +44,7 @@ pub(crate) struct HookArgs {
     ignore_health: bool,
     /// Highwater's image, for the ephemeral containers that kill, pause and partition brokers.
     #[arg(long, value_name = "IMAGE", requires = "selector", conflicts_with = "hooks")]
-    #[arg(help_heading = "Kubernetes")]
+    #[arg(help_heading = "Plan (Kubernetes)")]
     fault_image: Option<String>,
 }
 

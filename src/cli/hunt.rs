@@ -15,33 +15,33 @@ pub(crate) struct HuntArgs {
     /// Time limit of the hunt.
     ///
     /// Runs and reruns that have not ended by then are stopped, and checked as far as they got.
-    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = rig::internal::plan::durations::duration, help_heading = "Hunt")]
+    #[arg(long, default_value = "10m", value_name = "TIME", value_parser = rig::internal::plan::durations::duration, help_heading = "Campaign")]
     pub(crate) budget: Duration,
     /// Maximum number of concurrent runs.
     ///
     /// Lowered under CPU pressure. Defaults to 2.5 per CPU, or one per four CPUs for Kafka, and
     /// to at least two clusters for rounds.
-    #[arg(long, value_name = "N", help_heading = "Hunt", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "N", help_heading = "Campaign", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
     /// Fraction of the time for random runs; rounds of lanes get the rest.
     ///
     /// Defaults to 0.15, or to 1 if a flag chooses the workload, the faults or the cluster's shape.
-    #[arg(long, value_name = "SHARE", value_parser = share, help_heading = "Hunt")]
+    #[arg(long, value_name = "SHARE", value_parser = share, help_heading = "Campaign")]
     pub(crate) random_share: Option<f64>,
     /// Stop after this many distinct findings.
     ///
     /// Unconfirmed findings do not count.
-    #[arg(long, value_name = "N", help_heading = "Hunt", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long, value_name = "N", help_heading = "Campaign", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) stop_at: Option<u16>,
     /// Disk quota for this hunt's runs that did not pass.
     ///
     /// The first run of each finding is evicted last.
-    #[arg(long, default_value = "2GiB", value_name = "SIZE", value_parser = size, help_heading = "Hunt")]
+    #[arg(long, default_value = "2GiB", value_name = "SIZE", value_parser = size, help_heading = "Campaign")]
     pub(crate) keep: u64,
     /// Run only every Nth seed, starting with the Ith.
     ///
     /// Give all N shards the same --seed.
-    #[arg(long, value_name = "I/N", help_heading = "Hunt")]
+    #[arg(long, value_name = "I/N", help_heading = "Campaign")]
     pub(crate) shard: Option<Shard>,
     #[command(flatten)]
     pub(crate) findings: FindingsArgs,

@@ -54,7 +54,7 @@ impl InputArgs {
     }
 }
 
-const HEADING: &str = "Imported files";
+const HEADING: &str = "History (imported files)";
 
 /// Options for reading other tools' files.
 #[derive(Clone, Debug, Args)]

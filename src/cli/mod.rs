@@ -134,7 +134,7 @@ pub(crate) enum Command {
     /// Build the images of the docker backend.
     #[command(subcommand)]
     Image(ImageCommand),
-    /// Run scripted incidents and check for the expected verdict.
+    /// Run plans from scenario files and check for the expected verdict.
     #[command(subcommand)]
     Scenario(ScenarioCommand),
     /// Verify that seeded bugs in the in-repo broker are detected.

@@ -14,7 +14,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Options for a cluster that runs in Kubernetes.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Kubernetes")]
+#[command(next_help_heading = "Plan (Kubernetes)")]
 pub(crate) struct PodArgs {
     /// Namespace of the cluster's pods.
     #[arg(long, value_name = "NAME", requires = "selector", value_parser = namespace)]

@@ -1,12 +1,12 @@
-//! Restores an existing cluster after a run, even if the driver dies.
+//! Restores an existing cluster after a run, even if the rig dies.
 //!
-//! Before it changes anything, the driver starts this program again as its supervisor:
+//! Before it changes anything, the rig starts this program again as its supervisor:
 //!
-//! 1. The driver writes one line of [`Instructions`] to the supervisor's standard input.
+//! 1. The rig writes one line of [`Instructions`] to the supervisor's standard input.
 //! 2. The supervisor leaves the terminal's session, reads the hooks file, and writes one byte.
-//! 3. At the end of the run, the driver heals and cleans up, and writes one byte to release it.
+//! 3. At the end of the run, the rig heals and cleans up, and writes one byte to release it.
 //!
-//! However the driver dies, the kernel closes the pipe. The supervisor then reads no byte, heals
+//! However the rig dies, the kernel closes the pipe. The supervisor then reads no byte, heals
 //! the faults in the journal, and removes the topics and groups. Both steps can be repeated, so the
 //! driver may die in the middle of its own.
 
@@ -41,7 +41,7 @@ const ARGUMENT: &str = "--supervise-run";
 /// The wait before each attempt to clean up. A broker that was just healed needs time to start.
 const CLEANUP_DELAYS_S: [u64; 7] = [0, 1, 2, 4, 8, 16, 32];
 
-/// The driver's message to its supervisor.
+/// The rig's message to its supervisor.
 #[derive(Serialize, Deserialize)]
 struct Instructions {
     /// The path of the run directory, which need not be UTF-8.
@@ -52,7 +52,7 @@ struct Instructions {
     credentials: Option<Credentials>,
 }
 
-/// The driver's side of a supervised run. If it is dropped, as by a panic, the supervisor takes over.
+/// The rig's side of a supervised run. If it is dropped, as by a panic, the supervisor takes over.
 pub(super) struct Supervised<'a> {
     run: &'a RunDir,
     attachment: &'a Attachment,
@@ -114,7 +114,7 @@ impl<'a> Supervised<'a> {
     }
 }
 
-/// Returns true if the supervisor may die with the driver: the kernel kills every process of a PID
+/// Returns true if the supervisor may die with the rig: the kernel kills every process of a PID
 /// namespace when its first one exits.
 fn is_in_container() -> bool {
     /// The kernel gives its initial PID namespace a fixed inode number.
@@ -141,14 +141,14 @@ fn report_cleanup(run: &RunDir, problems: &[String]) {
     warn!("to try again, run `highwater heal --cleanup {}`", shell_path(&near(run.path())));
 }
 
-/// Returns true if a driver started this process as its supervisor.
+/// Returns true if a rig started this process as its supervisor.
 pub(super) fn is_requested() -> bool {
     env::args_os().nth(1).is_some_and(|argument| argument == ARGUMENT)
 }
 
-/// Waits for the driver to end, and restores the cluster unless the driver has.
+/// Waits for the rig to end, and restores the cluster unless the rig has.
 pub(super) fn supervise() -> Result<Exit, Failure> {
-    // Signals for the driver's terminal, process group or name must not end this process.
+    // Signals for the rig's terminal, process group or name must not end this process.
     let _ = nix::unistd::setsid();
     let _ = nix::sys::prctl::set_name(c"hw-supervisor");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -163,14 +163,14 @@ pub(super) fn supervise() -> Result<Exit, Failure> {
         serde_json::from_str(&line).ok().context("the instructions are invalid")?;
     let hooks = hooks.map(|path| HookSource::read(&path, false)).transpose()?;
     let hooks = hooks.or_else(|| pods.map(HookSource::for_healing));
-    writeln!(io::stdout()).context("cannot respond to the driver")?;
+    writeln!(io::stdout()).context("cannot respond to the rig")?;
     if input.read_exact(&mut [0]).is_ok() {
         return Ok(Exit::Valid);
     }
     let run = RunDir::open(OsString::from_vec(run).into());
     // The log file is optional.
     let _ = Console::begin(&OutputArgs::default(), Some(run.path()));
-    warn!("the driver ended unexpectedly; its supervisor is restoring the cluster");
+    warn!("the rig ended unexpectedly; its supervisor is restoring the cluster");
     runtime.block_on(async {
         if let Some(hooks) = hooks {
             hooks.heal_remaining(&run).await;

@@ -26,16 +26,16 @@ pub(crate) struct TestArgs {
     ///
     /// Takes a run's test.json, or the plan object from it. Cannot be combined with flags that
     /// change the plan.
-    #[arg(long, value_name = "FILE", help_heading = "Run", conflicts_with = "swarm")]
+    #[arg(long, value_name = "FILE", help_heading = "Plan", conflicts_with = "swarm")]
     pub(crate) plan: Option<PathBuf>,
     /// Print the plan and fault schedule, then exit.
-    #[arg(long, help_heading = "Run")]
+    #[arg(long, help_heading = "Plan")]
     pub(crate) print_plan: bool,
     /// Print the run as a scenario file, then exit.
-    #[arg(long, help_heading = "Run", conflicts_with_all = ["print_plan", "bootstrap_server"])]
+    #[arg(long, help_heading = "Plan", conflicts_with_all = ["print_plan", "bootstrap_server"])]
     pub(crate) print_scenario: bool,
     /// Results directory.
-    #[arg(long, default_value = "results", value_name = "DIR", help_heading = "Run")]
+    #[arg(long, default_value = "results", value_name = "DIR", help_heading = "History")]
     pub(crate) results: PathBuf,
     #[command(flatten)]
     pub(crate) attach: AttachArgs,

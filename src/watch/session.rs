@@ -42,7 +42,7 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
 /// Records per second of extra time that the final reads get, because a watch has any length.
 const READ_RATE: u64 = 20_000;
-/// The most by which a broker's clock is assumed to be ahead of the driver's.
+/// The most by which a broker's clock is assumed to be ahead of the rig's.
 const MAX_CLOCK_SKEW_MS: u64 = 60_000;
 
 /// A watch whose topic is ready.
@@ -113,7 +113,7 @@ impl Session<'_> {
         self.read_back(monitor, &clients, status.total(|it| it.sends.ok)).await?;
         verifier.finish();
         self.shorten_retention(&mut retention).await;
-        // Brokers compare the driver's timestamps with their own clocks.
+        // Brokers compare the rig's timestamps with their own clocks.
         retention.ms = retention.ms.map(|ms| ms - (ms / 10).min(MAX_CLOCK_SKEW_MS));
         for topic in plan.queue.topics.iter().cloned() {
             note(ObserverEvent::Retention(RetentionValue { topic, retention }));

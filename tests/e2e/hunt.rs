@@ -103,7 +103,7 @@ pub(crate) fn print_plan_starts_no_run() {
         String::from_utf8(shown.stdout).expect("text")
     };
     let plan = shown(&[]);
-    assert!(plan.contains("drawn from the seed") && plan.contains("--nemesis="), "{plan}");
+    assert!(plan.contains("randomized options") && plan.contains("--nemesis="), "{plan}");
     assert_eq!(plan, shown(&[]));
     assert!(shown(&["--nemesis", "none"]).contains("no faults"));
 }

@@ -78,9 +78,9 @@ pub(super) struct Register<T> {
     unconfirmed: Vec<(T, u64)>,
     /// Every value since the last reset, because a lagging broker may still act on an old one.
     past: Vec<T>,
-    /// The values read in `round`. Reads of one round are concurrent.
+    /// The values read in `sweep`. Reads of one sweep are concurrent.
     seen: Vec<T>,
-    round: u64,
+    sweep: u64,
     /// The index of the last acknowledged write.
     pub(super) written: Option<u64>,
 }
@@ -89,7 +89,7 @@ impl<T: Default> Default for Register<T> {
     fn default() -> Self {
         let (current, past) = (vec![T::default()], vec![T::default()]);
         let (pending, unconfirmed, seen) = (Vec::new(), Vec::new(), Vec::new());
-        Self { current, pending, unconfirmed, past, seen, round: 0, written: None }
+        Self { current, pending, unconfirmed, past, seen, sweep: 0, written: None }
     }
 }
 
@@ -119,7 +119,7 @@ impl<T: Clone + PartialEq> Register<T> {
 
     /// Adds a value that the register may have now, but cannot take later.
     pub(super) fn allow(&mut self, value: &T) {
-        self.end_round();
+        self.end_sweep();
         include(&mut self.current, value);
         include(&mut self.past, value);
     }
@@ -130,10 +130,10 @@ impl<T: Clone + PartialEq> Register<T> {
         (self.past, self.seen, self.written) = (self.current.clone(), Vec::new(), Some(index));
     }
 
-    /// Checks a read that started after all reads of lower rounds had ended.
-    pub(super) fn read(&mut self, value: &T, round: u64) -> Result<(), Vec<T>> {
-        if std::mem::replace(&mut self.round, round) != round {
-            self.end_round();
+    /// Checks a read that started after all reads of lower sweeps had ended.
+    pub(super) fn read(&mut self, value: &T, sweep: u64) -> Result<(), Vec<T>> {
+        if std::mem::replace(&mut self.sweep, sweep) != sweep {
+            self.end_sweep();
         }
         if !self.possible().any(|it| it == value) {
             return Err(self.possible().cloned().collect());
@@ -142,7 +142,7 @@ impl<T: Clone + PartialEq> Register<T> {
         Ok(())
     }
 
-    fn end_round(&mut self) {
+    fn end_sweep(&mut self) {
         if !self.seen.is_empty() {
             self.current = std::mem::take(&mut self.seen);
         }

@@ -12,7 +12,7 @@ use super::{Measure, RecordSize, WarmUp};
 
 /// Arguments of `bench`.
 #[derive(Debug, Args)]
-#[command(after_help = "Each round starts a new cluster per system: three brokers that are \
+#[command(after_help = "Each trial starts a new cluster per system: three brokers that are \
                         controllers too, replication factor 3, min.insync.replicas 2. Close other \
                         programs, and build with --release.")]
 pub struct BenchArgs {
@@ -106,7 +106,7 @@ pub struct BenchArgs {
 
 /// Options for comparing a benchmark with a baseline.
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Comparison")]
+#[command(next_help_heading = "Campaign (comparison)")]
 pub struct AgainstArgs {
     /// Compare each metric with an earlier benchmark.
     ///

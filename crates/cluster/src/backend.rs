@@ -36,7 +36,7 @@ pub enum Signal {
 pub enum Status {
     NotStarted,
     Running {
-        /// Process id in the driver's pid namespace.
+        /// Process id in the rig's pid namespace.
         pid: i32,
     },
     Paused {
@@ -82,7 +82,7 @@ pub trait Backend: Send + Sync {
     /// `namespaces` or `docker`.
     fn name(&self) -> &'static str;
 
-    /// Returns the nodes on the driver's kernel, on which the provided methods act.
+    /// Returns the nodes on the rig's kernel, on which the provided methods act.
     #[doc(hidden)]
     fn local_nodes(&self) -> Result<&LocalNodes, BackendError> {
         Err(BackendError::Unsupported {
@@ -97,7 +97,7 @@ pub trait Backend: Send + Sync {
     fn select_release(&self, _node: NodeName, _is_upgraded: bool) {}
 
     /// Creates the network without starting any node. Returns the nodes' addresses, in order, and
-    /// the driver's address on that network.
+    /// the rig's address on that network.
     async fn create_network(
         &self,
         nodes: &[NodeName],

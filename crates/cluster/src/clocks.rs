@@ -60,7 +60,7 @@ impl Cluster {
         set(spec, offset_ms)
     }
 
-    /// Returns how far the node's self-reported wall clock is ahead of the driver's, in ms.
+    /// Returns how far the node's self-reported wall clock is ahead of the rig's, in ms.
     ///
     /// The result is up to a second too low if the node reports only whole seconds. A JVM's time
     /// zone is unknown, so only differences between its readings are meaningful.

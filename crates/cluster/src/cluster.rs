@@ -56,7 +56,7 @@ pub struct Cluster {
     pub(crate) discovery: OnceLock<Discovery>,
     has_failed_service: AtomicBool,
     pub(crate) upgrade: Option<UpgradeTarget>,
-    /// Nodes that had a process killed externally, with a description of each incident.
+    /// Nodes that had a process killed externally, with a description of each kill.
     killed_by_others: Mutex<BTreeMap<NodeName, String>>,
 }
 

@@ -38,7 +38,7 @@ pub const BROKER_PORT: u16 = 9091;
 pub const CONTROLLER_PORT: u16 = 9093;
 /// Offset from a listener's port to the port of its proxy.
 pub(crate) const RELAY_DISTANCE: u16 = 100;
-/// Listener port for the rig's probes. No fault blocks the driver's access to it.
+/// Listener port for the rig's probes. No fault blocks the rig's access to it.
 pub const OBSERVER_PORT: u16 = 9094;
 
 /// One node of the cluster. Paths are the same on the host and as the node sees them.

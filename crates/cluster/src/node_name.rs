@@ -30,7 +30,7 @@ impl NodeName {
     /// `app`, which stands for every instance in steps and targets.
     #[doc(hidden)]
     pub const ALL_INSTANCES: Self = Self(Kind::AllInstances);
-    /// The auxiliary node that runs the driver's queries. No fault can name it.
+    /// The auxiliary node that runs the rig's queries. No fault can name it.
     #[doc(hidden)]
     pub const QUERY: Self = Self(Kind::Query);
 

@@ -124,7 +124,7 @@ fn run_header(test: &TestFile, is_brief: bool, all: bool) -> String {
     if !is_brief {
         report.push_str(&drawn_text(&plan.drawn));
     } else if !plan.drawn.is_empty() {
-        let _ = writeln!(report, "options drawn from the seed: {}", plan.drawn.len());
+        let _ = writeln!(report, "randomized options: {}", plan.drawn.len());
     }
     report
 }

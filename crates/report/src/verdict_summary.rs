@@ -151,7 +151,7 @@ fn application_rows(ledger: &ApplicationLedger) -> Vec<(&'static str, String)> {
     }
     if ledger.incidents > 0 {
         let (met, all) = (ledger.incidents_while_working, ledger.incidents);
-        rows.push(("incidents", format!("{met} of {all} met a working application")));
+        rows.push(("episodes", format!("{met} of {all} met a working application")));
     }
     // A source keeps writing after the last id that the rig waits for.
     let foreign = if ledger.mode == "source" { 0 } else { ledger.foreign_outputs };

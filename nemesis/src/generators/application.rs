@@ -1,17 +1,17 @@
-//! Steered incidents that aim at the situations in which an application loses or repeats records.
+//! Steered episodes that aim at the situations in which an application loses or repeats records.
 //!
 //! The window between an output and its commit lasts milliseconds, so a timed kill rarely hits it.
-//! An incident opens that window by holding one kind of message, and injects its fault once such a
-//! message is held. A round has each incident once, starting with those that expose the most common
-//! mistakes. The first round kills all instances, and later ones also single instances.
+//! An episode opens that window by holding one kind of message, and injects its fault once such a
+//! message is held. A cycle has each episode once, starting with those that expose the most common
+//! mistakes. The first cycle kills all instances, and later ones also single instances.
 //!
 //! Invariants:
 //!
-//! - An incident starts only once the application delivers records. One that has stalled therefore
+//! - An episode starts only once the application delivers records. One that has stalled therefore
 //!   gets no further fault, and no restart that would hide the stall.
-//! - No incident waits for a session timeout. It removes the instance from its groups instead.
+//! - No episode waits for a session timeout. It removes the instance from its groups instead.
 //! - The cluster loses no committed record, and no service is restarted.
-//! - Some fault is active from an incident's first injection until the application can work again.
+//! - Some fault is active from an episode's first injection until the application can work again.
 //!   The program may end only while none is.
 
 use std::num::NonZeroU64;
@@ -32,7 +32,7 @@ use crate::program::step::{Action, ApplicationStep, Program, Step};
 use crate::selector::Selector;
 use crate::steps::{self, InterceptArgs, InterceptClientsArgs, NodeFault, PartitionArgs};
 
-/// The faults that these incidents inject.
+/// The faults that these episodes inject.
 pub const APPLICATION_FAULTS: [FaultKind; 6] = [
     FaultKind::KILL,
     FaultKind::STOP,
@@ -57,7 +57,7 @@ const BROKER_TIMEOUT: Duration = Duration::from_secs(30);
 const LOST_RESPONSES: u64 = 2;
 const MAX_DEPLOYED_INSTANCES: u32 = 3;
 
-/// The properties of a run that determine its application's incidents.
+/// The properties of a run that determine its application's episodes.
 #[derive(Clone, Debug)]
 pub struct ApplicationConfig {
     pub instances: u32,
@@ -75,13 +75,13 @@ pub struct ApplicationConfig {
     pub recovery_limit: Duration,
 }
 
-/// An incident's aim, whether the application can reach it, and its steps.
+/// An episode's aim, whether the application can reach it, and its steps.
 type Recipe = (Situation, bool, fn(&mut Builder<'_>));
 
-/// Generates `rounds` rounds of incidents.
-pub fn application_incidents(
+/// Generates `cycles` cycles of episodes.
+pub fn application_episodes(
     config: &ApplicationConfig,
-    rounds: u64,
+    cycles: u64,
     rng: &mut ChaCha8Rng,
 ) -> Program {
     use Situation as S;
@@ -107,9 +107,9 @@ pub fn application_incidents(
     ];
     let mut it =
         Builder { config, rng, victim: NodeName::ALL_INSTANCES, steps: Vec::new(), last_id: 0 };
-    for round in 0..rounds {
+    for cycle in 0..cycles {
         for (aim, _, build) in recipes.iter().filter(|(_, applies, _)| *applies) {
-            let hits_all = round == 0 || it.rng.random_bool(0.5);
+            let hits_all = cycle == 0 || it.rng.random_bool(0.5);
             it.victim = if hits_all { NodeName::ALL_INSTANCES } else { it.any_instance() };
             it.steps.push(Action::Aim(vec![*aim]).into());
             it.await_outputs(config.time_limit);
@@ -226,7 +226,7 @@ const fn rule(action: ClientAction, side: Side, api: ClientApi) -> InterceptClie
 struct Builder<'a> {
     config: &'a ApplicationConfig,
     rng: &'a mut ChaCha8Rng,
-    /// The instance, or all instances, that the current incident targets.
+    /// The instance, or all instances, that the current episode targets.
     victim: NodeName,
     steps: Vec<Step>,
     last_id: u64,
@@ -310,7 +310,7 @@ mod tests {
             recovery_limit: Duration::from_secs(60),
         };
         change(&mut config);
-        application_incidents(&config, 2, &mut ChaCha8Rng::seed_from_u64(1))
+        application_episodes(&config, 2, &mut ChaCha8Rng::seed_from_u64(1))
     }
 
     fn aims(program: &Program) -> BTreeSet<Situation> {
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn single_sink_without_services_gets_only_the_incidents_that_it_can_reach() {
+    fn single_sink_without_services_gets_only_the_episodes_that_it_can_reach() {
         use Situation as S;
         let program = program(|it| {
             (it.instances, it.reads_committed) = (1, false);

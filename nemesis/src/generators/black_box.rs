@@ -1,4 +1,4 @@
-//! Steered incidents for any broker. They need only Metadata responses, and aim at the black-box
+//! Steered episodes for any broker. They need only Metadata responses, and aim at the black-box
 //! situations.
 //!
 //! `L` is the broker that Metadata names as the leader of one partition. A system may have no real
@@ -10,8 +10,8 @@
 //!
 //! - No fault damages a disk, and a service fails only as a correct one may. The checkers therefore
 //!   permit no loss.
-//! - The only expectation is the recovery after each incident.
-//! - The first incident of a run kills a broker, and the second affects a service if there is one.
+//! - The only expectation is the recovery after each episode.
+//! - The first episode of a run kills a broker, and the second affects a service if there is one.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ const RESTART: Duration = Duration::from_secs(30);
 /// The number of lost responses in a row.
 const LOST_RESPONSES: u64 = 3;
 
-/// The properties of a run that determine its black-box incidents.
+/// The properties of a run that determine its black-box episodes.
 #[derive(Clone, Debug)]
 pub struct BlackBoxConfig {
     pub brokers: Vec<NodeName>,
@@ -49,17 +49,17 @@ pub struct BlackBoxConfig {
     pub partitions: Vec<Key>,
     /// True if brokers replicate over a listener that a fault can block by itself.
     pub has_broker_listener: bool,
-    /// False if other incidents test the brokers.
+    /// False if other episodes test the brokers.
     pub targets_brokers: bool,
     pub failover_time: Option<Duration>,
     pub recovery_limit: Duration,
 }
 
-/// An incident's aim, whether the system can reach it, and its steps.
+/// An episode's aim, whether the system can reach it, and its steps.
 type Recipe = (Situation, bool, fn(&mut Builder<'_>));
 
-/// Generates whole rounds until there are `count` incidents. Their faults have IDs above `last_id`.
-pub fn black_box_incidents(
+/// Generates whole cycles until there are `count` episodes. Their faults have IDs above `last_id`.
+pub fn black_box_episodes(
     config: &BlackBoxConfig,
     count: usize,
     last_id: u64,
@@ -216,11 +216,11 @@ fn leader() -> Vec<Selector> {
     vec![leader_selector()]
 }
 
-/// A builder for the steps of one incident.
+/// A builder for the steps of one episode.
 struct Builder<'a> {
     config: &'a BlackBoxConfig,
     partition: &'a Key,
-    /// The service of an incident that affects only one.
+    /// The service of an episode that affects only one.
     service: Option<NodeName>,
     steps: Vec<Step>,
     last_id: u64,
@@ -300,7 +300,7 @@ mod tests {
     use super::*;
     use crate::catalog::FaultKind;
 
-    fn round(change: fn(&mut BlackBoxConfig)) -> Program {
+    fn cycle(change: fn(&mut BlackBoxConfig)) -> Program {
         let service = |name, protocol| (NodeName::service(name).unwrap(), Some(protocol));
         let mut config = BlackBoxConfig {
             brokers: [1, 2].map(NodeName::new).into(),
@@ -312,7 +312,7 @@ mod tests {
             recovery_limit: Duration::from_secs(60),
         };
         change(&mut config);
-        black_box_incidents(&config, 1, 0, &mut ChaCha8Rng::seed_from_u64(1))
+        black_box_episodes(&config, 1, 0, &mut ChaCha8Rng::seed_from_u64(1))
     }
 
     fn aims(program: &Program) -> Vec<Situation> {
@@ -320,8 +320,8 @@ mod tests {
     }
 
     #[test]
-    fn round_aims_at_every_situation_once_and_equals_its_parsed_text() {
-        let program = round(|_| ());
+    fn cycle_aims_at_every_situation_once_and_equals_its_parsed_text() {
+        let program = cycle(|_| ());
         let mut aims = aims(&program);
         aims.sort();
         assert!(aims.iter().eq(Situation::ALL.iter().filter(|it| it.is_black_box())));
@@ -330,26 +330,26 @@ mod tests {
     }
 
     #[test]
-    fn first_incident_kills_a_broker_on_any_number_of_them() {
-        for program in [round(|_| ()), round(|it| it.brokers.truncate(1))] {
+    fn first_episode_kills_a_broker_on_any_number_of_them() {
+        for program in [cycle(|_| ()), cycle(|it| it.brokers.truncate(1))] {
             let first = program.steps[1..].iter().take_while(|step| step.aims().is_none());
             assert!(first.filter_map(Step::fault).any(|fault| fault == FaultKind::KILL));
         }
     }
 
     #[test]
-    fn system_gets_only_the_incidents_that_it_can_reach() {
+    fn system_gets_only_the_episodes_that_it_can_reach() {
         use Situation as S;
-        let without_services = aims(&round(|it| it.services.clear()));
+        let without_services = aims(&cycle(|it| it.services.clear()));
         assert_eq!(
             without_services,
             [S::CrashWhileCutOff, S::Failback, S::ColdStart, S::IsolatedBroker]
         );
         let of_services: BTreeSet<_> =
-            aims(&round(|it| it.targets_brokers = false)).into_iter().collect();
+            aims(&cycle(|it| it.targets_brokers = false)).into_iter().collect();
         assert!(without_services.iter().all(|aim| !of_services.contains(aim)));
         assert!(
-            round(|it| (it.targets_brokers, it.services) = (false, Vec::new())).steps.is_empty()
+            cycle(|it| (it.targets_brokers, it.services) = (false, Vec::new())).steps.is_empty()
         );
     }
 }

@@ -2,7 +2,7 @@
 
 pub(crate) mod application;
 pub(crate) mod black_box;
-pub(crate) mod incidents;
+pub(crate) mod episodes;
 pub(crate) mod instances;
 pub(crate) mod rhythm;
 pub(crate) mod rounds;

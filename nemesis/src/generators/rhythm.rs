@@ -69,7 +69,7 @@ const OVERLAP_PROBABILITY: f64 = 0.3;
 
 /// Generates the time-ordered track for a run of `time_limit_ms` on `nodes` nodes.
 ///
-/// Each round injects every fault kind once, in random order, and ends with a quiet interval in
+/// Each cycle injects every fault kind once, in random order, and ends with a quiet interval in
 /// which the cluster can recover. Some faults overlap the next one. All are healed by the time
 /// limit.
 pub fn rotation_track(
@@ -85,21 +85,21 @@ pub fn rotation_track(
     let limit = time_limit_ms as f64;
     let (shapes, auxiliary_shapes) = (shapes(plan, nodes), plan.auxiliary_shapes());
     let mut steps = Vec::new();
-    let mut round: Vec<FaultKind> = Vec::new();
+    let mut cycle: Vec<FaultKind> = Vec::new();
     let mut begins = interval * LEAD_SHARE;
     let mut id = 0;
     while !plan.faults.is_empty() && begins + interval * MIN_REMAINING_SHARE <= limit {
-        if round.is_empty() {
+        if cycle.is_empty() {
             if id > 0 {
                 begins += interval;
             }
-            round.clone_from(&plan.faults);
-            round.shuffle(rng);
+            cycle.clone_from(&plan.faults);
+            cycle.shuffle(rng);
         }
         if begins + interval * MIN_REMAINING_SHARE > limit {
             break;
         }
-        let Some(fault) = round.pop() else { break };
+        let Some(fault) = cycle.pop() else { break };
         id += 1;
         let fraction = if rng.random_bool(OVERLAP_PROBABILITY) {
             rng.random_range(1.1..1.7)
@@ -230,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn each_round_is_followed_by_quiet_interval() {
+    fn each_cycle_is_followed_by_quiet_interval() {
         let steps = run(&plan(&faults(&["kill"]), 10_000), 100_000, 4);
         assert_eq!(starts_ms(&steps), [4_000, 24_000, 44_000, 64_000, 84_000]);
     }

@@ -160,7 +160,7 @@ impl Invoker<'_> {
         action: &Action,
         input: Option<String>,
     ) -> io::Result<ProcessGroup> {
-        // Unlike a pipe, a memory file gives the command all its input even if the driver is killed.
+        // Unlike a pipe, a memory file gives the command all its input even if the rig is killed.
         let mut stdin = std::fs::File::from(memfd_create(c"hook-input", MFdFlags::MFD_CLOEXEC)?);
         stdin.write_all(input.unwrap_or_default().as_bytes())?;
         stdin.rewind()?;

@@ -263,7 +263,7 @@ impl Hooks {
     async fn run_heal(&self, pending: &Pending) -> Result<&'static str, HookError> {
         let (hook, invoker) = self.prepare(&pending.injection)?;
         if let Some(process) = pending.process {
-            // The command of a killed driver could otherwise inject its fault after the heal.
+            // The command of a killed rig could otherwise inject its fault after the heal.
             let exit = async {
                 while start_ticks(process.pid) == Some(process.start_ticks) {
                     sleep(VERIFY_INTERVAL).await;

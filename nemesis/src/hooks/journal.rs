@@ -54,7 +54,7 @@ enum Entry {
     },
 }
 
-/// The process of an `inject` command, which can outlive the driver.
+/// The process of an `inject` command, which can outlive the rig.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(super) struct Process {
     pub(super) pid: u32,

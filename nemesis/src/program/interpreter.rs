@@ -16,7 +16,7 @@
 //! - Once the program has ended, no step starts. `end`, a failed step without `try`, the time limit
 //!   and an interrupt end it. The last three record an `unmet` step, so the verdict is not valid.
 //! - Only an interrupt cancels a running step, and never a timed one. A cancelled injection could
-//!   leave a fault that the runner cannot heal. The end also cancels an incident's `try await`.
+//!   leave a fault that the runner cannot heal. The end also cancels an episode's `try await`.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -110,7 +110,7 @@ pub enum Mode {
     /// No step starts after this limit, which CPU starvation extends.
     Scenario(Duration),
     /// The first failed expectation ends the program. Selectors do not wait for slow nodes.
-    Incidents,
+    Episodes,
     /// Only the faults are recorded, and not the steps.
     Schedule,
 }
@@ -152,12 +152,12 @@ impl<'a> Interpreter<'a> {
             runner,
             workload,
             logged,
-            scope: Scope::new(runner, mode == Mode::Incidents),
+            scope: Scope::new(runner, mode == Mode::Episodes),
             mode,
             seed,
             limit: match mode {
                 Mode::Scenario(limit) => Some((Deadline::after(limit), limit)),
-                Mode::Incidents | Mode::Schedule => None,
+                Mode::Episodes | Mode::Schedule => None,
             },
             origin: Cell::new(Instant::now()),
             last_id: Cell::new(0),
@@ -210,7 +210,7 @@ impl<'a> Interpreter<'a> {
         }
     }
 
-    /// Prints the summary of the current steered incident, and starts another.
+    /// Prints the summary of the current steered episode, and starts another.
     fn next_episode(&self) {
         let reactions = self.workload.take_reactions();
         let ended = self.runner.episode.replace(Some(Episode::default()));
@@ -293,7 +293,7 @@ impl<'a> Interpreter<'a> {
             };
             held = matches!(output, StepOutput::Satisfied(_));
             self.note(&queued, Some(Ok(output)));
-            if !held && step.is_expectation() && self.mode == Mode::Incidents {
+            if !held && step.is_expectation() && self.mode == Mode::Episodes {
                 self.end();
             }
             if let (Action::Inject(_), Some(id)) = (&step.action, step.id)
@@ -404,7 +404,7 @@ impl<'a> Interpreter<'a> {
 
     /// Logs the progress of a step. Generated steps are too many to show by default.
     fn announce(&self, message: std::fmt::Arguments<'_>) {
-        if self.mode == Mode::Incidents {
+        if self.mode == Mode::Episodes {
             debug!(target: "scenario", "{message}");
         } else {
             info!(target: "scenario", "{message}");
@@ -445,13 +445,13 @@ impl<'a> Interpreter<'a> {
         self.runner.record(FaultEvent::Step(value));
     }
 
-    /// Returns true for a wait that only prepares an incident's next step.
+    /// Returns true for a wait that only prepares an episode's next step.
     fn is_dispensable(&self, step: &Step) -> bool {
         let is_wait = matches!(
             step.action,
             Action::Await(..) | Action::Application(ApplicationStep::AwaitOutputs(_))
         );
-        self.mode == Mode::Incidents && step.may_fail && is_wait
+        self.mode == Mode::Episodes && step.may_fail && is_wait
     }
 
     /// Returns `None` if the step was cancelled.
@@ -486,7 +486,7 @@ impl<'a> Interpreter<'a> {
             Action::End => self.end(),
             Action::Aim(aims) => {
                 let names: Vec<_> = aims.iter().map(|aim| aim.name()).collect();
-                if self.mode == Mode::Incidents {
+                if self.mode == Mode::Episodes {
                     self.next_episode();
                 }
                 self.announce(format_args!("aiming at: {}", names.join(", ")));

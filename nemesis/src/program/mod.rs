@@ -1,6 +1,6 @@
 //! The fault program: the one description of what happens in a run.
 //!
-//! Rhythms, incidents, scripts, upgrades, scenarios and replays all produce a [`Program`], and one
+//! Rhythms, episodes, scripts, upgrades, scenarios and replays all produce a [`Program`], and one
 //! [interpreter](interpreter) runs it. A program is a list of steps. `track` starts a sequence that
 //! runs beside the neighboring tracks, and `join` waits for all of them:
 //!

@@ -1,4 +1,4 @@
-//! Heals every fault and restarts every node, at the end of an incident or a run.
+//! Heals every fault and restarts every node, at the end of an episode or a run.
 
 use cluster::NodeName;
 use history::internal::fault::FaultEvent;

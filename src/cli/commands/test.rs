@@ -117,7 +117,7 @@ fn crash_signal(status: ExitStatus) -> Option<Signal> {
 
 fn conclude_crashed(run_dir: &RunDir, options: &RunOptions<'_>) -> Result<Exit, Failure> {
     let console = begin_console(run_dir, options)?;
-    warn!("the driver has crashed; checking the history that it left");
+    warn!("the rig has crashed; checking the history that it left");
     let verdict = judge(&run_dir.history(), &options.extensions.checkers)?;
     conclude(run_dir, &run_dir.read_test()?, &verdict, options, &console)
 }

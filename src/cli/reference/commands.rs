@@ -63,11 +63,10 @@ fn with_subcommands(command: &Command) -> Vec<&Command> {
     [command].into_iter().chain(listed.flat_map(with_subcommands)).collect()
 }
 
-/// Converts a heading of the help, such as `Producers`, to a title, such as `Producer options`.
+/// Converts a heading of the help, such as `Workload (producers)`, to a title.
 fn group_title(heading: &str) -> String {
-    let singular =
-        heading.strip_suffix('s').filter(|_| !["Nemesis", "Kubernetes"].contains(&heading));
-    format!("{} options", singular.unwrap_or(heading))
+    let (concept, part) = heading.split_at(heading.find(" (").unwrap_or(heading.len()));
+    format!("{concept} options{part}")
 }
 
 fn section(command: &Command, groups: &[(String, Vec<&Flag>)]) -> String {
@@ -82,8 +81,11 @@ fn section(command: &Command, groups: &[(String, Vec<&Flag>)]) -> String {
         let (taken, lacking): (Vec<&Flag>, Vec<&Flag>) =
             shared.iter().partition(|flag| own.contains(flag));
         let names = |flags: &[&Flag]| code(flags.iter().map(|flag| &flag.name));
-        let link =
-            format!("[{}](#{})", title.to_lowercase(), title.to_lowercase().replace(' ', "-"));
+        let link = format!(
+            "[{}](#{})",
+            title.to_lowercase(),
+            title.to_lowercase().replace(['(', ')'], "").replace(' ', "-")
+        );
         links.extend(match (taken.len(), lacking.len()) {
             (0, _) => None,
             (_, 0) => Some(link),

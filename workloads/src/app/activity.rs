@@ -4,7 +4,7 @@
 //! would not do: during a rebalance, or while a dead member's session lasts, only some partitions
 //! are processed. If the outputs have no ids, any one suffices.
 //!
-//! A steered run also slows the inputs while the application is far behind. Its incidents stop the
+//! A steered run also slows the inputs while the application is far behind. Its episodes stop the
 //! application for much of the time, and a slow one would need minutes to catch up at the end.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};

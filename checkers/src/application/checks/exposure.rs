@@ -13,7 +13,7 @@ pub(super) fn check(seen: &Observations<'_>, ledger: &ApplicationLedger, finding
     // Histories without a `started` event do not show the work before the first fault.
     let idle = (seen.has_started && 3 * met < all).then(|| {
         format!(
-            "only {met} of {all} incidents met a working application; leave more time between the \
+            "only {met} of {all} episodes met a working application; leave more time between the \
              faults, or omit the fault options"
         )
     });

@@ -1,11 +1,11 @@
-//! Counts the incidents that met a working application. An incident is a period in which some fault
+//! Counts the episodes that met a working application. An episode is a period in which some fault
 //! is active. A fault cannot make an idle application lose a record, so it tests nothing.
 
 use history::History;
 
 use crate::situations::shows_work;
 
-/// Returns the number of incidents, and the number of those by whose end the application had had an
+/// Returns the number of episodes, and the number of those by whose end the application had had an
 /// output since the previous one.
 pub(crate) fn incidents(history: &History) -> (u64, u64) {
     let mut ends: Vec<u64> = Vec::new();

@@ -80,8 +80,8 @@ fn lead_of<'a>(candidate: &Located, leads: &[&'a Located]) -> Option<&'a Located
             lead.finding.is_recovery_failure()
         }
     };
-    let incident = || leads().filter(|_| finding.is_recovery_failure()).find(broke_cluster);
-    same_place.or_else(incident)
+    let outage = || leads().filter(|_| finding.is_recovery_failure()).find(broke_cluster);
+    same_place.or_else(outage)
 }
 
 impl Finding {

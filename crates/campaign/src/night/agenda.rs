@@ -15,7 +15,7 @@ const FAILED_SEEDS: usize = 2;
 const MAX_RETRIES: u8 = 2;
 
 /// The time for a system's rounds, as a multiple of that for the fresh seeds of its matrix.
-const EXPERIMENT_SHARES: u64 = 3;
+const ROUND_SHARES: u64 = 3;
 
 /// A scheduled run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,7 +155,7 @@ fn shares(cell: &Cell, cells: &[Cell]) -> u64 {
         cells.iter().filter(|it| it.kind == Kind::Test && it.info.system == cell.info.system);
     match cell.kind {
         Kind::Test => 1,
-        Kind::Experiments => EXPERIMENT_SHARES * matrix.count().max(1) as u64,
+        Kind::Rounds => ROUND_SHARES * matrix.count().max(1) as u64,
         Kind::Scenario | Kind::Bug => 0,
     }
 }
@@ -220,7 +220,7 @@ fn expected_ms(cell: &Cell, nights: &[Vec<Entry>]) -> u64 {
     }
     match cell.kind {
         Kind::Bug => 60_000,
-        Kind::Experiments => as_millis(session_duration(cell.system_kind())),
+        Kind::Rounds => as_millis(session_duration(cell.system_kind())),
         Kind::Test | Kind::Scenario => {
             cell.system_kind().tuning().typical_run_ms.max(cell.time_limit_ms)
         }

@@ -18,7 +18,7 @@ pub(crate) enum Kind {
     /// A scenario. Its steps are fixed, so it needs only one verdict per nightly.
     Scenario,
     /// Rounds of lanes, on a different cluster each time.
-    Experiments,
+    Rounds,
     /// A seeded bug that must be caught.
     Bug,
 }
@@ -120,12 +120,12 @@ impl Cell {
 
 /// Returns the cells of `shard`, in suite order. A shard that is dealt no matrix cell shares one
 /// with another shard, so that it can spend its budget on seeds. Every shard gets the cells of
-/// experiments, whose seeds differ between shards.
+/// rounds, whose seeds differ between shards.
 pub fn cells_of_shard(cells: &[Cell], shard: Shard) -> Vec<Cell> {
     let is_matrix = |index: &usize| cells[*index].kind == Kind::Test;
     // Deal cells of similar cost in turn. In suite order, the systems of scenarios alternate.
     let (common, mut order): (Vec<_>, Vec<_>) =
-        (0..cells.len()).partition(|index| cells[*index].kind == Kind::Experiments);
+        (0..cells.len()).partition(|index| cells[*index].kind == Kind::Rounds);
     order.sort_by_key(|index| {
         let CellInfo { unsupported, system, .. } = &cells[*index].info;
         (unsupported.is_some(), !is_matrix(index), system)

@@ -97,11 +97,11 @@ pub struct Entry {
 
 impl Entry {
     /// Adds the results of a session, which is inconclusive if it judged no round.
-    pub(super) fn with_experiments(mut self, experiments: Option<Coverage>) -> Self {
+    pub(super) fn with_rounds(mut self, experiments: Option<Coverage>) -> Self {
         let is_untested = experiments.as_ref().is_some_and(|it| !it.has_verdicts());
         if is_untested && self.outcome == Outcome::Passed {
             self.outcome = Outcome::Unknown;
-            "no experiment was judged".clone_into(&mut self.detail);
+            "no round was judged".clone_into(&mut self.detail);
             self.assessment.classes.clear();
         }
         Self { experiments, ..self }

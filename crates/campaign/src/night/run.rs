@@ -167,7 +167,7 @@ pub async fn run(
         } else {
             archive.keep(&dir, entry.priority()).await;
         }
-        let entry = entry.with_experiments(experiments);
+        let entry = entry.with_rounds(experiments);
         entry.write(&dir)?;
         agenda.record(planned.cell, entry.outcome);
         done.push(entry);
@@ -199,7 +199,7 @@ fn follow_up(night: &Night, done: &[Entry], cell: usize, agenda: &mut Agenda) {
     });
 }
 
-/// Opens the search of each cell of experiments, or adds the cell to `blocked`.
+/// Opens the search of each cell of rounds, or adds the cell to `blocked`.
 fn open_searches(
     night: &Night,
     night_dir: &Path,
@@ -208,7 +208,7 @@ fn open_searches(
     let results = night_dir.ancestors().nth(2).unwrap_or(night_dir);
     let mut searches = BTreeMap::new();
     for (index, cell) in night.cells.iter().enumerate() {
-        let is_wanted = cell.kind == Kind::Experiments && !blocked.contains_key(&index);
+        let is_wanted = cell.kind == Kind::Rounds && !blocked.contains_key(&index);
         let Some(flags) = cell.flags.as_ref().filter(|_| is_wanted) else { continue };
         let known = night.manifest.known().with(night.ledger.lane_issues(&cell.info.system));
         match Search::open(&flags.patch, known, results, night.manifest.shard)? {
@@ -305,7 +305,7 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
         anomalies,
         detail: message,
         command: match cell.kind {
-            Kind::Experiments => {
+            Kind::Rounds => {
                 let last = last_round(&record.dir);
                 assessment.worst().map(|it| it.command(&record.dir, &last)).unwrap_or(last)
             }

@@ -1,7 +1,7 @@
 //! The software under test: the flags that select it, and the builds that they resolve to.
 //!
 //! Invariants:
-//! - Matrix cells, scenarios and experiments get the same software flags of the suite. Their jobs
+//! - Matrix cells, scenarios and rounds get the same software flags of the suite. Their jobs
 //!   and the commands that repeat them are built from the same [`Software`].
 //! - The shards and the resumed parts of a night have the same hash for the same flags.
 

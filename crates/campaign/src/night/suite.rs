@@ -157,7 +157,7 @@ impl Suite {
         flags.try_for_each(Flags::validate)?;
         let mut others = scenario_cells(&file)?;
         for system in file.systems.iter().filter(|_| file.experiments) {
-            others.push(experiments_cell(system, &file.flags)?);
+            others.push(rounds_cell(system, &file.flags)?);
         }
         for bug in &file.bugs {
             others.push(bug_cell(bug)?);
@@ -261,11 +261,10 @@ impl File {
         let names: BTreeSet<_> = names
             .filter(|name| !software::OPTIONS.contains(name) && !["swarm", "app"].contains(name))
             .collect();
-        let has_others =
-            cells.iter().any(|it| matches!(it.kind, Kind::Scenario | Kind::Experiments));
+        let has_others = cells.iter().any(|it| matches!(it.kind, Kind::Scenario | Kind::Rounds));
         (has_others && !names.is_empty()).then(|| {
             let names = Vec::from_iter(names).join(", --");
-            format!("--{names} in scenarios and experiments, which use their own options")
+            format!("--{names} in scenarios and rounds, which use their own options")
         })
     }
 
@@ -437,13 +436,13 @@ fn scenario_cell(
     })
 }
 
-fn experiments_cell(system: &str, of_suite: &Flags) -> Result<Labelled, Failure> {
+fn rounds_cell(system: &str, of_suite: &Flags) -> Result<Labelled, Failure> {
     let software = Software::new(system, &parse_flags(&of_suite.words())?, &[]);
     let flags = software.patch()?;
     let cluster = ClusterPlan::from_args(&flags.cluster)?;
     let cell = Cell {
         info: info(format!("{system} experiments"), system, &cluster),
-        kind: Kind::Experiments,
+        kind: Kind::Rounds,
         timeout: None,
         time_limit_ms: 0,
         is_steered: false,

@@ -224,11 +224,11 @@ fn cell_without_a_verdict_makes_the_night_unknown_unless_it_is_optional() {
 }
 
 #[test]
-fn experiments_cell_passes_only_if_an_experiment_was_judged() {
+fn rounds_cell_passes_only_if_an_experiment_was_judged() {
     let cells = cells("systems = [\"highwater\"]\nexperiments = true");
     let series = |tally: &str, findings: &[&str]| {
         let coverage = serde_json::from_str(tally).unwrap();
-        entry_of("highwater experiments", record(findings)).with_experiments(Some(coverage))
+        entry_of("highwater experiments", record(findings)).with_rounds(Some(coverage))
     };
     for (last, expected) in [
         (series("{}", &[]), Outcome::Unknown),
@@ -240,7 +240,7 @@ fn experiments_cell_passes_only_if_an_experiment_was_judged() {
         let summary = summary(&cells, &tonight, &[], frame());
         assert_eq!(summary.outcome, expected);
         let brief = summary.report().text(&summary.dir, Extent::Brief);
-        let is_explained = brief.contains("no experiment was judged");
+        let is_explained = brief.contains("no round was judged");
         assert_eq!(is_explained, expected == Outcome::Unknown);
         assert_eq!(summary.cells[1].classes.is_empty(), expected == Outcome::Unknown);
     }

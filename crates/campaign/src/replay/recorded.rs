@@ -35,20 +35,20 @@ struct State {
 /// relative to `partition`.
 pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Recorded {
     let executed = history.faults().steps.iter().map(|event| &event.value);
-    let program = plan.program().ok().filter(|_| plan.scenario.is_some() || plan.has_incidents());
+    let program = plan.program().ok().filter(|_| plan.scenario.is_some() || plan.has_episodes());
     let mut unsupported = BTreeSet::new();
     let steps = if let Some(Program { mut steps }) = program {
         if plan.is_steered() {
             steps = executed_blocks(&steps, executed);
         } else if let Some(last) = executed.max_by_key(|step| step.number) {
-            // Search from the step's number on, because older releases numbered incidents lower.
+            // Search from the step's number on, because older releases numbered episodes lower.
             let first = last.number.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
             let action = last.step.parse::<Step>().ok().map(|step| step.action);
             let is_last = |number: &usize| Some(&steps[number - 1].action) == action.as_ref();
             steps.truncate((first.max(1)..=steps.len()).find(is_last).unwrap_or(first));
         }
         if plan.scenario.is_none() {
-            // The executed incidents need no time limit, and no track unless an application's
+            // The executed episodes need no time limit, and no track unless an application's
             // faults run beside them.
             steps.retain(|step| match step.action {
                 Action::End | Action::AwaitProgress(_) | Action::AwaitHealed => false,

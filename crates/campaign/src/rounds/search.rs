@@ -51,7 +51,7 @@ const SESSION_RUNS: u64 = 3;
 /// The fraction of a campaign's budget for shrinking. One failure takes about six rounds, so a
 /// system with many defects would otherwise leave no time to search.
 const REDUCTION_SHARE: f64 = 0.1;
-/// The probed partitions are mostly idle, and incidents take their own samples.
+/// The probed partitions are mostly idle, and episodes take their own samples.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Returns an option of `flags` that rules out rounds.

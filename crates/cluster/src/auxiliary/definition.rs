@@ -22,7 +22,7 @@ pub struct AuxiliaryPlan {
     /// The definition that all instances share.
     pub instance: NodeDefinition,
     pub services: BTreeMap<String, NodeDefinition>,
-    /// A command that the driver runs on demand, on a node of its own.
+    /// A command that the rig runs on demand, on a node of its own.
     pub query: Option<NodeDefinition>,
     /// The value of `{{schema-registry}}`, with a placeholder for a service or for the `driver`.
     pub schema_registry: Option<String>,

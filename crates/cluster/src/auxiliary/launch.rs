@@ -32,7 +32,7 @@ pub struct AuxiliaryLaunch {
     pub(crate) argv: Vec<String>,
     /// `None` runs the command on the host.
     pub(crate) image: Option<String>,
-    /// Added to the environment of the image, or of the driver.
+    /// Added to the environment of the image, or of the rig.
     pub(crate) env: BTreeMap<String, String>,
     /// The working directory on the host. A container keeps that of its image.
     pub(crate) work_dir: PathBuf,

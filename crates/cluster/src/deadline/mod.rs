@@ -1,16 +1,16 @@
 //! Deadlines that do not count time during which the run was starved of CPU.
 //!
 //! A wall-clock timeout cannot distinguish a stuck cluster from an overloaded host. A [`Deadline`]
-//! measures its budget on a clock that slows down, and finally stops, while the driver or the nodes
+//! measures its budget on a clock that slows down, and finally stops, while the rig or the nodes
 //! wait for a CPU. A wall-clock hard limit bounds the wait.
 //!
 //! - `clock.rs`: that clock, and the thread that drives it
 //! - `scheduler.rs`: scheduler statistics, and the clock rate that follows from them
 //!
-//! The clock is driven twice a second by the scheduler wait time of every thread of the driver and
+//! The clock is driven twice a second by the scheduler wait time of every thread of the rig and
 //! the nodes (`schedstat`, or the host's run queue length without it), and by the host's steal
 //! time. It runs at full rate while the most delayed thread waits at most 25% of the time, and
-//! stops at 85%, or while the driver is frozen. CPU that the run itself consumes is not starvation,
+//! stops at 85%, or while the rig is frozen. CPU that the run itself consumes is not starvation,
 //! so a spinning broker cannot stop the clock.
 //!
 //! Progress, such as a first leader or a larger ISR, restarts the budget. Only a state better than

@@ -18,7 +18,7 @@ use crate::node::{Launch, NodeName, NodeSpec};
 #[derive(Clone, Debug)]
 pub(super) struct ContainerTemplate {
     pub(super) image: String,
-    /// The driver's `uid:gid`. Containers run as this user so that it owns the files in the node
+    /// The rig's `uid:gid`. Containers run as this user so that it owns the files in the node
     /// directories.
     pub(super) user: String,
     pub(super) labels: BTreeMap<String, String>,

@@ -1,8 +1,8 @@
 //! Intercepts the file system calls of a container's process.
 //!
 //! A process can only install a seccomp filter on itself, and engines before Docker 23 cannot pass
-//! a listener to a supervisor. The container therefore first runs the driver's executable as a
-//! launcher, which installs the filter, sends the listener to the driver and execs the node's
+//! a listener to a supervisor. The container therefore first runs the rig's executable as a
+//! launcher, which installs the filter, sends the listener to the rig and execs the node's
 //! program. The host's dynamic loader and libraries are mounted with it, so it runs in any image.
 
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ use nix::sys::socket::{ControlMessage, ControlMessageOwned, MsgFlags, recvmsg, s
 use crate::file_calls::install_seccomp_filter;
 use crate::node::Launch;
 
-/// Environment variable that makes this program a launcher. It holds the name of the driver's
+/// Environment variable that makes this program a launcher. It holds the name of the rig's
 /// abstract Unix socket, which exists only in the node's network namespace.
 const SOCKET: &str = "HIGHWATER_SEND_FILE_CALLS_TO";
 const PRELOAD: &str = "LD_PRELOAD";
@@ -29,7 +29,7 @@ const HOST_ROOT: &str = "/.highwater";
 /// Exit code of a launcher that failed.
 const FAILURE: i32 = 126;
 
-/// The driver's executable and the shared objects that it has loaded.
+/// The rig's executable and the shared objects that it has loaded.
 #[derive(Clone, Debug)]
 pub(super) struct Launcher {
     program: PathBuf,

@@ -16,7 +16,7 @@ use crate::backend::BackendError;
 
 /// Timeout for removing a network. Removed containers detach from it with a delay.
 const NETWORK_TIMEOUT: Duration = Duration::from_secs(20);
-/// Delay between sweeps. Docker completes a killed driver's last request, so a container may appear
+/// Delay between sweeps. Docker completes a killed rig's last request, so a container may appear
 /// shortly after the others were removed.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Overall timeout if sweeps keep finding resources.

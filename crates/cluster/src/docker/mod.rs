@@ -12,10 +12,10 @@
 //! node's program, through the `launcher` if file system calls are intercepted.
 //!
 //! An auxiliary node without an image runs as a host process in the namespace that its idle
-//! container holds. It dies with the driver.
+//! container holds. It dies with the rig.
 //!
-//! Every rule and mount is in a namespace of the driver or of a labelled container, so removing the
-//! containers of a killed driver leaves nothing on the host.
+//! Every rule and mount is in a namespace of the rig or of a labelled container, so removing the
+//! containers of a killed rig leaves nothing on the host.
 
 mod auxiliary;
 mod base;

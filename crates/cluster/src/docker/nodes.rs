@@ -39,7 +39,7 @@ const ENTRYPOINT_TIMEOUT: Duration = Duration::from_secs(30);
 const ENTRYPOINT_POLL: Duration = Duration::from_millis(5);
 /// Timeout of the request that waits for an auxiliary node's command, which its caller cancels.
 const MAX_COMMAND_TIME: Duration = Duration::from_secs(24 * 3600);
-/// Name of the socket on which the driver receives a node's seccomp listener.
+/// Name of the socket on which the rig receives a node's seccomp listener.
 const LAUNCHER_SOCKET: &str = "highwater-file-calls";
 
 /// The `docker` backend: the containers and the network of one run.

@@ -14,7 +14,7 @@ use crate::node::NodeName;
 
 /// Prefix length, which leaves 254 host addresses.
 const PREFIX_BITS: u8 = 24;
-/// Host number offset: node 1 is `.11`, and the driver is `.1`.
+/// Host number offset: node 1 is `.11`, and the rig is `.1`.
 const FIRST_NODE: u32 = 10;
 
 /// A block of IPv4 addresses.
@@ -42,7 +42,7 @@ impl Subnet {
         self.network & common == other.network & common
     }
 
-    /// Returns the driver's address on this subnet.
+    /// Returns the rig's address on this subnet.
     pub(super) fn driver(self) -> Ipv4Addr {
         Ipv4Addr::from(self.network + 1)
     }
@@ -60,7 +60,7 @@ impl Subnet {
 
 /// Creates the run's network on the first free subnet and returns that subnet.
 ///
-/// The network is internal: nodes can reach only each other and the driver.
+/// The network is internal: nodes can reach only each other and the rig.
 pub(super) async fn create(
     engine: &Engine,
     name: &str,

@@ -1,7 +1,7 @@
 //! Intercepts a node's file system calls, to crash the node before or after a call, or to fail or
 //! delay the call.
 //!
-//! With seccomp user notification, the kernel blocks the calling thread until the driver responds.
+//! With seccomp user notification, the kernel blocks the calling thread until the rig responds.
 //! This needs neither root nor changes to the program. It exposes recovery bugs that require a
 //! crash between two calls, such as a segment without its index or a checkpoint that is written but
 //! not yet renamed.

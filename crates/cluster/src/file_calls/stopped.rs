@@ -36,7 +36,7 @@ mod ioctl {
 #[derive(Debug)]
 pub(super) struct BlockedCall {
     id: u64,
-    /// Thread id in the driver's pid namespace.
+    /// Thread id in the rig's pid namespace.
     pub(super) thread: u32,
     pub(super) call: FileCall,
     pub(super) path: PathBuf,

@@ -79,7 +79,7 @@ impl Drop for ArmedHandle {
 /// A node process whose calls are intercepted.
 #[derive(Clone, Debug)]
 pub(crate) struct Watched {
-    /// Process id in the driver's pid namespace.
+    /// Process id in the rig's pid namespace.
     pub(crate) pid: i32,
     /// The node's directory. Calls on files outside it are ignored.
     pub(crate) dir: PathBuf,
@@ -88,7 +88,7 @@ pub(crate) struct Watched {
 }
 
 impl Watched {
-    /// Returns the path at which the driver can access the call's file, if it is in the node's
+    /// Returns the path at which the rig can access the call's file, if it is in the node's
     /// directory.
     fn path_of(&self, stopped: &BlockedCall) -> Option<PathBuf> {
         let inside = stopped.path.strip_prefix("/").ok()?;

@@ -11,7 +11,7 @@ use crate::node::{Launch, NodeSpec};
 use crate::node_logs::log_patterns;
 use crate::system::{ClockSource, System, SystemError, SystemOptions};
 
-/// Enables the replication invariant assertions. Brokers inherit it from the driver.
+/// Enables the replication invariant assertions. Brokers inherit it from the rig.
 const ASSERT_INVARIANTS: &str = "HIGHWATER_ASSERT_INVARIANTS";
 /// Path of the executable in the Docker image.
 pub const PROGRAM_IN_IMAGE: &str = "/usr/local/bin/highwater";

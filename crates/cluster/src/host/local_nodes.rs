@@ -1,4 +1,4 @@
-//! The fault mechanisms that both backends share, because their nodes run on the driver's kernel.
+//! The fault mechanisms that both backends share, because their nodes run on the rig's kernel.
 //!
 //! A backend supplies two things: a network namespace per node, and the seccomp listener of each
 //! process that it starts. Everything else is done from outside the node, in the same way for a
@@ -7,7 +7,7 @@
 //! Invariants:
 //! - A node's namespace lives as long as the cluster. Rules, rate limits and proxy sockets
 //!   therefore survive restarts, and can be installed while the node is down.
-//! - Nothing is installed in the driver's network namespace, which is the host's with Docker. The
+//! - Nothing is installed in the rig's network namespace, which is the host's with Docker. The
 //!   clients' packets are filtered and impaired where they arrive.
 
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ pub struct LocalNodes {
 struct LocalNode {
     namespace: Arc<NetworkNamespace>,
     address: Ipv4Addr,
-    /// The driver's address on the node's network.
+    /// The rig's address on the node's network.
     driver: Ipv4Addr,
     file_calls: FileCallWatcher,
 }
@@ -131,7 +131,7 @@ impl LocalNodes {
         .await
     }
 
-    /// Groups filters for the driver's packets by the namespace in which those arrive.
+    /// Groups filters for the rig's packets by the namespace in which those arrive.
     fn by_receiver(&self, packets: &[Packets]) -> Vec<(Arc<NetworkNamespace>, Vec<Packets>)> {
         let arriving_at = |node: &LocalNode| {
             let own = packets.iter().filter(|it| it.to.is_none_or(|to| to == node.address));

@@ -1,7 +1,7 @@
 //! Runs code in another network namespace.
 //!
 //! `setns` affects only the calling thread. Each operation runs on a short-lived thread, so the
-//! rest of the driver never changes namespace.
+//! rest of the rig never changes namespace.
 
 use std::fs::File;
 use std::io;

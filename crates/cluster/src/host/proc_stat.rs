@@ -34,7 +34,7 @@ pub(crate) fn is_stopped(pid: i32) -> Option<bool> {
     }
 }
 
-/// Returns the processes in the pid namespace of `member`, by their pids in the driver's. If the
+/// Returns the processes in the pid namespace of `member`, by their pids in the rig's. If the
 /// namespace cannot be read, the result has only `member`.
 pub fn pids_in_namespace_of(member: i32) -> Vec<i32> {
     let namespace_of = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/pid")).ok();

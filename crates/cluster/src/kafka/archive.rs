@@ -99,7 +99,7 @@ impl Recipe<'_> {
 
     /// Builds the archive in `dir`, or writes a failure marker there. The caller must hold the lock
     /// on `dir` and be inside the sandbox, where the broker can have its own network namespace and
-    /// dies with the driver.
+    /// dies with the rig.
     pub(super) fn make(&self, dir: &Path, progress: &mut dyn FnMut(&str)) -> Option<PathBuf> {
         progress(
             "building a class data sharing archive to speed up Kafka's startup (first use only)",

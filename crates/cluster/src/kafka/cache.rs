@@ -18,7 +18,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(600);
 const LOCK_TIMEOUT: Duration = Duration::from_secs(900);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Prefixes of the temporary directories for downloads and CDS training runs. Any that exist when
-/// the lock is acquired were left by a killed driver.
+/// the lock is acquired were left by a killed rig.
 const SCRATCH: [&str; 2] = ["fetching-", "training-"];
 
 /// Creates and returns the cache directory under `XDG_CACHE_HOME` or `~/.cache`.

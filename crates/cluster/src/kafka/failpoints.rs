@@ -1,9 +1,9 @@
-//! The driver's side of failpoints: actions at the entry or exit of a method of a node.
+//! The rig's side of failpoints: actions at the entry or exit of a method of a node.
 //!
-//! The driver and the node's agent (`agent/`) communicate through files in the node's `failpoints`
+//! The rig and the node's agent (`agent/`) communicate through files in the node's `failpoints`
 //! directory. Files need no listener, are unaffected by network faults, and outlive the process:
 //!
-//! | file | the driver | the agent |
+//! | file | the rig | the agent |
 //! |---|---|---|
 //! | `ID.rule` | creates it atomically | arms the rule, also after a restart |
 //! | `ID.journal` | creates it empty | appends `armed METHODS`, `unknown NAME CANDIDATES` or `error TEXT`, and then `reached THREAD` before each action |

@@ -4,7 +4,7 @@
 //! its own `/proc`, `/dev/shm` and IPC namespace, which the kernel removes with its last process.
 //!
 //! Servers such as `postgres` refuse to run as root, and the sandbox may have no other user. A
-//! service therefore runs in a nested user namespace, in which the driver's user is `nobody`.
+//! service therefore runs in a nested user namespace, in which the rig's user is `nobody`.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -34,7 +34,7 @@ const NOTHING: Option<&str> = None;
 /// The user that a process runs as.
 enum User {
     Driver,
-    /// The driver's user under another ID, with these lines of `uid_map` and `gid_map`.
+    /// The rig's user under another ID, with these lines of `uid_map` and `gid_map`.
     Mapped(String, String),
     Other(Uid, Gid),
 }
@@ -92,8 +92,8 @@ fn user_for(launch: &AuxiliaryLaunch) -> io::Result<User> {
 
 /// Runs in the child, between `fork` and `exec`.
 fn settle(user: &User) -> nix::Result<()> {
-    // Ignore the error: the kernel denies this if parts of the driver's `/proc` are masked, and few
-    // programs notice the driver's pids there.
+    // Ignore the error: the kernel denies this if parts of the rig's `/proc` are masked, and few
+    // programs notice the rig's pids there.
     let _ = mount(Some("proc"), "/proc", Some("proc"), MsFlags::empty(), NOTHING);
     match user {
         User::Mapped(uids, gids) if unshare(CloneFlags::CLONE_NEWUSER).is_ok() => {
@@ -113,6 +113,6 @@ fn settle(user: &User) -> nix::Result<()> {
             setuid(*uid)?;
         }
     }
-    // A change of user resets this. With Docker, no sandbox ends the process of a killed driver.
+    // A change of user resets this. With Docker, no sandbox ends the process of a killed rig.
     set_pdeathsig(Signal::SIGKILL)
 }

@@ -1,7 +1,7 @@
 //! The `namespaces` backend. Each node is a process with its own network, mount and pid namespaces,
 //! attached to a private bridge.
 //!
-//! The driver re-executes itself in enclosing namespaces ([`sandbox`]), so nothing can outlive it.
+//! The rig re-executes itself in enclosing namespaces ([`sandbox`]), so nothing can outlive it.
 //! When the sandbox's pid 1 exits, the kernel kills every process and removes every interface,
 //! firewall rule and mount.
 

@@ -23,7 +23,7 @@ use crate::node_name::as_members;
 
 /// The private subnet, which exists only inside the sandbox.
 const SUBNET: [u8; 3] = [10, 117, 0];
-/// The driver's address on the bridge.
+/// The rig's address on the bridge.
 const DRIVER_ADDRESS: Ipv4Addr = Ipv4Addr::new(SUBNET[0], SUBNET[1], SUBNET[2], 1);
 /// Host number offset: node 1 is `.11`.
 const FIRST_NODE: u32 = 10;

@@ -26,7 +26,7 @@ use crate::node::{Launch, NodeSpec};
 /// with it.
 #[derive(Debug)]
 pub(super) struct NodeProcess {
-    /// Process id in the driver's pid namespace.
+    /// Process id in the rig's pid namespace.
     pub(super) pid: i32,
     /// The exit code, once the process has exited.
     pub(super) exit: watch::Receiver<Option<i32>>,

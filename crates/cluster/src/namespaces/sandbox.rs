@@ -1,4 +1,4 @@
-//! Re-executes the driver in its own namespaces.
+//! Re-executes the rig in its own namespaces.
 //!
 //! The outer process creates the namespaces, spawns the same executable as pid 1 of the new pid
 //! namespace, forwards signals and waits. The inner process does the work. If the outer process
@@ -89,10 +89,10 @@ pub fn run_inside() -> Result<ExitStatus, BackendError> {
         // outer process.
         .process_group(0)
         .spawn()
-        .map_err(|error| failed("start the driver inside its namespaces", &error))?;
+        .map_err(|error| failed("start the rig inside its namespaces", &error))?;
     let status = wait_and_forward(Pid::from_raw(child.id().cast_signed()), &signals);
     drop(held);
-    status.map_err(|error| failed("wait for the driver inside its namespaces", &error))
+    status.map_err(|error| failed("wait for the rig inside its namespaces", &error))
 }
 
 /// Initializes the inner process. Call it at startup, before spawning threads.

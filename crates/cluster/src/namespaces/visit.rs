@@ -11,11 +11,11 @@ use nix::unistd::{Pid, geteuid};
 
 use super::sandbox::wait_and_forward;
 
-/// Enters the mount, network and pid namespaces of the driver with this `pid`. The pid namespace
+/// Enters the mount, network and pid namespaces of the rig with this `pid`. The pid namespace
 /// applies only to future children. The caller must be single-threaded.
 ///
 /// # Errors
-/// Fails if the driver has exited or belongs to another user.
+/// Fails if the rig has exited or belongs to another user.
 pub fn enter(pid: i32) -> io::Result<()> {
     let dir = env::current_dir();
     let mut kinds = vec![

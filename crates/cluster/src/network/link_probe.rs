@@ -1,4 +1,4 @@
-//! Probes connectivity with UDP datagrams between sockets that the driver opens in the nodes'
+//! Probes connectivity with UDP datagrams between sockets that the rig opens in the nodes'
 //! network namespaces. A dead or busy process is therefore not mistaken for a network partition.
 
 use std::collections::BTreeSet;
@@ -136,7 +136,7 @@ pub(super) async fn open(
         ProbeSocket::Node(node, port) => backend.open_udp(node, port).await?,
         ProbeSocket::Driver => Some(
             std::net::UdpSocket::bind((driver, 0))
-                .map_err(|error| unopened(&format!("the driver's address {driver}"), &error))?,
+                .map_err(|error| unopened(&format!("the rig's address {driver}"), &error))?,
         ),
     };
     socket

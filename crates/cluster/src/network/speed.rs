@@ -1,4 +1,4 @@
-//! Measures a node's egress bandwidth with UDP datagrams to the driver.
+//! Measures a node's egress bandwidth with UDP datagrams to the rig.
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -1,4 +1,4 @@
-//! Queries cluster state over ports that no fault blocks for the driver.
+//! Queries cluster state over ports that no fault blocks for the rig.
 
 mod admin_page;
 mod by_protocol;

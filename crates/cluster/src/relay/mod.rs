@@ -3,7 +3,7 @@
 //! faults would hit only by chance.
 //!
 //! In each node's network namespace, a NAT rule redirects a listener's connections to a proxy in
-//! the driver. Every connection runs the same loop (`connection`), which offers each message to one
+//! the rig. Every connection runs the same loop (`connection`), which offers each message to one
 //! set of rules (`rule_set`). [`Rule`] and [`ClientRule`] are two ways to write such a rule.
 //! A connection to a service has the same rules, applied to its bytes (`service`) or to its HTTP
 //! requests (`http`).

@@ -1,7 +1,7 @@
 //! Dedicated per-node disks for power loss and disk faults. Each is a loop-mounted ext4 image, and
 //! shutting the file system down discards unsynced writes.
 //!
-//! The disks are mounted only in the driver's own mount namespace and in the nodes', never in the
+//! The disks are mounted only in the rig's own mount namespace and in the nodes', never in the
 //! host's. The kernel releases them, and their loop devices, when the last of those processes exits.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -74,7 +74,7 @@ struct Disk {
 
 static MOUNTS_ARE_ISOLATED: AtomicBool = AtomicBool::new(false);
 
-/// Moves a driver that runs outside the sandbox into its own mount namespace. Call it before
+/// Moves a rig that runs outside the sandbox into its own mount namespace. Call it before
 /// spawning threads, because existing ones stay behind.
 pub fn isolate_mounts() -> Result<(), BackendError> {
     let nothing = None::<&str>;
@@ -136,7 +136,7 @@ impl Disks {
     ) -> Result<Self, BackendError> {
         check_disk_support(slowed)?;
         if !sandbox::is_inside() && !MOUNTS_ARE_ISOLATED.load(Ordering::Relaxed) {
-            return Err(setup_error("the driver shares the host's mount namespace"));
+            return Err(setup_error("the rig shares the host's mount namespace"));
         }
         share_mounts(dir).map_err(|error| {
             setup_error(&format!("cannot make {} a shared mount: {error}", dir.display()))

@@ -32,7 +32,7 @@ const NAME: &str = "highwater";
 /// The line that the server prints when it is ready.
 const SERVED: &str = "served";
 
-/// A disk image served by a separate FUSE process. The driver may block in the kernel on this disk.
+/// A disk image served by a separate FUSE process. The rig may block in the kernel on this disk.
 /// If it also served the disk, it and other waiters could become unkillable.
 pub(crate) struct SlowImage {
     path: PathBuf,
@@ -121,7 +121,7 @@ pub fn serve_disk_image_if_requested() {
     std::process::exit(0);
 }
 
-/// Serves the image until stdin is closed, which also happens if the driver is killed. Each input
+/// Serves the image until stdin is closed, which also happens if the rig is killed. Each input
 /// line sets the delay in ms and is acknowledged with one byte.
 fn serve_until_eof(image: &Path, path: &Path, output: &mut impl Write) -> io::Result<()> {
     let delay_ms = Arc::new(AtomicU64::new(0));
@@ -142,7 +142,7 @@ fn serve_until_eof(image: &Path, path: &Path, output: &mut impl Write) -> io::Re
         output.write_all(b"!")?;
         output.flush()?;
     }
-    // Leak the session so that it does not unmount the file system, which the driver does. Pending
+    // Leak the session so that it does not unmount the file system, which the rig does. Pending
     // I/O fails when this process exits.
     std::mem::forget(session);
     Ok(())

@@ -7,20 +7,20 @@ use cluster::internal::Protocol;
 use history::Capability;
 use nemesis::Needs;
 use nemesis::internal::{
-    BlackBoxConfig, Program, Rotation, SERVICE_FAULTS, Step, black_box_incidents,
+    BlackBoxConfig, Program, Rotation, SERVICE_FAULTS, Step, black_box_episodes,
     with_service_faults, without_roles,
 };
 use workloads::rng::stream;
 
 use super::{ClusterPlan, Plan};
 
-/// Less than any black-box incident takes.
-const MIN_INCIDENT_MS: u64 = 1_500;
+/// Less than any black-box episode takes.
+const MIN_EPISODE_MS: u64 = 1_500;
 /// Steering chooses among the next blocks only, which must leave room for those of replication.
-const MAX_INCIDENTS_BESIDE_REPLICATION: usize = 24;
-/// The time that the incidents on a service's messages add to a round.
+const MAX_EPISODES_BESIDE_REPLICATION: usize = 24;
+/// The time that the episodes on a service's messages add to a cycle.
 const PROXY_TIME: Duration = Duration::from_secs(30);
-/// The number of waits for a failover in the incidents that a default run should complete.
+/// The number of waits for a failover in the episodes that a default run should complete.
 const FAILOVERS: u32 = 6;
 
 impl ClusterPlan {
@@ -48,7 +48,7 @@ impl ClusterPlan {
             .collect()
     }
 
-    /// Returns the time that a default run needs beyond the usual, for its black-box incidents.
+    /// Returns the time that a default run needs beyond the usual, for its black-box episodes.
     pub(super) fn black_box_time(&self) -> Duration {
         let has_proxies = self.fault_services().iter().any(|(_, protocol)| protocol.is_some());
         let failovers = self.system.definition().failover_time().unwrap_or_default() * FAILOVERS;
@@ -57,7 +57,7 @@ impl ClusterPlan {
 }
 
 impl Plan {
-    /// A lone broker without services has only one such incident, and more to gain from a rotation.
+    /// A lone broker without services has only one such episode, and more to gain from a rotation.
     pub(super) fn supports_black_box_steering(&self) -> bool {
         let cluster = &self.cluster;
         cluster.system.definition().needs_discovery()
@@ -67,8 +67,8 @@ impl Plan {
             && SERVICE_FAULTS.iter().all(|fault| self.nemesis.faults.contains(fault))
     }
 
-    /// Inserts the black-box incidents before those of replication in `steps`, if there are any.
-    pub(super) fn add_black_box_incidents(&self, steps: &mut Vec<Step>) {
+    /// Inserts the black-box episodes before those of replication in `steps`, if there are any.
+    pub(super) fn add_black_box_episodes(&self, steps: &mut Vec<Step>) {
         let (cluster, first) = (&self.cluster, steps.iter().position(|step| step.aims().is_some()));
         let definition = cluster.system.definition();
         let config = BlackBoxConfig {
@@ -80,13 +80,13 @@ impl Plan {
             failover_time: definition.failover_time(),
             recovery_limit: Duration::from_millis(self.recovery_limit_ms),
         };
-        let count = usize::try_from(self.time_limit_ms.div_ceil(MIN_INCIDENT_MS)).unwrap_or(1);
+        let count = usize::try_from(self.time_limit_ms.div_ceil(MIN_EPISODE_MS)).unwrap_or(1);
         let count =
-            if first.is_some() { count.min(MAX_INCIDENTS_BESIDE_REPLICATION) } else { count };
+            if first.is_some() { count.min(MAX_EPISODES_BESIDE_REPLICATION) } else { count };
         let last_id = steps.iter().filter_map(|step| step.id).max().unwrap_or(0);
         let rng = &mut stream(self.seed, "black-box incidents");
         let first = first.unwrap_or(steps.len());
-        steps.splice(first..first, black_box_incidents(&config, count, last_id, rng).steps);
+        steps.splice(first..first, black_box_episodes(&config, count, last_id, rng).steps);
     }
 
     /// Makes the `track` of `rotation` fit the system's roles, and extends it to the services.

@@ -6,9 +6,9 @@ use broker::topic_settings::find;
 use history::Key;
 use nemesis::Rhythm;
 use nemesis::internal::{
-    Action, ApplicationConfig, ApplicationStep, INCIDENT_SHAPES, IncidentConfig, NodeTarget,
-    Program, Start, Step, Trigger, application_incidents, incidents, pause_track, rotation_track,
-    steered_incidents, under_load, upgrade_track, with_instance_faults, with_trigger,
+    Action, ApplicationConfig, ApplicationStep, EPISODE_SHAPES, EpisodeConfig, NodeTarget, Program,
+    Start, Step, Trigger, application_episodes, episodes, pause_track, rotation_track,
+    steered_episodes, under_load, upgrade_track, with_instance_faults, with_trigger,
 };
 use workloads::rng::stream;
 
@@ -20,12 +20,12 @@ pub(crate) const TRIGGERS: [&str; 4] = ["election", "isr-expansion", "truncation
 
 /// Kafka's default of the replica lag limit, and of the fetch and controller socket timeouts.
 const STOCK_TIMEOUT_MS: u64 = 30_000;
-/// Typical minimum duration of an incident.
-const MIN_INCIDENT_MS: u64 = 500;
-/// Less than any round of steered incidents takes.
-const MIN_ROUND_MS: u64 = 20_000;
-const MIN_APPLICATION_ROUND_MS: u64 = 10_000;
-/// Time between two faults on an application's instances while incidents follow each other directly.
+/// Typical minimum duration of an episode.
+const MIN_EPISODE_MS: u64 = 500;
+/// Less than any cycle of steered episodes takes.
+const MIN_CYCLE_MS: u64 = 20_000;
+const MIN_APPLICATION_CYCLE_MS: u64 = 10_000;
+/// Time between two faults on an application's instances while episodes follow each other directly.
 const INSTANCE_INTERVAL_MS: u64 = 4_000;
 
 /// Byte configs that limit the size of a follower's Fetch response. Segment configs count because a
@@ -44,7 +44,7 @@ const MIN_VALUE_BYTES: u32 = 45;
 /// Write rate that a high-latency link can sustain. TCP may never get past its initial congestion
 /// window for each response, which gives 70 kB/s at a 200 ms round trip.
 const LOW_RATE_BYTES_PER_S: f64 = 20_000.0;
-/// Upper bound on the bytes written between two fetches in a run with incidents.
+/// Upper bound on the bytes written between two fetches in a run with episodes.
 const MAX_BYTES_PER_FETCH: u64 = 50_000;
 
 impl Plan {
@@ -71,7 +71,7 @@ impl Plan {
     pub(super) fn generated_program(&self) -> Program {
         let mut program = match self.application_config() {
             Some(config) => self.application_program(&config),
-            None if self.has_incidents() => self.incident_program(),
+            None if self.has_episodes() => self.episode_program(),
             None => self.timed_program(),
         };
         // Otherwise the faults after a kill would meet a group that waits for a session to expire.
@@ -89,21 +89,21 @@ impl Plan {
     pub fn steps(&self) -> Option<String> {
         match &self.scenario {
             Some(scenario) => Some(scenario.steps.clone()),
-            None => self.has_incidents().then(|| self.generated_program().to_string()),
+            None => self.has_episodes().then(|| self.generated_program().to_string()),
         }
     }
 
     #[doc(hidden)]
-    pub fn has_incidents(&self) -> bool {
+    pub fn has_episodes(&self) -> bool {
         self.nemesis.rhythm == Rhythm::Incidents && !self.nemesis.faults.is_empty()
     }
 
     /// Returns the script, or else the rotations of faults on the nodes and on an application's
-    /// instances. Incidents replace the rotation on the nodes.
+    /// instances. Episodes replace the rotation on the nodes.
     fn fault_track(&self) -> Program {
         let (mut track, mut rotation) = (self.nemesis.script_track(), self.nemesis.rotation());
         if track.steps.is_empty() {
-            if self.has_incidents() {
+            if self.has_episodes() {
                 rotation.interval_ms = self.incident_interval_ms.unwrap_or(INSTANCE_INTERVAL_MS);
             }
             rotation.awaits_recovery =
@@ -134,18 +134,18 @@ impl Plan {
         under_load(vec![faults, pauses, upgrade], ms(self.duration_ms()))
     }
 
-    /// Generates more incidents than fit in the time limit, at which another track ends them.
-    fn incident_program(&self) -> Program {
-        let (config, rng) = (self.incident_config(), &mut stream(self.seed, "incidents"));
+    /// Generates more episodes than fit in the time limit, at which another track ends them.
+    fn episode_program(&self) -> Program {
+        let (config, rng) = (self.episode_config(), &mut stream(self.seed, "incidents"));
         let steps = if self.is_steered() {
-            // Without rounds, there is only the warm-up.
-            let rounds = self.time_limit_ms.div_ceil(MIN_ROUND_MS);
-            let rounds = if self.is_steered_by_replicas() { rounds } else { 0 };
-            let mut steps = steered_incidents(&config, &self.steered_config(), rounds, rng).steps;
-            self.add_black_box_incidents(&mut steps);
+            // Without cycles, there is only the warm-up.
+            let cycles = self.time_limit_ms.div_ceil(MIN_CYCLE_MS);
+            let cycles = if self.is_steered_by_replicas() { cycles } else { 0 };
+            let mut steps = steered_episodes(&config, &self.steered_config(), cycles, rng).steps;
+            self.add_black_box_episodes(&mut steps);
             steps
         } else {
-            let mut steps = incidents(&config, 1 + self.time_limit_ms / MIN_INCIDENT_MS, rng).steps;
+            let mut steps = episodes(&config, 1 + self.time_limit_ms / MIN_EPISODE_MS, rng).steps;
             steps.push(Action::End.into());
             steps
         };
@@ -158,10 +158,10 @@ impl Plan {
         program
     }
 
-    /// Like [`Self::incident_program`], but completes the incident that the time limit falls into.
+    /// Like [`Self::episode_program`], but completes the episode that the time limit falls into.
     fn application_program(&self, config: &ApplicationConfig) -> Program {
-        let (rounds, ms) =
-            (self.time_limit_ms.div_ceil(MIN_APPLICATION_ROUND_MS), Duration::from_millis);
+        let (cycles, ms) =
+            (self.time_limit_ms.div_ceil(MIN_APPLICATION_CYCLE_MS), Duration::from_millis);
         let start = [Action::Load(true), Action::AwaitProgress(Duration::ZERO)];
         let warm_up = (self.warm_up_ms > 0).then(|| Action::Wait(ms(self.warm_up_ms)));
         let mut program =
@@ -170,25 +170,25 @@ impl Plan {
             Step { start: Start::At(ms(self.duration_ms()), None), ..Action::AwaitHealed.into() };
         program.add_track(vec![limit, Action::End.into()]);
         program.add_track(
-            application_incidents(config, rounds, &mut stream(self.seed, "incidents")).steps,
+            application_episodes(config, cycles, &mut stream(self.seed, "incidents")).steps,
         );
         program
     }
 
-    /// Rejects the targets and shapes that incidents cannot use.
-    pub(super) fn check_incidents(&self) -> Result<(), Failure> {
+    /// Rejects the targets and shapes that episodes cannot use.
+    pub(super) fn check_episodes(&self) -> Result<(), Failure> {
         let rotation = self.nemesis.rotation();
-        if !self.has_incidents() {
+        if !self.has_episodes() {
             return Ok(());
         }
-        if let Some(shape) = rotation.shapes.iter().find(|it| !INCIDENT_SHAPES.contains(it)) {
+        if let Some(shape) = rotation.shapes.iter().find(|it| !EPISODE_SHAPES.contains(it)) {
             return Err(Failure::usage(format!(
                 "--network-partition {shape} splits the whole cluster, but incidents block only \
                  the links of one partition's replicas; use {}, or another --nemesis-rhythm",
-                INCIDENT_SHAPES.map(|shape| shape.to_string()).join(", ")
+                EPISODE_SHAPES.map(|shape| shape.to_string()).join(", ")
             )));
         }
-        // Stored plans of `--swarm` may have a random target, which their incidents did not use.
+        // Stored plans of `--swarm` may have a random target, which their episodes did not use.
         if self.drawn.iter().any(|flag| flag.starts_with("--target")) {
             return Ok(());
         }
@@ -218,20 +218,20 @@ impl Plan {
         keys
     }
 
-    pub(super) fn incident_config(&self) -> IncidentConfig {
+    pub(super) fn episode_config(&self) -> EpisodeConfig {
         let timeout = |name, shortened_ms| {
             self.setting(
                 name,
                 if self.cluster.stock_timeouts { STOCK_TIMEOUT_MS } else { shortened_ms },
             )
         };
-        IncidentConfig {
+        EpisodeConfig {
             keys: self.queue.keys(),
             replicas: self.replication_factor,
             outsiders: self.cluster.brokers.saturating_sub(self.replication_factor),
             spare_controllers: match self.cluster.controllers {
                 0 => (self.cluster.brokers.saturating_sub(1)) / 2,
-                // Incidents target only brokers and the active controller.
+                // Episodes target only brokers and the active controller.
                 _ => u32::MAX,
             },
             min_isr: u32::try_from(self.setting("min.insync.replicas", 2)).unwrap_or(u32::MAX),
@@ -286,14 +286,14 @@ impl Plan {
 mod tests {
     use crate::plan::patch::tests::plan;
 
-    fn incident_steps(flags: &str) -> Result<String, String> {
+    fn episode_steps(flags: &str) -> Result<String, String> {
         let plan = plan(&format!("--seed 1 --nemesis-rhythm incidents {flags}"));
         plan.map(|plan| plan.steps().unwrap()).map_err(|failure| failure.message)
     }
 
     /// Returns true if a run with `flags` expects high-latency followers to stay in the ISR.
     fn expects_delayed_followers_in_isr(flags: &str) -> bool {
-        let steps = incident_steps(&format!(
+        let steps = episode_steps(&format!(
             "--nemesis kill,impair --rate 100 --value-bytes 100 \
              --system-config replica.lag.time.max.ms=2000 {flags}"
         ));
@@ -301,31 +301,31 @@ mod tests {
     }
 
     #[test]
-    fn incidents_use_or_reject_each_fault_option() {
+    fn episodes_use_or_reject_each_fault_option() {
         for (flags, expected) in [
             ("--stock-timeouts", "reaches end within 48s"),
             ("--nemesis-interval 7s --warm-up 1s", "at 15s: try let L"),
             ("--pause-writes", "heal\nsleep 1500ms"),
         ] {
-            assert!(incident_steps(flags).unwrap().contains(expected), "{flags}");
-            assert!(!incident_steps("").unwrap().contains(expected), "{flags}");
+            assert!(episode_steps(flags).unwrap().contains(expected), "{flags}");
+            assert!(!episode_steps("").unwrap().contains(expected), "{flags}");
         }
         for (flags, excluded) in [
             ("--target leader:orders-1,followers:orders-1", "of orders-0"),
             ("--network-partition one-way", "try partition "),
         ] {
-            assert!(!incident_steps(flags).unwrap().contains(excluded), "{flags}");
-            assert!(incident_steps("").unwrap().contains(excluded), "{flags}");
+            assert!(!episode_steps(flags).unwrap().contains(excluded), "{flags}");
+            assert!(episode_steps("").unwrap().contains(excluded), "{flags}");
         }
         for flags in ["--target n2", "--target leader:orders-0", "--network-partition halves"] {
-            assert!(incident_steps(flags).unwrap_err().starts_with(flags), "{flags}");
+            assert!(episode_steps(flags).unwrap_err().starts_with(flags), "{flags}");
         }
     }
 
     #[test]
-    fn incidents_are_paced_only_by_a_given_interval() {
-        assert!(!incident_steps("--swarm").unwrap().contains(": try let L"));
-        assert!(!incident_steps("--time-limit 3s").unwrap().contains(": try let L"));
+    fn episodes_are_paced_only_by_a_given_interval() {
+        assert!(!episode_steps("--swarm").unwrap().contains(": try let L"));
+        assert!(!episode_steps("--time-limit 3s").unwrap().contains(": try let L"));
     }
 
     #[test]

@@ -161,13 +161,13 @@ pub struct Plan {
     /// Pause the workload's writes across every second scheduled fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) pause_writes: bool,
-    /// Aim the incidents at the situations that the run has not reached.
+    /// Aim the episodes at the situations that the run has not reached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) steered: bool,
-    /// Pace steered incidents for JVMs on any system, so that runs are comparable.
+    /// Pace steered episodes for JVMs on any system, so that runs are comparable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) slow_nodes: bool,
-    /// The time between the earliest starts of two incidents. Incidents do not use the interval in
+    /// The time between the earliest starts of two episodes. Episodes do not use the interval in
     /// `nemesis`, because by default each starts when the previous one ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) incident_interval_ms: Option<u64>,

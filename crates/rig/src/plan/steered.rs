@@ -1,4 +1,4 @@
-//! Decides whether a plan can have steered incidents, and derives the configs that they need.
+//! Decides whether a plan can have steered episodes, and derives the configs that they need.
 
 use std::time::Duration;
 
@@ -39,11 +39,11 @@ const FETCH_DELAY: Duration = Duration::from_millis(250);
 const MIN_FETCH_BYTES: f64 = 1_024.0;
 
 impl Plan {
-    /// Returns true if the run's faults are steered incidents.
+    /// Returns true if the run's faults are steered episodes.
     #[doc(hidden)]
     pub fn is_steered(&self) -> bool {
         self.steered
-            && self.has_incidents()
+            && self.has_episodes()
             && (self.supports_steering() || self.supports_black_box_steering())
     }
 
@@ -79,7 +79,7 @@ impl Plan {
         if self.cluster.app.is_some() { &APPLICATION_FAULTS } else { &STEERED_FAULTS }
     }
 
-    /// Returns `None` unless the run's incidents aim at the situations of an application.
+    /// Returns `None` unless the run's episodes aim at the situations of an application.
     pub(super) fn application_config(&self) -> Option<ApplicationConfig> {
         let app = self.cluster.app.as_ref().filter(|_| self.is_steered())?;
         let outputs = app

@@ -41,7 +41,7 @@ fn heading(plan: &Plan) -> String {
 pub fn drawn_text(drawn: &[String]) -> String {
     let mut text = String::new();
     if !drawn.is_empty() {
-        text.push_str("\n  drawn from the seed\n");
+        text.push_str("\n  randomized options\n");
     }
     for flag in drawn {
         let _ = writeln!(text, "    {flag}");

@@ -130,7 +130,7 @@ impl Plan {
                 return Err(Failure::usage(format!("{fault} needs {lacking}")));
             }
         }
-        // An incident expects progress, which a node that is being upgraded may prevent.
+        // An episode expects progress, which a node that is being upgraded may prevent.
         for (is_used, flag) in [
             (cluster.upgrade.is_some(), "--upgrade-to"),
             (!self.triggers.is_empty(), "--nemesis-trigger"),
@@ -141,7 +141,7 @@ impl Plan {
                 )));
             }
         }
-        self.check_incidents()?;
+        self.check_episodes()?;
         let is_outside =
             !rotation.targets.is_empty() && rotation.targets.iter().all(NodeTarget::is_auxiliary);
         let nodes = cluster.roles().len() + usize::from(is_outside);
@@ -165,7 +165,7 @@ impl Plan {
             return Err(Failure::usage("the target txn-coordinator needs --workload txn or eos"));
         }
         let no_fault_fits = nemesis.interval_ms.saturating_mul(7) / 10 > *time_limit_ms;
-        if !nemesis.faults.is_empty() && !self.has_incidents() && no_fault_fits {
+        if !nemesis.faults.is_empty() && !self.has_episodes() && no_fault_fits {
             return Err(Failure::usage(format!(
                 "no fault fits into --time-limit {time_limit_ms} ms with --nemesis-interval {} ms; \
                  shorten the interval, or use --nemesis none",

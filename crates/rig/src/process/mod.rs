@@ -1,4 +1,4 @@
-//! The driver's process interface: console output, signals and exit codes.
+//! The rig's process interface: console output, signals and exit codes.
 
 pub(crate) mod console;
 pub(crate) mod exit;

@@ -10,7 +10,7 @@ use nix::unistd::{Pid, getpid, getppid};
 /// cluster does not outlive the campaign. Call this at the start of `main`.
 pub fn end_with_parent() {
     let Some(parent) = std::env::var(PARENT).ok().and_then(|pid| pid.parse().ok()) else { return };
-    // Skip the driver process inside the namespaces. It inherits the variable, but the campaign is
+    // Skip the rig process inside the namespaces. It inherits the variable, but the campaign is
     // not its parent.
     if sandbox::is_inside() {
         return;

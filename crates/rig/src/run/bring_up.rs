@@ -197,7 +197,7 @@ pub struct BringUp<'a> {
     pub dir: &'a Path,
     /// Topics to create.
     pub topics: &'a [TopicSpec],
-    /// Whether containers outlive the driver.
+    /// Whether containers outlive the rig.
     pub lifetime: Lifetime,
 }
 

@@ -50,7 +50,7 @@ pub(super) fn adapt(apis: &SupportedApis, plan: &mut Plan) -> Result<Adaptation,
     let is_replaced =
         turns_off(LIBRDKAFKA, Feature::Librdkafka, is_replaceable && !plan.has_transactions());
     if is_replaced {
-        turns_off("the drawn client options", Feature::Librdkafka, !has_default_clients(plan));
+        turns_off("the randomized client options", Feature::Librdkafka, !has_default_clients(plan));
         (plan.queue.producer, plan.queue.consumer) = own_clients(&Plan::default());
     }
     let (mut producer, queue) = (plan.queue.producer.clone().settled(), &mut plan.queue);

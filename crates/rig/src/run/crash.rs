@@ -1,6 +1,6 @@
 //! Gives a verdict to a run whose driver has crashed.
 //!
-//! librdkafka runs in the driver, so a response that it cannot handle ends the whole sandbox. The
+//! librdkafka runs in the rig, so a response that it cannot handle ends the whole sandbox. The
 //! process outside survives. It finds the run by a marker with its own identity, and appends the
 //! crash to the history as a failure of the client. The checkers then keep the safety violations that
 //! the history proves, and otherwise return unknown.
@@ -48,7 +48,7 @@ impl Survivor {
         Self(format!("{pid} {}", cluster::start_ticks(pid).unwrap_or_default()))
     }
 
-    /// Records in the sandbox's run that its driver died of `signal`. Returns that run, unless it had
+    /// Records in the sandbox's run that its rig died of `signal`. Returns that run, unless it had
     /// no history yet.
     pub fn record_crash(&self, results: &Path, signal: &str) -> Option<RunDir> {
         let is_own = |run: &RunDir| {

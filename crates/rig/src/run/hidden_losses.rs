@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use tracing::warn;
 use workloads::{QueueClients, Stop};
 
-use super::observer::Rounds;
+use super::observer::ProbeRequests;
 use super::transactions::sample_lso;
 use crate::plan::Plan;
 
@@ -76,7 +76,7 @@ pub(super) struct Audit<'a> {
     pub(super) plan: &'a Plan,
     pub(super) program: &'a Program,
     pub(super) clients: &'a QueueClients,
-    pub(super) rounds: Rounds,
+    pub(super) probe_requests: ProbeRequests,
 }
 
 impl Audit<'_> {
@@ -101,7 +101,7 @@ impl Audit<'_> {
                 sample_lso(cluster, keys, recorder).await;
             }
         };
-        tokio::join!(bounds, offsets, lsos, self.rounds.probe_all());
+        tokio::join!(bounds, offsets, lsos, self.probe_requests.probe_all());
     }
 
     /// Reads every partition to its end. The next restart or election could repair what is wrong.

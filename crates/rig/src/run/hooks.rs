@@ -17,7 +17,7 @@ use crate::process::text_file::written_text;
 use crate::process::toml_error::describe;
 use crate::run::store::{RunDir, near};
 
-/// Time for a driver that is exiting to release its journal.
+/// Time for a rig that is exiting to release its journal.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(60);
 const LOCK_BACKOFF: Duration = Duration::from_millis(50);
 

@@ -117,14 +117,14 @@ impl ProbeMethod {
 }
 
 /// Makes observers probe at once. Each holds a copy of the sender in a request until it has finished.
-pub(crate) struct Rounds(broadcast::Sender<mpsc::Sender<()>>);
+pub(crate) struct ProbeRequests(broadcast::Sender<mpsc::Sender<()>>);
 
-impl Rounds {
+impl ProbeRequests {
     pub(crate) fn new() -> Self {
         Self(broadcast::Sender::new(1))
     }
 
-    /// Returns once every observer has completed a round of probes that began after this call.
+    /// Returns once every observer has completed probes that began after this call.
     pub(crate) async fn probe_all(&self) {
         let (request, mut finished) = mpsc::channel(1);
         drop(self.0.send(request));
@@ -149,7 +149,7 @@ pub struct Observer {
     probed_keys: Arc<[Key]>,
     consumer: RawConsumer,
     own: Option<OwnClusterProbes>,
-    rounds: Option<broadcast::Receiver<mpsc::Sender<()>>>,
+    probe_requests: Option<broadcast::Receiver<mpsc::Sender<()>>>,
     verifier: Arc<RecordVerifier>,
     rng: Stream,
     assignment: Assignment,
@@ -174,7 +174,7 @@ impl Observer {
             keys,
             consumer: RawConsumer::default(),
             own: None,
-            rounds: None,
+            probe_requests: None,
             verifier,
             rng,
             assignment: Assignment::new(),
@@ -198,8 +198,8 @@ impl Observer {
         Self { probed_keys: keys.into(), ..self }
     }
 
-    pub(crate) fn with_rounds(self, rounds: &Rounds) -> Self {
-        Self { rounds: Some(rounds.0.subscribe()), ..self }
+    pub(crate) fn with_probe_requests(self, probe_requests: &ProbeRequests) -> Self {
+        Self { probe_requests: Some(probe_requests.0.subscribe()), ..self }
     }
 
     /// Fetches from the partitions that the node leads, or else follows, and records the responses.
@@ -287,7 +287,7 @@ impl Observer {
         let replica_keys = self.replica_keys();
         let probes = async {
             loop {
-                let requested = async { self.rounds.as_mut()?.recv().await.ok() };
+                let requested = async { self.probe_requests.as_mut()?.recv().await.ok() };
                 let request = tokio::select! {
                     () = sleep(self.probing.next(self.rng.random())) => None,
                     Some(request) = requested => Some(request),

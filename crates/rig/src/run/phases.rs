@@ -53,7 +53,7 @@ use super::hooks::HookSource;
 use super::host::Host;
 use super::judge::judge;
 use super::node_logs::NodeLogs;
-use super::observer::Rounds;
+use super::observer::ProbeRequests;
 use super::progress::{MAX_DELAY_MS, Progress, first_step};
 use super::reactions::Reactions;
 use super::read_back::ReadBack;
@@ -222,9 +222,9 @@ impl Run<'_> {
         self.host.carried.record(&*recorder);
         let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
         let mut nemesis_runner = self.nemesis_runner(&cluster, Arc::clone(&faults))?;
-        let rounds = Rounds::new();
+        let probe_requests = ProbeRequests::new();
         let reactions = Arc::new(Reactions::new(self.recorder.clone()));
-        let mut watching = self.observe(&cluster, &verifier, &rounds, &reactions);
+        let mut watching = self.observe(&cluster, &verifier, &probe_requests, &reactions);
         watching.spawn(Arc::clone(&node_logs).follow());
         let program = self.start_application(app.as_ref(), &mut watching).await?;
         let (phase, watched_phase) = watch::channel("running");
@@ -261,7 +261,12 @@ impl Run<'_> {
             nemesis: &mut nemesis_runner,
             recorder: &*self.recorder,
             timeout: Duration::from_millis(self.plan.recovery_limit_ms),
-            audit: Audit { plan: self.plan, program: self.program, clients: &clients, rounds },
+            audit: Audit {
+                plan: self.plan,
+                program: self.program,
+                clients: &clients,
+                probe_requests,
+            },
             is_recovered: false,
         };
         self.recover_after_faults(&mut recovery, upgrade).await;
@@ -442,7 +447,7 @@ impl Run<'_> {
         let (plan, logged) = (self.plan, node_logs.subscribe());
         let mode = match plan.scenario {
             Some(_) => Mode::Scenario(Duration::from_millis(plan.duration_ms())),
-            None if plan.has_incidents() => Mode::Incidents,
+            None if plan.has_episodes() => Mode::Episodes,
             None => Mode::Schedule,
         };
         let stopped = async {
@@ -458,7 +463,7 @@ impl Run<'_> {
         let interpreter = Interpreter::new(runner, &player, &logged, mode, plan.seed);
         let upgrade = interpreter.run(program, stopped).await;
         // Stopping the load waits for pending sends, which must not prolong a user's outage, or an
-        // incident for the long delivery timeout of a steered run.
+        // episode for the long delivery timeout of a steered run.
         let healing = async {
             if self.hooks.is_some() || plan.is_steered() {
                 runner.heal_all().await;

@@ -21,7 +21,7 @@ use tracing::{debug, warn};
 
 const RECONNECT_BACKOFF: Duration = Duration::from_secs(2);
 const LAST_READ_TIMEOUT: Duration = Duration::from_secs(15);
-/// The most by which a node's clock is assumed to be behind the driver's.
+/// The most by which a node's clock is assumed to be behind the rig's.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(10);
 const MAX_BYTES_PER_POD: usize = 1 << 30;
 

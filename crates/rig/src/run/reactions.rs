@@ -4,7 +4,7 @@
 //! The changes of a short interval are therefore grouped by node and printed as one line. A node can
 //! take seconds to rejoin its ISRs one by one, so only its first and last joins start a line.
 //!
-//! A steered run instead takes one summary at the end of each incident.
+//! A steered run instead takes one summary at the end of each episode.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

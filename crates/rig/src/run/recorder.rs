@@ -1,7 +1,7 @@
 //! The single writer of a run's history.
 //!
 //! Events get their index and timestamp under one lock, in arrival order. A dedicated thread writes
-//! them in batches within a second, so a killed driver still leaves a readable history.
+//! them in batches within a second, so a killed rig still leaves a readable history.
 
 use std::collections::BTreeSet;
 use std::fs::File;

@@ -41,7 +41,7 @@ pub(super) async fn run_all(
 ) {
     let Some(mut replay) = replay else { return };
     if host.is_shared {
-        return replay.fail("experiments share one cluster, and it needs its own".to_owned());
+        return replay.fail("rounds share one cluster, and it needs its own".to_owned());
     }
     let mut plan = plan.clone();
     plan.cluster.node_needs.clear();

@@ -6,7 +6,7 @@
 //! | `cleanup.json` | what to remove from an existing cluster | before creating it; deleted after removing it |
 //! | `history.jsonl` | all events | during the run |
 //! | `nemesis.log` | nemesis events as text | during the run |
-//! | `driver.log` | the driver's log | during the run |
+//! | `driver.log` | the rig's log | during the run |
 //! | `n1/`, `n2/`, … | node configs and logs, and data until it is removed | during the run |
 //! | `file-calls.json` | the nodes' file system calls, if traced | after the faults |
 //! | `verdict.json` | checker results | last |

@@ -18,7 +18,7 @@ use crate::process::exit::Failure;
 static BUILT_IN: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/scenarios");
 const TRACK_RECORD: &str = "track-record";
 
-/// A named incident.
+/// A plan in a file, with its expected verdict.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct Scenario {

@@ -82,8 +82,8 @@ pub fn scenario_file(plan: &Plan) -> Result<String, Failure> {
         // A round's cluster also has the proxies and disks that the other rounds needed.
         stored["cluster"] = json!(plan.clone().with_scenario(steps.clone())?.cluster);
     }
-    if plan.has_incidents() {
-        // Earlier releases stored an interval that incidents did not use.
+    if plan.has_episodes() {
+        // Earlier releases stored an interval that episodes did not use.
         stored["nemesis"]["interval_ms"] = json!(Plan::default().nemesis.interval_ms);
     }
     let plan: Plan = serde_json::from_value(stored.clone()).map_err(anyhow::Error::from)?;

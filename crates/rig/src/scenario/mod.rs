@@ -1,4 +1,4 @@
-//! Scenarios: named incidents as steps, with conditions in place of sleeps. The `nemesis` crate
+//! Scenarios: plans in files, as steps, with conditions in place of sleeps. The `nemesis` crate
 //! defines the steps and runs them.
 //!
 //! | part | file | pure |

@@ -1,4 +1,4 @@
-//! The episodes of a round: outages, restarts, operator actions, upgrades and incidents.
+//! The episodes of a round: outages, restarts, operator actions, upgrades, and steered ones.
 
 mod operator;
 
@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::{Episode, PowerLoss, Round, RoundConfig, Stage, numbered, recovery, selectors};
 use crate::catalog::FaultKind;
-use crate::generators::incidents::steered::steered_incidents;
+use crate::generators::episodes::steered::steered_episodes;
 use crate::generators::services::cut_off;
 use crate::program::condition::Condition;
 use crate::program::step::{Acks, Action, Injection, Step, UpgradeStep};
@@ -153,13 +153,13 @@ impl<'a> Builder<'a> {
         let config = self.config;
         let has = |fault| config.faults.contains(&fault);
         let has_controller = !config.controllers.is_empty();
-        // An incident numbers its own faults from 1.
-        let allows_incident = config.incidents.is_some() && self.round.episodes.is_empty();
+        // A steered episode numbers its own faults from 1.
+        let allows_steered = config.steered.is_some() && self.round.episodes.is_empty();
         let recipes: [(u32, bool, Recipe<'a>); 9] = [
             (8, config.brokers.len() > 1, Self::outage),
             (4, true, Self::restart),
             (8, has_controller && config.brokers.len() > 1, Self::cascade),
-            (4, allows_incident, Self::incident),
+            (4, allows_steered, Self::steered),
             (1, has(FaultKind::RECONFIGURE), Self::reconfiguration),
             (1, has_controller && !config.is_sequential, Self::interrupted_start),
             (1, has_controller, Self::reregistration),
@@ -289,10 +289,10 @@ impl<'a> Builder<'a> {
         format!("restart by {}", outage.kind())
     }
 
-    /// Runs one of the default run's incidents under its load, beside two phases.
-    fn incident(&mut self) -> String {
-        let Some((config, steered)) = &self.config.incidents else { return String::new() };
-        let all = steered_incidents(config, steered, 1, self.rng).steps;
+    /// Runs one of the default run's episodes under its load, beside two phases.
+    fn steered(&mut self) -> String {
+        let Some((config, steered)) = &self.config.steered else { return String::new() };
+        let all = steered_episodes(config, steered, 1, self.rng).steps;
         let first = all.into_iter().skip(1).take_while(|step| step.aims().is_none());
         let spread = self.config.session;
         let tracks = vec![first.collect(), vec![self.lanes(spread), self.lanes(spread)]];

@@ -25,8 +25,8 @@ use cluster::NodeName;
 use history::Key;
 
 pub use self::episodes::generate_round;
-use super::incidents::IncidentConfig;
-use super::incidents::steered::SteeredConfig;
+use super::episodes::EpisodeConfig;
+use super::episodes::steered::SteeredConfig;
 use crate::catalog::FaultKind;
 use crate::program::step::{Action, Program, Step};
 use crate::selector::Selector;
@@ -44,8 +44,8 @@ pub struct RoundConfig {
     /// The faults that may be used.
     pub faults: Vec<FaultKind>,
     pub power_loss: PowerLoss,
-    /// The parameters of the default run's incidents, if the cluster supports them.
-    pub incidents: Option<(IncidentConfig, SteeredConfig)>,
+    /// The parameters of the default run's episodes, if the cluster supports them.
+    pub steered: Option<(EpisodeConfig, SteeredConfig)>,
     /// `broker.session.timeout.ms`.
     pub session: Duration,
     pub recovery_limit: Duration,

@@ -16,7 +16,7 @@ fn config(power_loss: PowerLoss) -> RoundConfig {
         partitions: vec!["t-0".into()],
         faults: FaultKind::all().collect(),
         power_loss,
-        incidents: None,
+        steered: None,
         session: Duration::from_secs(2),
         recovery_limit: Duration::from_secs(10),
         is_sequential: false,

@@ -212,10 +212,7 @@ fn every_cell_and_its_command_get_the_software_of_the_suite() {
             assert_eq!(software(JobTemplate::read(&words[start..]).unwrap().patch), expected);
             assert_eq!(software(flags.unwrap().patch), expected);
         }
-        assert_eq!(
-            omitted.unwrap(),
-            "--rate in scenarios and experiments, which use their own options"
-        );
+        assert_eq!(omitted.unwrap(), "--rate in scenarios and rounds, which use their own options");
     }
 }
 

@@ -1,6 +1,6 @@
 //! Degraded links: packet delay, loss, duplication, reordering, corruption and rate limits.
 //!
-//! Not every kernel has netem, so the driver always implements these effects in user space with
+//! Not every kernel has netem, so the rig always implements these effects in user space with
 //! `NFQUEUE`.
 
 mod impairer;
@@ -37,7 +37,7 @@ pub(super) fn matches(
             Endpoint::Clients => Some(driver),
         };
         let Some(there) = address.map(Packets::to) else { continue };
-        // Match clients by port, because they share the driver's address with the probes.
+        // Match clients by port, because they share the rig's address with the probes.
         let port = match (from, end) {
             (Endpoint::Clients, _) => Port::To,
             (_, Endpoint::Clients) => Port::From,
@@ -51,7 +51,7 @@ pub(super) fn matches(
     all
 }
 
-/// Repeats `probe` until it shows the `configured` impairment. A stall of the driver hides the
+/// Repeats `probe` until it shows the `configured` impairment. A stall of the rig hides the
 /// jitter of a single measurement, and chance can hide its losses.
 pub(super) async fn confirm<F: Future<Output = Result<Option<Measured>, BackendError>>>(
     configured: &Impairment,

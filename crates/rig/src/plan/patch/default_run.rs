@@ -14,11 +14,11 @@ use crate::process::exit::Failure;
 /// A producer has one request in flight per broker, so a stalled leader gets records for only as many
 /// partitions as there are producers.
 const PRODUCERS: u32 = 6;
-/// Longer than an incident stalls a partition, so that sends are retried instead of abandoned.
+/// Longer than an episode stalls a partition, so that sends are retried instead of abandoned.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// A broker may store each batch as an object. At the usual rate it would spend a run in a backlog.
 const OBJECT_STORE_RATE_PER_S: f64 = 100.0;
-/// Time for one round of incidents on an application that starts within a few seconds.
+/// Time for one cycle of episodes on an application that starts within a few seconds.
 const APPLICATION_TIME_LIMIT: Duration = Duration::from_secs(100);
 
 impl NemesisOptions {
@@ -48,7 +48,7 @@ impl PlanPatch {
         })
     }
 
-    /// Returns the defaults that make a run inject `faults` as steered incidents.
+    /// Returns the defaults that make a run inject `faults` as steered episodes.
     fn steering(faults: &[FaultKind]) -> Self {
         let mut defaults = Self::default();
         defaults.nemesis.nemesis = Some(faults.iter().map(ToString::to_string).collect());

@@ -25,7 +25,7 @@ use crate::plan::system::BackendKind;
 
 options! {
     /// Options for the system under test and its backend.
-    #[command(next_help_heading = "Cluster")]
+    #[command(next_help_heading = "Plan (cluster)")]
     struct ClusterOptions {
         /// System under test: highwater, kafka, kafka:VERSION or ./DIR.
         ///
@@ -42,7 +42,7 @@ options! {
         brokers: u32,
         /// Number of dedicated controllers.
         ///
-        /// With 0, the first brokers also act as controllers. A steered run defaults to 1.
+        /// With 0, the first brokers also act as controllers. That is the default unless the run is steered.
         #[arg(long, value_name = "N")]
         controllers: u32,
         /// Override a config on every node (repeatable).
@@ -153,7 +153,7 @@ options! {
         topics: Vec<String>,
         /// Partitions per topic.
         ///
-        /// A steered run defaults to six per broker, over all topics.
+        /// A steered run defaults to six per broker over all topics, and any other run to 4.
         #[arg(long, value_name = "N")]
         partitions: u32,
         /// Replicas per partition.
@@ -207,7 +207,7 @@ options! {
 
 options! {
     /// Producer options.
-    #[command(next_help_heading = "Producers")]
+    #[command(next_help_heading = "Workload (producers)")]
     struct ProducerOptions {
         /// Acknowledgements required for a send.
         #[arg(long, value_parser = acks_parser(), allow_negative_numbers = true)]
@@ -234,8 +234,8 @@ options! {
         max_in_flight: u32,
         /// Timeout for a send.
         ///
-        /// A send that gets no response in this time is recorded as indeterminate (`info`). On an
-        /// existing cluster, the default is 30s, and in a steered run 20s.
+        /// A send that gets no response in this time is recorded as indeterminate (`info`). Unless
+        /// the run is steered, the default is 3s, or 30s on an existing cluster.
         #[arg(long, value_name = "TIME", value_parser = duration)]
         delivery_timeout: Duration,
         /// Minimum record value size in bytes.
@@ -252,7 +252,7 @@ options! {
 
 options! {
     /// Consumer options.
-    #[command(next_help_heading = "Consumers")]
+    #[command(next_help_heading = "Workload (consumers)")]
     struct ConsumerOptions {
         /// Partition assignment mode.
         ///
@@ -287,27 +287,28 @@ options! {
 
 options! {
     /// Fault injection options.
-    #[command(next_help_heading = "Nemesis")]
+    #[command(next_help_heading = "Fault program")]
     struct NemesisOptions {
-        /// Faults to inject.
+        /// Faults to inject (default: a steered run).
         ///
         /// Takes a comma-separated list to rotate through, none, or all (every fault available on
         /// this host). See `highwater nemeses`. A run that sets no faults, targets or fault timing
-        /// is steered instead, if it can be: its faults aim at the situations in which replication
-        /// is at risk.
+        /// is steered, if it can be: its episodes aim at the situations in which replication is at
+        /// risk. Any other run defaults to kill,pause,partition.
         #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
         nemesis: Vec<String>,
         /// Time between the starts of two faults.
         ///
-        /// With incidents, the time between two incidents. Without this flag, each incident starts
-        /// when the previous one ends.
+        /// Defaults to 10s, unless the run is steered. With episodes, it is the time between two of
+        /// them, and by default each starts when the previous one ends.
         #[arg(long, value_name = "TIME", value_parser = duration)]
         nemesis_interval: Duration,
         /// Fault timing pattern.
         ///
-        /// With steady, one fault starts per interval. With bursts, several start almost at once,
-        /// followed by a quiet period. With incidents, faults target the replicas of one partition,
-        /// and each starts as soon as the previous one has taken effect.
+        /// With steady, one fault starts per interval. That is the default unless the run is steered.
+        /// With bursts, several start almost at once,
+        /// followed by a quiet period. With incidents, faults form episodes: they target the replicas
+        /// of one partition, and each starts as soon as the previous one has taken effect.
         #[arg(long, alias = "nemesis-pattern", value_name = "RHYTHM", value_parser = one_of::<Rhythm>(&["steady", "bursts", "incidents"]))]
         nemesis_rhythm: Rhythm,
         /// Comma-separated events that start the next fault early.
@@ -358,15 +359,15 @@ options! {
         ///
         /// Applies while no fault is active. The metrics are send, poll, commit, gap (time without
         /// an acknowledged send) and recovery. May be repeated.
-        #[arg(long, value_name = "LIMIT", value_parser = slo::parse)]
+        #[arg(long, value_name = "LIMIT", value_parser = slo::parse, help_heading = "Verdict")]
         slo: Vec<SloLimit>,
         /// The faults that `all` omitted, as `FAULT=REASON`.
         #[arg(skip)]
         left_out: Vec<Config>,
-        /// Aim the incidents at the situations that the run has not reached.
+        /// Aim the episodes at the situations that the run has not reached.
         #[arg(skip)]
         steered: bool,
-        /// Pace steered incidents for JVMs on any system.
+        /// Pace steered episodes for JVMs on any system.
         #[arg(skip)]
         slow_nodes: bool,
     }
@@ -386,7 +387,7 @@ options! {
 
 options! {
     /// Options for the run as a whole.
-    #[command(next_help_heading = "Run")]
+    #[command(next_help_heading = "Plan")]
     struct RunOptions {
         /// Seed for all random choices.
         ///
@@ -400,10 +401,10 @@ options! {
         #[arg(long, num_args = 0, default_missing_value = "true")]
         swarm: bool,
         /// Name of the stored run (default: SYSTEM-WORKLOAD).
-        #[arg(long, value_name = "NAME")]
+        #[arg(long, value_name = "NAME", help_heading = "History")]
         name: String,
         /// Keep node data directories even if the run is valid.
-        #[arg(long, num_args = 0, default_missing_value = "true")]
+        #[arg(long, num_args = 0, default_missing_value = "true", help_heading = "History")]
         keep_data: bool,
         /// The options that `--swarm` chose, for reports.
         #[arg(skip)]
@@ -427,12 +428,12 @@ options! {
         ///
         /// The replica state checkers depend on these probes. Use 0s to disable them. Defaults to
         /// 1s, or 500ms in scenarios.
-        #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "Run")]
+        #[arg(long, value_name = "TIME", value_parser = duration, help_heading = "History")]
         probe_interval: Duration,
         /// Maximum random variation of the probe interval.
         ///
         /// Keeps probes from synchronizing with broker timers.
-        #[arg(long, value_name = "PERCENT", help_heading = "Run")]
+        #[arg(long, value_name = "PERCENT", help_heading = "History")]
         probe_jitter: u8,
     }
 }

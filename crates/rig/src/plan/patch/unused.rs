@@ -5,7 +5,7 @@
 //! scenario.
 
 use nemesis::PartitionKind;
-use nemesis::internal::{Action, INCIDENT_FAULTS, NodeTarget, Program};
+use nemesis::internal::{Action, EPISODE_FAULTS, NodeTarget, Program};
 use toml::Value;
 
 use super::PlanPatch;
@@ -82,11 +82,11 @@ impl PlanPatch {
         match name {
             "nemesis" => {
                 let named = plan.nemesis.faults.iter().filter(|_| !self.nemesis.selects_all());
-                let unused = named.filter(|it| !INCIDENT_FAULTS.contains(it));
+                let unused = named.filter(|it| !EPISODE_FAULTS.contains(it));
                 let unused = unused.map(ToString::to_string).collect::<Vec<_>>().join(", ");
                 let is_of_application = plan.application_config().is_some();
-                return (plan.has_incidents() && !is_of_application && !unused.is_empty())
-                    .then(|| format!("for {unused}, which incidents never inject"));
+                return (plan.has_episodes() && !is_of_application && !unused.is_empty())
+                    .then(|| format!("for {unused}, which episodes never inject"));
             }
             _ if lacks_faults
                 && (ROTATION_OPTIONS.contains(&name) || FAULT_OPTIONS.contains(&name)) =>

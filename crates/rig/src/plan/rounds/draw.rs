@@ -22,7 +22,7 @@ use crate::process::exit::Failure;
 /// CPU, and a fourth broker gives reassignments of three replicas a target.
 const SHAPES: [(u32, u32); 9] =
     [(3, 1), (3, 1), (3, 1), (4, 1), (3, 0), (4, 0), (1, 0), (1, 0), (1, 0)];
-/// The rate of the load during incidents.
+/// The rate of the load during episodes.
 const RATE_PER_S: f64 = 200.0;
 const CONFIG_PROBABILITY: f64 = 0.25;
 /// The probability that a timer that lanes rely on is short.

@@ -66,7 +66,7 @@ impl RoundPlan {
         let (program, precise_id) = added.unzip();
         let program = program.unwrap_or_else(|| round.program());
         if !program.has_load() {
-            // Only incidents need every replica order. Partitions remain, and slow down restarts.
+            // Only episodes need every replica order. Partitions remain, and slow down restarts.
             plan.queue.partitions_per_topic = plan.cluster.brokers;
         }
         let kept = round.episodes().enumerate().filter(|(it, _)| !faults.omitted.contains(it));
@@ -96,13 +96,13 @@ impl RoundPlan {
 
 fn round_config(plan: &Plan, is_portable: bool) -> RoundConfig {
     use FaultKind as K;
-    let (cluster, incidents) = (&plan.cluster, plan.incident_config());
+    let (cluster, episodes) = (&plan.cluster, plan.episode_config());
     let nodes = |are_brokers: bool| {
         let roles = cluster.roles().into_iter();
         roles.filter(|(_, role)| role.is_broker() == are_brokers).map(|(name, _)| name).collect()
     };
     let has_disks = cluster.node_needs.contains(&Needs::Disks);
-    let has_copies = cluster.brokers >= 3 && incidents.min_isr >= 2;
+    let has_copies = cluster.brokers >= 3 && episodes.min_isr >= 2;
     let is_usable = |fault: &FaultKind| match *fault {
         K::KILL | K::STOP | K::PAUSE | K::PARTITION => true,
         K::INTERCEPT => cluster.system.definition().lacks(Needs::Relays).is_none(),
@@ -132,9 +132,9 @@ fn round_config(plan: &Plan, is_portable: bool) -> RoundConfig {
         partitions: plan.queue.keys().into_iter().take(cluster.brokers as usize).collect(),
         faults: FaultKind::all().filter(is_usable).collect(),
         power_loss,
-        session: Duration::from_millis(incidents.session_ms),
+        session: Duration::from_millis(episodes.session_ms),
         recovery_limit: Duration::from_millis(plan.recovery_limit_ms),
-        incidents: (plan.is_steered_by_replicas() && !is_portable).then_some((incidents, steered)),
+        steered: (plan.is_steered_by_replicas() && !is_portable).then_some((episodes, steered)),
         is_sequential: is_portable,
     }
 }

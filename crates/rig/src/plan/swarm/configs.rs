@@ -47,7 +47,7 @@ pub(super) const EXTENSION_CONFIGS: &[Candidates] = &[("leader.elections.per.pas
 /// handled.
 const NO_ELR: Setting = ("eligible.leader.replicas.enable", "false");
 
-/// Probability that an incident run tests in-sync followers on high-latency links. Such a run omits
+/// Probability that an episode run tests in-sync followers on high-latency links. Such a run omits
 /// [`FETCH_SIZE_CONFIGS`] and [`LOW_LATENCY_CONFIGS`], so that one small Fetch response holds all new data.
 const HIGH_LATENCY_PROBABILITY: f64 = 0.1;
 const LOW_LATENCY_CONFIGS: [&str; 4] =
@@ -119,9 +119,9 @@ impl Draw<'_> {
         }
     }
 
-    /// Configures some incident runs for high-latency followers. Returns true for those.
+    /// Configures some episode runs for high-latency followers. Returns true for those.
     pub(super) fn high_latency(&mut self) -> bool {
-        if !self.chose_incidents() || !self.happens("afar", HIGH_LATENCY_PROBABILITY) {
+        if !self.chose_episodes() || !self.happens("afar", HIGH_LATENCY_PROBABILITY) {
             return false;
         }
         self.remove(|choice| {

@@ -75,14 +75,14 @@ impl<'a> Draw<'a> {
         self.choices.retain(|choice| !matches(choice));
     }
 
-    /// Returns true if the seed chose incidents, even if the user's rhythm replaces them.
-    pub(super) fn chose_incidents(&self) -> bool {
+    /// Returns true if the seed chose episodes, even if the user's rhythm replaces them.
+    pub(super) fn chose_episodes(&self) -> bool {
         self.choices.contains(&Choice::Rhythm(Rhythm::Incidents))
     }
 
-    pub(super) fn runs_incidents(&self) -> bool {
+    pub(super) fn runs_episodes(&self) -> bool {
         let given = self.given.nemesis.nemesis_rhythm;
-        given.map_or_else(|| self.chose_incidents(), |rhythm| rhythm == Rhythm::Incidents)
+        given.map_or_else(|| self.chose_episodes(), |rhythm| rhythm == Rhythm::Incidents)
     }
 
     /// Returns true if the name of one of the user's configs contains one of `parts`.

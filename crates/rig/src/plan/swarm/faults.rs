@@ -14,7 +14,7 @@ use super::load::single_node;
 use crate::plan::Plan;
 use crate::plan::scope::Scope;
 
-/// Weighted choices for `--nemesis-rhythm`. Incidents find the most bugs, and the other patterns
+/// Weighted choices for `--nemesis-rhythm`. Episodes find the most bugs, and the other patterns
 /// find unanticipated ones.
 const RHYTHMS: &[Rhythm] = &[
     Rhythm::Incidents,
@@ -27,8 +27,8 @@ const RHYTHMS: &[Rhythm] = &[
     Rhythm::Steady,
 ];
 
-/// The faults that incidents rely on most.
-const INCIDENT_FAULTS: [FaultKind; 6] = [
+/// The faults that episodes rely on most.
+const EPISODE_FAULTS: [FaultKind; 6] = [
     FaultKind::KILL,
     FaultKind::STOP,
     FaultKind::PARTITION,
@@ -85,7 +85,7 @@ impl Draw<'_> {
         // Iterate over the whole catalog, so that an unavailable fault does not shift the other
         // choices.
         for fault in FaultKind::scheduled().filter(|fault| !fault.changes_topics()) {
-            let is_favored = self.chose_incidents() && INCIDENT_FAULTS.contains(&fault);
+            let is_favored = self.chose_episodes() && EPISODE_FAULTS.contains(&fault);
             if self.rng.random_bool(if is_favored { 0.85 } else { share })
                 && self.is_possible(fault)
             {
@@ -144,7 +144,7 @@ impl Draw<'_> {
 
     fn can_target_single_node(&self, faults: &[FaultKind]) -> bool {
         self.tuning.tolerates_unsynced_power_off
-            && !self.chose_incidents()
+            && !self.chose_episodes()
             && !faults.contains(&FaultKind::REASSIGN)
             && self.given.nemesis.target.is_none()
             && self.given.nemesis.nemesis_script.is_none()
@@ -163,7 +163,7 @@ impl Draw<'_> {
     }
 
     pub(super) fn triggers(&mut self) {
-        if self.runs_incidents() || self.given.nemesis.nemesis_script.is_some() {
+        if self.runs_episodes() || self.given.nemesis.nemesis_script.is_some() {
             return;
         }
         let mut rng = self.stream("triggers");

@@ -18,10 +18,10 @@ const OPTION_PROBABILITY: f64 = 0.4;
 const EXTRA_TOPICS_PROBABILITY: f64 = 0.7;
 /// Record value sizes, each with a rate that is low enough for several concurrent runs.
 const SIZES: [(u32, f64); 4] = [(100, 500.0), (1000, 300.0), (20_000, 80.0), (200_000, 15.0)];
-/// Operations per second in incident runs. The rate is low to allow many concurrent runs: a write
+/// Operations per second in episode runs. The rate is low to allow many concurrent runs: a write
 /// costs the cluster about 1 ms of CPU, and a large write several ms.
-const INCIDENT_RATE: f64 = 100.0;
-pub(super) const MAX_INCIDENT_VALUE_BYTES: u32 = 1000;
+const EPISODE_RATE: f64 = 100.0;
+pub(super) const MAX_EPISODE_VALUE_BYTES: u32 = 1000;
 
 /// Returns the target of the runs that confine their faults to one node.
 pub(super) fn single_node() -> NodeTarget {
@@ -48,9 +48,9 @@ pub(super) fn options() -> [Vec<Choice>; 12] {
     ]
 }
 
-/// Returns true for a record size that is too large for incident runs.
+/// Returns true for a record size that is too large for episode runs.
 pub(super) const fn is_large(choice: &Choice) -> bool {
-    matches!(choice, Choice::ValueBytes(bytes) if *bytes > MAX_INCIDENT_VALUE_BYTES)
+    matches!(choice, Choice::ValueBytes(bytes) if *bytes > MAX_EPISODE_VALUE_BYTES)
 }
 
 impl Draw<'_> {
@@ -72,14 +72,14 @@ impl Draw<'_> {
         }
     }
 
-    /// Gives incidents a light load of small records. There are few partitions, so that each gets
+    /// Gives episodes a light load of small records. There are few partitions, so that each gets
     /// some writes between two steps.
-    pub(super) fn incident_load(&mut self) {
-        if self.chose_incidents() {
+    pub(super) fn episode_load(&mut self) {
+        if self.chose_episodes() {
             self.add_default(Choice::Topics(&["orders"]));
             self.add_default(Choice::Partitions(2));
             self.remove(|choice| matches!(choice, Choice::Rate(_)) || is_large(choice));
-            self.add(Choice::Rate(INCIDENT_RATE));
+            self.add(Choice::Rate(EPISODE_RATE));
         }
     }
 }

@@ -69,7 +69,7 @@ fn draw(seed: u64, environment: &Environment, given: &PlanPatch) -> PlanPatch {
     draw.interval();
     draw.topology_and_load();
     draw.rhythm();
-    draw.incident_load();
+    draw.episode_load();
     draw.timeouts();
     draw.configs();
     draw.groups();

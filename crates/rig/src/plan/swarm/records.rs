@@ -2,14 +2,14 @@
 //! has its own random stream, so that it does not change a seed's other choices.
 //!
 //! A run has one value size up to 200 kB, or `--vary-records`, which goes up to 990 kB unless the
-//! run has incidents or small segments.
+//! run has episodes or small segments.
 
 use workloads::internal::Codec;
 
 use super::choice::Choice;
 use super::configs::HIGH_LATENCY_LAG;
 use super::draw::Draw;
-use super::load::{MAX_INCIDENT_VALUE_BYTES, is_large};
+use super::load::{MAX_EPISODE_VALUE_BYTES, is_large};
 use crate::plan::scope::Scope;
 use crate::plan::validate::MAX_VARIED_BYTES;
 
@@ -34,7 +34,7 @@ impl Draw<'_> {
             // Each large record would roll a small segment, which makes crash recovery slow.
             self.remove(|choice| choice.is_config(&["segment.bytes"]));
         }
-        let has_incidents = self.chose_incidents() || self.runs_incidents();
+        let has_episodes = self.chose_episodes() || self.runs_episodes();
         let has_fixed_size = self.given.producer.value_bytes.is_some()
             || self.has(|choice| matches!(choice, Choice::ValueBytes(_)));
         let (lag_config, lag_ms) = HIGH_LATENCY_LAG;
@@ -42,8 +42,8 @@ impl Draw<'_> {
             || self.choices.contains(&Choice::Config(Scope::System, HIGH_LATENCY_LAG));
         // Followers on high-latency links keep up only with the smallest records.
         if has_fixed_size
-            || (has_incidents && has_high_latency)
-            || !self.happens("record shapes", if has_incidents { 0.6 } else { 0.9 })
+            || (has_episodes && has_high_latency)
+            || !self.happens("record shapes", if has_episodes { 0.6 } else { 0.9 })
         {
             return;
         }
@@ -53,7 +53,7 @@ impl Draw<'_> {
                 _ => false,
             });
         let bytes =
-            if has_incidents || is_limited { MAX_INCIDENT_VALUE_BYTES } else { MAX_VARIED_BYTES };
+            if has_episodes || is_limited { MAX_EPISODE_VALUE_BYTES } else { MAX_VARIED_BYTES };
         self.add(Choice::VaryRecords(bytes));
     }
 }

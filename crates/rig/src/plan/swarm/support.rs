@@ -16,8 +16,8 @@ impl Draw<'_> {
     pub(super) fn into_usable(mut self) -> Vec<Choice> {
         let (given, system) = (self.given, self.system);
         self.remove(|it| it.is_set_in(given) || conflicts(it, given) || !is_supported(it, system));
-        if self.runs_incidents() {
-            // Incidents choose their own nodes, and an interval would leave room for fewer of them.
+        if self.runs_episodes() {
+            // Episodes choose their own nodes, and an interval would leave room for fewer of them.
             self.remove(|choice| matches!(choice, Choice::Targets(_) | Choice::Interval(_)));
         }
         self.choices

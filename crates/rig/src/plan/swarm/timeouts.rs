@@ -61,8 +61,8 @@ impl Draw<'_> {
     pub(super) fn timeouts(&mut self) {
         let is_fast = self.tuning.tolerates_short_timeouts;
         for &(share, settings) in if is_fast { SHORT_TIMEOUTS } else { SHORT_JVM_TIMEOUTS } {
-            // Incidents wait for dead brokers to be fenced.
-            let is_needed = self.chose_incidents() && settings[0].0 == "broker.session.timeout.ms";
+            // Episodes wait for dead brokers to be fenced.
+            let is_needed = self.chose_episodes() && settings[0].0 == "broker.session.timeout.ms";
             if self.rng.random_bool(share) || is_needed {
                 for setting in settings {
                     self.add_broker_config(*setting);

@@ -14,7 +14,7 @@ use workloads::internal::RecordVerifier;
 use super::Run;
 use crate::plan::system::BackendKind;
 use crate::run::hidden_losses::{sample_offsets, sampled_groups};
-use crate::run::observer::{Observer, ProbeMethod, Rounds, watch_cpu_contention};
+use crate::run::observer::{Observer, ProbeMethod, ProbeRequests, watch_cpu_contention};
 use crate::run::reactions::Reactions;
 use crate::run::starvation::watch_starvation;
 use crate::run::transactions;
@@ -25,7 +25,7 @@ impl Run<'_> {
         &self,
         cluster: &Arc<Cluster>,
         verifier: &Arc<RecordVerifier>,
-        rounds: &Rounds,
+        probe_requests: &ProbeRequests,
         reactions: &Arc<Reactions>,
     ) -> JoinSet<()> {
         let mut watching = JoinSet::new();
@@ -76,7 +76,8 @@ impl Run<'_> {
             if cluster.replication() == Replication::Isr && !cluster.is_external() {
                 observer = observer.with_all_probes(self.plan.cluster.features.follower_reads);
             }
-            let observer = observer.with_assignment(self.assignment()).with_rounds(rounds);
+            let observer =
+                observer.with_assignment(self.assignment()).with_probe_requests(probe_requests);
             let observer = observer.with_probed_keys(cluster.observed_keys());
             watching.spawn(observer.observe(reactions.clone()));
         }

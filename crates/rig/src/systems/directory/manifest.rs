@@ -21,7 +21,7 @@ use crate::systems::template::{CONFIG_PREFIX, Template};
 pub(super) const FILE: &str = "system.toml";
 /// A node's address is derived from its ID, and a subnet has room for 244.
 const MAX_FIRST_ID: u32 = 160;
-/// Several incidents of a default run each last this long.
+/// Several episodes of a default run each last this long.
 const MAX_FAILOVER_TIME: Duration = Duration::from_secs(600);
 
 /// The placeholders other than those for single configs.

@@ -1,11 +1,11 @@
-//! Generates incidents from a seed. An incident is a sequence of faults on the replicas of one
+//! Generates episodes from a seed. An episode is a sequence of faults on the replicas of one
 //! partition, each injected as soon as the previous one has taken effect.
 //!
 //! Replication bugs often need three or four such faults in a row: for example, a follower leaves
 //! the ISR, returns, and the leader dies during the ISR expansion. Timer-driven faults rarely line
 //! up that way.
 //!
-//! Each incident binds `L` and the followers' names, injects faults, and heals all of them. Its
+//! Each episode binds `L` and the followers' names, injects faults, and heals all of them. Its
 //! steps may fail, for example on a busy host. An expectation therefore follows, in an unbroken
 //! chain of `then` steps, the steps that establish its preconditions.
 
@@ -23,7 +23,7 @@ use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 
-pub use self::faults::INCIDENT_SHAPES;
+pub use self::faults::EPISODE_SHAPES;
 use self::faults::{
     Candidate, Heal, Messages, Nodes, block, down, final_faults, isr_requests, isr_responses,
     requests, responses, throttle,
@@ -40,9 +40,9 @@ use crate::program::condition::Condition::{
 use crate::program::step::{Action, Program, Start, Step};
 use crate::selector::Selector::{self, Controllers};
 
-/// The properties of a run that determine which incidents can be generated.
+/// The properties of a run that determine which episodes can be generated.
 #[derive(Clone, Debug)]
-pub struct IncidentConfig {
+pub struct EpisodeConfig {
     /// The partitions of the run.
     pub keys: Vec<Key>,
     /// Replication factor.
@@ -75,16 +75,16 @@ pub struct IncidentConfig {
     pub shapes: Vec<PartitionKind>,
     /// If not empty, faults affect only the replicas of these partitions.
     pub targets: Vec<Key>,
-    /// Pause writes from the first fault of every second incident until shortly after its heals.
+    /// Pause writes from the first fault of every second episode until shortly after its heals.
     pub pauses_writes: bool,
-    /// The time at which the first incident starts.
+    /// The time at which the first episode starts.
     pub warm_up: Duration,
-    /// The time from one incident's earliest start to that of the next. With `None`, each starts
+    /// The time from one episode's earliest start to that of the next. With `None`, each starts
     /// when the previous one ends.
     pub interval: Option<Duration>,
 }
 
-impl IncidentConfig {
+impl EpisodeConfig {
     /// Returns the time allowed for a leader with enough healthy replicas to commit its log.
     const fn commit_limit_ms(&self) -> u64 {
         COMMIT_LIMIT_MS + self.controller_timeout_ms * 3 / 2
@@ -103,14 +103,14 @@ impl IncidentConfig {
         self.has(FaultKind::PARTITION) && (self.shapes.is_empty() || self.shapes.contains(&shape))
     }
 
-    /// Returns true if faults may affect nodes that have no replica of the incident's partition.
+    /// Returns true if faults may affect nodes that have no replica of the episode's partition.
     const fn allows_any_node(&self) -> bool {
         self.targets.is_empty()
     }
 }
 
-/// The faults that incidents can inject.
-pub const INCIDENT_FAULTS: [FaultKind; 9] = [
+/// The faults that episodes can inject.
+pub const EPISODE_FAULTS: [FaultKind; 9] = [
     FaultKind::KILL,
     FaultKind::STOP,
     FaultKind::PAUSE,
@@ -127,13 +127,13 @@ const FOLLOWERS: [&str; 4] = ["F", "G", "H", "I"];
 const LEADERS: [&str; 4] = ["A", "B", "C", "D"];
 /// Base commit timeout. A healthy leader needs only milliseconds, but the host may be busy.
 const COMMIT_LIMIT_MS: u64 = 3_000;
-/// Probability of raising `min.insync.replicas` from 1 to 2 before an incident.
+/// Probability of raising `min.insync.replicas` from 1 to 2 before an episode.
 const RAISE_MIN_ISR_PROBABILITY: f64 = 0.3;
-/// Largest `replica.lag.time.max.ms` for which incidents wait for lag to shrink the ISR.
+/// Largest `replica.lag.time.max.ms` for which episodes wait for lag to shrink the ISR.
 const MAX_LAG_MS: u64 = 2_000;
 
-/// Generates `count` incidents, whose steps may fail without ending the run.
-pub fn incidents(config: &IncidentConfig, count: u64, rng: &mut ChaCha8Rng) -> Program {
+/// Generates `count` episodes, whose steps may fail without ending the run.
+pub fn episodes(config: &EpisodeConfig, count: u64, rng: &mut ChaCha8Rng) -> Program {
     let mut steps = Vec::new();
     let mut config = config.clone();
     let mut due = config.warm_up;
@@ -156,32 +156,31 @@ pub fn incidents(config: &IncidentConfig, count: u64, rng: &mut ChaCha8Rng) -> P
         let followers = usize::try_from(config.replicas.saturating_sub(1)).unwrap_or(0);
         let mut followers: Vec<_> = FOLLOWERS.into_iter().take(followers).collect();
         followers.shuffle(rng);
-        let incident =
-            Incident { config, partition, followers, rng, steps: Vec::new(), undo: Vec::new() };
-        let mut incident = incident.generate();
+        let episode =
+            Episode { config, partition, followers, rng, steps: Vec::new(), undo: Vec::new() };
+        let mut episode = episode.generate();
         if config.pauses_writes && number % 2 == 0 {
-            pause_writes(&mut incident);
+            pause_writes(&mut episode);
         }
         if let Some(interval) = config.interval {
-            incident[0].start = Start::At(due, None);
+            episode[0].start = Start::At(due, None);
             due = due.saturating_add(interval);
         }
-        steps.append(&mut incident);
+        steps.append(&mut episode);
     }
     Program { steps }
 }
 
-/// Keeps writes paused from the first fault of `incident` until shortly after its last heal.
-fn pause_writes(incident: &mut Vec<Step>) {
-    let Some(first) = incident.iter().position(|step| step.fault().is_some()) else { return };
-    let healed = incident.iter().rposition(|step| step.action == Action::HealAll).unwrap_or(first);
-    for step in incident[first..healed].iter_mut().filter(|it| it.action == Action::Writes(true)) {
+/// Keeps writes paused from the first fault of `episode` until shortly after its last heal.
+fn pause_writes(episode: &mut Vec<Step>) {
+    let Some(first) = episode.iter().position(|step| step.fault().is_some()) else { return };
+    let healed = episode.iter().rposition(|step| step.action == Action::HealAll).unwrap_or(first);
+    for step in episode[first..healed].iter_mut().filter(|it| it.action == Action::Writes(true)) {
         step.action = Action::Writes(false);
     }
-    incident.insert(healed + 1, Action::Wait(PAUSE_AFTER_HEAL).into());
+    episode.insert(healed + 1, Action::Wait(PAUSE_AFTER_HEAL).into());
     // Join the fault's chain of `then` steps. Otherwise, this step would satisfy its precondition.
-    incident
-        .insert(first, Step { follows: incident[first].follows, ..Action::Writes(false).into() });
+    episode.insert(first, Step { follows: episode[first].follows, ..Action::Writes(false).into() });
 }
 
 fn set_min_isr(topic: &str, min_isr: u32) -> Action {
@@ -192,9 +191,9 @@ const fn sleep(ms: u64) -> Action {
     Action::Wait(Duration::from_millis(ms))
 }
 
-/// A builder for the steps of one incident.
-struct Incident<'a> {
-    config: &'a IncidentConfig,
+/// A builder for the steps of one episode.
+struct Episode<'a> {
+    config: &'a EpisodeConfig,
     partition: &'a Key,
     /// Follower names, shuffled.
     followers: Vec<&'static str>,
@@ -204,7 +203,7 @@ struct Incident<'a> {
     undo: Vec<Heal>,
 }
 
-impl Incident<'_> {
+impl Episode<'_> {
     fn generate(mut self) -> Vec<Step> {
         self.bind_leader("L");
         if !self.followers.is_empty() {
@@ -287,7 +286,7 @@ impl Incident<'_> {
         self.then(Action::Expect(condition, Duration::from_millis(limit_ms)));
     }
 
-    /// Builds a condition on the incident's partition and `nodes`.
+    /// Builds a condition on the episode's partition and `nodes`.
     fn of(&self, condition: fn(Key, Vec<Selector>) -> Condition, nodes: impl Nodes) -> Condition {
         condition(self.partition.clone(), nodes.selectors())
     }
@@ -464,7 +463,7 @@ impl Incident<'_> {
             return;
         }
         // First wait for the other replicas to be in the ISR, because one may still be catching up
-        // after the previous incident.
+        // after the previous episode.
         self.then_await(self.of(IsrHas, ("L", others)), 3_000);
         self.then_expect(Commits(self.partition.clone()), limit_ms);
     }
@@ -501,7 +500,7 @@ impl Incident<'_> {
                 self.wait(800);
             }
         }
-        // Clear any fault whose own heal step failed, so that it cannot affect the next incident.
+        // Clear any fault whose own heal step failed, so that it cannot affect the next episode.
         self.push(Action::HealAll);
         if self.rng.random_bool(0.8) {
             // Pause writes, because on a busy host replicas may never catch up under continuous
@@ -593,12 +592,12 @@ mod tests {
 
     use super::*;
 
-    fn text(config: &IncidentConfig, count: u64, seed: u64) -> String {
-        incidents(config, count, &mut ChaCha8Rng::seed_from_u64(seed)).to_string()
+    fn text(config: &EpisodeConfig, count: u64, seed: u64) -> String {
+        episodes(config, count, &mut ChaCha8Rng::seed_from_u64(seed)).to_string()
     }
 
-    pub(super) fn config(replicas: u32) -> IncidentConfig {
-        IncidentConfig {
+    pub(super) fn config(replicas: u32) -> EpisodeConfig {
+        EpisodeConfig {
             keys: vec![Key::new("t", 0), Key::new("t", 1)],
             replicas,
             outsiders: 1,
@@ -622,56 +621,56 @@ mod tests {
     #[test]
     fn generated_steps_are_deterministic_and_equal_their_parsed_text() {
         for (seed, replicas) in (0..300).zip((1..=4).cycle()) {
-            let config = IncidentConfig {
+            let config = EpisodeConfig {
                 lag_ms: [700, 3_000][usize::from(seed % 3 == 0)],
                 ..config(replicas)
             };
-            let steps = incidents(&config, 5, &mut ChaCha8Rng::seed_from_u64(seed)).steps;
+            let steps = episodes(&config, 5, &mut ChaCha8Rng::seed_from_u64(seed)).steps;
             assert!(steps.len() >= 10);
             assert_eq!(text(&config, 5, seed).parse(), Ok(Program { steps }));
         }
     }
 
     #[test]
-    fn incidents_inject_exactly_the_listed_faults() {
-        let steps = incidents(&config(3), 2_000, &mut ChaCha8Rng::seed_from_u64(1)).steps;
+    fn episodes_inject_exactly_the_listed_faults() {
+        let steps = episodes(&config(3), 2_000, &mut ChaCha8Rng::seed_from_u64(1)).steps;
         let faults = steps.iter().filter_map(|step| match step.action {
             Action::Reassign(..) => Some(FaultKind::REASSIGN),
             _ => step.fault(),
         });
-        assert_eq!(faults.collect::<BTreeSet<_>>(), INCIDENT_FAULTS.into());
+        assert_eq!(faults.collect::<BTreeSet<_>>(), EPISODE_FAULTS.into());
     }
 
     #[test]
     fn network_partitions_have_only_the_configured_shapes() {
-        let text = text(&IncidentConfig { shapes: vec![OneWay], ..config(3) }, 300, 1);
+        let text = text(&EpisodeConfig { shapes: vec![OneWay], ..config(3) }, 300, 1);
         assert!(text.contains("try partition-one-way ") && !text.contains("try partition "));
     }
 
     #[test]
     fn targets_confine_faults_to_the_replicas_of_their_partitions() {
-        let text = text(&IncidentConfig { targets: vec![Key::new("t", 1)], ..config(3) }, 500, 1);
+        let text = text(&EpisodeConfig { targets: vec![Key::new("t", 1)], ..config(3) }, 500, 1);
         for other in [" of t-0", " all\n", "= controller", "outsiders"] {
             assert!(!text.contains(other), "{other}");
         }
     }
 
     #[test]
-    fn every_second_incident_has_no_writes_from_its_first_fault_until_after_its_heals() {
-        let config = IncidentConfig { pauses_writes: true, ..config(3) };
-        let steps = incidents(&config, 100, &mut ChaCha8Rng::seed_from_u64(1)).steps;
-        let incidents = steps.split(|step| step.action == Action::HealAll);
-        for incident in incidents.skip(1).step_by(2) {
-            let first = incident.iter().position(|step| step.fault().is_some()).unwrap();
-            assert_eq!(incident[first - 1].action, Action::Writes(false));
-            assert_eq!(incident[first - 1].follows, incident[first].follows);
-            assert!(incident[first..].iter().all(|step| step.action != Action::Writes(true)));
+    fn every_second_episode_has_no_writes_from_its_first_fault_until_after_its_heals() {
+        let config = EpisodeConfig { pauses_writes: true, ..config(3) };
+        let steps = episodes(&config, 100, &mut ChaCha8Rng::seed_from_u64(1)).steps;
+        let episodes = steps.split(|step| step.action == Action::HealAll);
+        for episode in episodes.skip(1).step_by(2) {
+            let first = episode.iter().position(|step| step.fault().is_some()).unwrap();
+            assert_eq!(episode[first - 1].action, Action::Writes(false));
+            assert_eq!(episode[first - 1].follows, episode[first].follows);
+            assert!(episode[first..].iter().all(|step| step.action != Action::Writes(true)));
         }
     }
 
     #[test]
-    fn incidents_use_only_enabled_faults_and_heal_them() {
-        let kill = IncidentConfig { faults: vec!["kill".parse().unwrap()], ..config(3) };
+    fn episodes_use_only_enabled_faults_and_heal_them() {
+        let kill = EpisodeConfig { faults: vec!["kill".parse().unwrap()], ..config(3) };
         let text = text(&kill, 50, 3);
         let lines = text.lines().map(|line| line.trim_start_matches("then "));
         let count = |verb: &str| lines.clone().filter(|line| line.starts_with(verb)).count();
@@ -684,11 +683,11 @@ mod tests {
     #[test]
     fn progress_is_expected_only_while_min_isr_is_met() {
         let expectations = |replicas, min_isr| {
-            // Without network partitions, no incident lowers min.insync.replicas to isolate a
+            // Without network partitions, no episode lowers min.insync.replicas to isolate a
             // leader.
             let faults =
                 FaultKind::scheduled().filter(|fault| fault.to_string() != "partition").collect();
-            let config = IncidentConfig { min_isr, faults, ..config(replicas) };
+            let config = EpisodeConfig { min_isr, faults, ..config(replicas) };
             let text = text(&config, 260, 5);
             text.lines().filter(|line| line.starts_with("then expect hw")).count()
         };
@@ -700,7 +699,7 @@ mod tests {
     #[test]
     fn progress_is_not_expected_if_leader_may_have_lost_controllers() {
         let count_expectations = |spare_controllers| {
-            let config = IncidentConfig { spare_controllers, min_isr: 1, ..config(3) };
+            let config = EpisodeConfig { spare_controllers, min_isr: 1, ..config(3) };
             let text = text(&config, 500, 5);
             let mut cut_off = false;
             let expectations = text.lines().filter(|line| {

@@ -1,4 +1,4 @@
-//! Steered incidents about followers that leave and join the ISR.
+//! Steered episodes about followers that leave and join the ISR.
 
 use std::time::Duration;
 
@@ -133,7 +133,7 @@ fn follower_stalls_while_joining(it: &mut Steered<'_>) {
 }
 
 /// `F` crashes during its ISR expansions. `L` gets its response after `F` has left again (R12). The
-/// request of `G` arrives after the restart, with an old broker epoch (R3, R36). The next incident
+/// request of `G` arrives after the restart, with an old broker epoch (R3, R36). The next episode
 /// begins with the election of `F`.
 fn follower_restarts_while_joining(it: &mut Steered<'_>) {
     let fenced = it.fence("F");

@@ -1,4 +1,4 @@
-//! Building blocks of incidents: sets of nodes, and the faults that an incident may choose.
+//! Building blocks of episodes: sets of nodes, and the faults that an episode may choose.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use crate::selector::Selector::{self, Clients, Controllers};
 use crate::steps::NodeFault::{self, Kill, Pause, PowerOff, Stop};
 use crate::steps::{self, ImpairArgs, InterceptArgs, PartitionArgs};
 
-/// The shapes of the network partitions of incidents.
-pub const INCIDENT_SHAPES: [PartitionKind; 7] = [
+/// The shapes of the network partitions of episodes.
+pub const EPISODE_SHAPES: [PartitionKind; 7] = [
     IsolateOne,
     OneWay,
     LeaderFromFollowers,
@@ -72,7 +72,7 @@ pub(super) struct Heal {
     pub(super) away: Vec<&'static str>,
 }
 
-/// A fault that an incident may choose.
+/// A fault that an episode may choose.
 #[derive(Clone)]
 pub(super) struct Candidate {
     pub(super) step: FaultStep,
@@ -199,7 +199,7 @@ pub(super) fn isr_responses() -> Messages {
     responses(Message::ALTER_PARTITION, Controllers, "L")
 }
 
-/// Returns candidates for an incident's final fault, which hits the leader, a follower or the
+/// Returns candidates for an episode's final fault, which hits the leader, a follower or the
 /// leader's links. The flag is true if a leader change is expected.
 pub(super) fn final_faults(
     followers: &[&'static str],

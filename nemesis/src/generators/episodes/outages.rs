@@ -1,10 +1,10 @@
-//! Incidents about node outages: long downtime, whole-cluster failure and failover.
+//! Episodes about node outages: long downtime, whole-cluster failure and failover.
 
 use cluster::relay::Message;
 use rand::RngExt as _;
 
 use super::faults::{Candidate, Nodes as _, block, down, down_at_once, on, responses};
-use super::{Incident, IncidentConfig, sleep};
+use super::{Episode, EpisodeConfig, sleep};
 use crate::catalog::FaultKind;
 use crate::partition::PartitionKind::BrokerOnly;
 use crate::program::condition::Condition::{Alive, IsrHas, IsrIs, LeaderIs, LeaderIsNot};
@@ -22,7 +22,7 @@ const OUTSIDERS: [&str; 4] = ["N", "O", "P", "Q"];
 /// Maximum number of partitions whose leaders are checked.
 const MAX_CHECKED_PARTITIONS: usize = 3;
 
-impl IncidentConfig {
+impl EpisodeConfig {
     /// Returns true if the run allows killing a leader during a reassignment.
     pub(super) fn allows_reassignment(&self) -> bool {
         self.outsiders > 0
@@ -33,7 +33,7 @@ impl IncidentConfig {
     }
 }
 
-impl Incident<'_> {
+impl Episode<'_> {
     /// Like `inject_one_of`, but the fault is injected only if the previous step succeeded.
     fn then_inject_one_of(&mut self, candidates: impl IntoIterator<Item = Candidate>) -> bool {
         let is_broken = self.inject_one_of(candidates);

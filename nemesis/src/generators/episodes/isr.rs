@@ -1,4 +1,4 @@
-//! Incidents about ISR membership: high-latency followers, premature expansion, and delayed or lost
+//! Episodes about ISR membership: high-latency followers, premature expansion, and delayed or lost
 //! `AlterPartition` requests.
 
 use cluster::relay::{ErrorCode, Message};
@@ -8,7 +8,7 @@ use rand::seq::IndexedRandom as _;
 use super::faults::{
     Candidate, Heal, Nodes as _, block, delay, down, isr_requests, isr_responses, on, responses,
 };
-use super::{Incident, IncidentConfig, MAX_LAG_MS, set_min_isr, sleep};
+use super::{Episode, EpisodeConfig, MAX_LAG_MS, set_min_isr, sleep};
 use crate::catalog::FaultKind;
 use crate::partition::PartitionKind::{BrokerOnly, ControllerOnly, LeaderFromFollowers};
 use crate::program::condition::Condition::{
@@ -18,7 +18,7 @@ use crate::program::step::Action;
 use crate::selector::Selector::{self, Controllers};
 use crate::steps::NodeFault::{Kill, PowerOff, Stop};
 
-/// Values of `replica.lag.time.max.ms` that suit the high-latency follower incident: several fetch
+/// Values of `replica.lag.time.max.ms` that suit the high-latency follower episode: several fetch
 /// round trips long, yet short enough for a brief run.
 const SLOW_FOLLOWER_LAG_MS: std::ops::RangeInclusive<u64> = 700..=3_000;
 /// Maximum one-way delay of a high-latency follower. Also capped at the lag limit divided by
@@ -35,7 +35,7 @@ const FETCH_RETRY_MS: u64 = 700;
 /// Time for the observer to sample all replicas several times.
 const SAMPLING_MS: u64 = 900;
 
-impl IncidentConfig {
+impl EpisodeConfig {
     /// Returns true if the run allows adding latency to a follower that stays in sync.
     pub(super) fn allows_slow_follower(&self) -> bool {
         SLOW_FOLLOWER_LAG_MS.contains(&self.lag_ms)
@@ -49,7 +49,7 @@ impl IncidentConfig {
     }
 }
 
-impl Incident<'_> {
+impl Episode<'_> {
     /// Adds latency to a follower. It counts as in sync while each fetch reaches the leader's log
     /// end offset as of its previous fetch, so it must stay in the ISR (R8). If it is outside the
     /// ISR, the leader must wait for it to rejoin even though other followers are faster (R17).

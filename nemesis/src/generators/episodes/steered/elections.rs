@@ -1,4 +1,4 @@
-//! Steered incidents about elections, leader epochs and truncation.
+//! Steered episodes about elections, leader epochs and truncation.
 
 use cluster::relay::ErrorCode;
 use history::internal::situation::Situation as S;

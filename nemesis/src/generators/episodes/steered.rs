@@ -1,12 +1,12 @@
-//! Incidents that aim at the situations in which replication is at risk.
+//! Episodes that aim at the situations in which replication is at risk.
 //!
-//! Each incident builds a dangerous state, probes it, and then injects the fault that would turn a
+//! Each episode builds a dangerous state, probes it, and then injects the fault that would turn a
 //! broken rule into a loss. It starts with an `aim` step, by which the interpreter chooses the next
-//! incident during the run (`program/steering.rs`). A round has every incident once.
+//! episode during the run (`program/steering.rs`). A cycle has every episode once.
 //!
 //! The roles come from one busy partition: `L` leads it, `F` is next in the replica order, and `G`
 //! holds the other replicas. Faults affect whole nodes and links, so the other partitions meet the
-//! same incident with other roles and other traffic.
+//! same episode with other roles and other traffic.
 //!
 //! Most states are built by intercepting messages, which starts and ends at once. A network
 //! partition leaves TCP in backoff, and a JVM needs seconds to restart.
@@ -33,14 +33,14 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::faults::{Candidate, Messages, Nodes, on, requests, responses};
-use super::{Incident, IncidentConfig, sleep};
+use super::{Episode, EpisodeConfig, sleep};
 use crate::catalog::FaultKind;
 use crate::program::condition::Condition::{self, Alive, Fenced, Intercepted, IsrHas, LeaderIs};
 use crate::program::step::{Acks, Action, Program, Step};
 use crate::selector::Selector::{self, Controllers};
 use crate::steps::NodeFault::{Kill, Pause};
 
-/// The faults that steered incidents inject.
+/// The faults that steered episodes inject.
 pub const STEERED_FAULTS: [FaultKind; 5] = [
     FaultKind::KILL,
     FaultKind::STOP,
@@ -59,7 +59,7 @@ const RESTART_MS: u64 = 30_000;
 /// Largest `replica.lag.time.max.ms` whose expiry is worth waiting for.
 const MAX_AWAITED_LAG_MS: u64 = 10_000;
 
-/// A busy partition that gives an incident its roles.
+/// A busy partition that gives an episode its roles.
 #[derive(Clone, Debug)]
 pub struct Focus {
     pub partition: Key,
@@ -71,7 +71,7 @@ pub struct Focus {
     pub idle: Option<Key>,
 }
 
-/// The properties of a run that only steered incidents depend on.
+/// The properties of a run that only steered episodes depend on.
 #[derive(Clone, Debug)]
 pub struct SteeredConfig {
     pub focuses: Vec<Focus>,
@@ -81,7 +81,7 @@ pub struct SteeredConfig {
     pub tolerable_delay: Option<Duration>,
 }
 
-/// A kind of incident.
+/// A kind of episode.
 #[derive(Clone, Copy)]
 struct Recipe {
     aims: &'static [Situation],
@@ -90,11 +90,11 @@ struct Recipe {
     build: fn(&mut Steered<'_>),
 }
 
-/// Generates `rounds` rounds of incidents.
-pub fn steered_incidents(
-    config: &IncidentConfig,
+/// Generates `cycles` cycles of episodes.
+pub fn steered_episodes(
+    config: &EpisodeConfig,
     steered: &SteeredConfig,
-    rounds: u64,
+    cycles: u64,
     rng: &mut ChaCha8Rng,
 ) -> Program {
     let mut recipes = [elections::RECIPES, membership::RECIPES].concat();
@@ -103,17 +103,17 @@ pub fn steered_incidents(
     if !config.warm_up.is_zero() {
         steps.push(Action::Wait(config.warm_up).into());
     }
-    for _ in 0..rounds {
+    for _ in 0..cycles {
         recipes.shuffle(rng);
         for recipe in &recipes {
             let Some(focus) = steered.focuses.choose(rng) else { break };
             let (partition, followers) = (&focus.partition, vec!["F", "G"]);
-            let base = Incident { config, partition, followers, rng, steps, undo: Vec::new() };
-            let mut incident = Steered { base, config: steered, focus, last_id };
-            incident.begin(recipe.aims);
-            (recipe.build)(&mut incident);
-            incident.recover();
-            (steps, last_id) = (incident.base.steps, incident.last_id);
+            let base = Episode { config, partition, followers, rng, steps, undo: Vec::new() };
+            let mut episode = Steered { base, config: steered, focus, last_id };
+            episode.begin(recipe.aims);
+            (recipe.build)(&mut episode);
+            episode.recover();
+            (steps, last_id) = (episode.base.steps, episode.last_id);
         }
     }
     Program { steps }
@@ -134,9 +134,9 @@ struct Injected {
     label: String,
 }
 
-/// A builder for the steps of one steered incident.
+/// A builder for the steps of one steered episode.
 struct Steered<'a> {
-    base: Incident<'a>,
+    base: Episode<'a>,
     config: &'a SteeredConfig,
     focus: &'a Focus,
     last_id: u64,
@@ -220,7 +220,7 @@ impl Steered<'_> {
         self.fence_by(&heartbeats(broker).drop(), broker)
     }
 
-    /// Kills brokers, or pauses them if a restart would take longer than the incident.
+    /// Kills brokers, or pauses them if a restart would take longer than the episode.
     fn take_down(&mut self, brokers: impl Nodes) -> Injected {
         let fault = if self.config.has_fast_nodes { Kill } else { Pause };
         self.fence_by(&on(fault, &brokers), &brokers)

@@ -5,7 +5,7 @@ use rand::SeedableRng as _;
 use super::super::tests::config;
 use super::*;
 
-fn round(config: &IncidentConfig, has_fast_nodes: bool) -> Program {
+fn cycle(config: &EpisodeConfig, has_fast_nodes: bool) -> Program {
     let focus = Focus {
         partition: Key::new("t", 0),
         replicas: (1..=config.replicas).map(NodeName::new).collect(),
@@ -14,12 +14,12 @@ fn round(config: &IncidentConfig, has_fast_nodes: bool) -> Program {
     };
     let tolerable_delay = Some(Duration::from_millis(200));
     let steered = SteeredConfig { focuses: vec![focus], has_fast_nodes, tolerable_delay };
-    steered_incidents(config, &steered, 1, &mut ChaCha8Rng::seed_from_u64(1))
+    steered_episodes(config, &steered, 1, &mut ChaCha8Rng::seed_from_u64(1))
 }
 
 #[test]
-fn round_aims_at_every_situation_with_distinct_incidents() {
-    let steps = round(&config(3), true).steps;
+fn cycle_aims_at_every_situation_with_distinct_episodes() {
+    let steps = cycle(&config(3), true).steps;
     let aims: Vec<_> = steps.iter().filter_map(Step::aims).collect();
     assert_eq!(BTreeSet::from_iter(&aims).len(), aims.len());
     let of_cluster = Situation::ALL.iter().filter(|it| it.is_of_replication());
@@ -27,9 +27,9 @@ fn round_aims_at_every_situation_with_distinct_incidents() {
 }
 
 #[test]
-fn round_injects_exactly_the_listed_faults_and_equals_its_parsed_text() {
+fn cycle_injects_exactly_the_listed_faults_and_equals_its_parsed_text() {
     for (replicas, has_fast_nodes) in [(3, true), (3, false), (5, true)] {
-        let program = round(&config(replicas), has_fast_nodes);
+        let program = cycle(&config(replicas), has_fast_nodes);
         let faults: BTreeSet<_> = program.steps.iter().filter_map(Step::fault).collect();
         assert_eq!(faults, STEERED_FAULTS.into());
         assert!(program.steps.iter().all(|step| step.action.config_name().is_none()));
@@ -39,7 +39,7 @@ fn round_injects_exactly_the_listed_faults_and_equals_its_parsed_text() {
 
 #[test]
 fn every_expectation_depends_on_a_wait() {
-    let steps = round(&config(3), true).steps;
+    let steps = cycle(&config(3), true).steps;
     let mut pairs = steps.windows(2).filter(|pair| matches!(pair[1].action, Action::Expect(..)));
     assert!(pairs.clone().count() > 0);
     assert!(pairs.all(|pair| pair[1].follows && matches!(pair[0].action, Action::Await(..))));
@@ -48,7 +48,7 @@ fn every_expectation_depends_on_a_wait() {
 #[test]
 fn commits_are_expected_only_if_min_isr_spares_a_follower() {
     let expects_commits = |min_isr| {
-        let steps = round(&IncidentConfig { min_isr, ..config(3) }, true).steps;
+        let steps = cycle(&EpisodeConfig { min_isr, ..config(3) }, true).steps;
         steps.iter().flat_map(Step::conditions).any(|it| matches!(it, Condition::Commits(_)))
     };
     assert!(expects_commits(2) && !expects_commits(3));
@@ -56,6 +56,6 @@ fn commits_are_expected_only_if_min_isr_spares_a_follower() {
 
 #[test]
 fn no_step_sleeps_through_a_long_lag_limit() {
-    let steps = round(&IncidentConfig { lag_ms: 30_000, ..config(3) }, true).steps;
+    let steps = cycle(&EpisodeConfig { lag_ms: 30_000, ..config(3) }, true).steps;
     assert!(steps.iter().all(|step| step.fixed_duration() < Duration::from_secs(1)));
 }
