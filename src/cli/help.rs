@@ -59,8 +59,9 @@ Examples:
     highwater test --swarm --seed 7 --print-plan";
 
 /// The options whose defaults depend on something else, as their help explains.
-const DERIVED_DEFAULTS: [&str; 10] = [
+const DERIVED_DEFAULTS: [&str; 11] = [
     "brokers",
+    "system-config",
     "replication-factor",
     "producers",
     "warm-up",

@@ -351,32 +351,25 @@ impl<'a> Metadata<'a> {
 
     /// Returns every value that a config may have had during the life of the topic.
     pub(super) fn values(&self, name: &str) -> Vec<&'a str> {
-        self.effective(name, self.configs.get(name).unwrap_or(&self.other_configs).ever())
+        let register = self.configs.get(name).unwrap_or(&self.other_configs);
+        self.effective(name, &register.ever().copied().collect::<Vec<_>>())
     }
 
     /// Returns true if every value that a config may have now satisfies `condition`.
     pub(super) fn is_certainly(&self, name: &str, condition: impl Fn(&str) -> bool) -> bool {
         let register = self.configs.get(name).unwrap_or(&self.other_configs);
-        let values = self.effective(name, register.possible());
+        let values = self.effective(name, &register.possible().copied().collect::<Vec<_>>());
         !values.is_empty() && values.into_iter().all(condition)
     }
 
     /// Returns the values that a config has with any of these overrides.
-    fn effective<'b>(
-        &self,
-        name: &str,
-        overrides: impl Iterator<Item = &'b Option<&'a str>>,
-    ) -> Vec<&'a str>
-    where
-        'a: 'b,
-    {
-        let overrides: Vec<_> = overrides.copied().collect();
+    fn effective(&self, name: &str, overrides: &[Option<&'a str>]) -> Vec<&'a str> {
         let defaults = self.defaults.iter().filter_map(|&it| it.get(name)).map(String::as_str);
         let inherits = overrides.contains(&None);
         let former =
             self.former_configs.iter().filter(|it| it.0 == name && self.inherited.contains(&it.0));
         let fallbacks = defaults.chain(former.map(|it| it.1)).filter(|_| inherits);
-        overrides.into_iter().flatten().chain(fallbacks).collect()
+        overrides.iter().flatten().copied().chain(fallbacks).collect()
     }
 
     /// Returns the lowest such value, without the negative ones that disable a limit.

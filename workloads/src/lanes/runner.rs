@@ -47,6 +47,8 @@ pub struct Lanes {
     pub(super) library_groups: usize,
     /// The preset that the lanes belong to. They then remain for a restart after their closing.
     preset: Option<&'static str>,
+    /// The coordinators whose topics are created before the first step.
+    coordinators: &'static [Role],
     /// The conditions under which the lanes closed, while they wait for that restart.
     closed: Option<Recovered>,
 }
@@ -61,21 +63,32 @@ impl Lanes {
         if context.has_plain_lanes {
             plans.iter_mut().for_each(plain::restrict);
         }
-        Self::unrestricted(context, plans, None)
+        Self::unrestricted(context, plans)
     }
 
     /// Creates the lanes of a preset.
     pub(crate) fn of_preset(context: &Context, preset: &LanePreset, seed: u64) -> Self {
         let mut plans = preset.generate(seed, phases_of(context));
-        if context.has_plain_lanes && !preset.needs_topic_configs {
+        // The other presets would test nothing without their topic configs.
+        if context.has_plain_lanes && preset.has_groups {
             plans.iter_mut().for_each(plain::restrict);
         }
-        Self::unrestricted(context, plans, Some(preset.name))
+        let coordinators: &[Role] = if preset.has_groups { &[Role::GroupCoordinator] } else { &[] };
+        Self { preset: Some(preset.name), coordinators, ..Self::unrestricted(context, plans) }
     }
 
-    fn unrestricted(context: &Context, plans: Vec<LanePlan>, preset: Option<&'static str>) -> Self {
+    fn unrestricted(context: &Context, plans: Vec<LanePlan>) -> Self {
         let (context, plans, running) = (context.clone(), plans.into(), Arc::default());
-        Self { context, plans, running, library_groups: 0, preset, closed: None }
+        let coordinators = &[Role::GroupCoordinator, Role::TxnCoordinator];
+        Self {
+            context,
+            plans,
+            running,
+            library_groups: 0,
+            preset: None,
+            coordinators,
+            closed: None,
+        }
     }
 
     /// Runs each lane's steps of `phase`, distributed over `spread`, and then observes its state.
@@ -144,7 +157,7 @@ impl Lanes {
         }
         if let Some(lane) = lanes.first_mut() {
             let mut retry = Retry::within(STARTUP_TIMEOUT);
-            for role in [Role::GroupCoordinator, Role::TxnCoordinator] {
+            for &role in self.coordinators {
                 while lane.routes.connect(role).await.is_err() && retry.again().await {}
             }
         }

@@ -12,6 +12,7 @@ use crate::clients::api::DriverError;
 use crate::shared::partitions::Target;
 use crate::shared::stop::Stop;
 use crate::shared::thread::{ClientError, on_thread};
+use crate::workload::client_set::ClientSet;
 use crate::workload::context::Context;
 
 /// Backoff after a failed `OffsetFetch`.
@@ -46,7 +47,7 @@ impl QueueClients {
         let of_queue = (0..plan.consumers).map(|number| plan.consumer.group_of(number));
         let of_queue = of_queue.filter(|_| context.journal.has_commits());
         let groups = of_queue
-            .chain(self.hosted.get().into_iter().flat_map(|it| it.groups()))
+            .chain(self.hosted.get().into_iter().flat_map(ClientSet::groups))
             .chain(others)
             .collect();
         let stop = stop.clone();

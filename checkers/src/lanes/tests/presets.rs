@@ -19,7 +19,7 @@ fn deleted_key() -> Json {
 }
 
 /// A classic request of the dynamic member `x`, which succeeds in `generation`.
-fn classic(api: &str, generation: i32, topic: &str, assignment: Json) -> Json {
+fn classic(api: &str, generation: i32, topic: &str, assignment: &Json) -> Json {
     let outcome = json!({"ok": {"epoch": generation, "assignment": assignment}});
     let event = with(beat("x", generation, outcome), "/exchange/request/api", api);
     let event = with(event, "/exchange/request/subscription/names/0", topic);
@@ -28,13 +28,13 @@ fn classic(api: &str, generation: i32, topic: &str, assignment: Json) -> Json {
 
 fn join(generation: i32, topic: &str) -> Json {
     let subscribes = json!({"consumer": {"subscribes": {"id": "x", "topics": [topic]}}});
-    json!([subscribes, classic("JoinGroup", generation, topic, Json::Null)])
+    json!([subscribes, classic("JoinGroup", generation, topic, &Json::Null)])
 }
 
 /// The leader assigns partition 0 to `x`, which receives `received`.
 fn sync(received: i32) -> Json {
     let assigns = json!({"generation": 1, "assignments": {"x": [["t", 0]]}});
-    json!([{"consumer": {"assigns": assigns}}, classic("SyncGroup", 1, "t", json!([["t", received]]))])
+    json!([{"consumer": {"assigns": assigns}}, classic("SyncGroup", 1, "t", &json!([["t", received]]))])
 }
 
 pub(super) fn cases() -> Vec<Case> {

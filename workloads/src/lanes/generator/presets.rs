@@ -16,8 +16,7 @@ use crate::shared::rng::stream;
 /// The lanes of a preset.
 pub(crate) struct LanePreset {
     pub(crate) name: &'static str,
-    /// True if the lanes would test nothing if they were [plain](crate::lanes::plain).
-    pub(crate) needs_topic_configs: bool,
+    pub(crate) has_groups: bool,
     /// Each theme is one lane.
     themes: &'static [Theme],
     /// The protocol of each further lane, whose group has several members.
@@ -85,7 +84,7 @@ const EXPIRING: Theme = Theme {
 
 pub(crate) const LOG: LanePreset = LanePreset {
     name: "log",
-    needs_topic_configs: true,
+    has_groups: false,
     themes: &[
         Theme { ages_ms: &[1, 100, 400], ..WRITTEN },
         Theme { ages_ms: &[-300, 400, 5_000], ..WRITTEN },
@@ -147,7 +146,7 @@ const OFFSETS: Theme = Theme {
 
 pub(crate) const GROUPS: LanePreset = LanePreset {
     name: "groups",
-    needs_topic_configs: false,
+    has_groups: true,
     themes: &[
         // Several groups, so that they have different coordinators.
         OFFSETS,
@@ -222,7 +221,7 @@ const MOVED: Theme = Theme {
 
 pub(crate) const ADMIN: LanePreset = LanePreset {
     name: "admin",
-    needs_topic_configs: true,
+    has_groups: false,
     themes: &[
         RECREATED,
         RECREATED,
