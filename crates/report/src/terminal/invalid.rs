@@ -1,9 +1,10 @@
 //! Summarizes an invalid verdict in a limited number of lines: its main cause, and that cause's first
 //! consequence. Every other cause and anomaly is still named.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use checkers::internal::diagnosis::Cause;
 use checkers::internal::diagnosis::anomaly_order::rank;
 use checkers::internal::{Verdict, counted};
 use checkers::{Anomaly, Example, SHORTAGE, Validity};
@@ -47,6 +48,7 @@ pub(super) fn invalid_summary(verdict: &Verdict, diagnoses: &[Diagnosis]) -> Str
         let found = anomalies.iter().filter(|(_, it)| it.valid == valid);
         text += &list_row(label, found.map(|(name, it)| format!("{name} x {}", it.count)));
     }
+    text += &list_row("signatures", lane_signatures(verdict).into_iter());
     for (label, value) in summary_rows(verdict).iter().filter(|it| KEPT_ROWS.contains(&it.0)) {
         text += &row(label, value);
     }
@@ -56,6 +58,16 @@ pub(super) fn invalid_summary(verdict: &Verdict, diagnoses: &[Diagnosis]) -> Str
         text += &row("warnings", &format!("{} not shown", verdict.stats.warnings.len()));
     }
     text
+}
+
+/// Returns the signatures of the failed lanes, which have no diagnosis, each with its known cause.
+fn lane_signatures(verdict: &Verdict) -> BTreeSet<String> {
+    let checks = verdict.lanes.iter().flat_map(|lane| &lane.failures).map(|it| it.check.as_str());
+    let describe = |check| match Cause::ALL.iter().find(|it| it.spec().lanes.contains(&check)) {
+        Some(cause) => format!("{check} (as with {cause})"),
+        None => check.to_owned(),
+    };
+    checks.map(describe).collect()
 }
 
 /// Returns the first example of an anomaly that `cause` does not describe itself, preferably in its
@@ -73,7 +85,19 @@ fn first_consequence<'a>(
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{from_value, json};
+
     use super::*;
+
+    #[test]
+    fn signature_of_a_lane_names_its_cause_if_one_is_known() {
+        let failure = |check| json!({"check": check, "anomaly": "wrong-user", "text": ""});
+        let failures = ["lane.lost-credential", "lane.wrong-credential"].map(failure);
+        let lanes = from_value(json!([{"name": "a", "valid": false, "failures": failures}]));
+        let verdict = Verdict { lanes: lanes.unwrap(), ..Verdict::default() };
+        let known = "lane.lost-credential (as with scram.user-lost-after-restart)";
+        assert!(lane_signatures(&verdict).iter().eq([known, "lane.wrong-credential"]));
+    }
 
     #[test]
     fn consequence_is_in_the_partition_of_its_cause() {
