@@ -177,6 +177,11 @@ impl FromStr for FaultKind {
                 let step = fault.spec().steps.first().map_or("", |form| form.pattern);
                 return format!("`{text}` cannot be scheduled randomly; use the step `{step}`");
             }
+            if ["steered", "default"].contains(&text) {
+                return format!(
+                    "`{text}` is not a fault; omit --nemesis for the default, steered run"
+                );
+            }
             let names = Self::scheduled().map(|fault| fault.spec().name);
             no_such("fault", text, names.chain(["all", "none"]))
         })

@@ -12,9 +12,11 @@ const OF_SUITES: [&str; 6] =
 fn tip(command: &str, word: &str) -> Option<String> {
     match (command, word) {
         ("nightly", _) if OF_SUITES.contains(&word) => Some(
-            "a suite names the systems and their builds; `highwater nightly init` writes one"
+            "set that in the suite, with `systems` or as in `flags = \"--backend docker\"`; \
+             `highwater nightly init` writes a suite"
                 .into(),
         ),
+        (_, "episodes") => Some("the rhythm that makes episodes is 'incidents'".into()),
         (_, "--nodes" | "--node-count") => {
             Some("the number of brokers is set by '--brokers'".into())
         }
@@ -27,7 +29,9 @@ fn tip(command: &str, word: &str) -> Option<String> {
 
 /// Improves `error`, which `command` got for an unknown word.
 pub(super) fn improve(mut error: Error, command: &str) -> Error {
-    let word = error.get(ContextKind::InvalidArg).or(error.get(ContextKind::InvalidSubcommand));
+    let kinds =
+        [ContextKind::InvalidValue, ContextKind::InvalidArg, ContextKind::InvalidSubcommand];
+    let word = kinds.into_iter().find_map(|kind| error.get(kind));
     let Some(tip) = word.and_then(|word| tip(command, &word.to_string())) else { return error };
     // The usage line repeats the similar flag.
     for kind in [ContextKind::SuggestedArg, ContextKind::SuggestedSubcommand, ContextKind::Usage] {
@@ -48,6 +52,7 @@ mod tests {
     fn common_mistake_gets_its_own_tip_instead_of_a_similar_flag() {
         for (line, expected, misleading) in [
             ("nightly --system kafka", "nightly init", "--system-config"),
+            ("test --nemesis-rhythm episodes", "is 'incidents'", "similar"),
             ("test --nodes 5", "'--brokers'", "--node-log"),
             ("test zombie-leader", "scenario run zombie-leader", "similar"),
             ("scenario zombie-leader", "scenario run zombie-leader", "similar"),

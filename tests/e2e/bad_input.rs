@@ -103,6 +103,8 @@ const COMMAND_LINES: &[Case] = &[
         64,
         &["unknown scenario `nothing`", "acks-1-loss"],
     ),
+    ("steered_as_fault", "test --nemesis steered", 64, &["omit --nemesis"]),
+    ("no_such_suite_file", "nightly nowhere.toml", 65, &["nowhere.toml", "nightly init"]),
     ("no_such_scenario_file", "scenario run nowhere.toml", 65, &["nowhere.toml", "No such file"]),
     ("bugs_in_a_release", "prove", 64, &["no seeded bugs", "--features seeded-bugs"]),
     ("no_such_bug", "prove --bugs r99-none", 64, &["unknown bug `r99-none`"]),

@@ -2,7 +2,7 @@
 
 use std::ops::AddAssign;
 
-use checkers::internal::Verdict;
+use checkers::internal::{Verdict, counted};
 use serde::{Deserialize, Serialize};
 
 /// Counts from the verdicts of some runs.
@@ -70,7 +70,8 @@ impl RecordCounts {
         match (self.reads, self.acks, self.high_watermarks) {
             (0, 0, 0) => "not observed".to_owned(),
             (reads, acks, watermarks) => {
-                format!("{reads} reads, {acks} acks and {watermarks} high watermarks checked")
+                let (reads, acks) = (counted(reads, "read"), counted(acks, "ack"));
+                format!("{reads}, {acks} and {} checked", counted(watermarks, "high watermark"))
             }
         }
     }

@@ -10,7 +10,7 @@ use rig::internal::plan::client::ClientChoice;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::system::{SystemKind, parse_system};
 use rig::internal::plan::{Expectation, Plan};
-use rig::internal::process::exit::Failure;
+use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::run::store::{self, RunDir};
 use rig::internal::scenario::{self, Scenario};
 
@@ -76,9 +76,12 @@ impl Subject {
         if is_digest(text) {
             Ledger::read_existing(results)?.find(text)?;
         }
-        let mut variants = scenario::find(&[text.to_owned()]).map_err(|failure| Failure {
-            message: format!("no finding or run is named `{text}`; {failure}"),
-            ..failure
+        let mut variants = scenario::find(&[text.to_owned()]).map_err(|failure| match failure.exit {
+            Exit::Usage => Failure::usage(format!(
+                "no finding or run is named `{text}`, nor any scenario; `highwater findings`, \
+                 `runs` and `scenario list` show them"
+            )),
+            _ => failure,
         })?;
         if variants.len() != 1 {
             let names = variants.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ");

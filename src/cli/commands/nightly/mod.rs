@@ -88,7 +88,10 @@ fn seed_of_today() -> u64 {
 
 /// Returns the text and the contents of `file`, or of the built-in suite.
 fn read_suite(file: Option<&Path>, system_config: &[String]) -> Result<(String, Suite), Failure> {
-    let text = file.map_or_else(|| Ok(BUILT_IN.to_owned()), written_text)?;
+    let text = file.map_or_else(|| Ok(BUILT_IN.to_owned()), written_text).map_err(|failure| {
+        let hint = "expected a suite, such as the one that `highwater nightly init` writes";
+        Failure { message: format!("{failure}; {hint}"), ..failure }
+    })?;
     let suite = Suite::parse(&text, system_config).map_err(|failure| match file {
         Some(path) => Failure { message: format!("{}: {failure}", path.display()), ..failure },
         None => failure,

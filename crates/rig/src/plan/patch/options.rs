@@ -42,7 +42,7 @@ options! {
         brokers: u32,
         /// Number of dedicated controllers.
         ///
-        /// With 0, the first brokers also act as controllers. That is the default unless the run is steered.
+        /// With 0, the first brokers also act as controllers. Any fault option makes 0 the default.
         #[arg(long, value_name = "N")]
         controllers: u32,
         /// Override a config on every node (repeatable).
@@ -153,7 +153,7 @@ options! {
         topics: Vec<String>,
         /// Partitions per topic.
         ///
-        /// A steered run defaults to six per broker over all topics, and any other run to 4.
+        /// By default, all topics together have six per broker. Any fault option makes 4 the default.
         #[arg(long, value_name = "N")]
         partitions: u32,
         /// Replicas per partition.
@@ -234,8 +234,8 @@ options! {
         max_in_flight: u32,
         /// Timeout for a send.
         ///
-        /// A send that gets no response in this time is recorded as indeterminate (`info`). Unless
-        /// the run is steered, the default is 3s, or 30s on an existing cluster.
+        /// A send that gets no response in this time is recorded as indeterminate (`info`). Any fault
+        /// option makes 3s the default, and an existing cluster 30s.
         #[arg(long, value_name = "TIME", value_parser = duration)]
         delivery_timeout: Duration,
         /// Minimum record value size in bytes.
@@ -289,11 +289,11 @@ options! {
     /// Fault injection options.
     #[command(next_help_heading = "Fault program")]
     struct NemesisOptions {
-        /// Faults to inject (default: a steered run).
+        /// Faults to inject (default: aimed at risky states).
         ///
         /// Takes a comma-separated list to rotate through, none, or all (every fault available on
-        /// this host). See `highwater nemeses`. A run that sets no faults, targets or fault timing
-        /// is steered, if it can be: its episodes aim at the situations in which replication is at
+        /// this host). See `highwater nemeses`. A run without any fault option (faults, targets or
+        /// timing) is steered, if it can be: its episodes aim at the situations in which replication is at
         /// risk. Any other run defaults to kill,pause,partition.
         #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
         nemesis: Vec<String>,
