@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::fault::Moment;
 use history::internal::lane::{
-    AWAITED_RETENTION_MS, AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead, Outcome,
-    Request, StorageEvent, Write,
+    AWAITED_RETENTION_CONFIGS, AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead,
+    Outcome, Request, StorageEvent, Write, is_awaited_retention,
 };
 use history::{At, Expiry};
 
@@ -338,11 +338,11 @@ impl<'a> Lane<'a> {
 
     /// Returns true if retention was due to delete every record of the topic.
     fn must_have_expired(&self, now: &Now) -> bool {
-        let is_short =
-            |ms: &str| ms.parse().is_ok_and(|ms| (0..=AWAITED_RETENTION_MS).contains(&ms));
         now.skew_ms == 0
             && !self.metadata.is_tiered()
-            && self.metadata.is_certainly("retention.ms", is_short)
+            && AWAITED_RETENTION_CONFIGS
+                .iter()
+                .all(|name| self.metadata.is_certainly(name, is_awaited_retention))
             && self.metadata.is_certainly("cleanup.policy", |it| it.contains("delete"))
     }
 

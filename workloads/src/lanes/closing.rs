@@ -191,8 +191,14 @@ impl Lane {
             // A record from the future keeps its segment and all later ones.
             let newest_ms = self.topic.timestamps.get(&partition).and_then(BTreeSet::last);
             if newest_ms.is_some_and(|ms| *ms <= now_ms()) {
-                let (start, end) = self.read(partition, Query::END).await?.bounds.unwrap_or((0, 0));
-                ensure!(start >= end, "partition {partition} keeps the offsets {start} to {end}");
+                let read = self.read(partition, Query::END).await?;
+                let (start, end) = read.bounds.unwrap_or((0, 0));
+                // An open transaction may do the same.
+                let is_open = read.last_stable < read.high_watermark;
+                ensure!(
+                    is_open || start >= end,
+                    "partition {partition} keeps the offsets {start} to {end}"
+                );
             }
         }
         Ok(())

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::internal::lane::{AWAITED_RETENTION_MS, Configs, LaneEvent, TopicView, View};
+use history::internal::lane::{
+    AWAITED_RETENTION_CONFIGS, Configs, LaneEvent, TopicView, View, is_awaited_retention,
+};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
 use wire::requests::{self, config_resource, resource};
@@ -26,6 +28,7 @@ const DEFAULTS: &[&str] = &[
     "group.share.record.lock.duration.ms",
     "log.durability",
     "log.flush.interval.messages",
+    "log.retention.check.interval.ms",
     "min.insync.replicas",
     "producer.id.expiration.ms",
     "retention.bytes",
@@ -79,8 +82,9 @@ pub(super) async fn survey(brokers: &Brokers, lanes: &mut [Lane], budget: Durati
 /// Returns true if a topic with these overrides deletes its records within seconds.
 fn expires(overrides: &Configs, defaults: &Configs) -> bool {
     let value = |name: &str| overrides.get(name).or_else(|| defaults.get(name));
-    let retention_ms = value("retention.ms").and_then(|it| it.parse().ok());
-    retention_ms.is_some_and(|ms| (0..=AWAITED_RETENTION_MS).contains(&ms))
+    AWAITED_RETENTION_CONFIGS
+        .iter()
+        .all(|name| value(name).is_some_and(|it| is_awaited_retention(it)))
         && value("cleanup.policy").is_some_and(|it| it.contains("delete"))
 }
 

@@ -38,7 +38,11 @@ fn sync(received: i32) -> Json {
 }
 
 pub(super) fn cases() -> Vec<Case> {
-    let retained = || json!({"unmet": {"goal": "retention", "expiry": "elapsed", "state": ""}});
+    let retained_with = |interval_ms: &str| {
+        let unmet = json!({"goal": "retention", "expiry": "elapsed", "state": ""});
+        json!([{"defaults": {"log.retention.check.interval.ms": interval_ms}}, {"unmet": unmet}])
+    };
+    let retained = || retained_with("500");
     let added = |replicas: Json| {
         let grown = write(json!({"admin": {"add-partitions": {"total": 2}}}), DONE);
         json!([grown, with(view(), "/topic/replicas", json!([[1], replicas]))])
@@ -57,6 +61,9 @@ pub(super) fn cases() -> Vec<Case> {
                 configure("cleanup.policy", it, DONE),
                 retained()
             ])
+        }),
+        case(Rule::RetainedRecords, ("2000", "300000"), |it| {
+            json!([configure("retention.ms", "0", DONE), retained_with(it)])
         }),
         // The cleaner may have run between two fetches of the first read.
         case(Rule::RevivedKey, ([1, 0], [0, 0]), |it| {

@@ -76,13 +76,14 @@ impl Subject {
         if is_digest(text) {
             Ledger::read_existing(results)?.find(text)?;
         }
-        let mut variants = scenario::find(&[text.to_owned()]).map_err(|failure| match failure.exit {
-            Exit::Usage => Failure::usage(format!(
-                "no finding or run is named `{text}`, nor any scenario; `highwater findings`, \
+        let mut variants =
+            scenario::find(&[text.to_owned()]).map_err(|failure| match failure.exit {
+                Exit::Usage => Failure::usage(format!(
+                    "no finding or run is named `{text}`, nor any scenario; `highwater findings`, \
                  `runs` and `scenario list` show them"
-            )),
-            _ => failure,
-        })?;
+                )),
+                _ => failure,
+            })?;
         if variants.len() != 1 {
             let names = variants.iter().map(|it| it.name.as_str()).collect::<Vec<_>>().join(", ");
             return Err(Failure::usage(format!("expected one scenario, but `{text}` is {names}")));

@@ -13,8 +13,15 @@ use super::share::ShareEvent;
 use super::storage::StorageEvent;
 use crate::run::expiry::Expiry;
 
-/// The longest `retention.ms` for which a lane waits on the healed cluster.
-pub const AWAITED_RETENTION_MS: i64 = 2_000;
+/// The configs whose sum is the time until an expired record is deleted.
+pub const AWAITED_RETENTION_CONFIGS: [&str; 2] =
+    ["retention.ms", "log.retention.check.interval.ms"];
+
+/// Returns true if a lane can wait for this value of one of [`AWAITED_RETENTION_CONFIGS`].
+#[must_use]
+pub fn is_awaited_retention(value_ms: &str) -> bool {
+    value_ms.parse().is_ok_and(|ms: i64| (0..=2_000).contains(&ms))
+}
 
 /// The value of a `lane` event.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -373,7 +380,7 @@ pub enum Goal {
     Leaders,
     Reassignments,
     FullIsr,
-    /// A topic whose `retention.ms` is at most [`AWAITED_RETENTION_MS`] has deleted its records.
+    /// A topic with short [`AWAITED_RETENTION_CONFIGS`] has deleted its records.
     Retention,
     /// A new producer takes over the transactional ID.
     Fencing,
