@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::fault::Moment;
 use history::internal::lane::{
-    AWAITED_RETENTION_CONFIGS, AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead,
-    Outcome, Request, StorageEvent, Write, is_awaited_retention,
+    AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead, Outcome, Request, StorageEvent,
+    Write, expires_soon,
 };
 use history::{At, Expiry};
 
@@ -340,10 +340,7 @@ impl<'a> Lane<'a> {
     fn must_have_expired(&self, now: &Now) -> bool {
         now.skew_ms == 0
             && !self.metadata.is_tiered()
-            && AWAITED_RETENTION_CONFIGS
-                .iter()
-                .all(|name| self.metadata.is_certainly(name, is_awaited_retention))
-            && self.metadata.is_certainly("cleanup.policy", |it| it.contains("delete"))
+            && expires_soon(|name, condition| self.metadata.is_certainly(name, condition))
     }
 
     fn unmet(&mut self, goal: Goal, expiry: Option<Expiry>, state: &str, now: &mut Now) {

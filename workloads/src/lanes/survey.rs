@@ -4,9 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::internal::lane::{
-    AWAITED_RETENTION_CONFIGS, Configs, LaneEvent, TopicView, View, is_awaited_retention,
-};
+use history::internal::lane::{Configs, LaneEvent, TopicView, View, expires_soon};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
 use wire::requests::{self, config_resource, resource};
@@ -82,10 +80,7 @@ pub(super) async fn survey(brokers: &Brokers, lanes: &mut [Lane], budget: Durati
 /// Returns true if a topic with these overrides deletes its records within seconds.
 fn expires(overrides: &Configs, defaults: &Configs) -> bool {
     let value = |name: &str| overrides.get(name).or_else(|| defaults.get(name));
-    AWAITED_RETENTION_CONFIGS
-        .iter()
-        .all(|name| value(name).is_some_and(|it| is_awaited_retention(it)))
-        && value("cleanup.policy").is_some_and(|it| it.contains("delete"))
+    expires_soon(|name, condition| value(name).is_some_and(|it| condition(it)))
 }
 
 /// Uses one connection, which rules out a restart after the barrier.

@@ -13,14 +13,13 @@ use super::share::ShareEvent;
 use super::storage::StorageEvent;
 use crate::run::expiry::Expiry;
 
-/// The configs whose sum is the time until an expired record is deleted.
-pub const AWAITED_RETENTION_CONFIGS: [&str; 2] =
-    ["retention.ms", "log.retention.check.interval.ms"];
-
-/// Returns true if a lane can wait for this value of one of [`AWAITED_RETENTION_CONFIGS`].
-#[must_use]
-pub fn is_awaited_retention(value_ms: &str) -> bool {
-    value_ms.parse().is_ok_and(|ms: i64| (0..=2_000).contains(&ms))
+/// Returns true if a topic deletes its records so soon that a lane can wait for it. `satisfies`
+/// returns true if the config with the given name meets the given condition.
+pub fn expires_soon(satisfies: impl Fn(&str, fn(&str) -> bool) -> bool) -> bool {
+    let is_short = |ms: &str| ms.parse().is_ok_and(|ms: i64| (0..=2_000).contains(&ms));
+    satisfies("retention.ms", is_short)
+        && satisfies("log.retention.check.interval.ms", is_short)
+        && satisfies("cleanup.policy", |it| it.contains("delete"))
 }
 
 /// The value of a `lane` event.
@@ -380,7 +379,7 @@ pub enum Goal {
     Leaders,
     Reassignments,
     FullIsr,
-    /// A topic with short [`AWAITED_RETENTION_CONFIGS`] has deleted its records.
+    /// A topic that [expires soon](expires_soon) has deleted its records.
     Retention,
     /// A new producer takes over the transactional ID.
     Fencing,
