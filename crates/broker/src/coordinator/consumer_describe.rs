@@ -43,6 +43,9 @@ impl Coordinator {
         let members = group.members.iter().map(|(id, member)| {
             let metadata = member.metadata.clone();
             let topics = metadata.topics.into_iter().map(|name| TopicName(text(name)));
+            let regex = metadata.pattern.map(|pattern| pattern.source).unwrap_or_default();
+            // A member has a partition until it confirms the revocation.
+            let held = &member.current.assigned | &member.current.revoking;
             Member::default()
                 .with_member_id(text(id.clone()))
                 .with_instance_id(metadata.instance_id.map(text))
@@ -51,8 +54,8 @@ impl Coordinator {
                 .with_client_id(text(metadata.client_id))
                 .with_client_host(text(metadata.client_host))
                 .with_subscribed_topic_names(topics.collect())
-                .with_subscribed_topic_regex(metadata.pattern.map(|pattern| text(pattern.source)))
-                .with_assignment(self.describe_assignment(&member.current.assigned))
+                .with_subscribed_topic_regex(Some(text(regex)))
+                .with_assignment(self.describe_assignment(&held))
                 .with_target_assignment(self.describe_assignment(&member.target))
                 .with_member_type(CONSUMER_MEMBER)
         });

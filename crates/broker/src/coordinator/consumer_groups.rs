@@ -77,7 +77,9 @@ impl Coordinator {
                 .with_error_code(error.code())
                 .with_error_message((!reason.is_empty()).then(|| text(reason))),
             Ok((member_id, Accepted { epoch, assignment })) => {
-                let interval_ms = self.heartbeat_interval(name).as_millis();
+                let has_left = epoch < JOIN_EPOCH;
+                let interval_ms =
+                    if has_left { 0 } else { self.heartbeat_interval(name).as_millis() };
                 response
                     .with_member_id(Some(text(member_id)))
                     .with_member_epoch(epoch)
@@ -126,7 +128,7 @@ impl Coordinator {
             group.clone()
         } else {
             may_create(shard.groups.get(name), heartbeat)?;
-            ConsumerGroup::default()
+            ConsumerGroup::new()
         };
         let accepted = next.heartbeat(heartbeat, &context)?;
         if let Err(error) = self.store_consumer_group((partition, shard), name, Some(next)) {

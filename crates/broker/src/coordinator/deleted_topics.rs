@@ -1,6 +1,6 @@
 //! Deletes the committed offsets of deleted topics, because a recreated topic restarts at offset 0.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use replication::types::TopicId;
@@ -10,16 +10,23 @@ use super::shard::{Change, Shard};
 use super::{Committed, Coordinator, TopicPartition};
 use crate::clock;
 
-/// Returns tombstones for the offsets that match `is_gone`, except those that a pending write
-/// replaces.
+/// Returns tombstones for the offsets that match `is_gone`, also in open transactions. A tombstone
+/// removes every offset of its partition, so one that is not gone, or not replicated yet, prevents it.
 fn deletions(shard: &Shard, is_gone: impl Fn(&TopicPartition, &Committed) -> bool) -> Vec<Change> {
-    shard
-        .offsets
-        .all()
-        .filter(|(group, topic_partition, it)| {
-            is_gone(topic_partition, it) && !shard.is_moving(group, topic_partition)
-        })
-        .map(|(group, topic_partition, _)| Change::Offset {
+    let all = || {
+        let open = shard.in_transactions.iter().map(|it| (&it.group, &it.partition, &it.committed));
+        shard.offsets.all().chain(open)
+    };
+    let gone = all().filter(|(_, topic_partition, it)| is_gone(topic_partition, it));
+    let mut gone: BTreeSet<_> = gone.map(|(group, partition, _)| (group, partition)).collect();
+    if !gone.is_empty() {
+        for (group, topic_partition, _) in all().filter(|it| !is_gone(it.1, it.2)) {
+            gone.remove(&(group, topic_partition));
+        }
+    }
+    gone.into_iter()
+        .filter(|(group, topic_partition)| !shard.is_moving(group, topic_partition))
+        .map(|(group, topic_partition)| Change::Offset {
             group: group.clone(),
             topic_partition: topic_partition.clone(),
             committed: None,

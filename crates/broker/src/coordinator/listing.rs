@@ -1,5 +1,6 @@
 //! DescribeGroups, ListGroups and DeleteGroups.
 
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{DescribedGroup, DescribedGroupMember};
@@ -124,15 +125,18 @@ fn listed(shard: &Shard, name: &str, classic: &Group) -> ListedGroup {
 }
 
 fn described(response: DescribedGroup, group: &Group) -> DescribedGroup {
-    let protocol = group.protocol.as_deref();
+    // As in Kafka, a rebalancing group reports no protocol, subscriptions or assignments.
+    let is_stable = group.state == GroupState::Stable;
+    let protocol = group.protocol.as_deref().filter(|_| is_stable);
+    let if_stable = |bytes: Bytes| if is_stable { bytes } else { Bytes::new() };
     let members = group.members.values().map(|member| {
         DescribedGroupMember::default()
             .with_member_id(text(member.id.clone()))
             .with_group_instance_id(member.instance_id.clone().map(text))
             .with_client_id(text(member.client_id.clone()))
             .with_client_host(text(member.client_host.clone()))
-            .with_member_metadata(member.subscription(protocol))
-            .with_member_assignment(member.assignment.clone())
+            .with_member_metadata(if_stable(member.subscription(protocol)))
+            .with_member_assignment(if_stable(member.assignment.clone()))
     });
     response
         .with_group_state(text(group.state.name()))

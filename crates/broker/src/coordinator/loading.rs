@@ -1,6 +1,6 @@
 //! Loads and unloads group metadata when the leader of a partition of `__consumer_offsets` changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -92,6 +92,9 @@ impl Coordinator {
         for group in shard.offsets.groups() {
             shard.groups.entry(group.clone()).or_default();
         }
+        for group in read.committers {
+            shard.groups.entry(group).or_default();
+        }
         shard.consumer_groups =
             read.consumer_groups.into_groups(now, |name| self.session_timeout(name));
         let entries = shard.consumer_groups.keys().map(|name| (name.clone(), Group::default()));
@@ -116,6 +119,8 @@ struct Read {
     consumer_groups: Replay,
     offsets: Offsets,
     in_transactions: PendingOffsets,
+    /// The groups that have written an offset. One exists until it expires, even without offsets.
+    committers: BTreeSet<String>,
 }
 
 impl Read {
@@ -137,6 +142,9 @@ impl Read {
                     warn!(offset = %record.offset, "unreadable offset commit in __consumer_offsets");
                 }
                 committed => {
+                    if committed.is_some() && !self.committers.contains(&group) {
+                        self.committers.insert(group.clone());
+                    }
                     if let (Some(id), Some(Some(committed))) = (producer_id, &committed) {
                         let (partition, committed) = ((topic, partition), committed.clone());
                         let offset = PendingOffset { group, partition, committed };
@@ -151,7 +159,10 @@ impl Read {
                 Some(None) => {
                     warn!(offset = %record.offset, "unreadable group metadata in __consumer_offsets");
                 }
-                None => drop(self.groups.remove(&group)),
+                None => {
+                    self.groups.remove(&group);
+                    self.committers.remove(&group);
+                }
             },
             Some(Key::Unknown(_)) => {
                 let applied = self.consumer_groups.apply(key, record.value);

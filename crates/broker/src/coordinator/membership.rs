@@ -22,6 +22,9 @@ use super::shard::{Change, Shard};
 use super::{Caller, Coordinator, MAX_NAME_LEN, Written, text};
 use crate::clock;
 
+/// First version of `JoinGroup` in which a rejection has no protocol name.
+const FIRST_WITH_NULL_PROTOCOL: i16 = 7;
+
 /// First version in which a new member is assigned an ID and must rejoin with it (KIP-394).
 const FIRST_WITH_GIVEN_IDS: i16 = 4;
 
@@ -62,7 +65,9 @@ impl Coordinator {
             JoinGroupResponse::default()
                 .with_error_code(error.code())
                 .with_generation_id(-1)
-                .with_protocol_name(Some(StrBytes::default()))
+                .with_protocol_name(
+                    (caller.api_version < FIRST_WITH_NULL_PROTOCOL).then(StrBytes::default),
+                )
                 .with_member_id(text(member))
         };
         let requested = request.member_id.to_string();

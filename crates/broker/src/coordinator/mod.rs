@@ -271,7 +271,8 @@ fn text(text: impl Into<String>) -> StrBytes {
     StrBytes::from_string(text.into())
 }
 
-/// Returns the partition that stores `group`. Uses Java's string hash, as Kafka does.
+/// Returns the partition that stores `group`, from Java's string hash. Kafka takes the absolute value
+/// of a negative hash instead of clearing its sign, so it may choose another partition.
 pub fn partition_for(group: &str, partitions: i32) -> i32 {
     let hash = group
         .encode_utf16()

@@ -165,6 +165,9 @@ impl Shard {
             }
             match transaction {
                 Some(TransactionChange::Offsets(producer_id, offsets)) => {
+                    for offset in &offsets {
+                        self.groups.entry(offset.group.clone()).or_default();
+                    }
                     self.in_transactions.add(producer_id, offsets);
                 }
                 Some(TransactionChange::Marker(marker)) => {
@@ -209,12 +212,16 @@ impl Shard {
     /// T15: returns the partitions for which `group` has an offset in an open transaction, even if
     /// that write is not replicated yet.
     pub(super) fn unstable(&self, group: &str) -> BTreeSet<TopicPartition> {
-        let unreplicated = self.pending.iter().flat_map(|pending| match &pending.transaction {
+        let offsets = self.in_transactions.iter().chain(self.unreplicated());
+        offsets.filter(|it| it.group == group).map(|it| it.partition.clone()).collect()
+    }
+
+    /// Yields the transactional offsets that are appended but not committed.
+    fn unreplicated(&self) -> impl Iterator<Item = &PendingOffset> {
+        self.pending.iter().flat_map(|pending| match &pending.transaction {
             Some(TransactionChange::Offsets(_, offsets)) => &offsets[..],
             _ => &[],
-        });
-        let offsets = self.in_transactions.iter().chain(unreplicated);
-        offsets.filter(|it| it.group == group).map(|it| it.partition.clone()).collect()
+        })
     }
 
     /// Returns the partitions for which `group` has a committed offset or a pending write.
@@ -241,6 +248,7 @@ impl Shard {
 
     /// Returns true if `group` has a pending offset write for the partition.
     pub(super) fn is_moving(&self, group: &str, topic_partition: &TopicPartition) -> bool {
+        self.unreplicated().any(|it| it.group == group && it.partition == *topic_partition) ||
         self.pending.iter().flat_map(|pending| &pending.changes).any(|change| {
             matches!(change, Change::Offset { group: of, topic_partition: at, .. } if of == group && at == topic_partition)
         })

@@ -57,7 +57,10 @@ impl Coordinator {
         }
         if let Err(error) = self.write_offsets(request, &offsets, verified).await {
             let results = topics.iter_mut().flat_map(|topic| &mut topic.partitions);
-            for result in results.filter(|result| result.error_code == 0) {
+            // As in Kafka, the verification precedes the validation of an existing partition's offset.
+            let is_too_large = |code| code == ResponseError::OffsetMetadataTooLarge.code();
+            let is_replaced = |code| code == 0 || (verified.is_err() && is_too_large(code));
+            for result in results.filter(|result| is_replaced(result.error_code)) {
                 result.error_code = error.code();
             }
         }

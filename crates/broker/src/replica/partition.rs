@@ -193,6 +193,10 @@ impl Partition {
         *self.progress.borrow()
     }
 
+    pub(crate) fn log_start(&self) -> Offset {
+        self.lock().store.log_start()
+    }
+
     pub(super) fn lock(&self) -> Locked<'_> {
         // Ignore lock poisoning: after a handler panics, its append has either happened or not, so
         // the log is still usable.

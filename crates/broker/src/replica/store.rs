@@ -248,7 +248,9 @@ impl Store {
         let least = if is_stopping { SNAPSHOT_AT_STOP_BYTES } else { SNAPSHOT_BYTES };
         #[cfg(test)]
         let least = SIMULATED_SNAPSHOT_BYTES.get().unwrap_or(least);
-        if self.log.bytes_between(self.snapshotted_producers.min(end), end) < least {
+        // A replay would not find the producers whose records have been deleted.
+        let has_gap = is_stopping && self.snapshotted_producers < self.log.start();
+        if self.log.bytes_between(self.snapshotted_producers.min(end), end) < least && !has_gap {
             return None;
         }
         self.snapshotted_producers = end;

@@ -1,6 +1,7 @@
 //! Requests against a single-node cluster that runs on the test's own runtime.
 
 mod descriptors;
+mod fields;
 mod limits;
 mod memory;
 mod own_process;

@@ -201,6 +201,13 @@ pub fn init_producer(
                 let aborting = current.fenced(expected.is_some(), context.now_ms);
                 return Ok(Decision::AbortFirst(aborting));
             }
+            // The abort has bumped the epoch, but the request's timeout does not apply yet.
+            State::Complete(Outcome::Abort) if is_retry => {
+                let (state, started_ms, updated_ms) = (State::Empty, -1, context.now_ms);
+                let empty =
+                    Transaction { state, timeout_ms, started_ms, updated_ms, ..current.clone() };
+                return Ok(Decision::Write(empty));
+            }
             State::Empty | State::Complete(_) if is_retry => return Ok(Decision::Accept),
             State::Empty | State::Complete(_) => {}
         }

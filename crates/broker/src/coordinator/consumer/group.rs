@@ -59,6 +59,11 @@ pub(crate) struct ConsumerGroup {
 }
 
 impl ConsumerGroup {
+    /// Creates a group without members. As in Kafka, it has the empty assignment of epoch 1.
+    pub(crate) fn new() -> Self {
+        Self { epoch: 1, assignment_epoch: 1, ..Self::default() }
+    }
+
     /// Returns Kafka's name for the group's state.
     pub(crate) fn state(&self) -> &'static str {
         if self.members.is_empty() {
@@ -173,8 +178,16 @@ impl ConsumerGroup {
         } else {
             self.members.remove(&heartbeat.member_id);
             self.epoch += 1;
+            self.assign_if_empty();
         }
         Ok(Accepted { epoch: heartbeat.epoch, assignment: None })
+    }
+
+    /// No heartbeat will compute the target assignment of an empty group.
+    fn assign_if_empty(&mut self) {
+        if self.members.is_empty() {
+            self.assignment_epoch = self.epoch;
+        }
     }
 
     /// G4: bumps the group epoch if a subscription or a subscribed topic has changed, and computes
@@ -259,6 +272,7 @@ impl ConsumerGroup {
         let expired: Vec<String> = expired.map(|(id, _)| id.clone()).collect();
         self.members.retain(|_, member| member.deadline() > now);
         self.epoch += i32::from(!expired.is_empty());
+        self.assign_if_empty();
         expired
     }
 

@@ -57,12 +57,12 @@ async fn list(coordinator: &Coordinator) -> Vec<String> {
 #[tokio::test(start_paused = true)]
 async fn g7_offset_requests_require_the_current_member_epoch() {
     let coordinator = coordinator(&Arc::default()).await;
-    assert_eq!(send(&coordinator, 0).await.member_epoch, 1);
+    assert_eq!(send(&coordinator, 0).await.member_epoch, 2);
     let (stale, unknown) = (ResponseError::StaleMemberEpoch, ResponseError::UnknownMemberId);
     for (member, epoch, of_commit, of_fetch, of_transaction) in [
-        ("m", 1, None, None, None),
-        ("m", 2, Some(stale), Some(stale), Some(ResponseError::IllegalGeneration)),
-        ("other", 1, Some(unknown), Some(unknown), Some(unknown)),
+        ("m", 2, None, None, None),
+        ("m", 3, Some(stale), Some(stale), Some(ResponseError::IllegalGeneration)),
+        ("other", 2, Some(unknown), Some(unknown), Some(unknown)),
         ("", -1, Some(unknown), None, None),
     ] {
         let code = |error: Option<ResponseError>| error.map_or(0, |error| error.code());
@@ -81,7 +81,7 @@ async fn g7_offset_requests_require_the_current_member_epoch() {
         let checked = coordinator.with_shard("g", |_, shard| check_member(shard, &request, &[]));
         assert_eq!(checked.err(), of_transaction);
     }
-    assert_eq!(commit_as(&coordinator, "m", 1, 8).await, ResponseError::UnsupportedVersion.code());
+    assert_eq!(commit_as(&coordinator, "m", 2, 8).await, ResponseError::UnsupportedVersion.code());
     send(&coordinator, -1).await;
     assert_eq!(commit_as(&coordinator, "", -1, 8).await, 0);
 }
@@ -91,14 +91,14 @@ async fn g7_commit_with_an_earlier_epoch_is_accepted_until_the_partition_is_rele
     let coordinator = coordinator(&Arc::default()).await;
     send(&coordinator, 0).await;
     let stale = ResponseError::StaleMemberEpoch.code();
-    for (epoch, topics, code) in [(1, &["t", "unknown"][..], 0), (2, &[], stale)] {
+    for (epoch, topics, code) in [(2, &["t", "unknown"][..], 0), (3, &[], stale)] {
         let topics = topics.iter().map(|name| TopicName(text(name))).collect();
         let request = heartbeat(epoch)
             .with_subscribed_topic_names(Some(topics))
             .with_topic_partitions(Some(Vec::new()));
         let response = coordinator.consumer_group_heartbeat(request, &version(1)).await;
         assert_eq!(response.member_epoch, epoch + 1);
-        assert_eq!(commit_as(&coordinator, "m", 1, 9).await, code);
+        assert_eq!(commit_as(&coordinator, "m", 2, 9).await, code);
     }
 }
 
@@ -119,7 +119,7 @@ async fn g8_heartbeat_succeeds_only_once_the_group_is_committed() {
     memory.commit_all();
     let joined = send(&first, 0).await;
     assert_eq!(joined.assignment.as_ref().unwrap().topic_partitions[0].partitions.len(), 10);
-    assert_eq!(send(coordinator(&memory).await.as_ref(), 1).await, joined);
+    assert_eq!(send(coordinator(&memory).await.as_ref(), 2).await, joined);
 }
 
 #[tokio::test(start_paused = true)]
@@ -151,7 +151,7 @@ async fn group_is_described_and_cannot_be_deleted_until_its_member_expires() {
     let memory: Arc<Memory> = Arc::default();
     let first = coordinator(&memory).await;
     send(&first, 0).await;
-    assert_eq!(commit_as(&first, "m", 1, 9).await, 0);
+    assert_eq!(commit_as(&first, "m", 2, 9).await, 0);
     let not_found = ResponseError::GroupIdNotFound.code();
     let ids = vec![group_id(), GroupId(text("other"))];
     let request = ConsumerGroupDescribeRequest::default().with_group_ids(ids);
@@ -199,7 +199,7 @@ async fn group_configs_override_the_broker_configs_within_their_bounds() {
 async fn offsets_expire_only_once_the_group_is_empty() {
     let coordinator = coordinator(&Arc::default()).await;
     send(&coordinator, 0).await;
-    assert_eq!(commit_as(&coordinator, "m", 1, 9).await, 0);
+    assert_eq!(commit_as(&coordinator, "m", 2, 9).await, 0);
     let (now, retention) = (Instant::now(), Duration::ZERO);
     let when = expiry::ExpiryClock { now, now_ms: i64::MAX, retention };
     assert!(expiry::expired(&coordinator.lock()[&0], when).is_empty());
@@ -232,4 +232,39 @@ async fn invalid_heartbeats_are_rejected_with_a_reason_and_create_no_group() {
     let anonymous = join().with_member_id(text(""));
     let response = coordinator.consumer_group_heartbeat(anonymous, &version(0)).await;
     assert!(!response.member_id.unwrap().is_empty(), "version 0 assigns the member ID");
+}
+
+#[tokio::test(start_paused = true)]
+async fn description_has_the_partitions_in_revocation_and_the_epoch_of_an_empty_group() {
+    let coordinator = coordinator(&Arc::default()).await;
+    let request = ConsumerGroupDescribeRequest::default().with_group_ids(vec![group_id()]);
+    let epoch = send(&coordinator, 0).await.member_epoch;
+    let unsubscribe = heartbeat(epoch).with_subscribed_topic_names(Some(Vec::new()));
+    coordinator.consumer_group_heartbeat(unsubscribe, &version(1)).await;
+    let member = &coordinator.consumer_group_describe(&request).await.groups[0].members[0];
+    assert_eq!(member.assignment.topic_partitions[0].partitions.len(), 10);
+    assert_eq!(member.subscribed_topic_regex, Some(text("")));
+    assert_eq!(send(&coordinator, -1).await.heartbeat_interval_ms, 0);
+    let group = &coordinator.consumer_group_describe(&request).await.groups[0];
+    assert_eq!((group.group_epoch, group.assignment_epoch), (4, 4));
+}
+
+#[tokio::test(start_paused = true)]
+async fn classic_group_reports_its_protocol_only_while_it_is_stable() {
+    let coordinator = coordinator(&Arc::default()).await;
+    for (api_version, name) in [(6, Some(text(""))), (7, None)] {
+        let request = join_request("unknown", None);
+        assert_eq!(
+            coordinator.join_group(request, &version(api_version)).await.protocol_name,
+            name
+        );
+    }
+    let protocol = async || {
+        let request = DescribeGroupsRequest::default().with_groups(vec![group_id()]);
+        coordinator.describe_groups(request, &caller()).await.groups.remove(0).protocol_data
+    };
+    let joined = join(&coordinator, "").await;
+    assert_eq!(protocol().await.as_str(), "");
+    sync(&coordinator, &joined, &[]).await.unwrap();
+    assert_eq!(protocol().await.as_str(), "range");
 }

@@ -56,3 +56,15 @@ async fn commit_to_unknown_topic_is_rejected() {
     assert_eq!(commit_at(&coordinator, 10, -1, "", 5).await, unknown);
     assert_eq!(memory.end(), Offset(0));
 }
+
+#[tokio::test(start_paused = true)]
+async fn group_without_offsets_survives_a_new_coordinator_until_it_is_deleted() {
+    let memory: Arc<Memory> = Arc::default();
+    let coordinator = coordinator(&memory).await;
+    assert_eq!(commit(&coordinator, -1, "", 100).await, 0);
+    coordinator.topics_deleted(&memory.recreate());
+    for expected in [0, ResponseError::GroupIdNotFound.code()] {
+        take_over(&coordinator, memory.elect(memory.end())).await;
+        assert_eq!(delete(&coordinator).await, expected);
+    }
+}

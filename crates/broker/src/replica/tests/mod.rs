@@ -518,6 +518,22 @@ fn retry_is_deduplicated_from_snapshot_after_restart() {
 }
 
 #[test]
+fn retry_of_a_deleted_batch_is_deduplicated_after_a_clean_restart() {
+    let replica = new(1);
+    replica.partition.lead(assignment(1, &[1]));
+    let records = Bytes::from(from_producer(0, 0, 1, 7, 0, 0));
+    replica.partition.append(&records, true, None).unwrap();
+    append(&replica, 1).unwrap();
+    assert_eq!(replica.partition.delete_records(Some(Offset(1))), Ok(Offset(1)));
+    let Replica { partition, disk, .. } = replica;
+    partition.close_log().unwrap();
+    drop(partition);
+    let replica = open(1, disk, 2, false);
+    replica.partition.lead(assignment(2, &[1]));
+    assert_eq!(replica.partition.append(&records, true, None).unwrap().base_offset, Offset(0));
+}
+
+#[test]
 fn log_is_flushed_according_to_flush_messages_and_flush_ms() {
     let disk = tempfile::tempdir().unwrap();
     let directory = LogDirectory::open(disk.path(), NodeId(1), "c").unwrap();

@@ -39,6 +39,9 @@ use crate::wire::field::{Request, array, boolean, int8, int8s, string, strings};
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const GROUP: i8 = 32;
+/// Kafka takes these defaults from configs in other units, and lists no synonym for them.
+const WITHOUT_OWN_DEFAULT: [&str; 4] =
+    ["log.flush.interval.ms", "log.retention.ms", "log.roll.jitter.ms", "log.roll.ms"];
 
 fn text(text: impl Into<String>) -> StrBytes {
     StrBytes::from_string(text.into())
@@ -57,11 +60,12 @@ pub(super) const fn source_number(source: Source) -> i8 {
 }
 
 /// Returns the wire value of a config type.
-fn kind_number(kind: Kind) -> i8 {
-    match kind {
+fn kind_number(setting: &Setting) -> i8 {
+    match setting.kind {
+        Kind::Only(..) if setting.name == "compression.lz4.level" => 3,
         Kind::Flag | Kind::Only("true" | "false", _) => 1,
         Kind::OneOf(_) => 2,
-        Kind::Number { most, .. } if most == i64::from(i32::MAX) => 3,
+        Kind::Number { most, .. } if most <= i64::from(i32::MAX) => 3,
         Kind::Share => 6,
         Kind::SomeOf(_) | Kind::Only("", _) => 7,
         Kind::Number { .. } | Kind::Only(..) => 5,
@@ -158,12 +162,15 @@ fn describe_one(
             .collect();
         let nearest = synonyms.first().cloned().unwrap_or_default();
         synonyms.retain(|synonym| requested.include_synonyms && !synonym.name.is_empty());
+        if WITHOUT_OWN_DEFAULT.contains(&setting.broker_name) {
+            synonyms.retain(|synonym| synonym.source != source_number(Source::Default));
+        }
         DescribeConfigsResourceResult::default()
             .with_name(text(if is_topic { setting.name } else { setting.broker_name }))
             .with_value(nearest.value)
             .with_config_source(nearest.source)
             .with_synonyms(synonyms)
-            .with_config_type(kind_number(setting.kind))
+            .with_config_type(kind_number(setting))
             .with_documentation(requested.include_documentation.then(|| text(setting.doc)))
     };
     let mut found: Vec<DescribeConfigsResourceResult> = SETTINGS
@@ -197,7 +204,7 @@ fn settings_of_group(
             .with_name(text(setting.name))
             .with_value(Some(text(value)))
             .with_config_source(source_number(source))
-            .with_config_type(kind_number(setting.kind))
+            .with_config_type(kind_number(setting))
             .with_documentation(requested.include_documentation.then(|| text(setting.doc)))
     });
     described.collect()

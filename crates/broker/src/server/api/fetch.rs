@@ -430,6 +430,9 @@ fn read_all(
                 nothing_yet &= bytes == 0;
                 services.metrics.fetched(bytes);
                 data = partition_data(data, found, &transactions);
+                if target.isolation == Isolation::ReadCommitted {
+                    data.aborted_transactions.get_or_insert_default();
+                }
                 data.preferred_read_replica = target.redirect.map_or(-1, |id| id.0).into();
                 let index = topics.get(target.topic).map_or(0, |topic| topic.partitions.len());
                 let place = (target.topic, index);

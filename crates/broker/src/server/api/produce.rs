@@ -14,7 +14,7 @@ use kafka_protocol::messages::produce_response::{
 use kafka_protocol::messages::{ProduceRequest, ProduceResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use replication::controller::topics;
-use replication::types::PartitionId;
+use replication::types::{Offset, PartitionId};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -42,6 +42,8 @@ type Guards = BTreeMap<PartitionId, Option<Guard>>;
 struct InFlight {
     index: i32,
     outcome: Result<(Arc<Partition>, Appended), Refused>,
+    /// The log start offset, if the log rejected the batch.
+    log_start: Option<Offset>,
 }
 
 /// The append results for one topic.
@@ -187,12 +189,31 @@ fn append_all(
                     records.shrink_to_fit();
                     record_errors_left -= records.len();
                 }
-                InFlight { index, outcome }
+                let is_from_log = verified.is_ok() && outcome.as_ref().is_err_and(has_log_start);
+                let replica = is_from_log.then(|| services.replica(of, index).ok()).flatten();
+                InFlight { index, outcome, log_start: replica.map(|it| it.log_start()) }
             })
             .collect();
         InFlightTopic { name: topic.name, id: topic.topic_id, partitions }
     };
     request.topic_data.into_iter().map(append_topic).collect()
+}
+
+/// Returns true if Kafka reports the log start offset with this error. A producer uses it to tell
+/// whether retention has removed its records.
+const fn has_log_start(refused: &Refused) -> bool {
+    use ResponseError as E;
+    !matches!(
+        refused.error,
+        E::CorruptMessage
+            | E::InvalidRequiredAcks
+            | E::InvalidTopicException
+            | E::KafkaStorageError
+            | E::MessageTooLarge
+            | E::NotLeaderOrFollower
+            | E::RecordListTooLarge
+            | E::UnknownTopicOrPartition
+    )
 }
 
 fn append(
@@ -296,7 +317,7 @@ async fn partition_response(
                 .with_record_errors(records.collect())
                 .with_error_code(error.code())
                 .with_base_offset(-1)
-                .with_log_start_offset(-1)
+                .with_log_start_offset(started.log_start.map_or(-1, |it| it.0))
                 .with_error_message(Some(StrBytes::from_string(reason)));
         }
     };

@@ -77,6 +77,14 @@ fn t2_only_the_owner_can_bump_its_epoch_and_a_retry_bumps_once() {
 }
 
 #[test]
+fn t2_owner_that_aborts_by_bumping_its_epoch_gets_its_new_timeout() {
+    let aborted = written(init(&ongoing(3), Some(epoch(3)))).completed(Abort, 0);
+    let next = written(init_producer(Some(&aborted), Some(epoch(3)), 5, NOW));
+    assert_eq!((next.producer, next.state, next.timeout_ms), (epoch(4), State::Empty, 5));
+    assert_eq!(init(&next, Some(epoch(3))), Ok(Decision::Accept));
+}
+
+#[test]
 fn t2_exhausted_epoch_gets_a_new_producer_id() {
     assert_eq!(written(init(&empty(i16::MAX - 2), None)).producer, epoch(i16::MAX - 1));
     let last = i16::MAX - 1;
