@@ -120,6 +120,11 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
     if own.cluster.system.is_some() {
         print_notice("--system has no effect in a comparison; use --systems");
     }
+    if let [only] = &args.systems[..] {
+        print_notice(&format!(
+            "--systems names only {only}, so there is nothing to compare it with"
+        ));
+    }
     // Reject invalid flags before starting any run.
     let plans = own.for_systems(&args.systems)?.into_iter().map(|patch| resolve(&[&patch]));
     let plans = plans.collect::<Result<Vec<_>, _>>()?;

@@ -65,21 +65,25 @@ impl Summary<'_> {
     fn builds(&self) -> (Vec<(String, String)>, bool) {
         let (mut lines, mut has_changed) = (Vec::new(), false);
         for (flags, build, cells) in self.software.iter() {
-            let build = build.to_string();
             let builds_of = |night: &Vec<Entry>| -> BTreeSet<String> {
                 let runs = night.iter().filter(|entry| cells.contains(&entry.cell));
                 runs.filter_map(|entry| entry.build.clone()).collect()
             };
             let before = self.nights.iter().map(builds_of).find(|builds| !builds.is_empty());
-            let change = match before.as_ref().and_then(|it| it.get(&build).or(it.first())) {
+            let change = match before.as_ref().and_then(BTreeSet::first) {
                 None => String::new(),
-                Some(before) if *before == build => "; unchanged".to_owned(),
+                Some(_) if before.iter().flatten().any(|it| build.is_shown_as(it)) => {
+                    "; unchanged".to_owned()
+                }
                 Some(before) => {
                     has_changed = true;
                     format!("; CHANGED, was {before}")
                 }
             };
-            lines.push((build, format!(" ({}){change}", flags.trim_start_matches("--system "))));
+            lines.push((
+                build.to_string(),
+                format!(" ({}){change}", flags.trim_start_matches("--system ")),
+            ));
         }
         (lines, has_changed)
     }

@@ -11,6 +11,7 @@ use crate::process::quoting::sanitized;
 
 /// The key of the build in a history's `plan` event.
 pub(super) const BUILD_KEY: &str = "build";
+const IMAGE: &str = ", image ";
 
 /// The version and the hash of the software under test.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +45,16 @@ impl Build {
             }
     }
 
+    /// Like [`Self::is_same`] for a build of which only the displayed form was stored.
+    #[doc(hidden)]
+    pub fn is_shown_as(&self, shown: &str) -> bool {
+        let files = Self { image: None, ..self.clone() }.to_string();
+        let has_same_files = shown.strip_prefix(&files).is_some_and(|image| {
+            image.is_empty() || (self.image.is_none() && image.starts_with(IMAGE))
+        });
+        shown == self.to_string() || (self.sha256.is_some() && has_same_files)
+    }
+
     /// Returns the `--system` value of this build, if this host has run it and still has its files.
     pub fn locate(&self) -> Option<String> {
         BuildHashes::of_user()?.system_of(self.sha256.as_ref()?)
@@ -58,7 +69,7 @@ impl Build {
 impl fmt::Display for Build {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hash = self.sha256.iter().map(|hash| format!(", sha256:{hash:.12}"));
-        let image = self.image.iter().map(|id| format!(", image {id:.19}"));
+        let image = self.image.iter().map(|id| format!("{IMAGE}{id:.19}"));
         let text: String = [self.version.clone()].into_iter().chain(hash).chain(image).collect();
         // A history may come from anyone.
         f.write_str(&sanitized(&text))
@@ -97,6 +108,10 @@ mod tests {
             (["", ""], ["", ""], false),
         ] {
             assert_eq!(build(one).is_same(&build(other)), is_same, "{one:?} {other:?}");
+            for [own, shown] in [[one, other], [other, one]].into_iter().filter(|_| one != ["", ""])
+            {
+                assert_eq!(build(own).is_shown_as(&build(shown).to_string()), is_same, "{own:?}");
+            }
         }
     }
 }
