@@ -33,6 +33,8 @@ SEARCHES = {
     "kafka:4.2.0": "--budget 30m --seed 101",
     "kafka:4.4.0": "--budget 90m --seed 201",
 }
+# The table, the systems, and the number of rounds of 100 lanes.
+COMPARED_LANES = [("responses", "highwater,kafka", 10), ("upgrade", "kafka:3.9.1,kafka:4.4.0", 3)]
 # The anomaly that each example must show, if any.
 APPLICATIONS = {
     "postgres-sink/auto-commit": "missing-output",
@@ -156,6 +158,10 @@ def application_claims() -> list[Claim]:
 def measurements() -> list[Claim]:
     bench = "bench --stock-jvm --warm-up auto --rounds 3"
     claims = [Claim("bench", "kafka", bench, results.bench, is_long=True)]
+    for table, systems, rounds in COMPARED_LANES:
+        run = f"compare --scenarios --experiments {rounds} --seed 1 --systems {systems}"
+        compare = functools.partial(results.responses, table == "upgrade")
+        claims.append(Claim(table, "lanes", run, compare, is_long=True))
     for operations in (10**6, 10**7):
         path = "target/evidence/history.jsonl"
         example = "cargo run --release --package highwater-checkers --example generate_history"

@@ -2,9 +2,7 @@
 import collections
 import dataclasses
 import re
-from collections.abc import Callable
 
-import results
 from claims import Claim
 from records import Record, Row
 
@@ -19,8 +17,6 @@ class Table:
     grouped_by: int | None = None
     # The rows that are shown first, by their leading cells, and the words that replace those cells.
     highlights: dict[tuple[str, ...], str] = dataclasses.field(default_factory=dict)
-    # Converts a row that an earlier version recorded.
-    migrate: Callable[[Row], Row] = list
 
 
 BENCH_HIGHLIGHTS: dict[tuple[str, ...], str] = {
@@ -79,13 +75,23 @@ PAGES = {
             "comparison",
             "Behavior of the in-repo broker and Kafka",
             "Leader, ISR, high watermark, last stable offset and error code are "
-            "[compared](../comparison.md#what-is-compared) step by step. A row marked **old rule** "
-            "is weaker evidence. That rule waived unequal values if a step left them less than 2 or "
-            "10 s to settle, and did not see the errors that a client retried. The number of waived "
-            "values was not recorded.",
+            "[compared](../comparison.md#what-is-compared) step by step.",
             "scenario|behavior|differences|undecided values",
             grouped_by=1,
-            migrate=results.old_comparison,
+        ),
+        Table(
+            "responses",
+            "Responses of the in-repo broker and Kafka",
+            "Every field of every response to the same [generated lanes]"
+            "(../comparison.md#responses), before and after a restart.",
+            "API|behavior|versions of the in-repo broker|of Kafka|responses|differences",
+        ),
+        Table(
+            "upgrade",
+            "Responses of Kafka 3.9.1 and 4.4.0",
+            "The same comparison for two releases, without accepted differences. A lane ends where "
+            "3.9.1 lacks something that it needs.",
+            "API|behavior|versions of 3.9.1|of 4.4.0|responses|differences",
         ),
         Table(
             "bench",
@@ -151,7 +157,7 @@ def section(table: Table, claims: list[Claim], records: dict[str, Record]) -> li
             source = [f"`{shown}`", f"`{record.commit}`", record.hardware]
             if source not in sources:
                 sources.append(source)
-            rows += [[*table.migrate(row), str(sources.index(source) + 1)] for row in record.rows]
+            rows += [[*row, str(sources.index(source) + 1)] for row in record.rows]
             blocks += [record.summary] if record.summary else []
     if rows and (column := table.grouped_by) is not None:
         rows.sort(key=lambda row: row[column])

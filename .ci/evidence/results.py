@@ -1,4 +1,5 @@
 """Converts the output of each command to table rows, and decides whether its claim holds."""
+import collections
 import dataclasses
 import json
 import re
@@ -118,14 +119,47 @@ def comparison(output: Output) -> Result:
     return Result(holds, [row])
 
 
-def old_comparison(row: Row) -> Row:
-    """Marks a row from before undecided values were recorded, which may hide any number of them."""
-    if len(row) > 3:
-        return row
-    scenario, outcome, notes = row
-    if outcome == "unsupported":
-        return [*row, ""]
-    return [scenario, f"{outcome} (old rule)", notes, "not recorded"]
+def responses(may_differ: bool, output: Output) -> Result:
+    report = output.json()
+    (lanes,) = report["responses"]
+
+    def versions(api: Any) -> list[str]:
+        return [" to ".join(map(str, dict.fromkeys(it))) if it else "none" for it in api["versions"]]
+
+    def describe(group: Any) -> str:
+        one, other = group["values"]
+        state = "" if group["outcome"] == "different" else f", {group['outcome']}"
+        return group["deliberate"] or (
+            f"`{group['field']}` is `{one}`, then `{other}` (lanes: {len(group['lanes'])}{state})."
+        )
+
+    def differences(api: str) -> str:
+        return " ".join(dict.fromkeys(describe(it) for it in lanes["groups"] if it["api"] == api))
+
+    def listed(outcome: str | None) -> str:
+        unsent = [it for it in lanes["apis"] if not it["responses"]]
+        return ", ".join(it["name"] for it in unsent if it["outcome"] == outcome) or "none"
+
+    sent = [api for api in lanes["apis"] if api["responses"]]
+    rows = [
+        [api["name"], api["outcome"], *versions(api), f"{api['responses']:,}", differences(api["name"])]
+        for api in sent
+    ]
+    for name in sorted({it["api"] for it in lanes["groups"]} - {api["name"] for api in sent}):
+        outcome = next(it["outcome"] for it in lanes["groups"] if it["api"] == name)
+        rows.append([name, outcome, "", "", "", differences(name)])
+    counts = collections.Counter(group["outcome"] for group in lanes["groups"])
+    summary = (
+        f"{lanes['lanes']:,} lanes, with {sum(api['responses'] for api in sent):,} responses in "
+        f"{lanes['compared_steps']:,} of {lanes['steps']:,} steps. Groups of differences: "
+        f"{counts['different']} unexplained, {counts['undecided']} undecided, "
+        f"{counts['deliberate']} deliberate, {counts['unsupported']} unsupported.\n\n"
+        f"APIs that a system lacks: {listed('unsupported')}.\n\n"
+        f"APIs that both have, but no lane sends: {listed(None)}."
+    )
+    failing = {"incomplete", "undecided"} | (set() if may_differ else {"different"})
+    outcomes = {*counts.elements(), *(it["outcome"] for it in report["scenarios"])}
+    return Result(outcomes.isdisjoint(failing), rows, summary=summary)
 
 
 VERDICTS = {True: "VALID", False: "INVALID", "unknown": "UNKNOWN"}

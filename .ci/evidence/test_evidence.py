@@ -126,15 +126,29 @@ class Evidence(unittest.TestCase):
         self.assertIn("**1 different, 2 same.**", page)
         self.assertLess(page.index("| different |"), page.index("| same |"))
 
-    def test_comparison_lists_undecided_values_and_marks_rows_of_the_old_rule(self):
+    def test_comparison_lists_undecided_values(self):
         value = {"field": "isr", "first_step": "kill L", "values": ["F,G", None]}
         line = {"scenario": "s", "outcome": "undecided", "differences": [], "problems": []}
         text = json.dumps({"scenarios": [line | {"undecided": [value]}]})
         result = results.comparison(results.Output(text, 2, 0, 0))
         self.assertFalse(result.holds)
         (row,) = result.rows
-        self.assertEqual(results.old_comparison(row)[3], "isr after `kill L`: F,G or none reported")
-        self.assertEqual(results.old_comparison(["s", "same", ""])[1], "same (old rule)")
+        self.assertEqual(row[3], "isr after `kill L`: F,G or none reported")
+
+    def test_responses_hold_only_without_an_undecided_or_forbidden_difference(self):
+        def read(outcome, may_differ):
+            group = {"api": "Fetch", "field": "f", "values": ["1", "2"], "lanes": ["a"]}
+            group |= {"outcome": outcome, "deliberate": None}
+            api = {"name": "Fetch", "versions": [[4, 17], [4, 4]], "responses": 9, "outcome": outcome}
+            lanes = {"lanes": 1, "steps": 3, "compared_steps": 2, "apis": [api], "groups": [group]}
+            text = json.dumps({"scenarios": [], "responses": [lanes]})
+            return results.responses(may_differ, results.Output(text, 1, 0, 0))
+
+        row = ["Fetch", "different", "4 to 17", "4", "9", "`f` is `1`, then `2` (lanes: 1)."]
+        self.assertEqual(read("different", True).rows, [row])
+        self.assertTrue(read("different", True).holds)
+        self.assertFalse(read("different", False).holds)
+        self.assertFalse(read("undecided", True).holds)
 
     def test_claim_without_a_record_is_listed_as_not_measured(self):
         first, second = [it for it in CLAIMS if it.table == "search"][:2]

@@ -41,10 +41,10 @@ pub(crate) struct CompareArgs {
     /// difference that is not accepted, and with 2 if a value is undecided or a run is inconclusive.
     #[arg(long, help_heading = "Campaign (scenarios)")]
     pub(crate) scenarios: bool,
-    /// Play this many generated rounds of lanes, instead of the library.
+    /// Compare every response to this many rounds of 100 generated lanes.
     ///
-    /// --seed selects another sample.
-    #[arg(long, requires = "scenarios", conflicts_with = "runs", value_name = "N", help_heading = "Campaign (scenarios)", value_parser = clap::value_parser!(u16).range(1..))]
+    /// They replace the library, unless scenarios or `all` are given. --seed selects another sample.
+    #[arg(long, requires = "scenarios", value_name = "N", help_heading = "Campaign (scenarios)", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) experiments: Option<u16>,
     /// Accept the differences in this file (repeatable).
     ///

@@ -59,3 +59,45 @@ pub(crate) fn unsettled_difference_is_found_and_can_be_accepted() {
     let text = compare(&["--stored", "--accept", &path("ours.toml")], 2);
     assert!(text.contains("Deliberate: known") && text.contains("undecided: step"), "{text}");
 }
+
+/// One broker has a lower limit for commit metadata, which only the fourth step meets.
+pub(crate) fn different_response_is_confirmed_and_shrunk() {
+    let dir = TestDir::new();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let scenario = r#"
+        title = "a"
+        about = "b"
+        steps = "send 1 to t-0\nlanes 0"
+        [[lane]]
+        name = "a"
+        compared = true
+        phases = [[
+            { op = "create", replicas = [[0, 1, 2]] },
+            { op = "produce", partition = 0, producer = "idempotent", records = [{}] },
+            { op = "inspect" },
+            { op = "commit", partition = 0, transactional = false, metadata-bytes = 100 },
+            { op = "inspect" },
+        ]]"#;
+    fs::write(path("lane.toml"), scenario).expect("a file");
+    let strict = wrapped_broker(dir.path(), r#"echo offset.metadata.max.bytes=10 >> "$3""#);
+    let compare = |more: &[&str], exit: i32| -> Value {
+        let (systems, file, results) = (format!("highwater,{strict}"), path("lane.toml"), path(""));
+        let common = ["compare", "--scenarios", &file, "--systems", &systems, "--format=json"];
+        let output = highwater(&[&common[..], &["--jobs=2", "--results", &results], more].concat());
+        assert_eq!(output.status.code(), Some(exit), "{}", output_text(&output));
+        let report: Value = serde_json::from_slice(&output.stdout).expect("JSON");
+        report["responses"][0].clone()
+    };
+    let found = compare(&[], 1);
+    assert_eq!((&found["compared_steps"], &found["steps"]), (&4.into(), &5.into()));
+    let [group] = &found["groups"].as_array().expect("groups")[..] else { panic!("{found}") };
+    assert_eq!(group["values"], serde_json::json!(["NONE", "OFFSET_METADATA_TOO_LARGE"]));
+    assert_eq!(group["scenario"]["steps"], 2);
+    let shrunk = fs::read_to_string(group["scenario"]["file"].as_str().expect("a path"));
+    assert!(shrunk.expect("a file").contains("compared = true"));
+    assert_eq!(compare(&["--stored"], 1), found);
+    let template = fs::read_to_string(path("behavior/latest/differences.toml")).expect("a file");
+    fs::write(path("ours.toml"), template.replace("\"\"", "'known'")).expect("a file");
+    let accepted = compare(&["--stored", "--accept", &path("ours.toml")], 0);
+    assert_eq!(accepted["groups"][0]["deliberate"], "known");
+}

@@ -338,6 +338,11 @@ fn others() -> Vec<Trial> {
             comparison::scenarios_are_compared_and_reused,
         ),
         trial(
+            "comparison::different_response_is_confirmed_and_shrunk",
+            &[Namespaces],
+            comparison::different_response_is_confirmed_and_shrunk,
+        ),
+        trial(
             "comparison::unsettled_difference_is_found_and_can_be_accepted",
             &[Namespaces],
             comparison::unsettled_difference_is_found_and_can_be_accepted,

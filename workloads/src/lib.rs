@@ -87,7 +87,7 @@ pub mod internal {
     };
     pub use crate::lanes::{
         LANE_BROKER_CONFIGS, LaneStorage, Lanes, SHARE, SHARE_BROKER_CONFIGS, add_share_steps,
-        generate_lanes, lane_configs,
+        generate_compared_lanes, generate_lanes, lane_configs,
     };
     pub use crate::presets::PRESETS;
     pub use crate::shared::codec::{Codec, set_codec, take_codec};

@@ -246,7 +246,12 @@ impl<'a> Lane<'a> {
             }
             LaneEvent::Closing => now.is_closing = true,
             LaneEvent::Unmet { goal, expiry, state } => self.unmet(*goal, *expiry, state, now),
-            LaneEvent::Defaults(_) | LaneEvent::Members(_) | LaneEvent::Finished => {}
+            // Only another system's run can judge responses and versions.
+            LaneEvent::Responses(_)
+            | LaneEvent::ApiVersions(_)
+            | LaneEvent::Defaults(_)
+            | LaneEvent::Members(_)
+            | LaneEvent::Finished => {}
         }
     }
 

@@ -71,7 +71,7 @@ impl<'a> Metadata<'a> {
                 self.deleted
                     .extend((certainty == Certainty::Applied).then_some((id.as_str(), index)));
             }
-            AdminRequest::AddPartitions { total } => {
+            AdminRequest::AddPartitions { total, .. } => {
                 self.partitions.write(&usize::try_from(*total).unwrap_or(0), certainty, index);
             }
             AdminRequest::Configure { name, value } => {

@@ -93,7 +93,7 @@ pub mod internal {
 
         pub mod behavior {
             pub use crate::comparison::behavior::{
-                Deliberate, Side, compare_stored, page, play_missing,
+                Deliberate, Side, compare, compared_rounds, page,
             };
         }
     }
@@ -132,7 +132,7 @@ pub mod internal {
         };
     }
     pub mod rounds {
-        pub use crate::rounds::{Search, Session, common_scenarios, conflicting_option};
+        pub use crate::rounds::{Search, Session, conflicting_option};
     }
     pub mod track_record {
         pub use crate::track_record::{Case, Row, page, play, text};

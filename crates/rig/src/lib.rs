@@ -47,9 +47,7 @@ pub mod internal {
             pub use crate::plan::probing::Probing;
         }
         pub mod rounds {
-            pub use crate::plan::rounds::{
-                RoundFaults, RoundPlan, common_cluster, draw_cluster, unsupported,
-            };
+            pub use crate::plan::rounds::{RoundFaults, RoundPlan, draw_cluster, unsupported};
         }
         pub mod run_config {
             pub use crate::plan::run_config::{retention, run_config};

@@ -3,11 +3,8 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use campaign::internal::comparison::behavior::{
-    Deliberate, Side, compare_stored, page, play_missing,
-};
+use campaign::internal::comparison::behavior::{Deliberate, Side, compare, compared_rounds, page};
 use campaign::internal::comparison::directory_names;
-use campaign::internal::rounds::common_scenarios;
 use campaign::internal::write_file;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::{ClusterPlan, Plan, fresh_seed};
@@ -33,10 +30,12 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     let console = Console::begin(&args.test.output, None)
         .map_err(|error| Failure::internal(format!("failed to set up logging: {error}")))?;
     let runtime = super::runtime()?;
-    let scenarios = match args.experiments {
-        Some(count) => common_scenarios(count.into(), args.test.patch.run.seed.unwrap_or(0))?,
-        None => find(&scenario_names(&args.runs))?,
+    let mut scenarios = match args.experiments {
+        Some(_) if args.runs.is_empty() => Vec::new(),
+        _ => find(&scenario_names(&args.runs))?,
     };
+    let count = args.experiments.unwrap_or(0).into();
+    scenarios.extend(compared_rounds(count, args.test.patch.run.seed.unwrap_or(0))?);
     let mut names = BTreeSet::new();
     if let Some(repeated) = scenarios.iter().find(|it| !names.insert(it.name.replace('/', "-"))) {
         return Err(Failure::usage(format!("scenario {} is given twice", repeated.name)));
@@ -50,12 +49,11 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     let sides = systems
         .map(|((name, own), (plans, build))| Side::open(name.clone(), dir.join(own), plans, build));
     let sides = sides.collect::<Result<Vec<_>, _>>()?;
-    let mut unavailable = None;
     if !args.stored {
         info!("seed {seed}; the runs are stored in {}", dir.display());
-        unavailable = runtime.block_on(play_missing(&sides, args.jobs.into(), &deliberate))?;
     }
-    let report = compare_stored(&sides, &deliberate)?;
+    let jobs = (!args.stored).then_some(args.jobs.into());
+    let (report, unavailable) = runtime.block_on(compare(&sides, &scenarios, &deliberate, jobs))?;
     if let unused @ [_, ..] = deliberate.unused().as_slice() {
         warn!("--accept: no difference matches {}", unused.join(", "));
     }

@@ -115,7 +115,7 @@ impl Lane {
         }
     }
 
-    async fn reach(&mut self, goal: Goal, since_us: u64) -> anyhow::Result<()> {
+    pub(super) async fn reach(&mut self, goal: Goal, since_us: u64) -> anyhow::Result<()> {
         let has_transactions = self.used.contains(&Role::TxnCoordinator);
         match goal {
             Goal::Topic => {

@@ -113,7 +113,7 @@ pub fn generate_lanes(seed: u64, count: usize, phases: usize) -> Vec<LanePlan> {
         } else {
             generator.phases(phases)
         };
-        LanePlan { name: format!("s{seed:x}l{number}"), phases }
+        LanePlan { name: format!("s{seed:x}l{number}"), compared: false, phases }
     });
     lanes.collect()
 }

@@ -14,14 +14,19 @@ use uuid::Uuid;
 use wire::{WireError, error_name};
 
 use super::brokers::{Brokers, Retry};
+use super::compared::Compared;
 use super::consumers::Consumers;
 use super::routes::{Names, Role, Routes};
 use super::share_state::ShareGroup;
+use super::transcript::Mark;
+use super::values::MAX_TXN_TIMEOUT_MS;
 use super::writes::perform;
 use crate::shared::clock::now_ms;
 
 /// How long a request is retried. It is short, so that a lane keeps acting during an outage.
 pub(super) const RETRY_TIMEOUT: Duration = Duration::from_millis(1_500);
+/// A compared lane runs on a healthy cluster, and must not give up on a slow one.
+const COMPARED_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const DEFAULT_TXN_TIMEOUT_MS: i32 = 60_000;
 
 /// The errors that a retry can cure within [`RETRY_TIMEOUT`].
@@ -102,6 +107,7 @@ pub(super) struct Lane {
     pub(super) delayed: Vec<Request>,
     /// The broker defaults that are already recorded.
     pub(super) defaults: BTreeSet<Configs>,
+    pub(super) compared: Option<Compared>,
     counter: u32,
 }
 
@@ -119,7 +125,10 @@ impl Lane {
             names,
             topic: Topic::default(),
             idempotent: None,
-            transactions: Transactions::default(),
+            transactions: Transactions {
+                timeout_ms: plan.compared.then_some(MAX_TXN_TIMEOUT_MS),
+                ..Transactions::default()
+            },
             member: None,
             consumers: Consumers::default(),
             used: BTreeSet::new(),
@@ -132,6 +141,7 @@ impl Lane {
             delay: None,
             delayed: Vec::new(),
             defaults: BTreeSet::new(),
+            compared: plan.compared.then(Compared::new),
             counter: 0,
         };
         let (topic, preset) = (lane.names.topic.clone(), preset.map(str::to_owned));
@@ -150,6 +160,10 @@ impl Lane {
         self.counter
     }
 
+    pub(super) const fn retry_timeout(&self) -> Duration {
+        if self.compared.is_some() { COMPARED_RETRY_TIMEOUT } else { RETRY_TIMEOUT }
+    }
+
     pub(super) async fn admin(&mut self, request: AdminRequest) -> Outcome {
         self.write(Request::Admin(request)).await
     }
@@ -164,13 +178,17 @@ impl Lane {
                 return Outcome::NoResponse;
             }
         }
-        let (role, mut retry) = (role_of(&request), Retry::within(RETRY_TIMEOUT));
+        let (role, mut retry) = (role_of(&request), Retry::within(self.retry_timeout()));
         let was_unavailable = self.unavailable.remove(&role);
         loop {
+            let mark = Mark::now();
             let outcome = Box::pin(self.attempt(&request, false)).await;
             if !is_transient(&outcome) || was_unavailable || !retry.again().await {
                 self.unavailable.extend(is_transient(&outcome).then_some(role));
                 return outcome;
+            }
+            if !outcome.is_error(&["REQUEST_TIMED_OUT"]) {
+                mark.rewind();
             }
         }
     }
@@ -215,6 +233,9 @@ impl Lane {
         };
         if is_transient(&outcome) {
             self.routes.invalidate(role);
+        }
+        if let Some(compared) = &mut self.compared {
+            compared.note(request, &outcome);
         }
         let (request, broker) = (request.clone(), route.broker);
         self.record(LaneEvent::Write(Write {

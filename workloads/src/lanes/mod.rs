@@ -11,6 +11,7 @@
 //! | retries, late delivery and recording | `lane.rs` |
 //! | a request to its broker and its bytes | `routes.rs`, `brokers.rs`, `writes.rs`, `batches.rs` |
 //! | a share group | `share/`, `share_state.rs` |
+//! | the lanes of a comparison | `compared_generator.rs`, `compared.rs`, `transcript.rs`, `fields.rs` |
 //! | queries, and the waits on the healed cluster | `reads.rs`, `closing.rs` |
 //!
 //! A new subject needs steps, requests and observations in `history`, an
@@ -19,7 +20,10 @@
 mod batches;
 mod brokers;
 mod closing;
+mod compared;
+mod compared_generator;
 mod consumers;
+mod fields;
 mod generator;
 mod lane;
 mod plain;
@@ -37,9 +41,11 @@ mod survey;
 #[cfg(test)]
 mod tests;
 mod topic;
+mod transcript;
 mod values;
 mod writes;
 
+pub use compared_generator::generate_compared_lanes;
 pub use generator::generate_lanes;
 pub(crate) use generator::{ADMIN, GROUPS, LOG, LanePreset};
 pub use runner::Lanes;

@@ -35,6 +35,7 @@ pub(super) fn restrict(plan: &mut LanePlan) {
             | Step::Join { .. }
             | Step::Leave
             | Step::Describe
+            | Step::Inspect
             | Step::Delay { .. }
             | Step::Deliver
             | Step::Sleep { .. } => true,

@@ -19,6 +19,7 @@ use kafka_protocol::messages::ApiVersionsRequest;
 use super::batches::new_record;
 use super::lane::{DEFAULT_TXN_TIMEOUT_MS, Lane, Session};
 use super::routes::Role;
+use super::transcript::note_unsupported;
 use crate::clients::protocol::client::send;
 use crate::shared::clock::now_ms;
 
@@ -68,6 +69,7 @@ impl Lane {
         let (mut records, now_ms) = (Vec::new(), now_ms());
         for shape in shapes {
             let id = self.unique();
+            let now_ms = self.compared.as_ref().map_or(now_ms, |it| it.origin_ms + i64::from(id));
             records.push(new_record(&self.names.lane, id, *shape, now_ms));
         }
         self.topic
@@ -108,6 +110,9 @@ impl Lane {
         if let Some(session) = Session::from_outcome(&outcome)
             && let Some(has_v2) = self.has_transaction_v2().await
         {
+            if self.transactions.prefers_v2 && !has_v2 {
+                note_unsupported("transaction version 2");
+            }
             self.transactions.session = Some(session);
             (self.transactions.cluster_has_v2, self.transactions.needs_new_epoch) = (has_v2, false);
         }

@@ -9,10 +9,10 @@ use wire::{Connection, WireError, check_code, versions};
 
 use super::batches::decode;
 use super::brokers::Retry;
-use super::lane::{Lane, RETRY_TIMEOUT};
+use super::lane::Lane;
 use super::routes::Role;
+use super::transcript::{Mark, send};
 use super::writes::first;
-use crate::clients::protocol::client::send;
 
 /// The number of known timestamps, and of leader epochs, that one query looks up.
 const MAX_LOOKUPS: usize = 4;
@@ -78,8 +78,9 @@ impl Lane {
         partition: i32,
         query: Query,
     ) -> Result<LogRead, WireError> {
-        let mut retry = Retry::within(RETRY_TIMEOUT / 2);
+        let mut retry = Retry::within(self.retry_timeout() / 2);
         loop {
+            let mark = Mark::now();
             let result = Box::pin(self.read_leader(partition, query)).await;
             // Kafka reads its high watermark before the records, so only a later `ListOffsets` can
             // prove that they were uncommitted, and only until the followers have caught up.
@@ -91,6 +92,7 @@ impl Lane {
                 self.unavailable.extend(result.is_err().then_some(Role::Leader(partition)));
                 return result;
             }
+            mark.rewind();
         }
     }
 
@@ -210,6 +212,8 @@ impl Lane {
                 found: list_offset(connection, target, time_ms).await?,
             });
         }
+        // The number of epochs depends on timing.
+        let mark = Mark::now();
         for epoch in (0..target.leader_epoch).rev().take(MAX_LOOKUPS) {
             let request = requests::offset_for_leader_epoch(&[(target, epoch)]);
             let response = send(connection, versions::OFFSET_FOR_LEADER_EPOCH, &request).await?;
@@ -217,6 +221,7 @@ impl Lane {
             check_code("OffsetForLeaderEpoch", result.error_code)?;
             lookups.push(Lookup::EpochEnd { epoch, end: result.end_offset });
         }
+        mark.rewind();
         Ok(lookups)
     }
 
@@ -225,7 +230,9 @@ impl Lane {
         let mut result = Ok(());
         for role in [Role::TxnCoordinator, Role::GroupCoordinator] {
             // The first attempt may only find out that the coordinator has moved.
+            let mark = Mark::now();
             if self.used.contains(&role) && self.query_coordinator(role).await.is_err() {
+                mark.rewind();
                 result = result.and(self.query_coordinator(role).await);
             }
         }

@@ -19,7 +19,7 @@ use wire::versions::{self, Versions};
 use wire::{Connection, Lease, WireError, check_code};
 
 use super::brokers::Brokers;
-use crate::clients::protocol::client::send;
+use super::transcript::{Mark, send};
 use crate::clients::protocol::observe::omitted;
 
 /// The versions that have topic IDs.
@@ -114,7 +114,12 @@ impl Routes {
             Some(route) if route.failed_us.is_none() => {
                 self.brokers.connect(route.broker).await.map(|connection| (connection, route))
             }
-            previous => Box::pin(self.look_up(role, previous)).await,
+            previous => {
+                let mark = Mark::now();
+                let result = Box::pin(self.look_up(role, previous)).await;
+                mark.rewind();
+                result
+            }
         };
         result.inspect_err(|_| self.invalidate(role))
     }

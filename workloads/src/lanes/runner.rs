@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use futures_util::future::{BoxFuture, join_all};
 use history::internal::lane::{LaneEvent, LanePlan, Step};
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, Semaphore};
 use tokio::time::{Instant, sleep_until};
 
 use super::brokers::{Brokers, Retry};
@@ -27,6 +27,8 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
 const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The number of steps that run without a pause, so that their effects overlap.
 const BURST: usize = 4;
+/// The most compared lanes that act at once. More would make a cold JVM miss its timeouts.
+const MAX_COMPARED: usize = 25;
 const PHASE_MS: u64 = 5_000;
 /// Each phase reads the whole log, so the history grows with the square of this number.
 const MAX_PHASES: usize = 24;
@@ -106,10 +108,18 @@ impl Lanes {
             }
             let Some(Running { brokers, lanes }) = &mut *running else { return };
             brokers.clear_recovered().await;
+            let (turns, stop) = (&Semaphore::new(MAX_COMPARED), &stop);
             let (mut work, count) = (Vec::new(), lanes.len());
             for (number, (lane, plan)) in lanes.iter_mut().zip(this.plans.iter()).enumerate() {
                 let steps = plan.phases.get(phase).map_or(&[][..], Vec::as_slice);
-                work.push(run_steps(lane, steps, spread, number as f64 / count as f64, &stop));
+                work.push(async move {
+                    if plan.compared {
+                        let _turn = turns.acquire().await;
+                        Box::pin(lane.run_compared(phase, steps)).await;
+                    } else {
+                        run_steps(lane, steps, spread, number as f64 / count as f64, stop).await;
+                    }
+                });
             }
             join_all(work).await;
             survey(brokers, lanes, Duration::ZERO).await;
@@ -160,6 +170,10 @@ impl Lanes {
             for &role in self.coordinators {
                 while lane.routes.connect(role).await.is_err() && retry.again().await {}
             }
+        }
+        if let Some(lane) = lanes.iter_mut().find(|lane| lane.compared.is_some()) {
+            // Without them, a comparison lists only the APIs that responded.
+            let _ = lane.record_api_versions().await;
         }
         survey(&brokers, &mut lanes, Duration::ZERO).await;
         Running { brokers, lanes }

@@ -98,6 +98,7 @@ impl Lane {
             }
             Step::Consumer(step) => Box::pin(self.execute_consumer(step)).await?,
             Step::Describe => self.query_coordinators().await.ok()?,
+            Step::Inspect => Box::pin(self.inspect()).await,
             Step::Delay { api, retried } => self.delay = Some((api, retried)),
             Step::Deliver => self.deliver(|_| true).await,
             Step::Sleep { ms } => tokio::time::sleep(Duration::from_millis(ms.into())).await,
@@ -108,7 +109,14 @@ impl Lane {
     async fn add_partition(&mut self) -> Option<()> {
         self.partition(0).await?;
         let total = Some(self.topic.partitions + 1).filter(|total| *total <= MAX_PARTITIONS)?;
-        if let Outcome::Ok(_) = self.admin(AdminRequest::AddPartitions { total }).await {
+        let mut replicas = None;
+        if self.compared.is_some() {
+            // The controller's placement is random, and would change the later responses.
+            let last = self.routes.describe(0).await.ok()?.partitions.into_iter();
+            let last = last.max_by_key(|it| it.partition_index)?;
+            replicas = Some(last.replica_nodes.iter().rev().map(|id| id.0).collect());
+        }
+        if let Outcome::Ok(_) = self.admin(AdminRequest::AddPartitions { total, replicas }).await {
             self.topic.partitions = total;
         }
         Some(())

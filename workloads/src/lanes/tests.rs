@@ -37,6 +37,7 @@ const USED_APIS: &[(ApiKey, &str)] = &[
     (ApiKey::DescribeLogDirs, "DescribeLogDirsRequest::"),
     (ApiKey::DescribeProducers, "requests::describe_producers("),
     (ApiKey::DescribeShareGroupOffsets, "DescribeShareGroupOffsetsRequest::"),
+    (ApiKey::DescribeTopicPartitions, "requests::describe_topic_partitions("),
     (ApiKey::DescribeTransactions, "DescribeTransactionsRequest::"),
     (ApiKey::DescribeUserScramCredentials, "DescribeUserScramCredentialsRequest::"),
     (ApiKey::ElectLeaders, "requests::elect_leaders("),
@@ -86,7 +87,7 @@ const UNUSED_APIS: Unused = &[
     ("there is no model of quotas", "AlterClientQuotas DescribeClientQuotas"),
     (
         "they list state that lanes read through another API",
-        "DescribeTopicPartitions ListConfigResources ListGroups ListTransactions ShareGroupDescribe",
+        "ListConfigResources ListGroups ListTransactions ShareGroupDescribe",
     ),
     ("they change no stored state", "GetTelemetrySubscriptions PushTelemetry"),
 ];
@@ -114,6 +115,7 @@ fn steps() -> impl Iterator<Item = Step> {
     let storage = LaneStorage { is_tiered: true, has_log_dirs: true };
     let mut lanes = storage.adapt(generate_lanes(1, 120, 3));
     super::add_share_steps(&mut lanes, 1);
+    lanes.extend(super::generate_compared_lanes(1, 1));
     lanes.into_iter().flat_map(|lane| lane.phases).flatten()
 }
 
@@ -122,6 +124,7 @@ fn every_api_is_used_or_has_a_reason() {
     let files = [
         "brokers",
         "closing",
+        "compared",
         "consumers/messages",
         "producers",
         "reads",
@@ -196,7 +199,11 @@ fn lanes_use_only_the_clusters_storage_and_never_compact_a_tiered_topic() {
 #[test]
 fn longest_topic_name_keeps_its_suffix() {
     let step = Step::Name { topic: "-0".into(), ids: " x".into(), longest: true };
-    let names = Names::of(&LanePlan { name: "a".into(), phases: vec![vec![], vec![step]] });
+    let names = Names::of(&LanePlan {
+        name: "a".into(),
+        compared: false,
+        phases: vec![vec![], vec![step]],
+    });
     assert_eq!((names.topic.len(), names.id.as_str()), (249, "lane-a x"));
     assert!(names.topic.ends_with("x-0"));
 }

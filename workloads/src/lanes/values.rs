@@ -69,6 +69,9 @@ pub(super) fn commit_metadata(bytes: usize) -> String {
     "ä".repeat(pairs) + &"m".repeat(bytes - 2 * pairs)
 }
 
+/// The default `transaction.max.timeout.ms`.
+pub(super) const MAX_TXN_TIMEOUT_MS: i32 = 900_000;
+
 /// SCRAM iteration counts, around Kafka's limits.
 pub(super) const ITERATIONS: &[i32] = &[4_095, 4_096, 4_097, 8_192, 16_384];
 

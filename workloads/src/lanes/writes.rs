@@ -21,8 +21,8 @@ use wire::{Connection, WireError, versions};
 use super::batches;
 use super::brokers::CREATE_TOPICS;
 use super::routes::Names;
+use super::transcript::send;
 use super::values::commit_metadata;
-use crate::clients::protocol::client::send;
 use crate::clients::protocol::observe::omitted;
 use crate::clients::protocol::topic_admin::TIMEOUT_MS;
 use crate::users::alter_credential;
@@ -79,8 +79,9 @@ async fn admin(connection: &mut Connection, names: &Names, request: &AdminReques
             };
             first(&send(connection, versions, &request).await?.responses)?.error_code
         }
-        AdminRequest::AddPartitions { total } => {
-            let topics = vec![requests::new_partitions(topic, *total, None)];
+        AdminRequest::AddPartitions { total, replicas } => {
+            let replicas = replicas.as_ref().map(std::slice::from_ref);
+            let topics = vec![requests::new_partitions(topic, *total, replicas)];
             let request = requests::create_partitions(topics, TIMEOUT_MS);
             first(&send(connection, versions::CREATE_PARTITIONS, &request).await?.results)?
                 .error_code

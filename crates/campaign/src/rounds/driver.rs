@@ -34,7 +34,7 @@ use crate::record::{LANES, Signature};
 use crate::record_counts::RecordCounts;
 use crate::{Finding, Release};
 
-pub(super) const LANES_PER_ROUND: usize = 40;
+const LANES_PER_ROUND: usize = 40;
 /// The most generated rounds on one cluster. Each leaves a topic, which slows down restarts.
 const MAX_ROUNDS: u32 = 10;
 /// The most signatures of one round to reduce. One defect can break many rules at once.
@@ -296,7 +296,7 @@ impl Driver<'_, '_> {
 }
 
 /// Returns the seed of a round. It has only 32 bits, because the names of its lanes contain it.
-pub(super) fn round_seed(session: u64, number: u32) -> u64 {
+pub(crate) fn round_seed(session: u64, number: u32) -> u64 {
     stream(session, &format!("round {number}")).random::<u32>().into()
 }
 

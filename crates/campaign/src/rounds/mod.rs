@@ -22,13 +22,11 @@
 //! | `report.rs` | a session's results, and their effect on its record | no |
 //! | `coverage.rs` | counts for summaries | yes |
 //! | `leads.rs` | which logged errors are unexpected | yes |
-//! | `differential.rs` | the rounds that `compare` plays | yes |
 //! | `store.rs` | the attempts at each class of precise fault, by release | no |
 
 mod avoid;
 mod claims;
 mod coverage;
-mod differential;
 mod driver;
 mod leads;
 mod report;
@@ -42,9 +40,10 @@ mod stored_tests;
 mod tests;
 
 pub(crate) use coverage::Coverage;
-pub use differential::common_scenarios;
+pub(crate) use driver::round_seed;
 pub(crate) use report::SessionReport;
 pub use search::{Search, conflicting_option};
 pub(crate) use search::{last_round, session_duration};
 pub(crate) use session::Goal;
 pub use session::Session;
+pub(crate) use shrink::Shrinker;

@@ -27,22 +27,71 @@ struct Edit<T> {
 /// Returns the smallest lane that `fails`, which tests the candidates of one round. It returns no
 /// results once the time is up.
 pub(super) async fn shrink<T: Clone, E>(
-    mut lane: Phases<T>,
-    simpler: impl Fn(&T) -> Vec<T>,
+    lane: Phases<T>,
+    simpler: fn(&T) -> Vec<T>,
     mut fails: impl AsyncFnMut(Vec<Phases<T>>) -> Result<Vec<bool>, E>,
 ) -> Result<Phases<T>, E> {
-    loop {
-        let edits = edits(&lane, &simpler);
-        let results = fails(edits.iter().map(|edit| apply(&lane, &[edit])).collect()).await?;
-        let viable: Vec<_> = edits.iter().zip(results).filter(|it| it.1).map(|it| it.0).collect();
-        if viable.is_empty() {
-            return Ok(lane);
+    let mut shrinker = Shrinker::new(lane, simpler);
+    while !shrinker.is_done() {
+        shrinker.advance(&fails(shrinker.candidates()).await?);
+    }
+    Ok(shrinker.finish())
+}
+
+/// The search for one lane, for a caller that tests the candidates of several in one round.
+pub(crate) struct Shrinker<T> {
+    lane: Phases<T>,
+    simpler: fn(&T) -> Vec<T>,
+    stage: Stage<T>,
+}
+
+enum Stage<T> {
+    Single(Vec<Edit<T>>),
+    Combined(Vec<Phases<T>>),
+}
+
+impl<T: Clone> Shrinker<T> {
+    pub(crate) fn new(lane: Phases<T>, simpler: fn(&T) -> Vec<T>) -> Self {
+        Self { stage: Stage::Single(edits(&lane, simpler)), lane, simpler }
+    }
+
+    pub(crate) fn is_done(&self) -> bool {
+        matches!(&self.stage, Stage::Single(edits) if edits.is_empty())
+    }
+
+    pub(crate) fn candidates(&self) -> Vec<Phases<T>> {
+        match &self.stage {
+            Stage::Single(edits) => edits.iter().map(|edit| apply(&self.lane, &[edit])).collect(),
+            Stage::Combined(lanes) => lanes.clone(),
         }
-        let combined: Vec<_> = combinations(&viable).iter().map(|it| apply(&lane, it)).collect();
-        let results =
-            if combined.is_empty() { Vec::new() } else { fails(combined.clone()).await? };
-        let largest = combined.into_iter().zip(results).find(|it| it.1);
-        lane = largest.map_or_else(|| apply(&lane, &viable[..1]), |it| it.0);
+    }
+
+    /// Takes whether each candidate failed. One without a result did not.
+    pub(crate) fn advance(&mut self, failed: &[bool]) {
+        match std::mem::replace(&mut self.stage, Stage::Single(Vec::new())) {
+            Stage::Single(edits) => {
+                let viable: Vec<_> =
+                    edits.iter().zip(failed).filter(|it| *it.1).map(|it| it.0).collect();
+                let Some(first) = viable.first() else { return };
+                let combined: Vec<_> =
+                    combinations(&viable).iter().map(|it| apply(&self.lane, it)).collect();
+                self.lane = apply(&self.lane, &[first]);
+                if !combined.is_empty() {
+                    self.stage = Stage::Combined(combined);
+                    return;
+                }
+            }
+            Stage::Combined(lanes) => {
+                if let Some((largest, _)) = lanes.into_iter().zip(failed).find(|it| *it.1) {
+                    self.lane = largest;
+                }
+            }
+        }
+        self.stage = Stage::Single(edits(&self.lane, self.simpler));
+    }
+
+    pub(crate) fn finish(self) -> Phases<T> {
+        self.lane
     }
 }
 

@@ -47,6 +47,12 @@ pub struct ConsumerConfig {
     pub rebalance_timeout_ms: i32,
 }
 
+impl ConsumerConfig {
+    pub fn is_classic(&self) -> bool {
+        self.protocol != GroupProtocol::Consumer
+    }
+}
+
 impl Default for ConsumerConfig {
     fn default() -> Self {
         let protocol = GroupProtocol::Consumer;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::consumers::ConsumerEvent;
 use super::plan::{Codec, Configs, DelayedApi};
+use super::responses::{ApiVersions, StepResponses};
 use super::share::ShareEvent;
 use super::storage::StorageEvent;
 use crate::run::expiry::Expiry;
@@ -73,6 +74,9 @@ pub enum LaneEvent {
     Finished,
     Consumer(ConsumerEvent),
     Share(ShareEvent),
+    /// The responses to a step of a compared lane. `compare` checks them against another run.
+    Responses(StepResponses),
+    ApiVersions(ApiVersions),
 }
 
 /// A request that changes state.
@@ -111,6 +115,9 @@ pub enum AdminRequest {
     },
     AddPartitions {
         total: i32,
+        /// The new partition's brokers, unless the controller chooses them.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        replicas: Option<Vec<i32>>,
     },
     Configure {
         name: String,

@@ -4,11 +4,13 @@ mod consumers;
 mod event;
 mod legacy;
 mod plan;
+mod responses;
 mod share;
 mod storage;
 
 pub use consumers::*;
 pub use event::*;
 pub use plan::*;
+pub use responses::*;
 pub use share::*;
 pub use storage::*;

@@ -20,6 +20,9 @@ pub type Configs = BTreeMap<String, String>;
 pub struct LanePlan {
     /// Part of the name of everything that the lane creates. It must be unique in the cluster.
     pub name: String,
+    /// True if the lane waits for the effects of each step, and records every response for `compare`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compared: bool,
     /// All lanes complete a phase before any starts the next.
     pub phases: Vec<Vec<Step>>,
 }
@@ -142,6 +145,8 @@ pub enum Step {
     Leave,
     /// Queries the group and transaction coordinators.
     Describe,
+    /// Queries the topic, its logs, the user and the coordinators with every API that lanes know.
+    Inspect,
     /// Delays the next request of `api` until a `deliver` step. The client sends it again if
     /// `retried` is set, and otherwise gives up.
     Delay {
@@ -234,10 +239,22 @@ impl Step {
             Self::Leave => "leave",
             Self::Consumer(_) => "consumer",
             Self::Describe => "describe",
+            Self::Inspect => "inspect",
             Self::Delay { .. } => "delay",
             Self::Deliver => "deliver",
             Self::Sleep { .. } => "sleep",
             Self::Share(_) => "share",
+        }
+    }
+
+    /// Returns the names and values of the topic configs that the step sets.
+    pub fn configs(&self) -> Vec<(&str, &str)> {
+        match self {
+            Self::Create { configs, .. } | Self::ReplaceConfigs { configs } => {
+                configs.iter().map(|(name, value)| (&**name, &**value)).collect()
+            }
+            Self::Configure { name, value: Some(value) } => vec![(name, value)],
+            _ => Vec::new(),
         }
     }
 

@@ -13,7 +13,7 @@ const MAX_NAME_BYTES: usize = 100;
 /// Checks the names of `lanes`, and that `steps` run each of their phases once.
 pub(super) fn check(lanes: &[LanePlan], steps: &[Step]) -> Result<(), String> {
     let mut names = BTreeSet::new();
-    for LanePlan { name, phases } in lanes {
+    for LanePlan { name, phases, .. } in lanes {
         let is_legal = name.chars().all(|it| it.is_ascii_alphanumeric() || it == '-');
         if !is_legal || !(1..=MAX_NAME_BYTES).contains(&name.len()) {
             return Err(format!(
@@ -47,7 +47,8 @@ pub(super) fn to_toml(lanes: &Value) -> String {
     let items = |value: &Value| value.as_array().cloned().unwrap_or_default();
     let mut text = String::new();
     for lane in items(lanes) {
-        let _ = writeln!(text, "\n[[lane]]\nname = {}\nphases = [", lane["name"]);
+        let compared = if lane.get("compared").is_some() { "compared = true\n" } else { "" };
+        let _ = writeln!(text, "\n[[lane]]\nname = {}\n{compared}phases = [", lane["name"]);
         for (number, phase) in items(&lane["phases"]).iter().enumerate() {
             let _ = writeln!(text, "    [ # lanes {number}");
             for step in items(phase) {

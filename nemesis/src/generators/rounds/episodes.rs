@@ -161,7 +161,7 @@ impl<'a> Builder<'a> {
             (8, has_controller && config.brokers.len() > 1, Self::cascade),
             (4, allows_steered, Self::steered),
             (1, has(FaultKind::RECONFIGURE), Self::reconfiguration),
-            (1, has_controller && !config.is_sequential, Self::interrupted_start),
+            (1, has_controller, Self::interrupted_start),
             (1, has_controller, Self::reregistration),
             (12, has(FaultKind::UPGRADE), Self::mixed_releases),
             (8, !config.services.is_empty(), Self::service_outage),
@@ -381,7 +381,7 @@ impl<'a> Builder<'a> {
             && nodes.len() == 1
             && self.config.brokers.contains(&nodes[0]);
         let active = self.inject_between_phases(outage, nodes);
-        if !self.config.is_sequential && leaves_service && self.rng.random_bool(0.4) {
+        if leaves_service && self.rng.random_bool(0.4) {
             let delay = Action::Wait(Duration::from_millis(self.rng.random_range(0..OVERLAP_MS)));
             let phase = self.lanes(Duration::from_millis(OVERLAP_MS));
             if let Some(stage) = self.round.stages.last_mut() {

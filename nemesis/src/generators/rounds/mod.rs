@@ -49,8 +49,6 @@ pub struct RoundConfig {
     /// `broker.session.timeout.ms`.
     pub session: Duration,
     pub recovery_limit: Duration,
-    /// Start faults only between phases, so that two runs have the same order of steps.
-    pub is_sequential: bool,
 }
 
 /// The nodes that may lose power together without losing a replicated record.

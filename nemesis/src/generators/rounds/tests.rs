@@ -19,7 +19,6 @@ fn config(power_loss: PowerLoss) -> RoundConfig {
         steered: None,
         session: Duration::from_secs(2),
         recovery_limit: Duration::from_secs(10),
-        is_sequential: false,
     }
 }
 

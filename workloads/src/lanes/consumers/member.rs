@@ -74,7 +74,7 @@ impl Consumer {
     }
 
     pub(super) fn is_classic(&self) -> bool {
-        self.config.protocol != GroupProtocol::Consumer
+        self.config.is_classic()
     }
 
     /// Returns true if the member has nothing to send but heartbeats.

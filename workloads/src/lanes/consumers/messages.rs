@@ -19,7 +19,7 @@ use wire::requests::{self, JoinOptions, topic_name};
 use wire::{Connection, WireError, check_code, error_name, versions};
 
 use super::member::{Response, Subscribers};
-use crate::clients::protocol::client::{request_timeout, send};
+use crate::lanes::transcript::{send, send_within};
 use crate::lanes::writes::first;
 
 const PROTOCOL_TYPE: &str = "consumer";
@@ -134,9 +134,9 @@ impl Message {
         };
         let protocols = [(self.classic_assignor(), encode(&subscription)?)];
         let request = requests::join_group(&self.group, &self.identity(), options, &protocols);
-        let address = connection.address().to_owned();
-        let call = connection.send(versions::JOIN_GROUP, &request);
-        let reply = request_timeout(REBALANCE_REQUEST_TIMEOUT).apply(&address, call).await?;
+        let reply =
+            send_within(REBALANCE_REQUEST_TIMEOUT, connection, versions::JOIN_GROUP, &request)
+                .await?;
         let mut subscribers = Subscribers::new();
         for member in reply.members {
             let found: ConsumerProtocolSubscription = decode(&member.metadata)?;
@@ -162,9 +162,9 @@ impl Message {
         }
         let (own, assignor) = (self.identity(), self.classic_assignor());
         let request = requests::sync_group(&self.group, &own, PROTOCOL_TYPE, assignor, &encoded);
-        let address = connection.address().to_owned();
-        let call = connection.send(versions::SYNC_GROUP, &request);
-        let reply = request_timeout(REBALANCE_REQUEST_TIMEOUT).apply(&address, call).await?;
+        let reply =
+            send_within(REBALANCE_REQUEST_TIMEOUT, connection, versions::SYNC_GROUP, &request)
+                .await?;
         let found: ConsumerProtocolAssignment = decode(&reply.assignment)?;
         let assigned =
             flatten(&found.assigned_partitions, |it| (it.topic.0.to_string(), &it.partitions));

@@ -24,8 +24,9 @@ use wire::{Connection, Lease, WireError, check_code, requests};
 use self::member::{Consumer, Response};
 use self::messages::Message;
 use super::brokers::{MARKER, METADATA, Retry};
-use super::lane::{Lane, RETRY_TIMEOUT};
+use super::lane::Lane;
 use super::routes::Role;
+use super::transcript::{Mark, inherit};
 use crate::clients::protocol::client::send;
 
 const COORDINATOR: Role = Role::GroupCoordinator;
@@ -167,14 +168,16 @@ impl Lane {
 
     /// Returns `None` if the coordinator is unavailable.
     async fn poll_member(&mut self, member: u8, is_slow: bool, is_lost: bool) -> Option<()> {
-        let mut retry = Retry::within(RETRY_TIMEOUT);
+        let mut retry = Retry::within(self.retry_timeout());
         let was_unavailable = self.unavailable.remove(&COORDINATOR);
         for _ in 0..MAX_REQUESTS_PER_POLL {
+            let mark = Mark::now();
             while self.advance_member(member, is_slow, is_lost).await.is_none() {
                 if was_unavailable || !retry.again().await {
                     self.unavailable.insert(COORDINATOR);
                     return None;
                 }
+                mark.rewind();
             }
             let consumer = self.consumers.running.get(&member);
             let is_joining = consumer.is_some_and(|it| it.is_classic() && !it.is_stable());
@@ -205,7 +208,8 @@ impl Lane {
             self.start_exchange(connection, route.broker, message)
         };
         let api = call.exchange.request.api;
-        let result = if !matches!(api, MemberApi::JoinGroup | MemberApi::SyncGroup) {
+        let awaits_others = matches!(api, MemberApi::JoinGroup | MemberApi::SyncGroup);
+        let result = if !awaits_others || self.compared.is_some() {
             call.task.await
         } else if let Ok(result) = timeout(POLL_TIMEOUT, &mut call.task).await {
             result
@@ -253,7 +257,7 @@ impl Lane {
                 broker,
                 sent_ns,
             },
-            task: tokio::spawn(async move { message.exchange(&mut connection).await }),
+            task: tokio::spawn(inherit(async move { message.exchange(&mut connection).await })),
         }
     }
 

@@ -254,7 +254,7 @@ impl LanePreset {
                 None => generator
                     .rebalancing_phases(self.rebalances[number - self.themes.len()], phases),
             };
-            LanePlan { name: format!("s{seed:x}{}{number}", self.name), phases }
+            LanePlan { name: format!("s{seed:x}{}{number}", self.name), compared: false, phases }
         });
         lanes.collect()
     }

@@ -101,7 +101,7 @@ pub(super) fn consuming_lane(seed: u64, number: usize, phases: usize) -> LanePla
         steps.push(generator.step(OF_MEMBERS));
         std::mem::take(&mut steps)
     });
-    LanePlan { name: format!("s{seed:x}share{number}"), phases: phases.collect() }
+    LanePlan { name: format!("s{seed:x}share{number}"), compared: false, phases: phases.collect() }
 }
 
 fn configure(name: &str, value: &str) -> Step {

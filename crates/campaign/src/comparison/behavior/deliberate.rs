@@ -1,6 +1,6 @@
 //! The accepted differences: the documented ones of the in-repo broker and Kafka, and the user's.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,6 +10,8 @@ use rig::internal::process::toml_error;
 use serde::Deserialize;
 
 use super::cell::{Cell, Field};
+use super::responses::lane::Found;
+use super::side::Names;
 
 /// The contents of `deliberate.toml`, and of the files in its format.
 #[derive(Debug, Deserialize)]
@@ -23,7 +25,50 @@ pub struct Deliberate {
 #[serde(deny_unknown_fields)]
 pub(super) struct Entry {
     reason: String,
+    #[serde(default)]
     pub(super) cases: Vec<Case>,
+    #[serde(default)]
+    responses: Vec<ResponseCase>,
+}
+
+/// A difference in the responses to compared lanes.
+#[derive(Debug, Deserialize)]
+struct ResponseCase {
+    api: String,
+    /// The field's path. Here and in a value, one `*` stands for any text.
+    field: String,
+    /// The [conditions](Found::conditions) that the lane must meet.
+    #[serde(default)]
+    when: BTreeSet<String>,
+    #[serde(skip)]
+    is_unused: AtomicBool,
+    #[serde(flatten)]
+    values: BTreeMap<String, String>,
+}
+
+impl ResponseCase {
+    fn matches(&self, systems: Names<'_>, found: &Found) -> bool {
+        let key = &found.key;
+        let mut values = values_of(&self.values, systems).into_iter().zip(&key.values);
+        self.api == key.api
+            && matches_pattern(&self.field, &key.field)
+            && !key.is_undecided()
+            && values.all(|(pattern, value)| pattern.is_some_and(|it| matches_pattern(it, value)))
+            && (self.when.is_empty() || self.when.is_subset(&found.conditions()))
+    }
+}
+
+fn matches_pattern(pattern: &str, text: &str) -> bool {
+    pattern.split_once('*').map_or(pattern == text, |(start, end)| {
+        text.strip_prefix(start).is_some_and(|rest| rest.ends_with(end))
+    })
+}
+
+fn values_of<'a>(
+    values: &'a BTreeMap<String, String>,
+    systems: Names<'_>,
+) -> [Option<&'a String>; 2] {
+    systems.map(|names| names.iter().find_map(|it| values.get(*it)))
 }
 
 #[derive(Debug, Deserialize)]
@@ -42,8 +87,7 @@ pub(super) struct Case {
 /// The two runs of a scenario that are compared.
 pub(super) struct Runs<'a> {
     pub(super) scenario: &'a str,
-    /// Each system as the user named it, and its name without a version or a build.
-    pub(super) systems: [[&'a str; 2]; 2],
+    pub(super) systems: Names<'a>,
     /// True if the scenario expects another result of each system, and each run has only that one.
     pub(super) differ_as_expected: bool,
 }
@@ -56,7 +100,7 @@ impl Case {
         if self.values.is_empty() {
             return runs.differ_as_expected;
         }
-        let accepted = runs.systems.map(|names| names.iter().find_map(|it| self.values.get(*it)));
+        let accepted = values_of(&self.values, runs.systems);
         let has_value = |side: usize| {
             accepted[side].zip(cell.values[side].as_ref()).is_some_and(|(accepted, actual)| {
                 let with_error = |code: &String| *actual == format!("{accepted} ({code})");
@@ -75,6 +119,7 @@ impl Deliberate {
             let invalid = |reason| Failure::bad_data(format!("{}: {reason}", file.display()));
             let own = Self::parse(&written_text(file)?).map_err(invalid)?;
             own.cases().for_each(|case| case.is_unused.store(true, Ordering::Relaxed));
+            own.responses().for_each(|case| case.is_unused.store(true, Ordering::Relaxed));
             all.difference.extend(own.difference);
         }
         Ok(all)
@@ -88,6 +133,13 @@ impl Deliberate {
         for (number, entry) in (1..).zip(&file.difference) {
             if entry.reason.trim().is_empty() {
                 return Err(format!("difference {number}: `reason` is empty"));
+            }
+            if entry.cases.is_empty() && entry.responses.is_empty() {
+                return Err(format!("difference {number}: it needs `cases` or `responses`"));
+            }
+            if let Some(case) = entry.responses.iter().find(|it| it.values.len() < 2) {
+                let api = &case.api;
+                return Err(format!("difference {number}: {api} needs the value of each system"));
             }
             let is_complete = |case: &&Case| {
                 case.values.len() >= 2 || case.values.is_empty() && case.field == Field::Verdict
@@ -113,10 +165,28 @@ impl Deliberate {
         reason
     }
 
+    /// Returns the reason for a difference in a lane's responses, if it is accepted.
+    pub(super) fn response_reason(&self, systems: Names<'_>, found: &Found) -> Option<&str> {
+        let mut reason = None;
+        for entry in &self.difference {
+            for case in entry.responses.iter().filter(|case| case.matches(systems, found)) {
+                case.is_unused.store(false, Ordering::Relaxed);
+                reason = reason.or(Some(entry.reason.as_str()));
+            }
+        }
+        reason
+    }
+
     /// Describes the user's cases that have accepted nothing so far.
     pub fn unused(&self) -> Vec<String> {
         let unused = self.cases().filter(|case| case.is_unused.load(Ordering::Relaxed));
-        unused.map(|case| format!("{} of {}", case.field.label(), case.scenario)).collect()
+        let responses = self.responses().filter(|case| case.is_unused.load(Ordering::Relaxed));
+        let unused = unused.map(|case| format!("{} of {}", case.field.label(), case.scenario));
+        unused.chain(responses.map(|case| format!("{} of {}", case.field, case.api))).collect()
+    }
+
+    fn responses(&self) -> impl Iterator<Item = &ResponseCase> {
+        self.difference.iter().flat_map(|entry| &entry.responses)
     }
 
     fn cases(&self) -> impl Iterator<Item = &Case> {

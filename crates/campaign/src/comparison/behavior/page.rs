@@ -5,7 +5,8 @@ use report::internal::page::head;
 use report::internal::table::Text;
 
 use super::cell::{AlignedStep, Field, Status};
-use super::report::{Compared, Outcome, Report};
+use super::outcome::Outcome;
+use super::report::{Compared, Report};
 
 const COLUMNS: [Field; 5] =
     [Field::Leader, Field::Isr, Field::HighWatermark, Field::LastStableOffset, Field::Result];
@@ -19,6 +20,8 @@ pub fn page(report: &Report) -> String {
                 h1 { "Scenario comparison" }
                 p { (report.summary()) }
                 ul { @for line in report.build_lines() { li { (line) } } }
+                @for responses in &report.responses { (responses.html()) }
+                @if !report.responses.is_empty() { h2 { "Scenarios" } }
                 p {
                     "Each row shows the result of a step. Before a step that acts on the cluster, it "
                     "also shows the stable state, with nodes named by role. "
@@ -36,7 +39,7 @@ fn section(scenario: &Compared) -> Markup {
     let ends = scenario.steps.iter().flat_map(|step| step.end_ms).flatten();
     let total_ms = ends.fold(1, u64::max);
     html! {
-        details id=(scenario.scenario) open[scenario.outcome <= Outcome::Deliberate] {
+        details id=(scenario.scenario) open[scenario.outcome <= Outcome::Deliberate && !scenario.lines().is_empty()] {
             summary { (scenario.title()) }
             ul { @for line in scenario.lines() { li { (Text::Prose(line).html()) } } }
             @if !scenario.steps.is_empty() { div.scroll { table {

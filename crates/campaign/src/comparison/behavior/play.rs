@@ -9,26 +9,37 @@ use rig::internal::process::interrupt::Interrupts;
 use tracing::info;
 
 use super::deliberate::Deliberate;
-use super::report::Outcome;
+use super::outcome::Outcome;
 use super::runs::{compare, unsupported};
 use super::side::Side;
 use crate::{plan_job, repeat};
 
+/// Plays runs, unless the comparison is of stored runs or was interrupted.
+pub(super) struct Player {
+    /// The number of concurrent runs. `None` plays nothing.
+    jobs: Option<usize>,
+    interrupts: Interrupts,
+    /// The error of the first run whose cluster could not be started.
+    pub(super) unavailable: Option<Failure>,
+}
+
 /// Plays each scenario that has no conclusive stored run, and then the reruns for its undecided
-/// values. Returns the error of the first run whose cluster could not be started.
-pub async fn play_missing(
+/// values.
+pub(super) async fn play_missing(
     sides: &[Side],
-    jobs: usize,
     deliberate: &Deliberate,
-) -> Result<Option<Failure>, Failure> {
-    let interrupts = Interrupts::watch()?;
-    let mut unavailable = play(&missing_runs(sides), jobs, &interrupts).await?;
+    player: &mut Player,
+) -> Result<(), Failure> {
+    if !player.can_play() {
+        return Ok(());
+    }
+    player.play(&missing_runs(sides)).await?;
     let scenarios = 0..sides[0].plans.len();
     let mut pairs: Vec<(usize, usize)> =
         (1..sides.len()).flat_map(|side| scenarios.clone().map(move |it| (side, it))).collect();
     let mut attempted = BTreeSet::new();
     // Each round plays one rerun per scenario, because a difference makes the others unnecessary.
-    while !pairs.is_empty() && !interrupts.is_stopped() {
+    while !pairs.is_empty() && player.can_play() {
         let mut round = Vec::new();
         for (other, index) in std::mem::take(&mut pairs) {
             let (compared, missing) = compare([&sides[0], &sides[other]], index, deliberate)?;
@@ -51,9 +62,9 @@ pub async fn play_missing(
         if !round.is_empty() {
             info!("reruns that let undecided values settle: {}", round.len());
         }
-        unavailable = unavailable.or(play(&round, jobs, &interrupts).await?);
+        player.play(&round).await?;
     }
-    Ok(unavailable)
+    Ok(())
 }
 
 fn missing_runs(sides: &[Side]) -> Vec<(&Side, Plan)> {
@@ -75,33 +86,42 @@ fn missing_runs(sides: &[Side]) -> Vec<(&Side, Plan)> {
     missing
 }
 
-async fn play(
-    runs: &[(&Side, Plan)],
-    jobs: usize,
-    interrupts: &Interrupts,
-) -> Result<Option<Failure>, Failure> {
-    let (mut finished, mut unavailable) = (0, None);
-    // Create jobs lazily, because each one deletes the run that it replaces.
-    let pending = runs
-        .iter()
-        .enumerate()
-        .map(|(index, (side, plan))| Ok((index, plan_job(plan, side.locate(plan).0)?)));
-    repeat(pending, jobs, interrupts, |index, record| {
-        let (side, plan) = &runs[index];
-        finished += 1;
-        let run = format!("{} on {}", plan.name, side.name);
-        if record.outcome == crate::Outcome::Unavailable {
-            let message = format!("{run}: {}", record.last_line);
-            info!("{finished}/{}: {message}", runs.len());
-            unavailable.get_or_insert(Failure::unavailable(message));
-        } else {
-            info!("{finished}/{}: {run} took {} s", runs.len(), record.took.as_secs());
-        }
-        if let Some(run) = side.stored(plan).filter(|_| !plan.keep_data && !record.has_findings()) {
-            run.remove_data();
-        }
-        Ok(Continue(()))
-    })
-    .await?;
-    Ok(unavailable)
+impl Player {
+    pub(super) fn new(jobs: Option<usize>) -> Result<Self, Failure> {
+        Ok(Self { jobs, interrupts: Interrupts::watch()?, unavailable: None })
+    }
+
+    pub(super) fn can_play(&self) -> bool {
+        self.jobs.is_some() && !self.interrupts.is_stopped()
+    }
+
+    pub(super) async fn play(&mut self, runs: &[(&Side, Plan)]) -> Result<(), Failure> {
+        let Self { jobs: Some(jobs), interrupts, unavailable } = self else { return Ok(()) };
+        let mut finished = 0;
+        // Create jobs lazily, because each one deletes the run that it replaces.
+        let pending = runs
+            .iter()
+            .enumerate()
+            .map(|(index, (side, plan))| Ok((index, plan_job(plan, side.locate(plan).0)?)));
+        repeat(pending, *jobs, interrupts, |index, record| {
+            let (side, plan) = &runs[index];
+            finished += 1;
+            let run = format!("{} on {}", plan.name, side.name);
+            if record.outcome == crate::Outcome::Unavailable {
+                let message = format!("{run}: {}", record.last_line);
+                info!("{finished}/{}: {message}", runs.len());
+                unavailable.get_or_insert(Failure::unavailable(message));
+            } else {
+                info!("{finished}/{}: {run} took {} s", runs.len(), record.took.as_secs());
+            }
+            if let Some(run) =
+                side.stored(plan).filter(|_| !plan.keep_data && !record.has_findings())
+            {
+                run.remove_data();
+            }
+            Ok(Continue(()))
+        })
+        .await?;
+        Ok(())
+    }
 }

@@ -11,6 +11,8 @@ use serde::Serialize;
 use toml::Value;
 
 use super::cell::{AlignedStep, Cell, Status};
+use super::outcome::Outcome;
+use super::responses::groups::Responses;
 
 #[derive(Debug, Serialize)]
 pub struct Report {
@@ -18,6 +20,8 @@ pub struct Report {
     pub(super) scenarios: Vec<Compared>,
     /// The systems, with the baseline first.
     pub(super) builds: Vec<Tested>,
+    /// One entry per system after the first, if compared lanes ran on it.
+    pub(super) responses: Vec<Responses>,
 }
 
 #[derive(Debug, Serialize)]
@@ -25,33 +29,6 @@ pub(super) struct Tested {
     pub(super) system: String,
     /// `None` for the stored runs of an earlier release.
     pub(super) build: Option<Build>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub(super) enum Outcome {
-    Different,
-    /// A run is missing or inconclusive.
-    Incomplete,
-    /// A value did not settle.
-    Undecided,
-    /// Every difference is accepted.
-    Deliberate,
-    Unsupported,
-    Same,
-}
-
-impl Outcome {
-    pub(super) const fn label(self) -> &'static str {
-        match self {
-            Self::Different => "different",
-            Self::Incomplete => "incomplete",
-            Self::Undecided => "undecided",
-            Self::Deliberate => "deliberately different",
-            Self::Unsupported => "unsupported",
-            Self::Same => "same",
-        }
-    }
 }
 
 /// One scenario on two systems.
@@ -211,22 +188,31 @@ impl Report {
     /// It is rejected until the user fills in the reasons.
     pub fn acceptance_template(&self) -> Option<String> {
         let mut text = String::new();
+        let mut add = |key: &str, cases: String| {
+            if !cases.is_empty() {
+                let _ = write!(text, "[[difference]]\nreason = \"\"\n{key} = [\n{cases}]\n\n");
+            }
+        };
         for Compared { scenario, systems, differences, .. } in &self.scenarios {
             let new = differences.iter().filter(|it| it.deliberate.is_none());
-            let cases =
-                new.filter(|_| systems[0] != systems[1]).map(|Difference { cell, .. }| {
-                    let field =
-                        Value::try_from(cell.field).map(|it| it.to_string()).unwrap_or_default();
-                    let [one, other] = [0, 1].map(|side| {
-                        let value = Value::from(cell.values[side].as_deref().unwrap_or_default());
-                        format!("{} = {value}", Value::from(systems[side].as_str()))
-                    });
-                    let scenario = Value::from(scenario.as_str());
-                    format!("  {{ scenario = {scenario}, field = {field}, {one}, {other} }},\n")
-                });
-            let cases: String = cases.collect();
-            if !cases.is_empty() {
-                let _ = write!(text, "[[difference]]\nreason = \"\"\ncases = [\n{cases}]\n\n");
+            let cases = new.map(|Difference { cell, .. }| {
+                let field =
+                    Value::try_from(cell.field).map(|it| it.to_string()).unwrap_or_default();
+                let subject = format!("scenario = {}, field = {field}", Value::from(&**scenario));
+                case(
+                    &subject,
+                    systems,
+                    cell.values.each_ref().map(|it| it.as_deref().unwrap_or_default()),
+                )
+            });
+            add("cases", cases.collect());
+        }
+        for Responses { systems, groups, .. } in &self.responses {
+            for key in groups.iter().filter(|it| it.outcome == Outcome::Different).map(|it| &it.key)
+            {
+                let [api, field] = [&key.api, &key.field].map(|it| Value::from(&**it));
+                let subject = format!("api = {api}, field = {field}");
+                add("responses", case(&subject, systems, key.values.each_ref().map(|it| &**it)));
             }
         }
         (!text.is_empty()).then_some(text)
@@ -248,11 +234,27 @@ impl Report {
                 document.bullet(Text::Prose(line));
             }
         }
+        for responses in &self.responses {
+            responses.write(&mut document);
+        }
         document.section("builds");
         for line in self.build_lines() {
             document.bullet(line);
         }
         document.footer(&self.summary());
+        for responses in &self.responses {
+            document.line(responses.summary());
+        }
         document.finish()
     }
+}
+
+/// Returns a line of a file for `--accept`, which cannot tell two systems of one name apart.
+fn case(subject: &str, systems: &[String; 2], values: [&str; 2]) -> String {
+    if systems[0] == systems[1] {
+        return String::new();
+    }
+    let [one, other] = [0, 1]
+        .map(|side| format!("{} = {}", Value::from(&*systems[side]), Value::from(values[side])));
+    format!("  {{ {subject}, {one}, {other} }},\n")
 }

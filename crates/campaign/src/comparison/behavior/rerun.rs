@@ -41,7 +41,7 @@ impl Rerun {
         let is_boundary = |step: &&Step| matches!(step.action, Action::Track | Action::Join);
         let fork = steps[..index].iter().rfind(is_boundary).filter(|it| it.action == Action::Track);
         let concurrent = steps[index..].iter().take_while(|step| step.action != Action::Join);
-        let end = index + if fork.is_some() { concurrent.count() } else { 1 };
+        let end = index + if fork.is_some() { concurrent.count().max(1) } else { 1 };
         [FETCH_TIME + MARGIN, timer + MARGIN].map(|hold| {
             let mut steps = steps[..end].to_vec();
             let request = match &mut steps[index].action {

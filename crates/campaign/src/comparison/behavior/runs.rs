@@ -7,6 +7,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use checkers::Validity;
 use checkers::internal::Verdict;
 use checkers::internal::diagnosis::history_lines::by_line;
+use history::internal::lane::LanePlan;
 use nemesis::internal::{Step, parse_steps};
 use rig::internal::plan::Plan;
 use rig::internal::process::exit::Failure;
@@ -16,10 +17,11 @@ use rig::internal::scenario::{self, Expectation, compare_run};
 use super::align::{align, extend_differences};
 use super::cell::{Cell, Status};
 use super::deliberate::{Deliberate, Runs};
-use super::report::{Compared, Outcome, Report, Tested};
+use super::outcome::Outcome;
+use super::report::Compared;
 use super::rerun::{Rerun, decide};
 use super::settling::{MIN_TIMER, timer_of};
-use super::side::{Side, read_timeline};
+use super::side::{Side, names, read_timeline};
 use super::timeline::Timeline;
 use crate::record::findings_of;
 
@@ -46,19 +48,6 @@ pub(super) fn unsupported(plan: &Plan) -> Option<&str> {
         Expectation::Unsupported(reason) => Some(reason),
         _ => None,
     }
-}
-
-/// Compares each side's stored runs with those of the first.
-pub fn compare_stored(sides: &[Side], deliberate: &Deliberate) -> Result<Report, Failure> {
-    let mut scenarios = Vec::new();
-    for other in &sides[1..] {
-        for index in 0..other.plans.len() {
-            scenarios.push(compare([&sides[0], other], index, deliberate)?.0);
-        }
-    }
-    scenarios.sort_by_key(|scenario| scenario.outcome);
-    let builds = sides.iter().map(|it| Tested { system: it.name.clone(), build: it.build.clone() });
-    Ok(Report { scenarios, builds: builds.collect() })
 }
 
 /// Compares one scenario. Also returns the next rerun of each undecided step that lacks one.
@@ -95,7 +84,7 @@ pub(super) fn compare(
     for ((side, (run, verdict)), timeline) in sides.iter().zip(stored()).zip(&mut timelines) {
         let warnings = verdict.iter().flat_map(|verdict| &verdict.stats.warnings);
         compared.warnings.extend(warnings.map(|text| format!("{}: {}", side.name, by_line(text))));
-        if let Err(error) = load(run, verdict, &steps, timeline) {
+        if let Err(error) = load(run, verdict, &steps, &plans[0].lanes, timeline) {
             timeline.keep_satisfied_steps();
             compared.problems.push(format!("{}: {error:#}", side.name));
         }
@@ -107,7 +96,7 @@ pub(super) fn compare(
     }
     let pair = Runs {
         scenario: &scenario.name,
-        systems: [0, 1].map(|side| [&*sides[side].name, plans[side].cluster.system.name()]),
+        systems: names(sides, index),
         differ_as_expected: expected(plans[0]) != expected(plans[1])
             && plans.iter().zip(stored()).all(|(plan, (run, it))| is_as_expected(plan, run, it)),
     };
@@ -138,8 +127,11 @@ pub(super) fn compare(
 }
 
 /// Joins the anomalies that fail `verdict`, those of lanes with their signatures.
-fn anomalies(verdict: &Verdict) -> String {
-    let findings = findings_of(verdict).into_iter();
+fn anomalies(verdict: &Verdict, lanes: &[LanePlan]) -> String {
+    // The verdict of a compared lane is compared with its responses.
+    let has_other_lanes = lanes.is_empty() || lanes.iter().any(|lane| !lane.compared);
+    let findings =
+        findings_of(verdict).into_iter().filter(|it| has_other_lanes || !it.is_of_lane());
     let names: BTreeSet<_> =
         findings.map(|it| if it.is_of_lane() { it.label() } else { it.anomaly }).collect();
     Vec::from_iter(names).join(", ")
@@ -150,6 +142,7 @@ fn load(
     run: Option<&RunDir>,
     verdict: &StoredVerdict,
     steps: &[Step],
+    lanes: &[LanePlan],
     timeline: &mut Timeline,
 ) -> anyhow::Result<()> {
     let run = run.context("no stored run has this build and these steps and configs")?;
@@ -159,7 +152,7 @@ fn load(
     if let Some(step) = timeline.missed_interception(steps) {
         bail!("`{step}` saw no such message");
     }
-    let anomalies = anomalies(verdict);
+    let anomalies = anomalies(verdict, lanes);
     timeline.verdict = Some(if anomalies.is_empty() { "valid".to_owned() } else { anomalies });
     ensure!(!timeline.partitions.is_empty(), "no broker reported a partition state");
     ensure!(

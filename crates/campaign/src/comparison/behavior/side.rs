@@ -22,7 +22,7 @@ const BUILD_FILE: &str = "build.json";
 /// One system's part of a comparison.
 pub struct Side {
     pub(super) name: String,
-    dir: PathBuf,
+    pub(super) dir: PathBuf,
     /// One plan per scenario, in the same order on every side.
     pub(super) plans: Vec<Plan>,
     /// `None` for the stored runs of an earlier release.
@@ -97,6 +97,13 @@ impl Side {
             && stored.lanes == plan.lanes
             && stored.queue == plan.queue
     }
+}
+
+/// Each system as the user named it, and its name without a version or a build.
+pub(super) type Names<'a> = [[&'a str; 2]; 2];
+
+pub(super) fn names(sides: [&Side; 2], scenario: usize) -> Names<'_> {
+    sides.map(|side| [&*side.name, side.plans[scenario].cluster.system.name()])
 }
 
 /// Returns true for a send after whose failure the scenario goes on.

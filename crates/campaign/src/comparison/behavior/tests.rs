@@ -10,7 +10,8 @@ use serde_json::{Value as Json, json};
 use super::align::align;
 use super::cell::{AlignedStep, Cell, Field, Status};
 use super::deliberate::{Deliberate, Runs};
-use super::report::{Compared, Outcome, Report};
+use super::outcome::Outcome;
+use super::report::{Compared, Report};
 use super::rerun::{Rerun, decide};
 use super::settling::{MIN_TIMER, timer_of};
 use super::timeline::Timeline;
@@ -127,7 +128,7 @@ fn report(steps: Vec<AlignedStep>, deliberate: &Deliberate) -> Report {
     let systems = [["highwater@./<x>", "highwater"], ["kafka"; 2]];
     let runs = Runs { scenario: "<x>", systems, differ_as_expected: false };
     compared.conclude(|cell| deliberate.reason(&runs, cell));
-    Report { scenarios: vec![compared], builds: Vec::new() }
+    Report { scenarios: vec![compared], builds: Vec::new(), responses: Vec::new() }
 }
 
 fn built_in() -> Deliberate {
@@ -284,6 +285,7 @@ fn rerun_ends_at_its_step_or_stage_and_gives_an_undecided_send_more_time() {
     };
     assert_eq!(rerun(1, Status::Same), "kill n1");
     assert!(rerun(3, Status::Undecided).ends_with("within 9s\ntrack\nkill n2"));
+    assert!(rerun(6, Status::Same).ends_with("kill n2\njoin"));
 }
 
 #[test]

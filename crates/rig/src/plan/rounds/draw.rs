@@ -148,20 +148,6 @@ pub fn draw_cluster(flags: &PlanPatch, seed: u64, has_disks: bool) -> Result<Pla
     Ok(plan)
 }
 
-/// Returns a base plan whose shape and configs suit every built-in system.
-///
-/// # Errors
-/// Fails if the default options are invalid.
-pub fn common_cluster(seed: u64) -> Result<Plan, Failure> {
-    let mut flags = PlanPatch::default();
-    flags.nemesis.slow_nodes = Some(true);
-    let mut plan = base_plan(&flags, seed)?;
-    for (name, value) in LANE_BROKER_CONFIGS {
-        add_config(&mut plan.cluster, name, value);
-    }
-    Ok(plan)
-}
-
 fn base_plan(flags: &PlanPatch, seed: u64) -> Result<Plan, Failure> {
     let mut own = PlanPatch::default();
     own.workload.topics = Some(vec!["t".to_owned()]);

@@ -18,7 +18,7 @@ use nemesis::{FaultKind, Needs};
 use workloads::internal::LaneStorage;
 use workloads::rng::stream;
 
-pub use self::draw::{common_cluster, draw_cluster, unsupported};
+pub use self::draw::{draw_cluster, unsupported};
 use super::system::SystemKind;
 use super::{Expectation, Plan, ScenarioPlan};
 use crate::process::exit::Failure;
@@ -30,8 +30,6 @@ pub struct RoundFaults {
     /// The positions of the episodes that run without their faults.
     pub omitted: BTreeSet<usize>,
     pub precise: Option<(Site, FaultClass)>,
-    /// Use only sequential faults that mean the same on every system.
-    pub is_portable: bool,
 }
 
 /// The plan of a round, without its lanes.
@@ -54,7 +52,7 @@ impl RoundPlan {
     pub fn new(base: &Plan, number: u64, faults: &RoundFaults) -> Result<Self, Failure> {
         let mut plan = base.clone();
         plan.queue.topics = vec![format!("t{number}")];
-        let config = round_config(&plan, faults.is_portable);
+        let config = round_config(&plan);
         let mut round = generate_round(&config, &mut stream(faults.seed, "round"));
         for episode in &faults.omitted {
             round.omit_episode(*episode);
@@ -94,7 +92,7 @@ impl RoundPlan {
     }
 }
 
-fn round_config(plan: &Plan, is_portable: bool) -> RoundConfig {
+fn round_config(plan: &Plan) -> RoundConfig {
     use FaultKind as K;
     let (cluster, episodes) = (&plan.cluster, plan.episode_config());
     let nodes = |are_brokers: bool| {
@@ -112,7 +110,7 @@ fn round_config(plan: &Plan, is_portable: bool) -> RoundConfig {
         K::REPLACE_CONTROLLER if cluster.controllers == 0 && !has_copies => false,
         K::DECOMMISSION if cluster.system != SystemKind::Kafka => false,
         _ if fault.spec().needs == Needs::Disks && !has_disks => false,
-        _ => !is_portable && cluster.lacks_for(*fault).is_none(),
+        _ => cluster.lacks_for(*fault).is_none(),
     };
     let tuning = cluster.system.tuning();
     let (fsync, enabled) = tuning.fsync_config;
@@ -134,7 +132,6 @@ fn round_config(plan: &Plan, is_portable: bool) -> RoundConfig {
         power_loss,
         session: Duration::from_millis(episodes.session_ms),
         recovery_limit: Duration::from_millis(plan.recovery_limit_ms),
-        steered: (plan.is_steered_by_replicas() && !is_portable).then_some((episodes, steered)),
-        is_sequential: is_portable,
+        steered: plan.is_steered_by_replicas().then_some((episodes, steered)),
     }
 }

@@ -1,0 +1,260 @@
+//! Runs a compared lane, whose responses depend only on its steps and on the system.
+//!
+//! A broker may acknowledge a request before all of its effects are visible. Before each step, the
+//! lane therefore waits until:
+//!
+//! - every broker has applied the metadata, no reassignment is pending, and each ISR is full
+//! - the high watermark covers the acknowledged records
+//! - the markers of the last transaction are written
+//!
+//! A restart moves leaders and coordinators. Each later phase thus starts by electing the preferred
+//! leaders. The responses during these waits are not compared.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::ensure;
+use futures_util::future::try_join_all;
+use history::internal::lane::{
+    AdminRequest, ApiVersions, Goal, LaneEvent, Outcome, Reply, Request, Step, StepResponses,
+};
+use kafka_protocol::ResponseError::{GroupIdNotFound, TransactionalIdNotFound};
+use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
+use kafka_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics;
+use kafka_protocol::messages::{
+    DescribeGroupsRequest, DescribeTransactionsRequest, DescribeUserScramCredentialsRequest,
+    ListPartitionReassignmentsRequest,
+};
+use wire::requests::{self, Target, topic_name};
+use wire::{WireError, check_code, versions};
+
+use super::brokers::{METADATA, Retry};
+use super::lane::Lane;
+use super::reads::Query;
+use super::routes::Role;
+use super::transcript::{api_name, send, transcribe};
+use super::writes::first;
+use crate::clients::protocol::topic_admin::TIMEOUT_MS;
+use crate::shared::clock::now_ms;
+
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
+/// The age of a compared lane's clock. Records from its near future thus precede every append time.
+const CLOCK_AGE_MS: i64 = 60_000;
+/// Exceeds the key of every API.
+const MAX_API_KEY: i16 = 1_000;
+const PAGE_SIZE: i32 = 100;
+
+/// The state that only a compared lane has.
+pub(super) struct Compared {
+    /// The timestamp of a record is this plus its ID, so that two runs have the same ties.
+    pub(super) origin_ms: i64,
+    pending: Pending,
+    has_ended: bool,
+}
+
+/// The effects that may not be visible yet.
+#[derive(Default)]
+struct Pending {
+    metadata: bool,
+    markers: bool,
+    /// The offset of the last acknowledged record, by partition.
+    offsets: BTreeMap<i32, i64>,
+}
+
+impl Compared {
+    pub(super) fn new() -> Self {
+        Self { origin_ms: now_ms() - CLOCK_AGE_MS, pending: Pending::default(), has_ended: false }
+    }
+
+    pub(super) fn note(&mut self, request: &Request, outcome: &Outcome) {
+        let pending = &mut self.pending;
+        match (request, outcome) {
+            (Request::Admin(AdminRequest::NewProducer | AdminRequest::Validate(_)), _) => {}
+            (Request::Admin(request), _) => {
+                pending.metadata = true;
+                if matches!(request, AdminRequest::Delete { .. }) {
+                    pending.offsets.clear();
+                }
+            }
+            (Request::Produce(batch), Outcome::Ok(Reply::Offset(base))) => {
+                let count = i64::try_from(batch.records.len()).unwrap_or(0);
+                pending.offsets.insert(batch.partition, base.saturating_add(count - 1));
+            }
+            (Request::Txn(_), _) => pending.markers = true,
+            _ => {}
+        }
+    }
+}
+
+impl Lane {
+    /// Executes the steps of `phase`, and records their responses.
+    pub(super) async fn run_compared(&mut self, phase: usize, steps: &[Step]) {
+        for (index, step) in steps.iter().enumerate() {
+            if self.compared.as_ref().is_none_or(|it| it.has_ended) {
+                return;
+            }
+            self.unavailable.clear();
+            let settled = Box::pin(self.prepare(phase > 0 && index == 0)).await;
+            let unsettled = settled.err().map(|error| error.to_string());
+            let responses = if unsettled.is_none() {
+                transcribe(Box::pin(self.execute(step.clone()))).await
+            } else {
+                Vec::new()
+            };
+            if let Some(compared) = &mut self.compared {
+                compared.has_ended = unsettled.is_some();
+            }
+            let responses = StepResponses { phase, step: index, responses, unsettled };
+            self.record(LaneEvent::Responses(responses));
+        }
+        // Otherwise a restart could interrupt the last step's effects. The next wait reports a failure.
+        let _ = Box::pin(self.settle()).await;
+    }
+
+    async fn prepare(&mut self, may_have_restarted: bool) -> anyhow::Result<()> {
+        if let Some(compared) = self.compared.as_mut().filter(|_| may_have_restarted) {
+            (compared.pending.metadata, compared.pending.markers) = (true, true);
+            self.settle().await?;
+            for partition in 0..self.topic.partitions {
+                self.admin(AdminRequest::Elect { partition }).await;
+            }
+        }
+        self.settle().await
+    }
+
+    async fn settle(&mut self) -> anyhow::Result<()> {
+        let Some(compared) = &mut self.compared else { return Ok(()) };
+        let pending = std::mem::take(&mut compared.pending);
+        let mut retry = Retry::within(SETTLE_TIMEOUT);
+        while let Err(error) = Box::pin(self.check_settled(&pending)).await {
+            if !retry.again().await {
+                if let Some(compared) = &mut self.compared {
+                    compared.pending = pending;
+                }
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_settled(&mut self, pending: &Pending) -> anyhow::Result<()> {
+        if pending.metadata {
+            self.reach(Goal::Reassignments, 0).await?;
+            self.await_metadata().await?;
+            self.reach(Goal::FullIsr, 0).await?;
+            // A broker publishes metadata before it acts on it, but acts before it publishes more.
+            self.await_metadata().await?;
+            for partition in 0..self.topic.partitions {
+                self.routes.invalidate(Role::Leader(partition));
+            }
+        }
+        if pending.markers {
+            self.check_coordinators().await.inspect_err(|_| {
+                self.routes.invalidate(Role::TxnCoordinator);
+                self.routes.invalidate(Role::GroupCoordinator);
+            })?;
+        }
+        for (&partition, &offset) in &pending.offsets {
+            let end = self.read(partition, Query::END).await?.high_watermark;
+            ensure!(end > offset, "partition {partition} has not committed offset {offset}");
+            // The next batch must get a later append time.
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        Ok(())
+    }
+
+    async fn await_metadata(&self) -> Result<(), WireError> {
+        let (brokers, now_us) = (&self.brokers, self.brokers.now_us());
+        let waits = brokers.ids().into_iter().map(|id| async move {
+            brokers.catch_up(&mut *brokers.connect(id).await?, now_us).await
+        });
+        try_join_all(waits).await.map(drop)
+    }
+
+    /// Fails unless the coordinators are loaded, and no transaction is being completed.
+    async fn check_coordinators(&mut self) -> anyhow::Result<()> {
+        let (mut connection, _) = self.routes.connect(Role::GroupCoordinator).await?;
+        let request = DescribeGroupsRequest::default().with_groups(vec![self.names.group()]);
+        let code = first(&send(&mut connection, 0..=5, &request).await?.groups)?.error_code;
+        if code != GroupIdNotFound.code() {
+            check_code("DescribeGroups", code)?;
+        }
+        if !self.used.contains(&Role::TxnCoordinator) {
+            return Ok(());
+        }
+        let (mut connection, _) = self.routes.connect(Role::TxnCoordinator).await?;
+        let request = DescribeTransactionsRequest::default()
+            .with_transactional_ids(vec![self.names.transactional_id()]);
+        let response = send(&mut connection, 0..=0, &request).await?;
+        let found = first(&response.transaction_states)?;
+        if found.error_code != TransactionalIdNotFound.code() {
+            check_code("DescribeTransactions", found.error_code)?;
+        }
+        let state = found.transaction_state.as_str();
+        ensure!(!state.starts_with("Prepare"), "the transaction is in the state {state}");
+        Ok(())
+    }
+
+    /// Queries all of the lane's state. A failed query does not prevent the others.
+    pub(super) async fn inspect(&mut self) {
+        let _ = self.inspect_metadata().await;
+        let _ = self.query_coordinators().await;
+        let _ = self.inspect_group().await;
+        for partition in 0..self.topic.partitions {
+            let _ = self.read(partition, Query { lookups: true, ..Query::ALL }).await;
+            let _ = self.read(partition, Query { committed: true, ..Query::ALL }).await;
+            let _ = self.inspect_epochs(partition).await;
+        }
+    }
+
+    async fn inspect_metadata(&mut self) -> Result<(), WireError> {
+        let (mut lease, _) = self.routes.connect(Role::AnyBroker).await?;
+        let (connection, topic) = (&mut *lease, self.names.topic.as_str());
+        send(connection, METADATA, &requests::metadata(&[topic])).await?;
+        let request = requests::describe_topic_configs(topic, None).with_include_synonyms(true);
+        send(connection, versions::DESCRIBE_CONFIGS, &request).await?;
+        let own = ListPartitionReassignmentsTopics::default()
+            .with_name(topic_name(topic))
+            .with_partition_indexes(vec![0]);
+        let request = ListPartitionReassignmentsRequest::default()
+            .with_timeout_ms(TIMEOUT_MS)
+            .with_topics(Some(vec![own]));
+        send(connection, versions::LIST_REASSIGNMENTS, &request).await?;
+        let user = UserName::default().with_name(self.names.id.clone().into());
+        let request = DescribeUserScramCredentialsRequest::default().with_users(Some(vec![user]));
+        send(connection, versions::SCRAM_CREDENTIALS, &request).await?;
+        let request = requests::find_coordinator(&self.names.group());
+        send(connection, versions::FIND_COORDINATOR, &request).await?;
+        let request = requests::describe_topic_partitions([topic], PAGE_SIZE);
+        send(connection, versions::DESCRIBE_TOPIC_PARTITIONS, &request).await.map(drop)
+    }
+
+    async fn inspect_group(&mut self) -> Result<(), WireError> {
+        let (mut connection, _) = self.routes.connect(Role::GroupCoordinator).await?;
+        let request = DescribeGroupsRequest::default().with_groups(vec![self.names.group()]);
+        send(&mut connection, 4..=5, &request).await?;
+        let request = requests::offset_fetch(&self.names.group(), None);
+        send(&mut connection, 7..=7, &request).await.map(drop)
+    }
+
+    async fn inspect_epochs(&mut self, partition: i32) -> Result<(), WireError> {
+        let (mut connection, route) = self.routes.connect(Role::Leader(partition)).await?;
+        let leader_epoch = route.leader_epoch;
+        let target = Target { topic: &self.names.topic, partition, leader_epoch };
+        for epoch in [0, leader_epoch, leader_epoch.saturating_add(1)] {
+            let request = requests::offset_for_leader_epoch(&[(target, epoch)]);
+            send(&mut connection, versions::OFFSET_FOR_LEADER_EPOCH, &request).await?;
+        }
+        Ok(())
+    }
+
+    /// Records the APIs of one broker.
+    pub(super) async fn record_api_versions(&mut self) -> Result<(), WireError> {
+        let (connection, _) = self.routes.connect(Role::AnyBroker).await?;
+        let advertised = (0..MAX_API_KEY).filter_map(|key| {
+            Some((api_name(key), connection.supported_versions(key)?.into_inner()))
+        });
+        self.record(LaneEvent::ApiVersions(advertised.collect::<ApiVersions>()));
+        Ok(())
+    }
+}
