@@ -33,6 +33,9 @@ pub(super) async fn measure(
     let to = UdpSocket::bind(SocketAddr::from((driver, 0))).await.map_err(failed)?;
     let target = to.local_addr().map_err(failed)?;
     let payload = vec![0_u8; PAYLOAD];
+    // If the rig stalls before its first read, it finds every datagram at once. A limit is an
+    // upper bound, so its measurement starts before the first send, where a stall lowers the rate.
+    let mut first = expected.map(|_| Instant::now());
     for _ in 0..DATAGRAMS {
         from.send_to(&payload, target).map_err(failed)?;
     }
@@ -40,7 +43,6 @@ pub(super) async fn measure(
         Duration::from_millis(u64::from(WIRE_BYTES * 8 / kbit.max(1)))
     });
     let mut buffer = vec![0_u8; PAYLOAD];
-    let mut first = None;
     for _ in 0..DATAGRAMS {
         let heard = timeout(each * 4 + RECEIVE_TIMEOUT, to.recv(&mut buffer)).await;
         if !matches!(heard, Ok(Ok(_))) {
