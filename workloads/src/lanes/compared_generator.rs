@@ -67,7 +67,9 @@ impl Restriction {
             }
             Step::Configure { name, value: Some(value) } => return self.allows(name, value),
             Step::Produce { records, .. } => {
-                records.iter_mut().for_each(|it| it.age_ms = it.age_ms.min(MAX_AGE_MS));
+                for record in records {
+                    record.age_ms = record.age_ms.min(MAX_AGE_MS);
+                }
             }
             Step::InitTransactions { timeout_ms, .. } => {
                 *timeout_ms = (*timeout_ms).max(MAX_TXN_TIMEOUT_MS / 2);

@@ -128,15 +128,15 @@ fn described(response: DescribedGroup, group: &Group) -> DescribedGroup {
     // As in Kafka, a rebalancing group reports no protocol, subscriptions or assignments.
     let is_stable = group.state == GroupState::Stable;
     let protocol = group.protocol.as_deref().filter(|_| is_stable);
-    let if_stable = |bytes: Bytes| if is_stable { bytes } else { Bytes::new() };
+    let shown = |bytes: Bytes| if is_stable { bytes } else { Bytes::new() };
     let members = group.members.values().map(|member| {
         DescribedGroupMember::default()
             .with_member_id(text(member.id.clone()))
             .with_group_instance_id(member.instance_id.clone().map(text))
             .with_client_id(text(member.client_id.clone()))
             .with_client_host(text(member.client_host.clone()))
-            .with_member_metadata(if_stable(member.subscription(protocol)))
-            .with_member_assignment(if_stable(member.assignment.clone()))
+            .with_member_metadata(shown(member.subscription(protocol)))
+            .with_member_assignment(shown(member.assignment.clone()))
     });
     response
         .with_group_state(text(group.state.name()))

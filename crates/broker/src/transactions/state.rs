@@ -205,7 +205,7 @@ pub fn init_producer(
             State::Complete(Outcome::Abort) if is_retry => {
                 let (state, started_ms, updated_ms) = (State::Empty, -1, context.now_ms);
                 let empty =
-                    Transaction { state, timeout_ms, started_ms, updated_ms, ..current.clone() };
+                    Transaction { timeout_ms, state, started_ms, updated_ms, ..current.clone() };
                 return Ok(Decision::Write(empty));
             }
             State::Empty | State::Complete(_) if is_retry => return Ok(Decision::Accept),

@@ -51,7 +51,7 @@ fn operator_episodes_occur_only_on_clusters_that_support_them() {
         let mut faults = BTreeSet::new();
         for seed in 0..30 {
             let base = draw_cluster(&patch(flags), seed, false).unwrap();
-            let config = round_config(&base, false);
+            let config = round_config(&base);
             for number in 0..8 {
                 let program =
                     generate_round(&config, &mut stream(seed, &number.to_string())).program();

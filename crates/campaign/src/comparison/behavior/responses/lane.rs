@@ -108,7 +108,9 @@ pub(super) struct LaneComparison {
 pub(super) fn compare_lane(plan: &LanePlan, mut runs: [Recorded; 2]) -> LaneComparison {
     for Recorded { steps, sent_times, .. } in &mut runs {
         let mut normalizer = Normalizer::new(&plan.name, sent_times);
-        steps.iter_mut().for_each(|step| normalizer.step(step));
+        for step in steps.iter_mut() {
+            normalizer.step(step);
+        }
     }
     let steps = plan.phases.iter().map(Vec::len).sum();
     let mut result = LaneComparison { steps, ..LaneComparison::default() };
@@ -224,7 +226,7 @@ fn diff(path: &str, pair: [&Json; 2], report: &mut impl FnMut(&str, [String; 2])
                 match [one, other].map(|all| all.iter().find(|it| it["name"] == name)) {
                     [Some(one), Some(other)] => diff_config(&path, [one, other], report),
                     found => {
-                        report(&path, found.map(|it| it.map_or("absent", |_| "present").into()))
+                        report(&path, found.map(|it| it.map_or("absent", |_| "present").into()));
                     }
                 }
             }
