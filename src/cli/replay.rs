@@ -30,7 +30,7 @@ pub(crate) struct IncidentArgs {
     pub(crate) anomaly: Vec<String>,
     /// Number of concurrent runs.
     ///
-    /// Defaults to one per CPU, or one per four CPUs for Kafka.
+    /// Defaults to one per CPU for `replay` and 2.5 for `shrink`, or one per four CPUs for Kafka.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
     #[command(flatten)]

@@ -123,7 +123,7 @@ pub mod internal {
         pub use crate::replay::{
             Attempts, ClusterTrials, Criteria, Hypothesis, Minimized, Parameter, Summary, Tally,
             Target, Trials, headline, infer, is_fault, is_same_cause, minimize, override_acks,
-            recorded_steps, to_scenario,
+            recorded_steps, suspected_episodes, to_scenario,
         };
     }
     pub mod reporting {

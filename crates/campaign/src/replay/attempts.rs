@@ -1,9 +1,11 @@
 //! Repeats a run and counts how often an anomaly reproduces.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::ops::ControlFlow::{Break, Continue};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use checkers::Validity;
 use checkers::internal::Verdict;
@@ -18,6 +20,7 @@ use tracing::info;
 
 use super::observed::shows;
 use super::target::Target;
+use crate::job::Timeout;
 use crate::{Outcome, RunRecord, labels, plan_job, repeat};
 
 /// Reproduction counts.
@@ -56,6 +59,8 @@ pub struct Reproduction {
 pub struct Results {
     pub tally: Tally,
     pub reproductions: Vec<Reproduction>,
+    /// The duration of the slowest reproduction.
+    pub slowest: Option<Duration>,
     /// The number of reproductions by the id of their first cause.
     pub causes: BTreeMap<String, u32>,
     /// The number of attempts with findings other than the target, keyed by those findings.
@@ -82,17 +87,41 @@ impl Attempts<'_> {
         dir: &Path,
         is_decided: impl Fn(Tally) -> bool,
     ) -> Result<Results, Failure> {
-        let jobs = plans.zip(1_u32..).map(|(plan, number)| {
-            plan_job(&plan, dir.join(number.to_string())).map(|job| (number, job))
+        let mut results =
+            self.run_each(vec![(plans.collect(), dir.to_owned())], None, is_decided).await?;
+        Ok(results.pop().unwrap_or_default())
+    }
+
+    /// Like [`Self::run`] for several series of plans, which share the jobs. An attempt that
+    /// exceeds `limit` is killed, and is inconclusive.
+    pub(super) async fn run_each(
+        &self,
+        series: Vec<(Vec<Plan>, PathBuf)>,
+        limit: Option<Duration>,
+        is_decided: impl Fn(Tally) -> bool,
+    ) -> Result<Vec<Results>, Failure> {
+        let mut results: Vec<Results> = series.iter().map(|_| Results::default()).collect();
+        let decided: Vec<Cell<bool>> = series.iter().map(|_| Cell::new(false)).collect();
+        let attempts = series.iter().enumerate().flat_map(|(index, (plans, dir))| {
+            (1_u32..).zip(plans).map(move |(number, plan)| ((index, number), plan, dir))
         });
-        let mut results = Results::default();
-        repeat(jobs, self.jobs, self.interrupts, |number, record| {
+        let jobs =
+            attempts.filter(|((index, _), ..)| !decided[*index].get()).map(|(tag, plan, dir)| {
+                let mut job = plan_job(plan, dir.join(tag.1.to_string()))?;
+                job.timeout = limit.map_or(job.timeout, Timeout::Budget);
+                Ok((tag, job))
+            });
+        repeat(jobs, self.jobs, self.interrupts, |(index, number), record| {
             if record.outcome == Outcome::Unavailable {
                 return Err(Failure::unavailable(record.last_line));
             }
-            let cause = self.count(&record, &mut results).map(|cause| format!("; cause: {cause}"));
-            info!("attempt {number}: {record}{}", cause.unwrap_or_default());
-            Ok(if is_decided(results.tally) { Break(()) } else { Continue(()) })
+            if !decided[index].get() {
+                let cause = self.count(&record, &mut results[index]);
+                let cause = cause.map(|cause| format!("; cause: {cause}"));
+                info!("attempt {number}: {record}{}", cause.unwrap_or_default());
+                decided[index].set(is_decided(results[index].tally));
+            }
+            Ok(if decided.iter().all(Cell::get) { Break(()) } else { Continue(()) })
         })
         .await?;
         Ok(results)
@@ -127,6 +156,7 @@ impl Attempts<'_> {
         let tally = &mut results.tally;
         if is_reproduced {
             tally.reproduced += 1;
+            results.slowest = results.slowest.max(Some(record.took));
             results.reproductions.push(found);
             if let Some(cause) = &cause {
                 *results.causes.entry(cause.clone()).or_default() += 1;

@@ -9,7 +9,7 @@
 //! | `hypothesis.rs`, `unhealthy.rs`, `steps.rs` | derive steps from the diagnosis | yes |
 //! | `outages.rs` | derives steps from broker logs | yes |
 //! | `convert.rs` | converts a plan to a scenario | yes |
-//! | `reduce.rs` | generates reduced candidates | yes |
+//! | `removal.rs`, `reduce.rs` | generate candidates with fewer steps, and with fewer settings | yes |
 //! | `search.rs` | decides which candidates to try and accept | yes |
 //! | `target.rs`, `observed.rs` | decide whether a run reproduced the incident | yes |
 //! | `summary.rs` | states the result of a replay | yes |
@@ -28,6 +28,7 @@ mod observed;
 mod outages;
 mod recorded;
 mod reduce;
+mod removal;
 mod search;
 mod shrink;
 mod steps;
@@ -39,8 +40,8 @@ pub use attempts::{Attempts, Tally};
 pub use convert::{override_acks, to_scenario};
 pub use hypothesis::Hypothesis;
 pub use infer::{Parameter, infer};
-pub use recorded::recorded_steps;
-pub use reduce::is_fault;
+pub use recorded::{recorded_steps, suspected_episodes};
+pub use removal::is_fault;
 pub use search::{Criteria, Minimized, Trials, minimize};
 pub use shrink::ClusterTrials;
 pub use summary::{Summary, headline};

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use history::internal::fault::{FaultPhase, StepValue};
-use history::{History, Key, Probe};
+use history::{At, History, Key, Probe};
 use nemesis::internal::{Action, Condition, Program, Step};
 use rig::internal::plan::Plan;
 
@@ -39,7 +39,8 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
     let mut unsupported = BTreeSet::new();
     let steps = if let Some(Program { mut steps }) = program {
         if plan.is_steered() {
-            steps = executed_blocks(&steps, executed);
+            let blocks = executed_blocks(&steps, &history.faults().steps);
+            steps = blocks.into_iter().flat_map(|block| block.1).collect();
         } else if let Some(last) = executed.max_by_key(|step| step.number) {
             // Search from the step's number on, because older releases numbered episodes lower.
             let first = last.number.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
@@ -69,14 +70,69 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
     Recorded { program: Program { steps }, unsupported }
 }
 
-/// Returns the steps before the first `aim`, and then the blocks that were started, in that order.
-/// Without their `aim` steps, a replay cannot reorder them.
-fn executed_blocks<'a>(steps: &[Step], executed: impl Iterator<Item = &'a StepValue>) -> Vec<Step> {
-    let started = executed.filter(|step| step.phase == Some(FaultPhase::Started));
-    let numbers = started.filter_map(|step| usize::try_from(step.number?).ok());
-    let is_aim = |number: &usize| steps.get(number.wrapping_sub(1)).and_then(Step::aims).is_some();
+/// Returns the steps before the first `aim`, and then the blocks that were started, in that order and
+/// with the index of their first event. Without their `aim` steps, a replay cannot reorder them.
+fn executed_blocks(steps: &[Step], executed: &[At<StepValue>]) -> Vec<(u64, Vec<Step>)> {
+    let started = executed.iter().filter(|step| step.value.phase == Some(FaultPhase::Started));
+    let numbers =
+        started.filter_map(|it| Some((it.index, usize::try_from(it.value.number?).ok()?)));
+    let is_aim = |number: usize| steps.get(number.wrapping_sub(1)).and_then(Step::aims).is_some();
     let block = |start: usize| steps[start..].iter().take_while(|step| step.aims().is_none());
-    std::iter::once(0).chain(numbers.filter(is_aim)).flat_map(block).cloned().collect()
+    let starts = std::iter::once((0, 0)).chain(numbers.filter(|it| is_aim(it.1)));
+    starts.map(|(index, start)| (index, block(start).cloned().collect())).collect()
+}
+
+/// Returns the parts of a steered run in which an anomaly with the events `evidence` most likely
+/// began: the episode of the last such event up to that event, all of it, and its predecessor too.
+pub fn suspected_episodes(plan: &Plan, history: &History, evidence: &[u64]) -> Vec<Program> {
+    let executed = &history.faults().steps;
+    // The final reads prove a loss, but do not tell when it happened.
+    let end = executed.last().map_or(0, |step| step.index);
+    let last = evidence.iter().copied().filter(|index| *index <= end).max();
+    match (plan.program(), last) {
+        (Ok(program), Some(event)) if plan.is_steered() => {
+            episodes_before(&program.steps, executed, event)
+        }
+        _ => Vec::new(),
+    }
+}
+
+fn episodes_before(steps: &[Step], executed: &[At<StepValue>], event: u64) -> Vec<Program> {
+    let blocks = executed_blocks(steps, executed);
+    let Some(last) = blocks.iter().rposition(|it| it.0 <= event).filter(|it| *it > 0) else {
+        return Vec::new();
+    };
+    let (start, own) = &blocks[last];
+    let started = executed.iter().filter(|it| (*start..=event).contains(&it.index));
+    let numbers = started.filter(|it| it.value.phase == Some(FaultPhase::Started));
+    let numbers: Vec<u64> = numbers.filter_map(|it| it.value.number).collect();
+    let reached =
+        numbers.last().zip(numbers.first()).map_or(0, |(last, aim)| last.saturating_sub(*aim));
+    // The next step may be the one that makes the evidence last.
+    let mut head = usize::try_from(reached).unwrap_or(own.len()).saturating_add(1).min(own.len());
+    head += own[head..].iter().take_while(|step| step.follows).count();
+    let before = Some(&blocks[last - 1].1).filter(|_| last > 1);
+    let parts =
+        [Some(own[..head].to_vec()), Some(own.clone()), before.map(|it| [&**it, own].concat())];
+    let load = blocks[0].1.iter().filter(|step| matches!(step.action, Action::Load(_)));
+    let programs = parts.into_iter().flatten().map(|part| Program {
+        steps: load.clone().cloned().chain(without_first_election(part)).collect(),
+    });
+    let mut programs: Vec<_> = programs.collect();
+    programs.dedup();
+    programs
+}
+
+/// Omits the election with which an episode starts, because a new cluster has its preferred leaders.
+fn without_first_election(mut steps: Vec<Step>) -> Vec<Step> {
+    let first = steps.iter().take_while(|step| matches!(step.action, Action::Let(..))).count();
+    if let [election, wait, ..] = &steps[first..]
+        && election.action == Action::ElectAll
+        && matches!(wait.action, Action::Await(Condition::LeaderIs(..), _))
+    {
+        steps.drain(first..first + 2);
+    }
+    steps
 }
 
 fn from_faults(history: &History, partition: &Key, replicas: u32) -> Recorded {
@@ -161,17 +217,53 @@ mod tests {
         recorded.program.steps.iter().map(Step::to_string).collect()
     }
 
+    /// Returns the events in which the steps with these numbers start, at ten times their number.
+    fn started(numbers: impl IntoIterator<Item = u64>) -> Vec<At<StepValue>> {
+        let events = numbers.into_iter().map(|number| {
+            let value =
+                serde_json::json!({ "number": number, "step": "", "phase": FaultPhase::Started });
+            At { index: number * 10, time_ns: 0, value: serde_json::from_value(value).unwrap() }
+        });
+        events.collect()
+    }
+
     #[test]
     fn steered_blocks_are_replayed_in_the_order_in_which_they_ran() {
         let text =
             "load on\naim empty-epoch\nkill n1\naim empty-epoch\nkill n2\naim empty-epoch\nkill n3";
-        let started = [1, 6, 7, 2].map(|number| {
-            let value =
-                serde_json::json!({ "number": number, "step": "", "phase": FaultPhase::Started });
-            serde_json::from_value::<StepValue>(value).unwrap()
-        });
-        let steps = executed_blocks(&text.parse::<Program>().unwrap().steps, started.iter());
+        let started = started([1, 6, 7, 2]);
+        let blocks = executed_blocks(&text.parse::<Program>().unwrap().steps, &started);
+        let steps = blocks.into_iter().flat_map(|block| block.1).collect();
         assert_eq!(Program { steps }.to_string(), "load on\nkill n3\nkill n1");
+    }
+
+    #[test]
+    fn suspected_episodes_end_with_the_one_of_the_event() {
+        let text = "load on\nawait progress\naim empty-epoch\nkill n1\naim empty-epoch\n\
+                    kill n2\nkill n3\nthen sleep 1s\nheal\naim empty-epoch\nkill n4";
+        let (steps, executed) = (text.parse::<Program>().unwrap().steps, started(1..=11));
+        let texts = |event| {
+            let programs = episodes_before(&steps, &executed, event).into_iter();
+            programs.map(|it| it.to_string().replace('\n', "; ")).collect::<Vec<_>>()
+        };
+        let head = "kill n2; kill n3; then sleep 1s";
+        let expected = [
+            format!("load on; {head}"),
+            format!("load on; {head}; heal"),
+            format!("load on; kill n1; {head}; heal"),
+        ];
+        assert_eq!(texts(65), expected);
+        assert_eq!(texts(45), ["load on; kill n1"]);
+        assert!(texts(25).is_empty());
+    }
+
+    #[test]
+    fn only_an_election_before_the_first_fault_is_omitted() {
+        let election = "elect all\nawait leader of t-0 is L";
+        let program: Program =
+            format!("let L = n1\n{election}\nkill L\n{election}").parse().unwrap();
+        let steps = without_first_election(without_first_election(program.steps));
+        assert_eq!(Program { steps }.to_string(), format!("let L = n1\nkill L\n{election}"));
     }
 
     #[test]

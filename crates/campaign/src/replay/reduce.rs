@@ -1,12 +1,13 @@
-//! Generates reduced candidates of a scenario for `shrink`.
+//! Generates the candidates of `shrink` other than removals of steps.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use history::Key;
+use nemesis::Selector;
 use nemesis::internal::{Action, Program, Step};
-use nemesis::{HealTarget, Selector};
 use rig::internal::scenario::{LoadShape, Scenario, partitions_of, selectors_of};
+
+use super::removal::is_fault;
 
 /// The options that select the software and the host of every candidate.
 pub(super) const HOST_OPTIONS: [&str; 11] = [
@@ -35,114 +36,33 @@ fn is_reducible(option: &str) -> bool {
     !HOST_OPTIONS.contains(&option) && !CHECKING_OPTIONS.contains(&option)
 }
 
-/// Returns true if `heal` heals exactly the fault of `step`.
-fn heals(heal: &Action, step: &Step) -> bool {
-    match (heal, &step.action) {
-        (Action::Heal(id), _) => step.id == Some(*id),
-        (Action::HealStep(heal), Action::FaultStep(fault)) => match &heal.what {
-            HealTarget::Label(label) => label == fault.label(),
-            HealTarget::Nodes(_) => fault.heal().as_ref() == Some(heal),
-            HealTarget::All(_) => false,
-        },
-        _ => false,
-    }
-}
-
-/// Returns true if a step injects a fault or reassigns a partition.
-pub fn is_fault(step: &Step) -> bool {
-    step.fault().is_some() || matches!(step.action, Action::Reassign(..))
-}
-
-/// Returns the names that a `let` step binds, or `None` for any other step.
-fn bound_names(step: &Step) -> Option<&[String]> {
-    match &step.action {
-        Action::Let(names, _) => Some(names),
-        Action::LetCoordinator(name, ..) => Some(std::slice::from_ref(name)),
-        _ => None,
-    }
-}
-
-/// Groups step indices into units of removal. A fault and its heal form one unit.
-fn units(steps: &[Step]) -> Vec<Vec<usize>> {
-    let mut taken = BTreeSet::new();
-    let mut units = Vec::new();
-    for (index, step) in steps.iter().enumerate() {
-        // Skip `let` bindings, which are removed once they are unused, and `load on`, without which
-        // no anomaly can occur. The final read depends on a step that turns retention off.
-        if taken.contains(&index)
-            || bound_names(step).is_some()
-            || step.action == Action::Load(true)
-            || matches!(&step.action, Action::Configure(_, name, value) if name == "retention.ms" && value == "-1")
-        {
-            continue;
-        }
-        let later = step.fault().map_or(0..0, |_| index + 1..steps.len());
-        let heal =
-            later.into_iter().find(|it| !taken.contains(it) && heals(&steps[*it].action, step));
-        taken.extend(heal);
-        units.push([index].into_iter().chain(heal).collect());
-    }
-    units
-}
-
-/// Removes the steps at the indices in `removed`, and the `let` bindings that no later step uses.
-fn without(steps: &[Step], removed: &BTreeSet<usize>) -> Program {
-    let (mut kept, mut used) = (Vec::new(), BTreeSet::new());
-    for (_, step) in steps.iter().enumerate().rev().filter(|(index, _)| !removed.contains(index)) {
-        if bound_names(step).is_none_or(|names| names.iter().any(|name| used.contains(name))) {
-            used.extend(selectors_of(step).filter_map(|selector| match selector {
-                Selector::Named(name) => Some(name),
-                _ => None,
-            }));
-            kept.push(step.clone());
-        }
-    }
-    kept.reverse();
-    Program { steps: kept }
-}
-
-/// Returns a program for each distinct fault on an instance or a service, with only that fault.
+/// Returns a scenario for each distinct fault on an instance or a service, with only that fault.
 ///
 /// A run with an application is slow, and one crash exposes most of their bugs. Trying these first
 /// saves most attempts. The end of the run heals the fault.
-fn single_application_faults(program: &Program) -> Vec<Program> {
+pub(super) fn single_application_faults(scenario: &Scenario) -> Vec<(String, Scenario)> {
     let is_auxiliary = |it: Selector| matches!(it, Selector::Node(node) if node.is_auxiliary());
     let [before, after] = WAITS_AROUND_FAULT.map(|time| Step::from(Action::Wait(time)));
-    let mut programs = Vec::new();
-    for step in program.steps.iter().filter(|it| is_fault(it) && selectors_of(it).any(is_auxiliary))
-    {
+    let (all, mut found) = (scenario.parsed_steps().unwrap_or_default(), Vec::new());
+    for step in all.iter().filter(|it| is_fault(it) && selectors_of(it).any(is_auxiliary)) {
         let fault = step.action.clone().may_fail();
         let steps = vec![Action::Load(true).into(), before.clone(), fault, after.clone()];
-        let single = Program { steps };
-        if single.steps.len() < program.steps.len() && !programs.contains(&single) {
-            programs.push(single);
+        let is_smaller = steps.len() < all.len();
+        let single = Scenario { steps: Program { steps }.to_string(), ..scenario.clone() };
+        let is_valid = single.validate().is_ok();
+        let candidate = (format!("all faults but `{}`", step.action), single);
+        if is_smaller && is_valid && !found.contains(&candidate) {
+            found.push(candidate);
         }
     }
-    programs
+    found
 }
 
-/// Returns reduced candidates, largest step removals first, each with a description of what was
+/// Returns the candidates with less load or fewer configs, each with a description of what was
 /// removed.
 pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
     let program = Program { steps: scenario.parsed_steps().unwrap_or_default() };
-    let units = units(&program.steps);
     let mut found: Vec<(String, Scenario)> = Vec::new();
-    for single in single_application_faults(&program) {
-        let description = format!("all faults but `{}`", single.steps[2].action);
-        found.push((description, Scenario { steps: single.to_string(), ..scenario.clone() }));
-    }
-    let mut size = units.len() / 2;
-    while size > 0 {
-        for part in units.chunks(size) {
-            let removed: BTreeSet<usize> = part.iter().flatten().copied().collect();
-            let count =
-                if size == 1 { String::new() } else { format!("{} steps from ", removed.len()) };
-            let steps = without(&program.steps, &removed).to_string();
-            let description = format!("{count}`{}`", program.steps[part[0][0]].action);
-            found.push((description, Scenario { steps, ..scenario.clone() }));
-        }
-        size /= 2;
-    }
     let mut add = |description: String, change: &dyn Fn(&mut Scenario)| {
         let mut one = scenario.clone();
         change(&mut one);
@@ -203,6 +123,8 @@ pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::super::fixtures::scenario;
     use super::*;
 
@@ -210,33 +132,13 @@ mod tests {
         try slow B to 20kbit\ntry start C\ntry hurry B\ntry kill A\nwait 500ms";
 
     #[test]
-    fn heal_steps_and_unused_bindings_are_removed_with_their_fault() {
-        let Program { steps } = STEPS.parse().unwrap();
-        assert_eq!(units(&steps), [vec![3], vec![4, 7], vec![5], vec![6, 8], vec![9], vec![10]]);
-        let left = without(&steps, &BTreeSet::from([4, 5, 6, 7, 8]));
-        assert_eq!(
-            left.to_string(),
-            "let A = leader of t-0\nload on\nsleep 1s\ntry kill A\nsleep 500ms"
-        );
-    }
-
-    #[test]
     fn each_fault_of_an_application_is_first_tried_alone() {
         let steps = "load on\nkill n1\npause app2\nresume app2\nkill app1\nstart app1\nkill app1";
-        let found = reductions(&scenario(steps));
+        let found = single_application_faults(&scenario(steps));
         let steps: Vec<&str> = found.iter().map(|(_, one)| one.steps.as_str()).collect();
         let alone = |fault| format!("load on\nsleep 6700ms\ntry {fault}\nsleep 2s");
-        assert_eq!(steps[..2], ["pause app2", "kill app1"].map(alone));
-        assert!(!steps[2].contains("sleep"), "{}", steps[2]);
-        assert!(single_application_faults(&steps[1].parse().unwrap()).is_empty());
-    }
-
-    #[test]
-    fn timed_fault_is_removed_with_its_heal() {
-        let text =
-            "at 1s: inject kill leader as 1\nat 2s: pause n1\nat 3s: heal 1\nat 4s: resume n1";
-        let Program { steps } = text.parse().unwrap();
-        assert_eq!(units(&steps), [[0, 2], [1, 3]]);
+        assert_eq!(steps, ["pause app2", "kill app1"].map(alone));
+        assert!(single_application_faults(&found[1].1).is_empty());
     }
 
     #[test]
@@ -252,7 +154,7 @@ mod tests {
     fn every_candidate_parses_and_differs_from_the_original() {
         let original = scenario(STEPS);
         let found = reductions(&original);
-        assert!(found.len() > 6, "{found:?}");
+        assert!(found.len() > 1, "{found:?}");
         for (description, one) in found {
             assert!(one.parsed_steps().is_ok(), "{description}: {}", one.steps);
             assert_ne!(one, original, "{description}");
@@ -270,17 +172,5 @@ mod tests {
             Vec::from_iter(left),
             ["acks final-restart system", "acks system", "final-restart system"]
         );
-    }
-
-    /// Simulates an anomaly that needs only the second kill.
-    #[test]
-    fn repeated_reduction_removes_all_irrelevant_steps() {
-        let mut best = scenario(STEPS);
-        let reproduces =
-            |one: &Scenario| one.steps.contains("load on") && one.steps.contains("kill A");
-        while let Some((_, next)) = reductions(&best).into_iter().find(|(_, one)| reproduces(one)) {
-            best = next;
-        }
-        assert_eq!(best.steps, "let A = leader of t-0\nload on\ntry kill A");
     }
 }

@@ -10,7 +10,8 @@ use rig::internal::scenario::Scenario;
 use tracing::info;
 
 use super::attempts::Tally;
-use super::reduce::reductions;
+use super::reduce::{reductions, single_application_faults};
+use super::removal::Removal;
 
 /// The fraction of the initial reproduction rate that a reduction must keep.
 const RETAINED_RATE: f64 = 0.9;
@@ -62,13 +63,16 @@ impl Trial {
 
 /// Runs the candidates of a search.
 pub trait Trials {
-    /// Runs the attempts of `trial` on `scenario`. Returns `None` if the user interrupted the
-    /// search.
+    /// Runs the attempts of `trial` on each of `scenarios`. Returns `None` if the user interrupted
+    /// the search.
     fn run(
         &mut self,
-        scenario: &Scenario,
+        scenarios: &[Scenario],
         trial: Trial,
-    ) -> impl Future<Output = Result<Option<Tally>, Failure>>;
+    ) -> impl Future<Output = Result<Option<Vec<Tally>>, Failure>>;
+
+    /// Returns the number of attempts that can run at once.
+    fn jobs(&self) -> usize;
 
     /// Returns true if there is no time for another reduction.
     fn is_over_budget(&self) -> bool;
@@ -92,7 +96,7 @@ pub async fn minimize(
     for start in starts {
         info!("trying: {} ({} steps)", start.title, start.steps.lines().count());
         let baseline = Trial::new(Purpose::Baseline, screening_attempts, min_rate);
-        let Some(tally) = trials.run(&start, baseline).await? else { break };
+        let Some(tally) = run_one(trials, &start, baseline).await? else { break };
         if !baseline.accepts(tally) {
             continue;
         }
@@ -100,13 +104,19 @@ pub async fn minimize(
         let has_app = start.options.workload.app.is_some();
         let retained = if has_app { RETAINED_RATE_WITH_APP } else { RETAINED_RATE };
         let rate = min_rate.max(retained * initial_rate);
-        let screening = Trial::new(Purpose::Screening, screening_attempts, rate);
-        let mut accepted = reduce(start, screening, trials).await?;
+        // If a candidate must always reproduce, a few attempts reject most that do not.
+        let is_reliable = tally.reproduced == screening_attempts && !has_app;
+        let attempts =
+            if is_reliable { screening_attempts.div_ceil(2) } else { screening_attempts };
+        let screening = Trial::new(Purpose::Screening, attempts, rate);
+        let mut search = Search { accepted: vec![start.clone()], best: start, screening, trials };
+        search.reduce().await?;
+        let mut accepted = search.accepted;
         while let Some(scenario) = accepted.pop() {
             info!("confirming a scenario of {} steps", scenario.steps.lines().count());
             let rate = if accepted.is_empty() { min_rate } else { rate };
             let trial = Trial::new(Purpose::Confirmation, confirming_attempts, rate);
-            let confirmation = trials.run(&scenario, trial).await?;
+            let confirmation = run_one(trials, &scenario, trial).await?;
             if confirmation.is_none_or(|tally| trial.accepts(tally)) {
                 return Ok(Some(Minimized { scenario, confirmation }));
             }
@@ -116,36 +126,85 @@ pub async fn minimize(
     Ok(None)
 }
 
-/// Returns `start`, followed by each reduction that passed the screening.
-async fn reduce(
-    start: Scenario,
-    screening: Trial,
+async fn run_one(
     trials: &mut impl Trials,
-) -> Result<Vec<Scenario>, Failure> {
-    let mut candidates = reductions(&start).into_iter();
-    let mut accepted = vec![start];
-    let mut rejected = BTreeSet::new();
-    while let Some((removed, candidate)) = candidates.next() {
-        if trials.is_over_budget() {
-            info!("the time budget is used up; run the same command again to resume");
-            break;
+    scenario: &Scenario,
+    trial: Trial,
+) -> Result<Option<Tally>, Failure> {
+    Ok(trials.run(std::slice::from_ref(scenario), trial).await?.and_then(|mut it| it.pop()))
+}
+
+struct Search<'a, T> {
+    /// The start, followed by each reduction that passed the screening.
+    accepted: Vec<Scenario>,
+    best: Scenario,
+    screening: Trial,
+    trials: &'a mut T,
+}
+
+impl<T: Trials> Search<'_, T> {
+    async fn reduce(&mut self) -> Result<(), Failure> {
+        let width = (self.trials.jobs() / self.screening.attempts.max(1) as usize).max(1);
+        for batch in single_application_faults(&self.best).chunks(width) {
+            match self.screen(batch).await? {
+                None => return Ok(()),
+                Some(results) if results.contains(&true) => break,
+                Some(_) => {}
+            }
         }
-        let Some(tally) = trials.run(&candidate, screening).await? else { break };
-        info!(
-            "without {removed}: {} of {} attempts reproduced it",
-            tally.reproduced, tally.conclusive
-        );
-        if screening.accepts(tally) {
-            // A reduction that failed once rarely succeeds later, so it is retried last.
-            let mut next = reductions(&candidate);
-            next.sort_by_key(|(removed, _)| rejected.contains(removed));
-            candidates = next.into_iter();
-            accepted.push(candidate);
-        } else {
-            rejected.insert(removed);
+        let mut removal = Removal::new(self.best.parsed_steps().unwrap_or_default());
+        while let candidates @ [_, ..] = &removal.next(width)[..] {
+            let batch = candidates.iter().map(|candidate| {
+                let steps = removal.program(candidate).to_string();
+                (removal.describe(candidate), Scenario { steps, ..self.best.clone() })
+            });
+            let Some(results) = self.screen(&batch.collect::<Vec<_>>()).await? else {
+                return Ok(());
+            };
+            removal.record(candidates, &results);
         }
+        let mut rejected = BTreeSet::new();
+        let mut candidates = reductions(&self.best);
+        while !candidates.is_empty() {
+            let batch: Vec<_> = candidates.drain(..width.min(candidates.len())).collect();
+            let Some(results) = self.screen(&batch).await? else { break };
+            rejected.extend(batch.into_iter().zip(&results).filter(|it| !it.1).map(|it| it.0.0));
+            if results.contains(&true) {
+                // A reduction that failed once rarely succeeds later, so it is retried last.
+                candidates = reductions(&self.best);
+                candidates.sort_by_key(|(removed, _)| rejected.contains(removed));
+            }
+        }
+        Ok(())
     }
-    Ok(accepted)
+
+    /// Returns whether each candidate passed, and adopts the first that did. Returns `None` if the
+    /// search must end.
+    async fn screen(&mut self, batch: &[(String, Scenario)]) -> Result<Option<Vec<bool>>, Failure> {
+        if self.trials.is_over_budget() {
+            info!("the time budget is used up; run the same command again to resume");
+            return Ok(None);
+        }
+        let valid: Vec<_> =
+            batch.iter().enumerate().filter(|it| it.1.1.validate().is_ok()).collect();
+        let scenarios: Vec<_> = valid.iter().map(|it| it.1.1.clone()).collect();
+        let Some(tallies) = self.trials.run(&scenarios, self.screening).await? else {
+            return Ok(None);
+        };
+        let mut results = vec![false; batch.len()];
+        for ((index, (removed, _)), tally) in valid.into_iter().zip(tallies) {
+            info!(
+                "without {removed}: {} of {} attempts reproduced it",
+                tally.reproduced, tally.conclusive
+            );
+            results[index] = self.screening.accepts(tally);
+        }
+        if let Some(index) = results.iter().position(|it| *it) {
+            self.best = batch[index].1.clone();
+            self.accepted.push(self.best.clone());
+        }
+        Ok(Some(results))
+    }
 }
 
 #[cfg(test)]
@@ -163,14 +222,19 @@ mod tests {
     impl Trials for Model {
         async fn run(
             &mut self,
-            scenario: &Scenario,
+            scenarios: &[Scenario],
             trial: Trial,
-        ) -> Result<Option<Tally>, Failure> {
-            Ok(self.0(&scenario.steps, trial.purpose).map(|percent| Tally {
+        ) -> Result<Option<Vec<Tally>>, Failure> {
+            let tally = |percent| Tally {
                 reproduced: trial.attempts * percent / 100,
                 conclusive: trial.attempts,
                 inconclusive: 0,
-            }))
+            };
+            Ok(scenarios.iter().map(|it| self.0(&it.steps, trial.purpose).map(tally)).collect())
+        }
+
+        fn jobs(&self) -> usize {
+            4
         }
 
         fn is_over_budget(&self) -> bool {
@@ -205,9 +269,13 @@ mod tests {
     #[test]
     fn search_falls_back_to_larger_candidate_if_confirmation_fails() {
         let found = search(&[RECORDED], |steps, purpose| {
-            Some(if purpose != Purpose::Confirmation || steps.contains("pause") { 100 } else { 80 })
+            Some(if purpose != Purpose::Confirmation || steps.contains("partition") {
+                100
+            } else {
+                80
+            })
         });
-        assert_eq!(found.unwrap().scenario.steps, "load on\npause n3\nkill n1");
+        assert_eq!(found.unwrap().scenario.steps, "load on\npartition n1 from n2");
     }
 
     #[test]

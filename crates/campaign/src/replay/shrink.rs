@@ -13,9 +13,9 @@ use rig::internal::run::store::{read_json, write_json};
 use rig::internal::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
-use super::attempts::{Attempts, Tally};
+use super::attempts::{Attempts, Results, Tally};
 use super::reduce::HOST_OPTIONS;
-use super::search::{Trial, Trials};
+use super::search::{Purpose, Trial, Trials};
 
 const STATE_FILE: &str = "shrink.json";
 
@@ -50,6 +50,8 @@ pub struct ClusterTrials<'a> {
     state: State,
     started: Instant,
     budget: Duration,
+    /// The duration of the slowest attempt that reproduced.
+    slowest: Option<Duration>,
 }
 
 impl<'a> ClusterTrials<'a> {
@@ -57,7 +59,7 @@ impl<'a> ClusterTrials<'a> {
     pub fn new(attempts: Attempts<'a>, plan: &Plan, dir: PathBuf, budget: Duration) -> Self {
         let flags = PlanPatch::of(plan).filtered(|name, _| HOST_OPTIONS.contains(&name));
         let state = read_json(&dir.join(STATE_FILE)).unwrap_or_default();
-        Self { attempts, flags, dir, state, started: Instant::now(), budget }
+        Self { attempts, flags, dir, state, started: Instant::now(), budget, slowest: None }
     }
 
     /// Discards the stored results if they are those of another build.
@@ -78,31 +80,50 @@ impl<'a> ClusterTrials<'a> {
 }
 
 impl Trials for ClusterTrials<'_> {
-    async fn run(&mut self, scenario: &Scenario, trial: Trial) -> Result<Option<Tally>, Failure> {
+    async fn run(
+        &mut self,
+        scenarios: &[Scenario],
+        trial: Trial,
+    ) -> Result<Option<Vec<Tally>>, Failure> {
         let system = self.flags.cluster.system.as_deref().unwrap_or_default();
-        let id =
-            format!("{} on {system}, {trial:?}\n{}", self.attempts.target, scenario.to_toml()?);
-        if let Some(tally) = self.state.trials.get(&id) {
-            return Ok(Some(*tally));
+        let (mut ids, mut new, mut series) = (Vec::new(), Vec::new(), Vec::new());
+        for scenario in scenarios {
+            let id =
+                format!("{} on {system}, {trial:?}\n{}", self.attempts.target, scenario.to_toml()?);
+            if !self.state.trials.contains_key(&id) && !ids.contains(&id) {
+                let number = (self.state.trials.len() + new.len()) as u64;
+                let (plan, dir) =
+                    (scenario.plan(&self.flags)?, self.dir.join(format!("candidate-{number}")));
+                // Vary the seed between attempts. A scenario file stores no seed, so it must
+                // reproduce the anomaly with any seed.
+                let plans = (0..trial.attempts).map(|attempt| {
+                    plan.with_seed(plan.seed ^ ((number << 16) + u64::from(attempt)))
+                });
+                series.push((plans.collect(), dir.clone()));
+                new.push((id.clone(), dir));
+            }
+            ids.push(id);
         }
-        let number = self.state.trials.len() as u64;
-        let dir = self.dir.join(format!("candidate-{number}"));
-        let plan = scenario.plan(&self.flags)?;
-        // Vary the seed between attempts. A scenario file stores no seed, so it must reproduce the
-        // anomaly with any seed.
-        let plans = (0..trial.attempts)
-            .map(|attempt| plan.with_seed(plan.seed ^ ((number << 16) + u64::from(attempt))));
-        let tally = self.attempts.run(plans, &dir, |tally| trial.is_decided(tally)).await?.tally;
-        if !trial.accepts(tally) && tally.inconclusive == 0 {
-            // Ignore errors: leftover files only use disk space.
-            let _ = fs::remove_dir_all(&dir);
+        // A candidate that lacks a needed step often waits for a timeout that the others never reach.
+        let limit = self.slowest.filter(|_| trial.purpose == Purpose::Screening);
+        let limit = limit.map(|slowest| slowest * 3 / 2);
+        let results =
+            self.attempts.run_each(series, limit, |tally| trial.is_decided(tally)).await?;
+        let is_stopped = self.attempts.interrupts.is_stopped();
+        for ((id, dir), Results { tally, slowest, .. }) in new.into_iter().zip(results) {
+            self.slowest = self.slowest.max(slowest);
+            if !trial.accepts(tally) && tally.inconclusive == 0 {
+                // Ignore errors: leftover files only use disk space.
+                let _ = fs::remove_dir_all(&dir);
+            }
+            self.state.trials.extend((!is_stopped).then_some((id, tally)));
         }
-        if self.attempts.interrupts.is_stopped() {
-            return Ok(None);
-        }
-        self.state.trials.insert(id, tally);
         write_json(&self.dir.join(STATE_FILE), &self.state)?;
-        Ok(Some(tally))
+        Ok(ids.iter().map(|id| self.state.trials.get(id).copied()).collect())
+    }
+
+    fn jobs(&self) -> usize {
+        self.attempts.jobs
     }
 
     fn is_over_budget(&self) -> bool {

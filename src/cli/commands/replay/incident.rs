@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use campaign::internal::replay::{
-    Hypothesis, Parameter, Target, infer, override_acks, recorded_steps, to_scenario,
+    Hypothesis, Parameter, Target, infer, override_acks, recorded_steps, suspected_episodes,
+    to_scenario,
 };
 use campaign::internal::{cpus, default_jobs};
 use history::Key;
@@ -184,6 +185,11 @@ impl<'a> Incident<'a> {
         self.args.jobs.map_or_else(|| default_jobs(plan.cluster.system).min(cpus()), usize::from)
     }
 
+    /// Returns the jobs of a search, which measures no rate and so can load the host fully.
+    pub(super) fn search_jobs(&self, plan: &Plan) -> usize {
+        self.args.jobs.map_or_else(|| default_jobs(plan.cluster.system), usize::from)
+    }
+
     pub(super) fn default_trigger(&self) -> By {
         let history = &self.input.history;
         if self.schedule_flag().is_some() {
@@ -274,13 +280,42 @@ impl<'a> Incident<'a> {
 
     fn by_condition(&self) -> Result<Replay, Failure> {
         let plan = self.overridden(self.original.clone())?;
-        let mut recorded =
-            recorded_steps(&self.original, &self.input.history, &self.partition(&plan));
-        if self.is_given("acks") || self.overrides_config(Scope::Producer, "acks") {
-            override_acks(&mut recorded.program, &plan);
-        }
-        let replay = self.with_program(plan, &recorded.program, "Recorded faults".to_owned())?;
+        let recorded = recorded_steps(&self.original, &self.input.history, &self.partition(&plan));
+        let replay = self.with_recorded(plan, recorded.program, "Recorded faults".to_owned())?;
         Ok(Replay { unsupported: recorded.unsupported, ..replay })
+    }
+
+    /// Returns the scenarios with only the episodes in which `target` probably began.
+    pub(super) fn suspected_episodes(&self, target: &Target) -> Result<Vec<Scenario>, Failure> {
+        let found = target.anomalies.iter().filter_map(|it| self.input.verdict.anomalies.get(it));
+        let first = found.flat_map(|it| &it.examples).min_by_key(|example| example.ops.first());
+        let events = self.diagnosis.as_ref().map(|it| &it.events).filter(|it| !it.is_empty());
+        let evidence = events.or(first.map(|it| &it.ops)).map_or(&[][..], Vec::as_slice);
+        let plan = self.overridden(self.original.clone())?;
+        let mut scenarios = Vec::new();
+        for program in suspected_episodes(&self.original, &self.input.history, evidence) {
+            let (title, mut plan) = ("Recorded episode with the evidence".to_owned(), plan.clone());
+            if scenarios.is_empty() && !self.is_given("delivery-timeout") {
+                // Each attempt ends by waiting for its sends. The Java client accepts no less.
+                let producer = &mut plan.queue.producer;
+                let least_ms = producer.request_timeout_ms.saturating_add(producer.linger_ms);
+                producer.delivery_timeout_ms = least_ms.min(producer.delivery_timeout_ms);
+            }
+            scenarios.extend(self.with_recorded(plan, program, title)?.scenario);
+        }
+        Ok(scenarios)
+    }
+
+    fn with_recorded(
+        &self,
+        plan: Plan,
+        mut program: Program,
+        title: String,
+    ) -> Result<Replay, Failure> {
+        if self.is_given("acks") || self.overrides_config(Scope::Producer, "acks") {
+            override_acks(&mut program, &plan);
+        }
+        self.with_program(plan, &program, title)
     }
 
     fn by_diagnosis(&self) -> Result<Replay, Failure> {

@@ -105,17 +105,18 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
     let plan = &recorded.plan;
     let found = runtime()?.block_on(async {
         let interrupts = &Interrupts::watch()?;
-        let attempts = Attempts { target, jobs: incident.jobs(plan), interrupts };
+        let attempts = Attempts { target, jobs: incident.search_jobs(plan), interrupts };
         let mut trials = ClusterTrials::new(attempts, plan, dir.clone(), args.budget);
         trials.set_build(&builds.replayed);
-        let starts =
-            [guided.and_then(|guided| guided.scenario), trials.resumed(), recorded.scenario];
+        let mut starts = incident.suspected_episodes(target)?;
+        let others = [guided.and_then(|it| it.scenario), trials.resumed(), recorded.scenario];
+        starts.extend(others.into_iter().flatten());
         let criteria = Criteria {
             screening_attempts: args.attempts.into(),
             confirming_attempts: args.confirm.into(),
             min_rate,
         };
-        let found = minimize(starts.into_iter().flatten().collect(), criteria, &mut trials).await?;
+        let found = minimize(starts, criteria, &mut trials).await?;
         if !interrupts.is_stopped() && (found.is_none() || !trials.is_over_budget()) {
             trials.reset()?;
         }
