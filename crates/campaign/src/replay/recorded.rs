@@ -86,7 +86,7 @@ fn executed_blocks(steps: &[Step], executed: &[At<StepValue>]) -> Vec<(u64, Vec<
 /// began: the episode of the last such event up to that event, all of it, and its predecessor too.
 pub fn suspected_episodes(plan: &Plan, history: &History, evidence: &[u64]) -> Vec<Program> {
     let executed = &history.faults().steps;
-    // The final reads prove a loss, but do not tell when it happened.
+    // The final reads prove a loss, but not when it happened.
     let end = executed.last().map_or(0, |step| step.index);
     let last = evidence.iter().copied().filter(|index| *index <= end).max();
     match (plan.program(), last) {

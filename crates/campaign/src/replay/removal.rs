@@ -5,8 +5,8 @@
 //! least likely steps, and as many as maximize the expected number of removals. If it does not
 //! reproduce, their probabilities rise by Bayes' rule. A step that failed alone is needed.
 //!
-//! Several disjoint candidates can run at once. Only one is adopted, because two steps may stand in
-//! for each other. The steps of the others that reproduced become the least likely.
+//! Several disjoint candidates can run at once. Only one is adopted, because one step may substitute
+//! for another. The steps of the others that reproduced become the least likely.
 //!
 //! Invariant: a candidate keeps no step whose precondition it lacks. In particular, an expectation
 //! goes with every action since the last `heal`, because a correct cluster could fail it without one.
