@@ -64,11 +64,13 @@ fn matches_pattern(pattern: &str, text: &str) -> bool {
     })
 }
 
+/// Returns each system's value. Two releases of one system cannot share the value of their common name.
 fn values_of<'a>(
     values: &'a BTreeMap<String, String>,
     systems: Names<'_>,
 ) -> [Option<&'a String>; 2] {
-    systems.map(|names| names.iter().find_map(|it| values.get(*it)))
+    let names = systems.map(|names| names.into_iter().find(|it| values.contains_key(*it)));
+    names.map(|name| values.get(name.filter(|_| names[0] != names[1])?))
 }
 
 #[derive(Debug, Deserialize)]

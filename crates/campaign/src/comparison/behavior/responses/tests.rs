@@ -155,6 +155,19 @@ fn entry_accepts_only_its_values_under_its_conditions() {
 }
 
 #[test]
+fn pattern_of_one_system_accepts_nothing_between_its_releases() {
+    let steps = |value| json!([[["M", { "f": value }]]]);
+    let found = compare(&steps("[]"), &steps("[2]")).found.remove(0);
+    for (first, is_accepted) in [("a", false), ("b:1", true)] {
+        let case = format!("api = 'M', field = 'f', '{first}' = '[]', b = '[*]'");
+        let text = format!("[[difference]]\nreason = 'r'\nresponses = [{{ {case} }}]");
+        let deliberate = Deliberate::parse(&text).unwrap();
+        let reason = deliberate.response_reason([["b:1", "b"], ["b:2", "b"]], &found);
+        assert_eq!(reason.is_some(), is_accepted, "{case}");
+    }
+}
+
+#[test]
 fn equal_differences_form_one_group_and_rate_their_api() {
     let mut all = Responses::new(["a".into(), "b".into()]);
     let known = ["Lacking", "M", "N", "Same", "Unused"].map(|it| (it.to_owned(), (0, 1)));
