@@ -10,14 +10,11 @@
 //! A restart moves leaders and coordinators. Each later phase thus starts by electing the preferred
 //! leaders. The responses during these waits are not compared.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::ensure;
 use futures_util::future::try_join_all;
-use history::internal::lane::{
-    AdminRequest, ApiVersions, Goal, LaneEvent, Outcome, Reply, Request, Step, StepResponses,
-};
+use history::internal::lane::{AdminRequest, ApiVersions, Goal, LaneEvent, Step, StepResponses};
 use kafka_protocol::ResponseError::{GroupIdNotFound, TransactionalIdNotFound};
 use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics;
@@ -29,62 +26,18 @@ use wire::requests::{self, Target, topic_name};
 use wire::{WireError, check_code, versions};
 
 use super::brokers::{METADATA, Retry};
+use super::compared_state::Pending;
 use super::lane::Lane;
 use super::reads::Query;
 use super::routes::Role;
 use super::transcript::{api_name, send, transcribe};
 use super::writes::first;
 use crate::clients::protocol::topic_admin::TIMEOUT_MS;
-use crate::shared::clock::now_ms;
 
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
-/// The age of a compared lane's clock. Records from its near future thus precede every append time.
-const CLOCK_AGE_MS: i64 = 60_000;
 /// Exceeds the key of every API.
 const MAX_API_KEY: i16 = 1_000;
 const PAGE_SIZE: i32 = 100;
-
-/// The state that only a compared lane has.
-pub(super) struct Compared {
-    /// The timestamp of a record is this plus its ID, so that two runs have the same ties.
-    pub(super) origin_ms: i64,
-    pending: Pending,
-    has_ended: bool,
-}
-
-/// The effects that may not be visible yet.
-#[derive(Default)]
-struct Pending {
-    metadata: bool,
-    markers: bool,
-    /// The offset of the last acknowledged record, by partition.
-    offsets: BTreeMap<i32, i64>,
-}
-
-impl Compared {
-    pub(super) fn new() -> Self {
-        Self { origin_ms: now_ms() - CLOCK_AGE_MS, pending: Pending::default(), has_ended: false }
-    }
-
-    pub(super) fn note(&mut self, request: &Request, outcome: &Outcome) {
-        let pending = &mut self.pending;
-        match (request, outcome) {
-            (Request::Admin(AdminRequest::NewProducer | AdminRequest::Validate(_)), _) => {}
-            (Request::Admin(request), _) => {
-                pending.metadata = true;
-                if matches!(request, AdminRequest::Delete { .. }) {
-                    pending.offsets.clear();
-                }
-            }
-            (Request::Produce(batch), Outcome::Ok(Reply::Offset(base))) => {
-                let count = i64::try_from(batch.records.len()).unwrap_or(0);
-                pending.offsets.insert(batch.partition, base.saturating_add(count - 1));
-            }
-            (Request::Txn(_), _) => pending.markers = true,
-            _ => {}
-        }
-    }
-}
 
 impl Lane {
     /// Executes the steps of `phase`, and records their responses.

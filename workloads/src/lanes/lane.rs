@@ -14,7 +14,7 @@ use uuid::Uuid;
 use wire::{WireError, error_name};
 
 use super::brokers::{Brokers, Retry};
-use super::compared::Compared;
+use super::compared_state::Compared;
 use super::consumers::Consumers;
 use super::routes::{Names, Role, Routes};
 use super::share_state::ShareGroup;

@@ -11,7 +11,7 @@
 //! | retries, late delivery and recording | `lane.rs` |
 //! | a request to its broker and its bytes | `routes.rs`, `brokers.rs`, `writes.rs`, `batches.rs` |
 //! | a share group | `share/`, `share_state.rs` |
-//! | the lanes of a comparison | `compared_generator.rs`, `compared.rs`, `transcript.rs`, `fields.rs` |
+//! | the lanes of a comparison | `compared_generator.rs`, `compared.rs`, `compared_state.rs`, `transcript.rs`, `fields.rs` |
 //! | queries, and the waits on the healed cluster | `reads.rs`, `closing.rs` |
 //!
 //! A new subject needs steps, requests and observations in `history`, an
@@ -22,6 +22,7 @@ mod brokers;
 mod closing;
 mod compared;
 mod compared_generator;
+mod compared_state;
 mod consumers;
 mod fields;
 mod generator;

@@ -125,7 +125,7 @@ fn listed(shard: &Shard, name: &str, classic: &Group) -> ListedGroup {
 }
 
 fn described(response: DescribedGroup, group: &Group) -> DescribedGroup {
-    // As in Kafka, a rebalancing group reports no protocol, subscriptions or assignments.
+    // A rebalancing group reports no protocol, subscriptions or assignments.
     let is_stable = group.state == GroupState::Stable;
     let protocol = group.protocol.as_deref().filter(|_| is_stable);
     let shown = |bytes: Bytes| if is_stable { bytes } else { Bytes::new() };
