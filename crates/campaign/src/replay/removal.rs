@@ -3,7 +3,8 @@
 //! Each attempt starts a cluster, so the search must need few. It is probabilistic delta debugging
 //! (Wang et al., ESEC/FSE 2021). Every step has a probability of being needed. A candidate lacks the
 //! least likely steps, and as many as maximize the expected number of removals. If it does not
-//! reproduce, their probabilities rise by Bayes' rule. A step that failed alone is needed.
+//! reproduce, their probabilities rise by Bayes' rule. A step that failed alone is needed, and no
+//! later candidate contains one that failed.
 //!
 //! Several disjoint candidates can run at once. Only one is adopted, because one step may substitute
 //! for another. The steps of the others that reproduced become the least likely.
@@ -108,6 +109,7 @@ pub(super) struct Removal {
     steps: Vec<Step>,
     probabilities: Vec<f64>,
     removed: Positions,
+    failed: Vec<Positions>,
 }
 
 /// Steps to remove, besides those that are gone already.
@@ -115,7 +117,8 @@ pub(super) struct Candidate(Positions);
 
 impl Removal {
     pub(super) fn new(steps: Vec<Step>) -> Self {
-        Self { probabilities: steps.iter().map(prior).collect(), steps, removed: Positions::new() }
+        let probabilities = steps.iter().map(prior).collect();
+        Self { steps, probabilities, removed: Positions::new(), failed: Vec::new() }
     }
 
     /// Returns up to `count` disjoint candidates, largest first. Returns none if every step is needed.
@@ -140,11 +143,17 @@ impl Removal {
             let more = self.removed.iter().chain(&chosen).copied().chain([position]).collect();
             let more = &with_dependents(&self.steps, more) - &self.removed;
             let gain = more.len() as f64 * self.chance(&more);
-            if gain > best && more.iter().all(is_open) {
+            if gain > best && more.iter().all(is_open) && !self.has_failed(&more) {
                 (chosen, best) = (more, gain);
             }
         }
         (!chosen.is_empty()).then_some(Candidate(chosen))
+    }
+
+    /// Returns true if `positions` has all the remaining steps of a candidate that failed.
+    fn has_failed(&self, positions: &Positions) -> bool {
+        let mut remaining = self.failed.iter().map(|it| it - &self.removed);
+        remaining.any(|it| !it.is_empty() && it.is_subset(positions))
     }
 
     /// Returns the probability that none of these steps is needed.
@@ -155,6 +164,7 @@ impl Removal {
     /// Takes whether each candidate reproduced, and adopts the first that did.
     pub(super) fn record(&mut self, candidates: &[Candidate], results: &[bool]) {
         for (Candidate(positions), has_reproduced) in candidates.iter().zip(results) {
+            self.failed.extend((!has_reproduced).then(|| positions.clone()));
             let failure = 1.0 - self.chance(positions);
             for position in positions {
                 let probability = &mut self.probabilities[*position];
@@ -262,7 +272,7 @@ mod tests {
             |it| format!("pause n{it}\nsleep {it}s\nprobe\nprobe\nresume n{it}\nwrites on");
         let text = (1..=5).map(episode).collect::<Vec<_>>().join("\n");
         let needed = ["pause n2", "sleep 2s", "resume n2", "pause n4"];
-        for (width, most) in [(1, 29), (3, 15)] {
+        for (width, most) in [(1, 16), (3, 7)] {
             let (steps, count) =
                 minimize(&text, width, |steps| needed.iter().all(|it| steps.contains(it)));
             assert_eq!(steps, needed.join("\n"));
