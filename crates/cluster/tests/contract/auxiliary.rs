@@ -86,9 +86,12 @@ async fn check_query(cluster: &Cluster, dir: &Path) {
 
 async fn check_faults(cluster: &Cluster, dir: &Path) {
     let ticks = || read(&dir.join("data/ticks")).len();
+    // A restarted process can tick before the backend's `start` has returned.
+    let has_exited =
+        async || matches!(cluster.backend().status(APP).await.unwrap(), Status::Exited { .. });
     let ticks_again = async || {
         let (before, started_at) = (ticks(), Instant::now());
-        while ticks() == before {
+        while ticks() == before || has_exited().await {
             assert!(started_at.elapsed() < TIMEOUT, "{}", cluster.auxiliary()[0].log_tail());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
