@@ -35,6 +35,27 @@ pub struct Setting {
     pub doc: &'static str,
 }
 
+/// The configs with only one supported value whose type is INT.
+const ONLY_INTS: [&str; 1] = ["compression.lz4.level"];
+/// Kafka takes these defaults from configs in other units, and lists no synonym for them.
+const WITHOUT_OWN_DEFAULT: [&str; 4] =
+    ["log.flush.interval.ms", "log.retention.ms", "log.roll.jitter.ms", "log.roll.ms"];
+
+// These are not fields, because released programs construct a `Setting`.
+#[doc(hidden)]
+impl Setting {
+    /// Returns true if Kafka's type of the config is INT.
+    pub fn is_int(&self) -> bool {
+        matches!(self.kind, Kind::Number { most, .. } if most <= i64::from(i32::MAX))
+            || ONLY_INTS.contains(&self.name)
+    }
+
+    /// Returns false if Kafka derives the broker's default from another config.
+    pub fn has_own_default(&self) -> bool {
+        !WITHOUT_OWN_DEFAULT.contains(&self.broker_name)
+    }
+}
+
 const fn number(
     name: &'static str,
     broker_name: &'static str,

@@ -39,9 +39,6 @@ use crate::wire::field::{Request, array, boolean, int8, int8s, string, strings};
 const TOPIC: i8 = 2;
 const BROKER: i8 = 4;
 const GROUP: i8 = 32;
-/// Kafka takes these defaults from configs in other units, and lists no synonym for them.
-const WITHOUT_OWN_DEFAULT: [&str; 4] =
-    ["log.flush.interval.ms", "log.retention.ms", "log.roll.jitter.ms", "log.roll.ms"];
 
 fn text(text: impl Into<String>) -> StrBytes {
     StrBytes::from_string(text.into())
@@ -62,10 +59,9 @@ pub(super) const fn source_number(source: Source) -> i8 {
 /// Returns the wire value of a config type.
 fn kind_number(setting: &Setting) -> i8 {
     match setting.kind {
-        Kind::Only(..) if setting.name == "compression.lz4.level" => 3,
+        _ if setting.is_int() => 3,
         Kind::Flag | Kind::Only("true" | "false", _) => 1,
         Kind::OneOf(_) => 2,
-        Kind::Number { most, .. } if most <= i64::from(i32::MAX) => 3,
         Kind::Share => 6,
         Kind::SomeOf(_) | Kind::Only("", _) => 7,
         Kind::Number { .. } | Kind::Only(..) => 5,
@@ -162,7 +158,7 @@ fn describe_one(
             .collect();
         let nearest = synonyms.first().cloned().unwrap_or_default();
         synonyms.retain(|synonym| requested.include_synonyms && !synonym.name.is_empty());
-        if WITHOUT_OWN_DEFAULT.contains(&setting.broker_name) {
+        if !setting.has_own_default() {
             synonyms.retain(|synonym| synonym.source != source_number(Source::Default));
         }
         DescribeConfigsResourceResult::default()

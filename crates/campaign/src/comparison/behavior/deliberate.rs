@@ -1,8 +1,9 @@
 //! The accepted differences: the documented ones of the in-repo broker and Kafka, and the user's.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use rig::internal::process::exit::Failure;
 use rig::internal::process::text_file::written_text;
@@ -19,7 +20,13 @@ use super::side::Names;
 pub struct Deliberate {
     #[serde(default)]
     pub(super) difference: Vec<Entry>,
+    /// The user's cases that have accepted nothing so far, each with its description.
+    #[serde(skip)]
+    unused: Mutex<BTreeMap<Position, String>>,
 }
+
+/// The index of an entry, and that of a case among its `cases` and then its `responses`.
+type Position = (usize, usize);
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -40,13 +47,12 @@ struct ResponseCase {
     /// The [conditions](Found::conditions) that the lane must meet.
     #[serde(default)]
     when: BTreeSet<String>,
-    #[serde(skip)]
-    is_unused: AtomicBool,
     #[serde(flatten)]
     values: BTreeMap<String, String>,
 }
 
 impl ResponseCase {
+    /// Ignores `when`.
     fn matches(&self, systems: Names<'_>, found: &Found) -> bool {
         let key = &found.key;
         let mut values = values_of(&self.values, systems).into_iter().zip(&key.values);
@@ -54,7 +60,6 @@ impl ResponseCase {
             && matches_pattern(&self.field, &key.field)
             && !key.is_undecided()
             && values.all(|(pattern, value)| pattern.is_some_and(|it| matches_pattern(it, value)))
-            && (self.when.is_empty() || self.when.is_subset(&found.conditions()))
     }
 }
 
@@ -77,9 +82,6 @@ fn values_of<'a>(
 pub(super) struct Case {
     pub(super) scenario: String,
     pub(super) field: Field,
-    /// True for a case of the user's until it accepts a difference.
-    #[serde(skip)]
-    is_unused: AtomicBool,
     /// The exact value by system, so that an entry cannot hide another difference. May be empty for
     /// a verdict, which the scenario's expectations then describe.
     #[serde(flatten)]
@@ -120,9 +122,14 @@ impl Deliberate {
         for file in files {
             let invalid = |reason| Failure::bad_data(format!("{}: {reason}", file.display()));
             let own = Self::parse(&written_text(file)?).map_err(invalid)?;
-            own.cases().for_each(|case| case.is_unused.store(true, Ordering::Relaxed));
-            own.responses().for_each(|case| case.is_unused.store(true, Ordering::Relaxed));
-            all.difference.extend(own.difference);
+            for entry in own.difference {
+                let cases = entry.cases.iter().map(|it| (it.field.label(), &it.scenario));
+                let responses = entry.responses.iter().map(|it| (&*it.field, &it.api));
+                let texts = cases.chain(responses).map(|(field, of)| format!("{field} of {of}"));
+                let positions = (0..).map(|case| (all.difference.len(), case));
+                all.unused_cases().extend(positions.zip(texts));
+                all.difference.push(entry);
+            }
         }
         Ok(all)
     }
@@ -157,22 +164,28 @@ impl Deliberate {
 
     /// Returns the reason for the difference in `cell`, if it is accepted.
     pub(super) fn reason(&self, runs: &Runs<'_>, cell: &Cell) -> Option<&str> {
-        let mut reason = None;
-        for entry in &self.difference {
-            for case in entry.cases.iter().filter(|case| case.matches(runs, cell)) {
-                case.is_unused.store(false, Ordering::Relaxed);
-                reason = reason.or(Some(entry.reason.as_str()));
-            }
-        }
-        reason
+        self.first_reason(|case| case.matches(runs, cell), |_| false)
     }
 
     /// Returns the reason for a difference in a lane's responses, if it is accepted.
     pub(super) fn response_reason(&self, systems: Names<'_>, found: &Found) -> Option<&str> {
+        let conditions = LazyCell::new(|| found.conditions());
+        let is_met = |case: &ResponseCase| case.when.iter().all(|it| conditions.contains(it));
+        self.first_reason(|_| false, |case| case.matches(systems, found) && is_met(case))
+    }
+
+    /// Returns the reason of the first entry with a matching case. Every such case counts as used.
+    fn first_reason(
+        &self,
+        matches: impl Fn(&Case) -> bool,
+        matches_response: impl Fn(&ResponseCase) -> bool,
+    ) -> Option<&str> {
         let mut reason = None;
-        for entry in &self.difference {
-            for case in entry.responses.iter().filter(|case| case.matches(systems, found)) {
-                case.is_unused.store(false, Ordering::Relaxed);
+        for (index, entry) in self.difference.iter().enumerate() {
+            let responses = entry.responses.iter().map(&matches_response);
+            let results = entry.cases.iter().map(&matches).chain(responses);
+            for (case, _) in results.enumerate().filter(|(_, is_match)| *is_match) {
+                self.unused_cases().remove(&(index, case));
                 reason = reason.or(Some(entry.reason.as_str()));
             }
         }
@@ -181,17 +194,10 @@ impl Deliberate {
 
     /// Describes the user's cases that have accepted nothing so far.
     pub fn unused(&self) -> Vec<String> {
-        let unused = self.cases().filter(|case| case.is_unused.load(Ordering::Relaxed));
-        let responses = self.responses().filter(|case| case.is_unused.load(Ordering::Relaxed));
-        let unused = unused.map(|case| format!("{} of {}", case.field.label(), case.scenario));
-        unused.chain(responses.map(|case| format!("{} of {}", case.field, case.api))).collect()
+        self.unused_cases().values().cloned().collect()
     }
 
-    fn responses(&self) -> impl Iterator<Item = &ResponseCase> {
-        self.difference.iter().flat_map(|entry| &entry.responses)
-    }
-
-    fn cases(&self) -> impl Iterator<Item = &Case> {
-        self.difference.iter().flat_map(|entry| &entry.cases)
+    fn unused_cases(&self) -> MutexGuard<'_, BTreeMap<Position, String>> {
+        self.unused.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
