@@ -75,7 +75,7 @@ pub mod internal {
     };
     pub use crate::generators::black_box::{BlackBoxConfig, black_box_episodes};
     pub use crate::generators::episodes::steered::{
-        Focus, STEERED_FAULTS, SteeredConfig, steered_episodes,
+        Aim, Focus, STEERED_FAULTS, SteeredConfig, steered_episodes,
     };
     pub use crate::generators::episodes::{
         EPISODE_FAULTS, EPISODE_SHAPES, EpisodeConfig, episodes,

@@ -7,8 +7,10 @@
 use std::fmt::Display;
 use std::time::Duration;
 
+use cluster::internal::Damage;
 use cluster::relay::{ClientAction, Side};
 use cluster::{CallPattern, DiskFault, Release};
+use history::Key;
 
 use crate::args::{SharedArgs, shared};
 use crate::catalog::FaultKind;
@@ -17,6 +19,7 @@ use crate::faults::at_call::{AtCallArgs, CallAction};
 use crate::faults::bad_disk::DiskArgs;
 use crate::faults::clock::ClockArgs;
 use crate::faults::controllers::VoterArgs;
+use crate::faults::corrupt::CorruptArgs;
 use crate::faults::decommission::Decommission;
 pub use crate::faults::impair::ImpairArgs;
 pub use crate::faults::intercept::InterceptArgs;
@@ -26,6 +29,7 @@ use crate::faults::move_log_dir;
 pub use crate::faults::partition::PartitionArgs;
 use crate::faults::pause::PauseArgs;
 use crate::faults::power_off::PowerOffArgs;
+use crate::faults::reformat_controller::ReformatArgs;
 use crate::faults::remote_store::RemoteStoreArgs;
 use crate::faults::replace_disk::ReplaceDiskArgs;
 use crate::faults::restart::RestartArgs;
@@ -51,6 +55,7 @@ pub enum NodeFault {
     BeginDowngrade,
     RemoveController,
     ReplaceController,
+    ReformatController,
     Decommission,
     BeginMoveLogDir,
 }
@@ -95,6 +100,9 @@ impl NodeFault {
             Self::ReplaceController => {
                 (K::REPLACE_CONTROLLER, "replace-controller", shared(VoterArgs::Replace))
             }
+            Self::ReformatController => {
+                (K::REFORMAT_CONTROLLER, "reformat-controller", shared(ReformatArgs))
+            }
             Self::Decommission => {
                 (K::DECOMMISSION, "decommission", shared(Decommission::default()))
             }
@@ -116,6 +124,13 @@ pub(crate) fn remote_store(nodes: Vec<Selector>, delay: Option<Duration>) -> Fau
         None => format!("fail-remote-store {}", list(&nodes)),
     };
     step(FaultKind::REMOTE_STORE, shared(RemoteStoreArgs { delay }), &text, vec![nodes])
+}
+
+/// Returns the step that removes the directory of a partition from stopped `nodes`.
+pub(crate) fn remove_directory(nodes: Vec<Selector>, key: Key) -> FaultStep {
+    let text = format!("corrupt {key} on {} by remove-directory", list(&nodes));
+    let args = CorruptArgs { key, damage: Damage::MissingDirectory };
+    step(FaultKind::CORRUPT, shared(args), &text, vec![nodes])
 }
 
 pub fn throttle(nodes: Vec<Selector>, kbit_per_s: u32) -> FaultStep {

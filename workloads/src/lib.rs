@@ -86,8 +86,9 @@ pub mod internal {
         Reference, Replay, Require, WHOLE_VALUE,
     };
     pub use crate::lanes::{
-        LANE_BROKER_CONFIGS, LaneStorage, Lanes, SHARE, SHARE_BROKER_CONFIGS, add_share_steps,
-        generate_compared_lanes, generate_lanes, lane_configs,
+        LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, Lanes, MIX, PastEvents, SHARE,
+        SHARE_BROKER_CONFIGS, add_share_steps, aim_lanes, events_to_carry, generate_compared_lanes,
+        generate_lanes, generate_lasting_lane, lane_configs,
     };
     pub use crate::presets::PRESETS;
     pub use crate::shared::codec::{Codec, set_codec, take_codec};

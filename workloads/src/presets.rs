@@ -38,8 +38,8 @@ pub(crate) const ADMIN: Preset = Preset {
     summary: "Topic recreation, config changes, SCRAM users, producer IDs and reassignments.",
 };
 
-/// The names of the presets.
-pub const PRESETS: [&str; 3] = [LOG.lanes.name, GROUPS.lanes.name, ADMIN.lanes.name];
+/// The names of the workloads that run a fixed selection of lanes.
+pub const PRESETS: [&str; 4] = [LOG.lanes.name, GROUPS.lanes.name, ADMIN.lanes.name, lanes::MIX];
 
 impl Workload for Preset {
     fn name(&self) -> &'static str {

@@ -15,6 +15,7 @@ pub static REGISTRY: &[&dyn Workload] = &[
     &crate::transactions::eos::Eos,
     &crate::lanes::GeneratedLanes,
     &crate::lanes::Share,
+    &crate::lanes::Mix,
 ];
 
 /// The workloads that `--extra-topics` selects.

@@ -43,17 +43,18 @@ pub(super) struct LaneResult {
 }
 
 impl LaneResult {
-    pub(super) fn into_report(self, name: &str) -> LaneReport {
+    pub(super) fn into_report(self, lane: &Judgment<'_>) -> LaneReport {
         let failures = self.failures.into_iter().map(|it| FailedLaneCheck {
             check: it.id(),
             anomaly: it.signature.rule.anomaly().name().to_owned(),
             text: it.text,
         });
         LaneReport {
-            name: name.to_owned(),
+            name: lane.name.to_owned(),
             valid: self.valid,
             failures: failures.collect(),
             gap: self.gap,
+            has_waivers: !lane.waived.is_empty(),
         }
     }
 }

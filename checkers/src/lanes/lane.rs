@@ -248,6 +248,7 @@ impl<'a> Lane<'a> {
             LaneEvent::Unmet { goal, expiry, state } => self.unmet(*goal, *expiry, state, now),
             // Only another system's run can judge responses and versions.
             LaneEvent::Responses(_)
+            | LaneEvent::Resumed
             | LaneEvent::ApiVersions(_)
             | LaneEvent::Defaults(_)
             | LaneEvent::Members(_)
@@ -290,6 +291,7 @@ impl<'a> Lane<'a> {
             Request::Admin(request) => self.admin(request, write, now),
             Request::Produce(batch) => {
                 now.partition = Some(batch.partition);
+                self.metadata.count_bytes(batch);
                 self.logs.entry(batch.partition).or_default().produce(
                     batch,
                     write,

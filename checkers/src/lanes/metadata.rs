@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::lane::{AdminRequest, Configs, NewTopic, TopicView, View};
+use history::internal::lane::{AdminRequest, Batch, Configs, NewTopic, TopicView, View};
 
 use super::broken::Now;
 use super::register::{Certainty, Register, alternatives};
@@ -53,6 +53,8 @@ pub(super) struct Metadata<'a> {
     /// was offline.
     pub(super) has_changed_min_isr_offline: bool,
     credentials: BTreeMap<i8, Register<Option<i32>>>,
+    /// An upper bound on the size of the lane's logs.
+    max_bytes: i64,
 }
 
 impl<'a> Metadata<'a> {
@@ -416,9 +418,17 @@ impl<'a> Metadata<'a> {
                 || (all("log.flush.interval.messages", "1") && !is_overridden))
     }
 
+    /// Counts an attempt to write `batch`.
+    pub(super) fn count_bytes(&mut self, batch: &Batch) {
+        /// Covers a record's key, its header, a batch of its own and a transaction marker.
+        const OVERHEAD: i64 = 1_024;
+        let sizes = batch.records.iter().map(|it| OVERHEAD + it.bytes.map_or(0, i64::from));
+        self.max_bytes = sizes.fold(self.max_bytes, i64::saturating_add);
+    }
+
     pub(super) fn cleanup(&self) -> Cleanup {
-        /// A size that no lane's log reaches.
-        const UNREACHED_BYTES: i64 = 1 << 20;
+        /// Any lower `retention.bytes` counts as reached, because markers need no record.
+        const MIN_UNREACHED_BYTES: i64 = 1 << 20;
         const DEFAULT_EXPIRATION_MS: i64 = 86_400_000;
         let has_policy =
             |policy| self.values("cleanup.policy").iter().any(|it| it.contains(policy));
@@ -426,7 +436,8 @@ impl<'a> Metadata<'a> {
         let expiration = self
             .lowest("producer.id.expiration.ms")
             .or(self.lowest("transactional.id.expiration.ms"));
-        let is_small = self.lowest("retention.bytes").is_some_and(|it| it < UNREACHED_BYTES);
+        let unreached_bytes = self.max_bytes.max(MIN_UNREACHED_BYTES);
+        let is_small = self.lowest("retention.bytes").is_some_and(|it| it < unreached_bytes);
         Cleanup {
             deletes_any: self.defaults.is_empty() || (has_policy("delete") && is_small),
             drops_remote_log: self.may_have_dropped_remote_log(),

@@ -253,6 +253,12 @@ fn log_cases() -> Vec<Case> {
             let read = with(read(&[0, 2]), "/log_start", start);
             json!([configure("retention.bytes", "1", DONE), first(), produce(2, at(1)), read])
         }),
+        // A size limit excuses nothing until the lane may have written that much.
+        case(Rule::DeletedEarly, (1_000_000, 2_000_000), |bytes| {
+            let large = with(first(), "/request/produce/records/0/bytes", bytes);
+            let read = with(read(&[0]), "/log_start", 1);
+            json!([configure("retention.bytes", "2000000", DONE), large, read])
+        }),
         case(Rule::DeletedEarly, (1, 0), |it| edited("/bounds/0", it)),
         case(Rule::DeletedEarly, ("NOT_LEADER_OR_FOLLOWER", LOST), |it| {
             let all = with(delete_records(it), "/request/delete-records/before", -1);

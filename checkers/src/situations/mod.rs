@@ -5,13 +5,15 @@
 //! parsed history, with the same result. The state is a few samples per replica (`partition.rs`)
 //! and the active faults (`outages.rs`), so the work per fact does not grow with the run.
 //!
-//! A situation needs positive evidence. One that passes between two probes is not reached.
+//! A situation needs positive evidence. One that passes between two probes is not reached. The
+//! verdict also lists the operations that lanes performed in each (`operations.rs`).
 //! Those of replication and the black-box ones (`black_box.rs`) never change the verdict. A steered
 //! run that reaches too few of its application's (`application.rs`) is unknown.
 
 mod application;
 mod black_box;
 mod fact;
+mod operations;
 mod outages;
 mod partition;
 mod sample;
@@ -35,12 +37,24 @@ pub(crate) fn situations(history: &History) -> BTreeMap<String, SituationReport>
         return BTreeMap::new();
     }
     let mut tracker = SituationTracker::default();
+    if !history.lanes.is_empty() {
+        tracker.keep_occurrences();
+    }
     for (at, fact) in fact::of_history(history) {
         tracker.apply(at, fact);
     }
+    let first_fault = history.faults().possible().map(|it| it.requested.time_ns).min();
+    let paired =
+        tracker.occurrences().map(|it| it.operations(&history.lanes, first_fault.unwrap_or(0)));
+    let report = |situation: Situation| {
+        let operations = paired.as_ref().filter(|_| situation.is_of_replication()).map(|all| {
+            all.get(&situation).into_iter().flatten().map(|it| it.name().to_owned()).collect()
+        });
+        SituationReport { operations, ..tracker.report(situation) }
+    };
     Situation::ALL
         .iter()
         .filter(|it| tracker.is_relevant(**it) && (has_others || it.is_black_box()))
-        .map(|it| (it.name().to_owned(), tracker.report(*it)))
+        .map(|it| (it.name().to_owned(), report(*it)))
         .collect()
 }

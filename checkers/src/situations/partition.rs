@@ -160,6 +160,12 @@ impl Partition {
         }
     }
 
+    /// Returns the leader and its predecessor, as far as they are known.
+    pub(super) fn leaders(&self) -> Vec<BrokerId> {
+        let Some(term) = &self.term else { return Vec::new() };
+        term.predecessor.map(|(id, _)| id).into_iter().chain([term.leader]).collect()
+    }
+
     pub(super) fn has_simultaneous_failures(&self, outages: &Outages) -> bool {
         let Some(term) = &self.term else { return false };
         let Some(first) = outages.failure(term.leader) else { return false };

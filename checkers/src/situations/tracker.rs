@@ -14,7 +14,8 @@ use serde_json::Value as Json;
 
 use super::application::Application;
 use super::black_box::BlackBox;
-use super::fact::{Fact, MIN_RETRY_NS, Probed, broker_id};
+use super::fact::{BrokerId, Fact, MIN_RETRY_NS, Probed, broker_id};
+use super::operations::Occurrences;
 use super::outages::Outages;
 use super::partition::{Context, Partition};
 use crate::model::replicas::COORDINATOR_TOPICS;
@@ -24,17 +25,35 @@ use crate::verdict::situation_report::SituationReport;
 const OUTDATED: [&str; 4] =
     ["INVALID_UPDATE_VERSION", "FENCED_LEADER_EPOCH", "INELIGIBLE_REPLICA", "STALE_BROKER_EPOCH"];
 
-/// The first evidence of each situation.
+/// The evidence of each situation.
 #[derive(Debug, Default)]
-struct Reached(BTreeMap<Situation, SituationReport>);
+struct Reached {
+    first: BTreeMap<Situation, SituationReport>,
+    /// `None` unless they are needed, because they grow with the run.
+    all: Option<Occurrences>,
+}
 
 impl Reached {
     fn add(&mut self, situation: Situation, at: Moment, partition: Option<&str>) {
-        self.0.entry(situation).or_insert_with(|| SituationReport {
+        self.add_led_by(situation, at, partition, &[]);
+    }
+
+    fn add_led_by(
+        &mut self,
+        situation: Situation,
+        at: Moment,
+        partition: Option<&str>,
+        leaders: &[BrokerId],
+    ) {
+        if let Some(all) = &mut self.all {
+            all.add(situation, at.time_ns, leaders);
+        }
+        self.first.entry(situation).or_insert_with(|| SituationReport {
             reached: true,
             index: Some(at.index),
             time_ns: Some(at.time_ns),
             partition: partition.map(str::to_owned),
+            operations: None,
         });
     }
 }
@@ -71,7 +90,15 @@ impl SituationTracker {
 
     /// Returns the situations that the events so far show.
     pub fn reached(&self) -> BTreeSet<Situation> {
-        self.reached.0.keys().copied().collect()
+        self.reached.first.keys().copied().collect()
+    }
+
+    pub(super) fn keep_occurrences(&mut self) {
+        self.reached.all.get_or_insert_default();
+    }
+
+    pub(super) const fn occurrences(&self) -> Option<&Occurrences> {
+        self.reached.all.as_ref()
     }
 
     /// Returns true if the verdict lists `situation`.
@@ -84,7 +111,7 @@ impl SituationTracker {
     }
 
     pub(super) fn report(&self, situation: Situation) -> SituationReport {
-        self.reached.0.get(&situation).cloned().unwrap_or_default()
+        self.reached.first.get(&situation).cloned().unwrap_or_default()
     }
 
     fn observe_note(&mut self, at: Moment, function: &str, value: &Json) {
@@ -187,19 +214,22 @@ impl SituationTracker {
         if is_foreign || COORDINATOR_TOPICS.contains(&topic_of(name)) {
             return;
         }
+        let (partition, mut reached) =
+            (self.partitions.entry(name.to_owned()).or_default(), Vec::new());
         let mut context = Context {
             now_ns: at.time_ns,
             outages: &self.outages,
             promise,
             has_weak_acks: self.has_weak_acks,
-            reach: &mut |situation| {
-                self.reached.add(situation, at, Some(name));
-                if situation == Situation::UncommittedTail && self.application.writes_to(name) {
-                    self.reached.add(Situation::OutputLeaderFailure, at, Some(name));
-                }
-            },
+            reach: &mut |situation| reached.push(situation),
         };
-        change(self.partitions.entry(name.to_owned()).or_default(), &mut context);
+        change(partition, &mut context);
+        if reached.contains(&Situation::UncommittedTail) && self.application.writes_to(name) {
+            reached.push(Situation::OutputLeaderFailure);
+        }
+        for situation in reached {
+            self.reached.add_led_by(situation, at, Some(name), &partition.leaders());
+        }
     }
 
     fn fault(&mut self, at: Moment, function: &str, value: &Json) {
@@ -220,10 +250,11 @@ impl SituationTracker {
             Some(_) => self.reached.add(Situation::IsrChangePending, at, None),
         }
         let mut partitions = self.partitions.iter();
-        if let Some((name, _)) =
+        if let Some((name, partition)) =
             partitions.find(|(_, it)| it.has_simultaneous_failures(&self.outages))
         {
-            self.reached.add(Situation::SimultaneousFailures, at, Some(name));
+            let situation = Situation::SimultaneousFailures;
+            self.reached.add_led_by(situation, at, Some(name), &partition.leaders());
         }
     }
 

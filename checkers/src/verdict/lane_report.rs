@@ -17,6 +17,9 @@ pub struct LaneReport {
     /// A lane with failures has one only if it has unverified records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gap: Option<LaneGap>,
+    /// True if a permission has excused a broken rule.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_waivers: bool,
 }
 
 /// A rule that a lane found broken.

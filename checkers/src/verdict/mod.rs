@@ -13,6 +13,7 @@ pub(crate) mod headline;
 pub(crate) mod lane_report;
 pub(crate) mod ledger;
 pub(crate) mod names;
+pub(crate) mod pairs;
 pub(crate) mod situation_report;
 pub(crate) mod stats;
 pub(crate) mod used_permission;

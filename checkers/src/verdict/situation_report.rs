@@ -17,4 +17,7 @@ pub struct SituationReport {
     /// The partition, if the evidence names one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partition: Option<String>,
+    /// The kinds of operation that lanes performed in the situation. `None` without lanes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operations: Option<Vec<String>>,
 }

@@ -119,6 +119,29 @@ fn loss_spreads_only_from_an_election_until_the_replicas_converge() {
 }
 
 #[test]
+fn topic_of_the_mix_is_excused_only_by_what_its_lane_recorded() {
+    let lane = |script: Script, event: Json| {
+        script.observe("lane", json!({ "lane": "a", "wall_ms": 0, "event": event }))
+    };
+    let mixed = |unclean: &str| {
+        let script = native(json!({ "acks": "all" }));
+        let script =
+            lane(script, json!({ "started": { "topic": "t", "brokers": ALL, "preset": "mix" } }));
+        let script =
+            lane(script, json!({ "defaults": { "unclean.leader.election.enable": unclean } }));
+        [1, 2, 3, 1].iter().fold(script, |it, id| it.replica(*id, (1, 0), &ALL, (5, 5)))
+    };
+    assert!(reports(mixed("false"), SHORTER_LOG, 2));
+    let request = json!({ "admin": { "reassign": { "partition": 0, "replicas": [1, 3] } } });
+    let write = json!({ "request": request, "outcome": "no-response", "broker": 1, "sent_ns": 0 });
+    assert!(!reports(lane(mixed("false"), json!({ "write": write })), SHORTER_LOG, 2));
+    for (unclean, is_reported) in [("false", true), ("true", false)] {
+        let elected = mixed(unclean).replica(2, (2, 1), &[2], (5, 5));
+        assert_eq!(reports(elected, TRUNCATION, 3), is_reported, "unclean={unclean}");
+    }
+}
+
+#[test]
 fn election_from_the_isr_is_not_unclean() {
     let mut script = committed().unclean().replica(2, (2, 1), &[2, 3], (5, 5));
     script.0.last_mut().unwrap()["value"]["partition_epoch"] = 1.into();

@@ -3,8 +3,8 @@
 use std::fs::File;
 
 use checkers::Validity;
-use checkers::internal::Verdict;
 use checkers::internal::diagnosis::{Violation, violations};
+use checkers::internal::{Pairs, Verdict};
 use history::History;
 use report::internal::explain::config_citation;
 use rig::internal::plan::ScenarioPlan;
@@ -47,6 +47,7 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
             JudgedLanes::new(&verdict).narrow_gaps(&mut verdict);
         }
         result.assessment.situations.include(&verdict.situations);
+        result.assessment.pairs.add(&Pairs::of(&verdict.situations));
         result.assessment.records += RecordCounts::of(&verdict);
         if verdict.valid != Validity::True {
             let faults = verdict.stats.fault_windows.iter();

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use checkers::internal::diagnosis::history_lines::by_line;
-use checkers::internal::{LaneSignature, Verdict};
+use checkers::internal::{LaneSignature, Pairs, Verdict};
 use checkers::{CheckReport, CheckStatus, Class, GapOrigin, Validity};
 use rig::internal::plan::ClusterPlan;
 use serde::{Deserialize, Serialize};
@@ -251,6 +251,8 @@ pub(crate) struct Assessment {
     pub(crate) reasons: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "SituationCounts::is_empty")]
     pub(crate) situations: SituationCounts,
+    #[serde(skip_serializing_if = "Pairs::is_empty")]
+    pub(crate) pairs: Pairs,
     #[serde(skip_serializing_if = "RecordCounts::is_empty")]
     pub(crate) records: RecordCounts,
     /// The kinds of fault in the runs that were not valid.

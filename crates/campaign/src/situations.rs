@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use checkers::SituationReport;
+use checkers::internal::Pairs;
 use serde::{Deserialize, Serialize};
 
 use crate::reporting::Item;
@@ -61,6 +62,11 @@ impl SituationCounts {
         }
         (!self.is_empty()).then_some(item)
     }
+}
+
+/// Lists the operations that each situation lacks.
+pub(crate) fn missing_pairs(pairs: &Pairs) -> impl Iterator<Item = Item> {
+    pairs.describe_missing().into_iter().map(|it| Item::new(it.join(", ")))
 }
 
 #[cfg(test)]

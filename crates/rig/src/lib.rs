@@ -47,7 +47,9 @@ pub mod internal {
             pub use crate::plan::probing::Probing;
         }
         pub mod rounds {
-            pub use crate::plan::rounds::{RoundFaults, RoundPlan, draw_cluster, unsupported};
+            pub use crate::plan::rounds::{
+                RoundFaults, RoundPlan, aims, draw_cluster, unsupported,
+            };
         }
         pub mod run_config {
             pub use crate::plan::run_config::{retention, run_config};

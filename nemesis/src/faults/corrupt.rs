@@ -41,9 +41,9 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 };
 
 #[derive(Debug)]
-struct CorruptArgs {
-    key: Key,
-    damage: Damage,
+pub(crate) struct CorruptArgs {
+    pub(crate) key: Key,
+    pub(crate) damage: Damage,
 }
 
 impl FaultArgs for CorruptArgs {

@@ -33,7 +33,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 };
 
 #[derive(Debug)]
-struct ReformatArgs;
+pub(crate) struct ReformatArgs;
 
 impl FaultArgs for ReformatArgs {
     fn build(&self, resolved: &Resolved<'_>) -> BuildResult {

@@ -141,6 +141,7 @@ impl Display for Action {
             Self::ExpectRecovery(limit) => write!(f, "expect recovery{}", within(*limit)),
             Self::Lanes(phase, Duration::ZERO) => write!(f, "lanes {phase}"),
             Self::Lanes(phase, spread) => write!(f, "lanes {phase} over {}", time(*spread)),
+            Self::LanesWithin(phase, limit) => write!(f, "lanes {phase} within {}", time(*limit)),
             Self::Wait(length) => write!(f, "sleep {}", time(*length)),
         }
     }

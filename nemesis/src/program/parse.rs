@@ -230,8 +230,9 @@ fn parse(words: &[&str]) -> Result<Action, String> {
             Action::ExpectFor(expectable_condition(rest)?, duration_of(time)?)
         }
         ["expect", rest @ ..] => Action::Expect(expectable_condition(rest)?, timed),
+        ["lanes", rest @ ..] => lanes(rest, limit)?,
         [verb, ..] if limit.is_some() && verbs().contains(verb) => {
-            return Err("`within` applies only to send, attempt, await and expect".into());
+            return Err("`within` applies only to send, attempt, await, expect and lanes".into());
         }
         ["track"] => Action::Track,
         ["join"] => Action::Join,
@@ -280,7 +281,6 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["create", topic] => Action::Create((*topic).to_owned()),
         ["aim", rest @ ..] => Action::Aim(situations(rest)?),
         ["probe"] => Action::Probe,
-        ["lanes", rest @ ..] => lanes(rest)?,
         ["elect", "all"] => Action::ElectAll,
         ["elect", key] => Action::Elect(key_of(key)?),
         ["configure", key, "with", name, "=", value @ ..] if !value.is_empty() => {
@@ -322,14 +322,15 @@ fn transaction(producer: &str, step: TransactionStep) -> Result<Action, String> 
     Ok(Action::Transaction(names(&[producer])?.concat(), step))
 }
 
-fn lanes(words: &[&str]) -> Result<Action, String> {
-    let (phase, spread) = match words {
-        [phase] => (phase, Duration::ZERO),
-        [phase, "over", time] => (phase, duration_of(time)?),
-        _ => return Err("expected `lanes PHASE` or `lanes PHASE over TIME`".into()),
-    };
-    let phase = phase.parse().map_err(|_| format!("`{phase}` is not the number of a phase"))?;
-    Ok(Action::Lanes(phase, spread))
+fn lanes(words: &[&str], limit: Option<Duration>) -> Result<Action, String> {
+    let number =
+        |phase: &str| phase.parse().map_err(|_| format!("`{phase}` is not the number of a phase"));
+    match (words, limit) {
+        ([phase], None) => Ok(Action::Lanes(number(phase)?, Duration::ZERO)),
+        ([phase, "over", time], None) => Ok(Action::Lanes(number(phase)?, duration_of(time)?)),
+        ([phase], Some(limit)) => Ok(Action::LanesWithin(number(phase)?, limit)),
+        _ => Err("expected `lanes PHASE`, optionally with `over TIME` or `within TIME`".into()),
+    }
 }
 
 fn count_of(word: &str) -> Result<usize, String> {

@@ -59,6 +59,11 @@ const CLIENTS: &[Row] = &[
          phase must run once, in order",
     ),
     (
+        &["lanes 2 within 500ms"],
+        "starts this phase, and continues after this time at the latest. A slower lane skips the \
+         steps that remain when the next phase starts. No lane observes its state afterwards",
+    ),
+    (
         &["begin A", "begin B as A"],
         "begins a transaction of the producer with this capitalized name. A new or failed \
          producer is started first. Its transactional ID is its name or follows `as`, so `B` \

@@ -155,6 +155,14 @@ impl Action {
         }
     }
 
+    /// Returns the phase of the lanes that the action runs.
+    pub const fn lane_phase(&self) -> Option<usize> {
+        match self {
+            Self::Lanes(phase, _) | Self::LanesWithin(phase, _) => Some(*phase),
+            _ => None,
+        }
+    }
+
     /// Returns the action as the history records it.
     pub(super) fn kind(&self) -> StepKind {
         match self {
@@ -377,6 +385,8 @@ pub enum Action {
     Wait(Duration),
     /// Runs this phase of every lane, with its steps spread over the duration.
     Lanes(usize, Duration),
+    /// Starts this phase of every lane, and waits for it for at most the duration.
+    LanesWithin(usize, Duration),
 }
 
 /// A fault whose nodes and parameters are chosen when it starts.

@@ -9,6 +9,7 @@ use history::internal::lane::{
     AdminRequest, Codec, Goal, LaneEvent, Outcome, ProducerKind, RecordShape, Reply, Step,
 };
 use kafka_protocol::messages::ListPartitionReassignmentsRequest;
+use wire::requests::NO_EPOCH;
 use wire::{check_code, versions};
 
 use super::brokers::Retry;
@@ -171,7 +172,7 @@ impl Lane {
         Ok(())
     }
 
-    async fn check_reassignments(&mut self) -> anyhow::Result<()> {
+    pub(super) async fn check_reassignments(&mut self) -> anyhow::Result<()> {
         let (mut connection, _) = self.routes.connect(Role::AnyBroker).await?;
         let request = ListPartitionReassignmentsRequest::default()
             .with_timeout_ms(TIMEOUT_MS)
@@ -247,7 +248,7 @@ impl Lane {
         for follower in isr {
             if follower != read.broker && !self.brokers.is_plain {
                 // Replicas apply retention independently, so this may be out of range.
-                let _ = self.read_follower(follower, read).await;
+                let _ = self.read_follower(follower, NO_EPOCH, read).await;
             }
         }
         Ok(())
@@ -257,7 +258,8 @@ impl Lane {
     pub(super) async fn remove(&mut self) {
         self.remove_consumers().await;
         self.remove_share_group().await;
-        let mut steps = vec![Step::Leave, Step::Delete];
+        let mut steps = vec![Step::Leave];
+        steps.extend((!self.topic.lifetime.is_kept).then_some(Step::Delete));
         steps.extend(self.used.contains(&Role::GroupCoordinator).then_some(Step::DeleteGroup));
         steps.extend(
             self.mechanisms.iter().map(|&mechanism| Step::SetUser { mechanism, iterations: None }),

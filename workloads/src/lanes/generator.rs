@@ -5,7 +5,9 @@
 //! recreated never has a long log. A step tends to reuse the previous step's type and partition, so
 //! that operations on the same state overlap.
 
+mod aimed;
 mod consumers;
+mod mix;
 mod presets;
 
 use history::internal::lane::{
@@ -14,11 +16,14 @@ use history::internal::lane::{
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
+pub use self::aimed::aim_lanes;
+pub(super) use self::mix::generate_mix;
+pub use self::mix::{LASTING_LANES, generate_lasting_lane};
 pub(crate) use self::presets::{ADMIN, GROUPS, LOG, LanePreset};
 use super::sampler::Sampler;
 use super::values::{
-    AGES_MS, ConfigChoices, ID_SUFFIXES, ITERATIONS, KEYS, MAIN_CONFIGS, METADATA_BYTES,
-    OTHER_CONFIGS, PERCENTAGES, TOPIC_SUFFIXES, VALUE_BYTES,
+    AGES_MS, CODECS, COLD_KEYS, ConfigChoices, ID_SUFFIXES, ITERATIONS, KEYS, MAIN_CONFIGS,
+    METADATA_BYTES, OTHER_CONFIGS, PERCENTAGES, TOPIC_SUFFIXES, VALUE_BYTES,
 };
 use crate::shared::rng::{Stream, stream};
 
@@ -127,6 +132,10 @@ struct Generator {
     is_idempotent: bool,
     /// The ages that some records have.
     ages_ms: &'static [i32],
+    /// True if some keys rarely recur, so that compaction keeps their records.
+    has_cold_keys: bool,
+    /// The number of the phase that is being generated, if the steps depend on it.
+    phase: usize,
 }
 
 impl Sampler for Generator {
@@ -147,6 +156,8 @@ impl Generator {
             delayed: DelayedApi::Produce,
             is_idempotent,
             ages_ms: if varies_timestamps { AGES_MS } else { &[] },
+            has_cold_keys: false,
+            phase: 0,
         }
     }
 
@@ -257,9 +268,43 @@ impl Generator {
     }
 
     fn batch(&mut self, producer: ProducerKind) -> Step {
-        let records = (0..self.pick(&[1, 1, 2, 5])).map(|_| RecordShape {
+        let count = self.pick(&[1, 1, 2, 5]);
+        let (records, codec) = (self.records(count), self.codec());
+        self.write(producer, codec, records)
+    }
+
+    const fn write(&self, producer: ProducerKind, codec: Codec, records: Vec<RecordShape>) -> Step {
+        Step::Produce { partition: self.partition, producer, codec, records, max_time_ms: None }
+    }
+
+    /// Samples a batch whose header has a wrong largest timestamp, which the broker must correct.
+    fn batch_without_max_time(&mut self, producer: ProducerKind) -> Step {
+        let (records, codec) = (self.records(2), self.codec());
+        let max_time_ms = Some(self.pick(&[-1, -1, 0]));
+        Step::Produce { partition: self.partition, producer, codec, records, max_time_ms }
+    }
+
+    fn produce_all(&mut self) -> Step {
+        let count = self.pick(&[1, 2]);
+        Step::ProduceAll { records: self.records(count), codec: self.codec() }
+    }
+
+    fn codec(&mut self) -> Codec {
+        if self.one_in(3) { self.pick(CODECS) } else { Codec::None }
+    }
+
+    fn key(&mut self) -> u8 {
+        if self.has_cold_keys && self.one_in(3) {
+            self.rng.random_range(COLD_KEYS)
+        } else {
+            self.pick(KEYS)
+        }
+    }
+
+    fn records(&mut self, count: usize) -> Vec<RecordShape> {
+        let records = (0..count).map(|_| RecordShape {
             // A compacted topic rejects the whole batch for one null key.
-            key: (!self.one_in(16)).then(|| self.pick(KEYS)),
+            key: (!self.one_in(16)).then(|| self.key()),
             bytes: self.mostly(VALUE_BYTES),
             age_ms: if !self.ages_ms.is_empty() && self.one_in(3) {
                 self.pick(self.ages_ms)
@@ -267,10 +312,20 @@ impl Generator {
                 0
             },
         });
-        let records = records.collect();
-        let codecs = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
-        let codec = if self.one_in(3) { self.pick(&codecs) } else { Codec::None };
-        Step::Produce { partition: self.partition, producer, codec, records, max_time_ms: None }
+        records.collect()
+    }
+
+    fn read_replica(&mut self, broker: u8, percent: u8) -> Step {
+        Step::ReadReplica { partition: self.partition, broker, percent, committed: self.one_in(2) }
+    }
+
+    const fn resend(&mut self) -> Step {
+        Step::Resend { partition: self.partition }
+    }
+
+    /// Returns the step that elects another replica.
+    const fn rotate(&mut self) -> Step {
+        Step::Lead { partition: self.partition, broker: None }
     }
 
     fn read(&mut self) -> Step {

@@ -1,13 +1,13 @@
 //! The client state of one lane, and the path of every write: delay, retry and record.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use history::internal::ObserverEvent;
 use history::internal::lane::{
-    AdminRequest, Configs, DelayedApi, LaneEvent, LanePlan, LaneValue, Member, NewTopic, Outcome,
-    Producer, Request, Txn, Write,
+    AdminRequest, Batch, Configs, DelayedApi, LaneEvent, LanePlan, LaneValue, Member, NewTopic,
+    Outcome, Producer, Reply, Request, Step, Txn, Write,
 };
 use kafka_protocol::ResponseError;
 use uuid::Uuid;
@@ -20,7 +20,7 @@ use super::routes::{Names, Role, Routes};
 use super::share_state::ShareGroup;
 use super::transcript::Mark;
 use super::values::MAX_TXN_TIMEOUT_MS;
-use super::writes::perform;
+use super::writes::{perform, produce};
 use crate::shared::clock::now_ms;
 
 /// How long a request is retried. It is short, so that a lane keeps acting during an outage.
@@ -28,6 +28,8 @@ pub(super) const RETRY_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// A compared lane runs on a healthy cluster, and must not give up on a slow one.
 const COMPARED_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const DEFAULT_TXN_TIMEOUT_MS: i32 = 60_000;
+/// The number of a producer's batches whose retries a broker recognizes.
+const RETRIED_BATCHES: usize = 5;
 
 /// The errors that a retry can cure within [`RETRY_TIMEOUT`].
 const TRANSIENT: &[&str] = &[
@@ -62,6 +64,33 @@ pub(super) struct Topic {
     pub(super) is_remote_only: bool,
     /// The offset after the last acknowledged closing write, by partition.
     pub(super) closing_ends: BTreeMap<i32, i64>,
+    /// The earliest and latest offsets in the last read of each partition's leader.
+    pub(super) bounds: BTreeMap<i32, (i64, i64)>,
+    /// The last idempotent batches of each partition, outside transactions.
+    pub(super) recent: BTreeMap<i32, VecDeque<Batch>>,
+    pub(super) lifetime: Lifetime,
+}
+
+/// How a topic relates to the other runs on its cluster.
+#[derive(Default)]
+pub(super) struct Lifetime {
+    /// True if the topic outlives the run.
+    pub(super) is_kept: bool,
+    /// True if an earlier run has created it.
+    pub(super) is_resumed: bool,
+}
+
+impl Topic {
+    /// Notes a batch for later lookups and `resend` steps.
+    pub(super) fn remember(&mut self, batch: &Batch) {
+        let times = batch.records.iter().map(|it| it.time_ms);
+        self.timestamps.entry(batch.partition).or_default().extend(times);
+        let recent = self.recent.entry(batch.partition).or_default();
+        if batch.sequence.is_some() && batch.txn.is_none() && recent.back() != Some(batch) {
+            recent.push_back(batch.clone());
+            recent.drain(..recent.len().saturating_sub(RETRIED_BATCHES));
+        }
+    }
 }
 
 /// A producer epoch, with the next sequence number of each partition.
@@ -108,7 +137,7 @@ pub(super) struct Lane {
     /// The broker defaults that are already recorded.
     pub(super) defaults: BTreeSet<Configs>,
     pub(super) compared: Option<Compared>,
-    counter: u32,
+    pub(super) counter: u32,
 }
 
 impl Lane {
@@ -119,11 +148,12 @@ impl Lane {
         preset: Option<&str>,
     ) -> Self {
         let names = Names::of(plan);
+        let is_kept = plan.phases.iter().flatten().any(|step| *step == Step::Keep);
         let lane = Self {
             brokers: Arc::clone(brokers),
             routes: Routes::new(Arc::clone(brokers), names.clone(), number),
             names,
-            topic: Topic::default(),
+            topic: Topic { lifetime: Lifetime { is_kept, is_resumed: false }, ..Topic::default() },
             idempotent: None,
             transactions: Transactions {
                 timeout_ms: plan.compared.then_some(MAX_TXN_TIMEOUT_MS),
@@ -210,15 +240,53 @@ impl Lane {
         (self.transactions.session, self.transactions.open) = (None, None);
     }
 
-    async fn attempt(&mut self, request: &Request, late: bool) -> Outcome {
+    /// Sends `batches` of different partitions once, in one request to each leader. Returns the
+    /// outcome of each batch that was sent, by partition.
+    pub(super) async fn attempt_together(&mut self, batches: &[Batch]) -> BTreeMap<i32, Outcome> {
+        let mut by_leader = BTreeMap::new();
+        for batch in batches {
+            if let Ok((connection, route)) =
+                self.routes.connect(Role::Leader(batch.partition)).await
+            {
+                by_leader.entry(route.broker).or_insert((connection, Vec::new())).1.push(batch);
+            }
+        }
+        let mut outcomes = BTreeMap::new();
+        for (broker, (mut connection, batches)) in by_leader {
+            let sent_ns = self.brokers.journal.now_ns();
+            let results = produce(&mut connection, &self.names, &batches).await;
+            for (index, &batch) in batches.iter().enumerate() {
+                let result = results.as_ref().map(|all| all[index].clone());
+                let request = Request::Produce(batch.clone());
+                let outcome = self.conclude(request, result, (broker, sent_ns), false);
+                outcomes.insert(batch.partition, outcome);
+            }
+        }
+        outcomes
+    }
+
+    pub(super) async fn attempt(&mut self, request: &Request, late: bool) -> Outcome {
         let (role, brokers) = (role_of(request), Arc::clone(&self.brokers));
         let _turn = if role == Role::AnyBroker { brokers.forwarding_turn().await } else { None };
         let Ok((mut connection, route)) = self.routes.connect(role).await else {
             return Outcome::NoResponse;
         };
-        self.used.insert(role);
         let sent_ns = self.brokers.journal.now_ns();
-        let outcome = match perform(&mut connection, &self.names, request).await {
+        let result = perform(&mut connection, &self.names, request).await;
+        self.conclude(request.clone(), result.as_ref().cloned(), (route.broker, sent_ns), late)
+    }
+
+    /// Records the `result` of a request, and updates the routes.
+    fn conclude(
+        &mut self,
+        request: Request,
+        result: Result<(i16, Reply), &WireError>,
+        (broker, sent_ns): (i32, u64),
+        late: bool,
+    ) -> Outcome {
+        let role = role_of(&request);
+        self.used.insert(role);
+        let outcome = match result {
             Ok((code, reply)) => ResponseError::try_from_code(code)
                 .map_or(Outcome::Ok(reply), |error| Outcome::Error(error_name(error))),
             Err(WireError::Unsupported { .. }) => {
@@ -226,7 +294,7 @@ impl Lane {
             }
             Err(error) => {
                 tracing::debug!(lane = self.names.lane, "{error}");
-                self.brokers.set_suspected(route.broker, true);
+                self.brokers.set_suspected(broker, true);
                 self.transactions.needs_new_epoch |= request.txn().is_some_and(|txn| !txn.v2);
                 Outcome::NoResponse
             }
@@ -235,9 +303,8 @@ impl Lane {
             self.routes.invalidate(role);
         }
         if let Some(compared) = &mut self.compared {
-            compared.note(request, &outcome);
+            compared.note(&request, &outcome);
         }
-        let (request, broker) = (request.clone(), route.broker);
         self.record(LaneEvent::Write(Write {
             request,
             outcome: outcome.clone(),

@@ -4,14 +4,16 @@
 //! |---|---|
 //! | a seed to steps | `generator.rs`, `generator/`, `sampler.rs`, `values.rs` |
 //! | the steps that any broker can run | `plain.rs` |
-//! | all lanes, phase by phase | `runner.rs`, `survey.rs` |
-//! | a step to requests, as a correct client sends them | `steps.rs`, `topic.rs`, `producers.rs` |
+//! | all lanes, phase by phase | `runner.rs`, `pacing.rs`, `survey.rs` |
+//! | the lanes of the default run | `mix.rs`, `generator/mix.rs` |
+//! | a lane that outlives its round | `lasting.rs` |
+//! | a step to requests, as a correct client sends them | `steps.rs`, `topic.rs`, `producers.rs`, `replicas.rs` |
 //! | a group with several members | `consumers/` |
 //! | log directories and tiered storage | `storage_generator.rs`, `storage.rs` |
 //! | retries, late delivery and recording | `lane.rs` |
 //! | a request to its broker and its bytes | `routes.rs`, `brokers.rs`, `writes.rs`, `batches.rs` |
 //! | a share group | `share/`, `share_state.rs` |
-//! | the lanes of a comparison | `compared_generator.rs`, `compared.rs`, `compared_state.rs`, `transcript.rs`, `fields.rs` |
+//! | the lanes of a comparison | `compared_generator.rs`, `compared.rs`, `compared_state.rs`, `inspect.rs`, `transcript.rs`, `fields.rs` |
 //! | queries, and the waits on the healed cluster | `reads.rs`, `closing.rs` |
 //!
 //! A new subject needs steps, requests and observations in `history`, an
@@ -26,10 +28,15 @@ mod compared_state;
 mod consumers;
 mod fields;
 mod generator;
+mod inspect;
 mod lane;
+mod lasting;
+mod mix;
+mod pacing;
 mod plain;
 mod producers;
 mod reads;
+mod replicas;
 mod routes;
 mod runner;
 mod sampler;
@@ -47,8 +54,11 @@ mod values;
 mod writes;
 
 pub use compared_generator::generate_compared_lanes;
-pub use generator::generate_lanes;
 pub(crate) use generator::{ADMIN, GROUPS, LOG, LanePreset};
+pub use generator::{LASTING_LANES, aim_lanes, generate_lanes, generate_lasting_lane};
+pub use lasting::{PastEvents, events_to_carry};
+pub use mix::MIX;
+pub(crate) use mix::Mix;
 pub use runner::Lanes;
 pub(crate) use share::Share;
 pub use share::{SHARE, SHARE_BROKER_CONFIGS, add_share_steps};

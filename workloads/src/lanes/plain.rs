@@ -23,7 +23,10 @@ pub(super) fn restrict(plan: &mut LanePlan) {
                 *longest = false;
                 true
             }
-            Step::Produce { .. }
+            Step::Keep
+            | Step::Produce { .. }
+            | Step::ProduceAll { .. }
+            | Step::Resend { .. }
             | Step::BumpEpoch
             | Step::NewProducer
             | Step::DeleteRecords { .. }
@@ -46,6 +49,8 @@ pub(super) fn restrict(plan: &mut LanePlan) {
             | Step::Reassign { .. }
             | Step::CancelReassignment { .. }
             | Step::Elect { .. }
+            | Step::Lead { .. }
+            | Step::ReadReplica { .. }
             | Step::MoveReplica { .. }
             | Step::Offload { .. }
             | Step::SetUser { .. }

@@ -17,14 +17,14 @@ use history::internal::lane::{
 use kafka_protocol::messages::ApiVersionsRequest;
 
 use super::batches::new_record;
-use super::lane::{DEFAULT_TXN_TIMEOUT_MS, Lane, Session};
+use super::lane::{DEFAULT_TXN_TIMEOUT_MS, Lane, Session, is_transient};
 use super::routes::Role;
 use super::transcript::note_unsupported;
 use crate::clients::protocol::client::send;
 use crate::shared::clock::now_ms;
 
 impl Session {
-    const fn new(producer: Producer) -> Self {
+    pub(super) const fn new(producer: Producer) -> Self {
         Self { producer, sequences: BTreeMap::new() }
     }
 
@@ -52,6 +52,57 @@ impl Lane {
         shapes: &[RecordShape],
         max_time_ms: Option<i64>,
     ) -> Option<Outcome> {
+        let batch = self.new_batch(partition, kind, codec, shapes, max_time_ms).await?;
+        let outcome = self.write(Request::Produce(batch)).await;
+        match (&outcome, kind) {
+            (Outcome::Ok(_), _) | (_, ProducerKind::LeaderOnly | ProducerKind::Plain) => {}
+            (_, ProducerKind::Idempotent) => self.bump_epoch(),
+            (_, ProducerKind::Transactional) => self.fail_transaction().await,
+        }
+        Some(outcome)
+    }
+
+    /// Sends an idempotent batch to each partition, and retries those that fail one by one.
+    pub(super) async fn produce_all(&mut self, codec: Codec, shapes: &[RecordShape]) -> Option<()> {
+        self.partition(0).await?;
+        let (mut batches, mut has_failed) = (Vec::new(), false);
+        for partition in 0..self.topic.partitions {
+            let kind = ProducerKind::Idempotent;
+            batches.push(self.new_batch(partition, kind, codec, shapes, None).await?);
+        }
+        let mut outcomes = Box::pin(self.attempt_together(&batches)).await;
+        for batch in batches {
+            let outcome = match outcomes.remove(&batch.partition) {
+                Some(outcome) if !is_transient(&outcome) => outcome,
+                _ => self.write(Request::Produce(batch)).await,
+            };
+            has_failed |= !matches!(outcome, Outcome::Ok(_));
+        }
+        if has_failed {
+            self.bump_epoch();
+        }
+        Some(())
+    }
+
+    /// Sends the last idempotent batches again, until the leader is unavailable.
+    pub(super) async fn resend(&mut self, partition: u8) -> Option<()> {
+        let partition = self.partition(partition).await?;
+        for batch in self.topic.recent.get(&partition)?.clone() {
+            if is_transient(&Box::pin(self.attempt(&Request::Produce(batch), true)).await) {
+                break;
+            }
+        }
+        Some(())
+    }
+
+    async fn new_batch(
+        &mut self,
+        partition: i32,
+        kind: ProducerKind,
+        codec: Codec,
+        shapes: &[RecordShape],
+        max_time_ms: Option<i64>,
+    ) -> Option<Batch> {
         let (txn, session) = match kind {
             ProducerKind::LeaderOnly | ProducerKind::Plain => (None, None),
             ProducerKind::Idempotent => {
@@ -72,20 +123,10 @@ impl Lane {
             let now_ms = self.compared.as_ref().map_or(now_ms, |it| it.origin_ms + i64::from(id));
             records.push(new_record(&self.names.lane, id, *shape, now_ms));
         }
-        self.topic
-            .timestamps
-            .entry(partition)
-            .or_default()
-            .extend(records.iter().map(|it| it.time_ms));
         let acks = if kind == ProducerKind::LeaderOnly { 1 } else { -1 };
         let batch = Batch { partition, acks, codec, sequence, txn, records, max_time_ms };
-        let outcome = self.write(Request::Produce(batch)).await;
-        match (&outcome, kind) {
-            (Outcome::Ok(_), _) | (_, ProducerKind::LeaderOnly | ProducerKind::Plain) => {}
-            (_, ProducerKind::Idempotent) => self.bump_epoch(),
-            (_, ProducerKind::Transactional) => self.fail_transaction().await,
-        }
-        Some(outcome)
+        self.topic.remember(&batch);
+        Some(batch)
     }
 
     pub(super) async fn new_producer(&mut self) {

@@ -102,6 +102,7 @@ impl Lane {
             Target { topic: &self.names.topic, partition, leader_epoch: route.leader_epoch };
         let result = self.query_leader(&mut connection, route.broker, target, query).await;
         let read = result.inspect_err(|_| self.routes.invalidate(Role::Leader(partition)))?;
+        self.topic.bounds.extend(read.bounds.map(|bounds| (partition, bounds)));
         self.topic
             .timestamps
             .entry(partition)
@@ -152,12 +153,12 @@ impl Lane {
     pub(super) async fn read_follower(
         &self,
         broker: i32,
+        leader_epoch: i32,
         leader: &LogRead,
     ) -> Result<LogRead, WireError> {
         let &LogRead { partition, committed, from, .. } = leader;
         let mut connection = self.brokers.connect(broker).await?;
-        let target =
-            Target { topic: &self.names.topic, partition, leader_epoch: requests::NO_EPOCH };
+        let target = Target { topic: &self.names.topic, partition, leader_epoch };
         let requested_ns = Some(self.brokers.journal.now_ns());
         let read = LogRead { broker, requested_ns, committed, from, ..LogRead::default() };
         self.fetch_to_end(&mut connection, target, read, Query::ALL.max_bytes).await

@@ -1,18 +1,29 @@
-//! Runs all lanes concurrently, one phase at a time.
+//! Runs all lanes concurrently.
+//!
+//! Each lane is behind a lock of its own, and so still sends one request at a time in all three modes:
+//!
+//! | mode | a phase ends | observations |
+//! |---|---|---|
+//! | [`Lanes::run_phase`] | once every lane has completed it | of all state, after each phase |
+//! | [`Lanes::run_phase_within`] | for the caller after a limit, and for a lane when the next starts | none |
+//! | [`Lanes::run_independently`] | for each lane at its own time | of its logs, ever more rarely |
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::deadline::Deadline;
 use futures_util::future::{BoxFuture, join_all};
-use history::internal::lane::{LaneEvent, LanePlan, Step};
-use tokio::sync::{Mutex, Semaphore};
-use tokio::time::{Instant, sleep_until};
+use history::internal::lane::{LaneEvent, LanePlan};
+use tokio::sync::{Mutex, OnceCell, OwnedMutexGuard, Semaphore};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::brokers::{Brokers, Retry};
 use super::generator::LanePreset;
 use super::lane::Lane;
+use super::lasting::PastEvents;
+use super::pacing::Pace;
 use super::plain;
 use super::routes::Role;
 use super::survey::survey;
@@ -20,18 +31,17 @@ use crate::shared::stop::Stop;
 use crate::workload::context::Context;
 use crate::workload::{Clients, Recovered};
 
-/// The time after which a lane skips the rest of a phase, in addition to its planned pauses.
-const PHASE_TIMEOUT: Duration = Duration::from_secs(8);
 /// Timeout for the creation of the coordinators' topics.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
-const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The number of steps that run without a pause, so that their effects overlap.
-const BURST: usize = 4;
+/// How often suspected brokers are tested while no phase starts for all lanes.
+const SUSPECT_INTERVAL: Duration = Duration::from_secs(1);
 /// The most compared lanes that act at once. More would make a cold JVM miss its timeouts.
 const MAX_COMPARED: usize = 25;
-const PHASE_MS: u64 = 5_000;
+pub(super) const PHASE_MS: u64 = 5_000;
 /// Each phase reads the whole log, so the history grows with the square of this number.
 const MAX_PHASES: usize = 24;
+/// Exceeds the number of every phase.
+const CLOSING: usize = usize::MAX;
 
 /// Returns the number of phases of a workload's lanes.
 pub(super) fn phases_of(context: &Context) -> usize {
@@ -44,11 +54,16 @@ pub(super) fn phases_of(context: &Context) -> usize {
 pub struct Lanes {
     context: Context,
     plans: Arc<[LanePlan]>,
-    running: Arc<Mutex<Option<Running>>>,
+    past: Arc<PastEvents>,
+    running: Arc<OnceCell<Running>>,
+    /// The phase that has started last.
+    latest: Arc<AtomicUsize>,
+    /// Held by a phase that all lanes complete together, which the next one must not overtake.
+    turn: Arc<Mutex<()>>,
     /// The share groups of this many lanes use the run's client library.
     pub(super) library_groups: usize,
     /// The preset that the lanes belong to. They then remain for a restart after their closing.
-    preset: Option<&'static str>,
+    pub(super) preset: Option<&'static str>,
     /// The coordinators whose topics are created before the first step.
     coordinators: &'static [Role],
     /// The conditions under which the lanes closed, while they wait for that restart.
@@ -57,7 +72,14 @@ pub struct Lanes {
 
 struct Running {
     brokers: Arc<Brokers>,
-    lanes: Vec<Lane>,
+    lanes: Vec<Arc<Mutex<Lane>>>,
+}
+
+impl Running {
+    /// Waits until no lane acts.
+    async fn lock_all(&self) -> Vec<OwnedMutexGuard<Lane>> {
+        join_all(self.lanes.iter().cloned().map(Mutex::lock_owned)).await
+    }
 }
 
 impl Lanes {
@@ -66,6 +88,12 @@ impl Lanes {
             plans.iter_mut().for_each(plain::restrict);
         }
         Self::unrestricted(context, plans)
+    }
+
+    /// Lets each lane that has `past` events continue from them.
+    #[must_use]
+    pub fn resuming(self, past: Arc<PastEvents>) -> Self {
+        Self { past, ..self }
     }
 
     /// Creates the lanes of a preset.
@@ -80,15 +108,16 @@ impl Lanes {
     }
 
     fn unrestricted(context: &Context, plans: Vec<LanePlan>) -> Self {
-        let (context, plans, running) = (context.clone(), plans.into(), Arc::default());
-        let coordinators = &[Role::GroupCoordinator, Role::TxnCoordinator];
         Self {
-            context,
-            plans,
-            running,
+            context: context.clone(),
+            plans: plans.into(),
+            past: Arc::default(),
+            running: Arc::default(),
+            latest: Arc::default(),
+            turn: Arc::default(),
             library_groups: 0,
             preset: None,
-            coordinators,
+            coordinators: &[Role::GroupCoordinator, Role::TxnCoordinator],
             closed: None,
         }
     }
@@ -100,49 +129,110 @@ impl Lanes {
         if phase >= self.phases() {
             return;
         }
-        let mut running = Arc::clone(&self.running).lock_owned().await;
+        let turn = Arc::clone(&self.turn).lock_owned().await;
+        self.latest.store(phase, Ordering::Relaxed);
         let (this, stop) = (self.clone(), stop.clone());
         let task = tokio::spawn(async move {
-            if running.is_none() {
-                *running = Some(this.start().await);
-            }
-            let Some(Running { brokers, lanes }) = &mut *running else { return };
-            brokers.clear_recovered().await;
-            let (turns, stop) = (&Semaphore::new(MAX_COMPARED), &stop);
+            let running = this.running().await;
+            let mut lanes = running.lock_all().await;
+            running.brokers.clear_recovered().await;
+            let (turns, is_over) = (&Semaphore::new(MAX_COMPARED), &|| stop.is_stopped());
             let (mut work, count) = (Vec::new(), lanes.len());
             for (number, (lane, plan)) in lanes.iter_mut().zip(this.plans.iter()).enumerate() {
                 let steps = plan.phases.get(phase).map_or(&[][..], Vec::as_slice);
+                let stagger = number as f64 / count as f64;
+                let pace = Pace { spread, stagger, ..Pace::until(is_over) };
                 work.push(async move {
                     if plan.compared {
                         let _turn = turns.acquire().await;
                         Box::pin(lane.run_compared(phase, steps)).await;
-                    } else {
-                        run_steps(lane, steps, spread, number as f64 / count as f64, stop).await;
+                    } else if let Some(deadline) = lane.run_steps(steps, pace).await {
+                        lane.observe(&deadline).await;
                     }
                 });
             }
             join_all(work).await;
-            survey(brokers, lanes, Duration::ZERO).await;
+            survey(&running.brokers, &mut lanes, Duration::ZERO).await;
+            drop(turn);
         });
-        if let Err(error) = task.await
-            && let Ok(panic) = error.try_into_panic()
-        {
-            std::panic::resume_unwind(panic);
+        propagate_panic(task).await;
+    }
+
+    /// Starts each lane's steps of `phase`, and waits up to `limit` for them. A lane that is slower
+    /// continues, and skips the steps that remain when the next phase starts.
+    pub async fn run_phase_within(&self, phase: usize, limit: Duration) {
+        drop(self.turn.lock().await);
+        self.latest.store(phase, Ordering::Relaxed);
+        let this = self.clone();
+        let task = tokio::spawn(async move {
+            let (running, is_over) =
+                (this.running().await, &|| this.latest.load(Ordering::Relaxed) != phase);
+            let mut work = Vec::new();
+            for (lane, plan) in running.lanes.iter().zip(this.plans.iter()) {
+                let steps = plan.phases.get(phase).map_or(&[][..], Vec::as_slice);
+                work.push(async move {
+                    lane.lock().await.run_steps(steps, Pace::until(is_over)).await;
+                });
+            }
+            tokio::join!(join_all(work), running.brokers.clear_recovered());
+        });
+        let _ = timeout(limit, propagate_panic(task)).await;
+    }
+
+    /// Runs all phases over `duration`, without letting a lane wait for another. Lanes pause while
+    /// the workload's writes do.
+    pub(super) async fn run_independently(&self, duration: Duration, stop: &Stop) {
+        let running = self.running().await;
+        let mut lanes = running.lock_all().await;
+        let (started, count) = (Instant::now(), lanes.len());
+        let is_over = &|| stop.is_stopped() || started.elapsed() >= duration;
+        let is_paused = &|| self.context.writes_paused.load(Ordering::Relaxed);
+        let spread = duration.div_f64(self.phases().max(1) as f64);
+        let mut work = Vec::new();
+        for (number, (lane, plan)) in lanes.iter_mut().zip(self.plans.iter()).enumerate() {
+            let pace = Pace { spread, stagger: number as f64 / count as f64, is_over, is_paused };
+            work.push(async move {
+                for (ordinal, steps) in (1_usize..).zip(&plan.phases) {
+                    // Reading whole logs at doubling intervals keeps the history linear.
+                    let deadline = lane.run_steps(steps, pace).await;
+                    if let Some(deadline) = deadline.filter(|_| ordinal.is_power_of_two()) {
+                        lane.observe(&deadline).await;
+                    }
+                }
+            });
         }
+        let clearing = async {
+            loop {
+                sleep(SUSPECT_INTERVAL).await;
+                running.brokers.clear_recovered().await;
+            }
+        };
+        tokio::select! {
+            _ = join_all(work) => {}
+            () = clearing => {}
+        }
+    }
+
+    /// Ends the last phase, and returns the lanes unless they have never started.
+    async fn stopped(&self) -> Option<(&Brokers, Vec<OwnedMutexGuard<Lane>>)> {
+        drop(self.turn.lock().await);
+        self.latest.store(CLOSING, Ordering::Relaxed);
+        let running = self.running.get()?;
+        Some((&running.brokers, running.lock_all().await))
     }
 
     /// Deletes the state of the lanes.
     async fn remove(&self) {
-        let Some(Running { mut lanes, .. }) = self.running.lock().await.take() else { return };
-        join_all(lanes.iter_mut().map(Lane::remove)).await;
+        let Some((_, mut lanes)) = self.stopped().await else { return };
+        join_all(lanes.iter_mut().map(|lane| lane.remove())).await;
     }
 
     /// Runs `reading` in every lane, and completes their evidence with the brokers' metadata.
     async fn observe_finally(&self, timeout: Duration, reading: impl AsyncFn(&mut Lane)) {
-        let Some(Running { brokers, lanes }) = &mut *self.running.lock().await else { return };
+        let Some((brokers, mut lanes)) = self.stopped().await else { return };
         brokers.set_healed();
         join_all(lanes.iter_mut().map(|lane| reading(lane))).await;
-        survey(brokers, lanes, timeout).await;
+        survey(brokers, &mut lanes, timeout).await;
         for lane in lanes {
             lane.record(LaneEvent::Finished);
         }
@@ -152,19 +242,25 @@ impl Lanes {
         self.plans.iter().map(|plan| plan.phases.len()).max().unwrap_or(0)
     }
 
+    async fn running(&self) -> &Running {
+        self.running.get_or_init(|| Box::pin(self.start())).await
+    }
+
     async fn start(&self) -> Running {
         let journal = Arc::clone(&self.context.journal);
         let (bootstrap, is_plain) = (&self.context.bootstrap, self.context.has_plain_lanes);
         let brokers = Arc::new(Brokers::discover(journal, bootstrap, is_plain).await);
-        let mut lanes: Vec<Lane> = self
-            .plans
-            .iter()
-            .enumerate()
-            .map(|(number, plan)| Lane::start(&brokers, plan, number, self.preset))
-            .collect();
-        for lane in lanes.iter_mut().take(self.library_groups) {
-            lane.share.library = Some(self.context.clone());
+        let mut lanes = Vec::new();
+        for (number, plan) in self.plans.iter().enumerate() {
+            let mut lane = Lane::start(&brokers, plan, number, self.preset);
+            lane.share.library = (number < self.library_groups).then(|| self.context.clone());
+            if let Some(events) = self.past.get(&plan.name) {
+                lane.resume(events);
+            }
+            lanes.push(Arc::new(Mutex::new(lane)));
         }
+        let running = Running { brokers, lanes };
+        let mut lanes = running.lock_all().await;
         if let Some(lane) = lanes.first_mut() {
             let mut retry = Retry::within(STARTUP_TIMEOUT);
             for &role in self.coordinators {
@@ -175,35 +271,16 @@ impl Lanes {
             // Without them, a comparison lists only the APIs that responded.
             let _ = lane.record_api_versions().await;
         }
-        survey(&brokers, &mut lanes, Duration::ZERO).await;
-        Running { brokers, lanes }
+        survey(&running.brokers, &mut lanes, Duration::ZERO).await;
+        running
     }
 }
 
-/// `stagger`, from 0 to 1, shifts this lane's bursts so that some lane acts at every moment.
-async fn run_steps(lane: &mut Lane, steps: &[Step], spread: Duration, stagger: f64, stop: &Stop) {
-    lane.unavailable.clear();
-    let sleep_ms: u64 =
-        steps.iter().map(|it| if let Step::Sleep { ms } = it { u64::from(*ms) } else { 0 }).sum();
-    let deadline = Deadline::for_attempt(PHASE_TIMEOUT + spread + Duration::from_millis(sleep_ms));
-    let (started, bursts) = (Instant::now(), steps.len().div_ceil(BURST) as f64);
-    for (index, step) in steps.iter().enumerate() {
-        let due = started + spread.mul_f64(((index / BURST) as f64 + stagger) / bursts);
-        while Instant::now() < due && !stop.is_stopped() {
-            sleep_until(due.min(Instant::now() + STOP_POLL_INTERVAL)).await;
-        }
-        if stop.is_stopped() || deadline.expiry().is_some() {
-            return;
-        }
-        Box::pin(lane.execute(step.clone())).await;
-    }
-    // A query may fail during a fault. The final ones must succeed.
-    let _ = lane.query_coordinators().await;
-    let _ = lane.describe_start_offsets().await;
-    for partition in 0..lane.topic.partitions {
-        if lane.used.contains(&Role::Leader(partition)) && deadline.expiry().is_none() {
-            let _ = lane.read_all(partition).await;
-        }
+async fn propagate_panic(task: JoinHandle<()>) {
+    if let Err(error) = task.await
+        && let Ok(panic) = error.try_into_panic()
+    {
+        std::panic::resume_unwind(panic);
     }
 }
 

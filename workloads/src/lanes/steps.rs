@@ -18,7 +18,8 @@ impl Lane {
     /// Returns `None` if the step did not apply.
     pub(super) async fn execute(&mut self, step: Step) -> Option<()> {
         match step {
-            Step::Name { .. } => {}
+            Step::Name { .. } | Step::Keep => {}
+            Step::Create { .. } if self.topic.lifetime.is_resumed => {}
             Step::Share(step) => Box::pin(self.execute_share(step)).await?,
             Step::Create { replicas, configs } => {
                 let replicas = replicas.iter().map(|it| self.brokers.assign(it)).collect();
@@ -47,6 +48,7 @@ impl Lane {
                 let partition = self.partition(partition).await?;
                 self.admin(AdminRequest::Elect { partition }).await;
             }
+            Step::Lead { partition, broker } => Box::pin(self.lead(partition, broker)).await?,
             Step::MoveReplica { partition, replica, dir } => {
                 self.move_replica(partition, replica, dir).await?;
             }
@@ -59,6 +61,8 @@ impl Lane {
                 let partition = self.partition(partition).await?;
                 self.produce(partition, producer, codec, &records, max_time_ms).await?;
             }
+            Step::ProduceAll { codec, records } => self.produce_all(codec, &records).await?,
+            Step::Resend { partition } => self.resend(partition).await?,
             Step::BumpEpoch => self.bump_epoch(),
             Step::NewProducer => self.new_producer().await,
             Step::DeleteRecords { partition, percent } => {
@@ -69,6 +73,9 @@ impl Lane {
                 self.read(partition, Query { percent, committed, max_bytes, ..Query::ALL })
                     .await
                     .ok()?;
+            }
+            Step::ReadReplica { partition, broker, percent, committed } => {
+                self.read_replica((partition, broker), percent, committed).await?;
             }
             Step::Lookup { partition } => {
                 let partition = self.partition(partition).await?;

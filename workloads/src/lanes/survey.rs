@@ -7,6 +7,7 @@ use futures_util::future::join_all;
 use history::internal::lane::{Configs, LaneEvent, TopicView, View, expires_soon};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
+use tokio::sync::OwnedMutexGuard;
 use wire::requests::{self, config_resource, resource};
 use wire::{Connection, WireError, check_code, versions};
 
@@ -45,7 +46,11 @@ struct Snapshot {
 }
 
 /// Records each lane's view on each broker that responds within `budget`.
-pub(super) async fn survey(brokers: &Brokers, lanes: &mut [Lane], budget: Duration) {
+pub(super) async fn survey(
+    brokers: &Brokers,
+    lanes: &mut [OwnedMutexGuard<Lane>],
+    budget: Duration,
+) {
     let survey = brokers.now_us();
     let topics: Vec<&str> = lanes.iter().map(|lane| lane.names.topic.as_str()).collect();
     let mut snapshots = Vec::new();

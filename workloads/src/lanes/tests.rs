@@ -116,6 +116,8 @@ fn steps() -> impl Iterator<Item = Step> {
     let mut lanes = storage.adapt(generate_lanes(1, 120, 3));
     super::add_share_steps(&mut lanes, 1);
     lanes.extend(super::generate_compared_lanes(1, 1));
+    lanes.extend(super::generator::generate_mix(1, 2));
+    lanes.push(super::generate_lasting_lane("a".into(), 0, 1, 1));
     lanes.into_iter().flat_map(|lane| lane.phases).flatten()
 }
 
@@ -126,6 +128,7 @@ fn every_api_is_used_or_has_a_reason() {
         "closing",
         "compared",
         "consumers/messages",
+        "inspect",
         "producers",
         "reads",
         "routes",

@@ -14,6 +14,8 @@ impl Lane {
         if self.topic.partitions > 0 {
             (self.topic.partitions, self.topic.deleting) = (0, Some(self.routes.topic_id));
             self.topic.timestamps.clear();
+            self.topic.bounds.clear();
+            self.topic.recent.clear();
             (self.topic.is_tiered, self.topic.expires) = (false, false);
             // The producers' sequence numbers belong to the deleted logs.
             self.idempotent = None;

@@ -1,5 +1,9 @@
 //! The boundary values and legal oddities from which the generator samples arguments.
 
+use std::ops::RangeInclusive;
+
+use history::internal::lane::Codec;
+
 /// A topic config, with values in the form that `DescribeConfigs` returns.
 pub(super) type ConfigChoices = (&'static str, &'static [&'static str]);
 
@@ -51,6 +55,11 @@ pub(super) const ID_SUFFIXES: &[&str] = &["", " x", ":0", "/..", "=,", "%2F", "\
 
 /// Key lengths. Few keys make compaction likely.
 pub(super) const KEYS: &[u8] = &[0, 1, 2, 3, 64];
+
+/// The lengths of the keys that rarely recur.
+pub(super) const COLD_KEYS: RangeInclusive<u8> = 10..=200;
+
+pub(super) const CODECS: &[Codec] = &[Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
 
 /// Value lengths, including those at which the length's varint grows.
 pub(super) const VALUE_BYTES: &[u16] = &[0, 1, 10, 63, 64, 500];

@@ -45,7 +45,7 @@ pub(super) async fn perform(
 ) -> Response {
     match request {
         Request::Admin(request) => admin(connection, names, request).await,
-        Request::Produce(batch) => produce(connection, names, batch).await,
+        Request::Produce(batch) => first(&produce(connection, names, &[batch]).await?).cloned(),
         Request::DeleteRecords { partition, before } => {
             let request = requests::delete_records(&names.topic, *partition, *before, TIMEOUT_MS);
             let response = send(connection, versions::DELETE_RECORDS, &request).await?;
@@ -149,16 +149,28 @@ fn replace_configs(topic: &str, configs: &Configs) -> AlterConfigsRequest {
     AlterConfigsRequest::default().with_resources(vec![resource])
 }
 
-async fn produce(connection: &mut Connection, names: &Names, batch: &Batch) -> Response {
-    let data = vec![(batch.partition, batches::encode(&names.lane, batch)?)];
+/// Sends the batches of one producer in one request. Returns the error code and reply of each.
+pub(super) async fn produce(
+    connection: &mut Connection,
+    names: &Names,
+    all: &[&Batch],
+) -> Result<Vec<(i16, Reply)>, WireError> {
+    let batch = first(all)?;
+    let data = all.iter().map(|it| Ok((it.partition, batches::encode(&names.lane, it)?)));
+    let data = data.collect::<Result<Vec<_>, WireError>>()?;
     let request = requests::produce([(names.topic.as_str(), data)], TIMEOUT_MS)
         .with_acks(batch.acks)
         .with_transactional_id(batch.txn.map(|_| names.transactional_id()));
     // The API version selects the transaction version, here and in the other APIs.
     let versions = if batch.txn.is_some_and(|txn| txn.v2) { 12..=12 } else { versions::PRODUCE };
     let response = send(connection, versions, &request).await?;
-    let result = first(&first(&response.responses)?.partition_responses)?;
-    Ok((result.error_code, Reply::Offset(result.base_offset)))
+    let results = &first(&response.responses)?.partition_responses;
+    let result_of = |batch: &&Batch| {
+        let result = results.iter().find(|it| it.index == batch.partition);
+        let result = result.ok_or_else(|| omitted("the broker"))?;
+        Ok((result.error_code, Reply::Offset(result.base_offset)))
+    };
+    all.iter().map(result_of).collect()
 }
 
 async fn init(connection: &mut Connection, request: &InitProducerIdRequest) -> Response {

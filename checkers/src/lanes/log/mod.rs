@@ -427,6 +427,9 @@ impl Log {
             let Some(sent) = self.sent.get(&entry.id) else { continue };
             let is_deleted = offset < read.log_start.max(earliest);
             let is_truncated = now.is_closing && read.bounds.is_some_and(|(_, end)| end <= offset);
+            if offset < read.from && !is_deleted && !is_truncated {
+                continue;
+            }
             let may_be_removed = (is_deleted && self.may_delete(offset, sent, cleanup, now))
                 || self.may_compact(offset, sent, cleanup, transactions, now);
             if may_be_removed && !is_truncated && read.records.iter().all(|it| it.offset != offset)

@@ -19,6 +19,7 @@ mod grants;
 mod lanes;
 pub(crate) mod late_requests;
 mod loss_index;
+mod mix_topics;
 mod open_commits;
 mod outages;
 mod periods;

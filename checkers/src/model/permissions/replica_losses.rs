@@ -22,6 +22,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::internal::fault::{Fault, Moment};
 use history::{Effect, History, Probe};
 
+use super::mix_topics::{MixTopic, mix_topics};
 use super::permission::{Act, Draft, Permission, Scope, Size};
 use super::topic_of;
 use crate::model::replicas::convergence::Convergence;
@@ -92,12 +93,7 @@ pub(super) fn permissions(
             grants.unclean_elections(&draft);
         }
         permissions.append(&mut grants.permissions);
-        if !configs.is_recorded(topic_of(log.name)) {
-            let (cause, scope) =
-                ("a workload's own reassignments", Scope::Replicas(log.name.into()));
-            let draft = Permission::draft(Act::RemoveReplica, cause, scope, Size::Unbounded);
-            permissions.push(draft.open("the history does not record them"));
-        }
+        permissions.extend(configs.unrecorded_moves(log.name));
     }
     permissions
 }
@@ -133,6 +129,7 @@ struct Configs<'a> {
     unclean: BTreeMap<&'a str, Option<Moment>>,
     is_enabled_anywhere: bool,
     client_topics: BTreeSet<&'a str>,
+    mix_topics: BTreeMap<&'a str, MixTopic>,
 }
 
 impl<'a> Configs<'a> {
@@ -151,7 +148,8 @@ impl<'a> Configs<'a> {
                 configs.iter().any(|configs| configs[UNCLEAN_CONFIG] == "true")
             });
         let client_topics = history.names.iter().map(topic_of).collect();
-        Self { history, unclean, is_enabled_anywhere, client_topics }
+        let mix_topics = mix_topics(history, UNCLEAN_CONFIG);
+        Self { history, unclean, is_enabled_anywhere, client_topics, mix_topics }
     }
 
     /// Returns false for a topic that a workload may reassign and reconfigure without an event.
@@ -159,6 +157,21 @@ impl<'a> Configs<'a> {
         self.unclean.contains_key(topic)
             || self.client_topics.contains(topic)
             || COORDINATOR_TOPICS.contains(&topic)
+    }
+
+    /// Returns the permission for the reassignments of a partition that are not faults.
+    fn unrecorded_moves(&self, partition: &str) -> Option<Permission> {
+        let (topic, scope) = (topic_of(partition), Scope::Replicas(partition.to_owned()));
+        let cause = "a workload's own reassignments";
+        let draft = Permission::draft(Act::RemoveReplica, cause, scope, Size::Unbounded);
+        match self.mix_topics.get(topic) {
+            Some(mix) => mix.first_move.map(|at| {
+                draft.since(at.index, at.time_ns).open("the workload keeps moving replicas")
+            }),
+            None => {
+                (!self.is_recorded(topic)).then(|| draft.open("the history does not record them"))
+            }
+        }
     }
 
     /// Returns the permission of a topic for which the run enabled unclean elections.
@@ -174,7 +187,10 @@ impl<'a> Configs<'a> {
     /// Returns the permission that an unclean election grants, unless the config rules one out.
     fn unclean_election(&self, partition: &str) -> Option<Draft> {
         let (topic, scope) = (topic_of(partition), Scope::Replicas(partition.to_owned()));
-        let is_unknown = self.unclean.is_empty() || !self.is_recorded(topic);
+        let is_unknown = match self.mix_topics.get(topic) {
+            Some(mix) => !mix.has_clean_elections,
+            None => self.unclean.is_empty() || !self.is_recorded(topic),
+        };
         self.enabled(topic, scope.clone()).or_else(|| {
             let cause = format!("an election with an unknown {UNCLEAN_CONFIG}");
             is_unknown.then(|| Permission::draft(Act::LoseCommitted, cause, scope, Size::Unbounded))

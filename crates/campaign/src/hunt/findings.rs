@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
+use checkers::internal::Pairs;
 use checkers::{Class, Validity};
 use cluster::Crashed;
 use history::History;
@@ -115,6 +116,8 @@ pub struct Findings {
     pub(crate) situations: SituationCounts,
     /// The reached part of `situations`, under the name that earlier releases gave their coverage.
     pub(crate) transitions: SituationCounts,
+    #[serde(skip_serializing_if = "Pairs::is_empty")]
+    pub(crate) pairs: Pairs,
     /// The rounds and their lanes. Each session of rounds on one cluster counts as one of `runs`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) experiments: Option<Coverage>,
@@ -162,6 +165,7 @@ impl Findings {
         }
         self.situations = SituationCounts::sum([&self.situations, &assessment.situations]);
         self.transitions = self.situations.reached();
+        self.pairs.add(&assessment.pairs);
         self.runs += 1;
         match record.outcome {
             Outcome::Passed => self.valid += 1,

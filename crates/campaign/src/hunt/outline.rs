@@ -10,6 +10,7 @@ use checkers::internal::counted;
 use super::findings::Findings;
 use crate::known::section_of;
 use crate::reporting::{Item, Report, Reported, RunCounts, Section, Status};
+use crate::situations::missing_pairs;
 
 /// The length at which the report truncates a list. `hunt.json` is complete.
 const MAX_LISTED: usize = 8;
@@ -55,6 +56,7 @@ impl Findings {
         let evicted = format!("for lack of space (see --keep): seeds {}", list(seeds));
         let notes = [
             ("rounds", self.experiments.as_ref().map(ToString::to_string)),
+            ("traffic", (!self.pairs.is_empty()).then(|| self.pairs.to_string())),
             ("seed", Some(format!("{}{shard}", self.seed))),
             ("ended early", self.ended_early.clone()),
             ("evicted", (!self.evicted.is_empty()).then_some(evicted)),
@@ -86,6 +88,7 @@ impl Findings {
         details.extend([
             section_of(&self.known_issues),
             Section::new("situations", self.situations.item("all runs")),
+            Section::new("pairs that were not reached", missing_pairs(&self.pairs)),
             Section::new("file system calls at which nodes were killed", self.crash_items()),
         ]);
         details

@@ -23,6 +23,7 @@ fn lane(name: &str, broken: &[Broken], origin: Option<GapOrigin>) -> LaneReport 
         name: name.to_owned(),
         valid: Validity::False,
         failures: broken.iter().map(failure).collect(),
+        has_waivers: false,
         gap: origin.map(|origin| LaneGap { origin, reason: "unread".to_owned(), is_explained }),
     }
 }

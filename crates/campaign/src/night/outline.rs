@@ -15,6 +15,7 @@ use crate::findings::State;
 use crate::known::section_of;
 use crate::record_counts::RecordCounts;
 use crate::reporting::{Item, Report, Reported, RunCounts, Section, Standing, duration_text};
+use crate::situations::missing_pairs;
 
 /// The most untested cells that the report names for one reason. Its details have all.
 const MAX_NAMED_CELLS: usize = 5;
@@ -108,6 +109,7 @@ impl Summary<'_> {
         for cell in &self.cells {
             cell.experiments.iter().for_each(|it| add("rounds", format!("{}: {it}", cell.system)));
         }
+        self.pairs.iter().for_each(|(system, it)| add("traffic", format!("{system}: {it}")));
         for news in self.new.iter().filter(|news| news.change == Change::Slower) {
             add("slower", format!("{}: {}", news.entry.cell, news.detail));
         }
@@ -209,6 +211,9 @@ impl Summary<'_> {
             Section::new("situations", situations),
             Section::new("shards", self.shards.iter().map(|shard| Item::new(shard.describe()))),
         ];
+        details.extend(self.pairs.iter().map(|(system, pairs)| {
+            Section::new(format!("pairs that were not reached on {system}"), missing_pairs(pairs))
+        }));
         for cell in &self.cells {
             details.extend(
                 cell.experiments.iter().flat_map(|it| it.sections(&format!(" of {}", cell.name))),

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use checkers::internal::Pairs;
 use checkers::{Class, Validity};
 use rig::internal::run::store::near;
 use serde::Serialize;
@@ -77,7 +78,10 @@ pub struct Summary<'a> {
     pub(crate) classes: BTreeMap<Class, Validity>,
     /// The situations that the runs reached, by system.
     pub(super) situations: BTreeMap<&'a str, SituationCounts>,
-    /// The systems whose steered runs reached too few of them. Empty for one of several shards.
+    /// Their pairs with the operations of lanes, by system.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) pairs: BTreeMap<&'a str, Pairs>,
+    /// The systems whose steered runs reached too few situations. Empty for one of several shards.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(super) too_few_situations: Vec<Shortfall<'a>>,
     /// The runs with a finding that no rerun reproduced.
@@ -225,6 +229,7 @@ pub fn summary<'a>(
         ignored: frame.ignored,
         classes: classes(&Vec::from_iter(tonight)),
         situations: situations(cells, tonight),
+        pairs: pairs(cells, tonight),
         too_few_situations,
         unconfirmed: tonight.iter().filter(|run| !run.assessment.unconfirmed.is_empty()).collect(),
         evicted: frame.evicted,
@@ -265,6 +270,17 @@ fn situations<'a>(cells: &'a [CellInfo], tonight: &[Entry]) -> BTreeMap<&'a str,
         by_system.entry(&cell.system).or_default().extend(runs.map(|it| &it.assessment.situations));
     }
     by_system.into_iter().map(|(system, runs)| (system, SituationCounts::sum(runs))).collect()
+}
+
+fn pairs<'a>(cells: &'a [CellInfo], tonight: &[Entry]) -> BTreeMap<&'a str, Pairs> {
+    let mut by_system: BTreeMap<&str, Pairs> = BTreeMap::new();
+    for cell in cells {
+        for entry in tonight.iter().filter(|it| it.cell == cell.name) {
+            by_system.entry(&cell.system).or_default().add(&entry.assessment.pairs);
+        }
+    }
+    by_system.retain(|_, pairs| !pairs.is_empty());
+    by_system
 }
 
 /// Groups the findings that `select` takes from each run. A defect's example is its smallest run.

@@ -7,23 +7,28 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use checkers::internal::diagnosis::history_lines::by_line;
-use checkers::internal::{FailedLaneCheck, Verdict};
+use checkers::internal::{FailedLaneCheck, Pairs, Verdict};
 use checkers::{Class, GapOrigin, Validity};
+use history::internal::lane::LanePlan;
+use history::internal::situation::Situation;
 use history::{Effect, History};
-use nemesis::internal::{Action, Condition, FaultClass, Site, least_tried};
+use nemesis::internal::{Action, Aim, Condition, FaultClass, Site, least_tried};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rig::internal::plan::Plan;
-use rig::internal::plan::rounds::{RoundFaults, RoundPlan};
+use rig::internal::plan::rounds::{RoundFaults, RoundPlan, aims};
 use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::Ended;
 use rig::internal::run::shared_cluster::{Finished, SharedCluster};
 use rig::internal::run::store::write_json;
 use tracing::info;
-use workloads::internal::{add_share_steps, generate_lanes};
+use workloads::internal::{
+    LASTING_LANES, add_share_steps, aim_lanes, generate_lanes, generate_lasting_lane,
+};
 use workloads::rng::stream;
 
+use super::aims::Aims;
 use super::avoid::omit_configs;
 use super::coverage::{LaneCounts, Lead, Tally};
 use super::leads;
@@ -35,6 +40,10 @@ use crate::record_counts::RecordCounts;
 use crate::{Finding, Release};
 
 const LANES_PER_ROUND: usize = 40;
+/// How many of them are aimed at the moments of a steered episode, and at those of any other.
+const AIMED_LANES: [usize; 2] = [28, 10];
+/// The probability that a round has a steered episode, if its cluster supports them.
+const AIMED_PROBABILITY: f64 = 0.3;
 /// The most generated rounds on one cluster. Each leaves a topic, which slows down restarts.
 const MAX_ROUNDS: u32 = 10;
 /// The most signatures of one round to reduce. One defect can break many rules at once.
@@ -79,6 +88,8 @@ struct Driver<'a, 'c> {
     report: SessionReport,
     /// The sites of each class, with the seeds of the traced rounds.
     sites: BTreeMap<FaultClass, Vec<(u64, Site)>>,
+    /// The latest name of each lasting lane.
+    lasting: [String; LASTING_LANES],
     start: Instant,
     /// The rounds so far, including those that reduced a failure.
     played: u32,
@@ -103,6 +114,7 @@ impl Session {
             dir: results.canonicalize().map_err(anyhow::Error::from)?,
             report: SessionReport::default(),
             sites: BTreeMap::new(),
+            lasting: Default::default(),
             start: Instant::now(),
             played: 0,
         };
@@ -144,16 +156,19 @@ impl Driver<'_, '_> {
 
     async fn generated_round(&mut self, number: u32) -> Result<(), Stop> {
         let seed = round_seed(self.session.base.seed, number);
-        let faults =
-            self.precise_faults(seed).unwrap_or(RoundFaults { seed, ..RoundFaults::default() });
+        let mut covered = self.session.aims.clone();
+        covered.add(&self.report.aims);
+        let aim = self.aim(seed, &covered);
+        let precise = aim.is_none().then(|| self.precise_faults(seed)).flatten();
+        let faults = precise.unwrap_or(RoundFaults { seed, aim, ..RoundFaults::default() });
         let round = self.plan(&faults)?;
-        let lanes = generate_lanes(seed, LANES_PER_ROUND, round.round.phases());
-        let mut plan = round.with_lanes(round.storage().adapt(lanes));
-        omit_configs(&mut plan.lanes, &self.session.avoided_configs());
-        if plan.cluster.has_share_groups() {
-            add_share_steps(&mut plan.lanes, seed);
+        let plan = round.with_lanes(self.lanes(&round, (seed, aim), &covered));
+        // A round that ends its session has been tried too.
+        if let Some(aim) = aim {
+            self.report.aims.count_episode(aim);
         }
-        let played = self.play(&plan, faults.precise.is_none()).await?;
+        // A steered episode has no stage for a precise fault.
+        let played = self.play(&plan, faults.precise.is_none() && aim.is_none()).await?;
         for site in self.cluster.sites(&played.run, &round.round) {
             for class in site.point.classes(&round.config) {
                 self.report.classes.entry(class.to_string()).or_default();
@@ -183,6 +198,41 @@ impl Driver<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// Sometimes chooses the least covered steered episode.
+    fn aim(&self, seed: u64, covered: &Aims) -> Option<Aim> {
+        let (all, rng) = (aims(&self.session.base), &mut stream(seed, "aim"));
+        let is_due = self.session.tries_episodes && all.iter().any(|it| !covered.is_tried(*it));
+        (rng.random_bool(AIMED_PROBABILITY) || is_due).then(|| covered.next_episode(all, rng))?
+    }
+
+    fn lanes(
+        &mut self,
+        round: &RoundPlan,
+        (seed, aim): (u64, Option<Aim>),
+        covered: &Aims,
+    ) -> Vec<LanePlan> {
+        let phases = round.round.phases();
+        let mut lanes = generate_lanes(seed, LANES_PER_ROUND - LASTING_LANES, phases);
+        let situations = aim.map_or(Situation::ALL, |it| it.situations);
+        let aimed = AIMED_LANES[usize::from(aim.is_none())];
+        aim_lanes(&mut lanes, round.round.announcements(), aimed, |it| {
+            covered.weight(situations, it)
+        });
+        let mut lanes = round.storage().adapt(lanes);
+        if round.plan.cluster.has_share_groups() {
+            add_share_steps(&mut lanes, seed);
+        }
+        for (number, name) in self.lasting.iter_mut().enumerate() {
+            // The topic of a lane that has ended remains.
+            if !self.cluster.can_resume(name) {
+                *name = format!("s{seed:x}k{number}");
+            }
+            lanes.push(generate_lasting_lane(name.clone(), number, seed, phases));
+        }
+        omit_configs(&mut lanes, &self.session.avoided_configs());
+        lanes
     }
 
     /// Sometimes chooses a traced round and its least tried class of fault.
@@ -246,6 +296,7 @@ impl Driver<'_, '_> {
         }
         coverage.tally.add(tally);
         self.report.situations.include(&verdict.situations);
+        self.report.aims.pairs.add(&Pairs::of(&verdict.situations));
         tally
     }
 

@@ -1,7 +1,8 @@
 //! Searches for bugs with rounds: many generated lanes that share each fault.
 //!
 //! A session is one job. It starts a cluster that its seed has drawn, and runs rounds on it until
-//! its time is up. Some rounds repeat the faults of an earlier one, with one precise fault added.
+//! its time is up. Some rounds are aimed at the least covered situations. Others repeat the faults of
+//! an earlier one, with one precise fault added.
 //!
 //! Invariants:
 //! - A failed lane ends only itself. The session keeps its evidence as a run of its own, and
@@ -17,13 +18,15 @@
 //! | `driver.rs` | runs a session's rounds, in the child process | no |
 //! | `driver/reduce.rs` | reruns a failed lane alone, and saves its smallest scenario | no |
 //! | `shrink.rs` | minimizes a lane, with many candidates per round | yes |
+//! | `aims.rs` | chooses the steered episode of a round, and its operations | yes |
 //! | `avoid.rs` | omits the triggers of known issues | yes |
 //! | `claims.rs` | which session shrinks a signature | no |
 //! | `report.rs` | a session's results, and their effect on its record | no |
 //! | `coverage.rs` | counts for summaries | yes |
 //! | `leads.rs` | which logged errors are unexpected | yes |
-//! | `store.rs` | the attempts at each class of precise fault, by release | no |
+//! | `store.rs` | the attempts at precise faults and steered episodes, by release | no |
 
+mod aims;
 mod avoid;
 mod claims;
 mod coverage;

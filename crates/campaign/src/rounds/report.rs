@@ -10,6 +10,7 @@ use checkers::{Class, Validity};
 use rig::internal::run::store::{list, read_json, write_json};
 use serde::{Deserialize, Serialize};
 
+use super::aims::Aims;
 use super::coverage::{Coverage, Tally};
 use crate::record::LANES;
 use crate::record_counts::RecordCounts;
@@ -27,6 +28,8 @@ pub(crate) struct SessionReport {
     /// By signature.
     pub(super) failures: BTreeMap<String, LaneFinding>,
     pub(super) situations: SituationCounts,
+    #[serde(default)]
+    pub(super) aims: Aims,
     /// The sum over all rounds.
     #[serde(default)]
     pub(super) records: RecordCounts,
@@ -78,6 +81,7 @@ impl SessionReport {
             assessment.classes.extend(judged.map(|class| (class, Validity::True)));
         }
         assessment.situations = SituationCounts::sum([&assessment.situations, &self.situations]);
+        assessment.pairs.add(&self.aims.pairs);
         if !self.records.is_empty() {
             // A stopped round or a rerun may have lost records that the session has not seen.
             let lost = self.records.lost.max(assessment.records.lost);

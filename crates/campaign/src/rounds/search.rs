@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use nemesis::Needs;
 use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::rounds::{draw_cluster, unsupported};
+use rig::internal::plan::rounds::{aims, draw_cluster, unsupported};
 use rig::internal::plan::system::SystemKind;
 use rig::internal::plan::{ClusterPlan, preflight};
 use rig::internal::process::exit::Failure;
@@ -16,7 +16,7 @@ use tracing::warn;
 
 use super::avoid::describe_avoided;
 use super::claims::Claims;
-use super::coverage::{Coverage, Tally};
+use super::coverage::Coverage;
 use super::report::SessionReport;
 use super::session::{Goal, Session};
 use super::store::{self, Store};
@@ -89,6 +89,8 @@ pub struct Search {
     seen: BTreeMap<String, bool>,
     /// The signatures that had been seen when each running session started, by its seed.
     running: BTreeMap<u64, BTreeSet<String>>,
+    /// The seed of the running session that has only aimed rounds.
+    aiming: Option<u64>,
     /// The time that remains for shrinking. `None` before the first session.
     reduction_budget: Option<Duration>,
 }
@@ -125,6 +127,7 @@ impl Search {
             store: Store::read(&path)?,
             seen: BTreeMap::new(),
             running: BTreeMap::new(),
+            aiming: None,
             reduction_budget: None,
             flags,
             known,
@@ -135,28 +138,34 @@ impl Search {
     }
 
     /// Returns the attempts of all shards that use this results directory.
-    fn classes(&self) -> BTreeMap<String, Tally> {
-        let mut classes = store::classes_of_others(&self.path, &self.release);
-        for (class, tally) in &self.store.classes {
-            classes.entry(class.clone()).or_default().add(*tally);
-        }
-        classes
+    fn attempts(&self) -> Store {
+        let mut sum = store::sum_of_others(&self.path, &self.release);
+        sum.add(&self.store.classes, &self.store.aims);
+        sum
     }
 
-    /// Plans the session with `seed`, for a campaign that has `left` of its budget.
+    /// Plans the session with `seed`, for a campaign that has `left` of its budget. If it `may_aim`
+    /// and some steered episode has never run, its cluster supports them and its rounds try them.
     pub(crate) fn session(
         &self,
-        seed: u64,
-        goal: Goal,
+        (seed, goal): (u64, Goal),
         left: Duration,
+        may_aim: bool,
     ) -> Result<Session, Failure> {
-        let base = draw_cluster(&self.flags, seed, self.without_disks.is_none())?;
+        let (has_disks, attempts) = (self.without_disks.is_none(), self.attempts());
+        let mut steerable = PlanPatch::default();
+        (steerable.cluster.brokers, steerable.cluster.controllers) = (Some(3), Some(1));
+        let aimed = may_aim.then(|| draw_cluster(&steerable.then(&self.flags), seed, has_disks));
+        let aimed = aimed.and_then(Result::ok);
+        let aimed = aimed.filter(|base| aims(base).iter().any(|it| !attempts.aims.is_tried(*it)));
+        let tries_episodes = aimed.is_some();
+        let base = aimed.map_or_else(|| draw_cluster(&self.flags, seed, has_disks), Ok)?;
         let budget = left.min(session_duration(base.cluster.system));
         let mut session = Session::new(base, goal, budget, self.known.clone());
         session.limit = session.limit.min(left);
-        let classes = self.classes().into_iter();
+        let classes = attempts.classes.into_iter();
         session.attempts = classes.map(|(class, it)| (class, it.attempts())).collect();
-        Ok(session)
+        Ok(Session { aims: attempts.aims, tries_episodes, ..session })
     }
 
     /// Stops drawing tiered storage if `seed` draws it and its plugins cannot be installed.
@@ -183,16 +192,20 @@ impl Search {
         let name = self.path.with_extension("claims");
         let claims = Some(Claims(dir.with_file_name(name.file_name()?)));
         let reduction_budget = *self.reduction_budget.get_or_insert(left.mul_f64(REDUCTION_SHARE));
-        let session = self.session(seed, goal, left);
+        // Concurrent sessions would try the same episodes.
+        let session = self.session((seed, goal), left, self.aiming.is_none());
+        let tries_episodes = session.as_ref().is_ok_and(|it| it.tries_episodes);
         let job = session.and_then(|it| Session { claims, reduction_budget, ..it }.job(dir));
         let job = job.inspect_err(|error| warn!("cannot plan the rounds: {error}")).ok()?;
         self.running.insert(seed, self.seen.keys().cloned().collect());
+        self.aiming = self.aiming.or(tries_episodes.then_some(seed));
         Some(job)
     }
 
     /// Adds the results of the session with `seed`, if there is one, to `record` and to the store.
     pub(crate) fn finish(&mut self, seed: u64, record: &mut RunRecord) -> Option<Coverage> {
         let earlier = self.running.remove(&seed)?;
+        self.aiming.take_if(|it| *it == seed);
         let mut report = SessionReport::read(&record.dir);
         for (signature, failure) in &mut report.failures {
             // One stall of the host can make concurrent sessions miss the same deadline.
@@ -203,13 +216,11 @@ impl Search {
         report.add_to(record);
         self.reduction_budget =
             self.reduction_budget.map(|it| it.saturating_sub(report.reduction_time));
-        for (class, tally) in report.classes {
-            self.store.classes.entry(class).or_default().add(tally);
-        }
+        self.store.add(&report.classes, &report.aims);
         if let Err(error) = self.store.write(&self.path) {
             warn!("cannot store the attempted faults: {error:#}");
         }
-        let (mut coverage, classes) = (report.coverage, self.classes());
+        let (mut coverage, classes) = (report.coverage, self.attempts().classes);
         coverage.lanes.get_or_insert_default();
         coverage.covered = classes.values().filter(|tally| tally.judged > 0).count();
         (coverage.enumerated, coverage.shard) = (classes.len(), self.shard);

@@ -10,6 +10,7 @@ use rig::internal::process::exit::Failure;
 use rig::internal::run::store::read_json;
 use serde::{Deserialize, Serialize};
 
+use super::aims::Aims;
 use super::avoid::avoids_triggers;
 use super::claims::Claims;
 use crate::known::KnownIssues;
@@ -32,6 +33,12 @@ pub struct Session {
     pub(crate) known: KnownIssues,
     /// The earlier attempts at each class of precise fault.
     pub(super) attempts: BTreeMap<String, u64>,
+    /// What earlier sessions have covered.
+    #[serde(default)]
+    pub(super) aims: Aims,
+    /// True if every round is aimed until each steered episode has run.
+    #[serde(default)]
+    pub(super) tries_episodes: bool,
     /// `None` if failures are only rerun, and not shrunk.
     pub(super) claims: Option<Claims>,
     /// No further failure is shrunk once reductions have taken this long.
@@ -60,6 +67,8 @@ impl Session {
             limit,
             known,
             attempts: BTreeMap::new(),
+            aims: Aims::default(),
+            tries_episodes: false,
             claims: None,
             reduction_budget: limit,
         }

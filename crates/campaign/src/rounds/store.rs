@@ -1,4 +1,4 @@
-//! The attempts at precise faults on one release, in `RESULTS/experiments/`.
+//! The attempts at precise faults and steered episodes on one release, in `RESULTS/experiments/`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,6 +9,7 @@ use rig::internal::run::store::{read_json, write_json};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::aims::Aims;
 use super::coverage::Tally;
 use crate::Shard;
 
@@ -20,6 +21,8 @@ pub(super) struct Store {
     /// Every class that a trace has shown.
     #[serde(default)]
     pub(super) classes: BTreeMap<String, Tally>,
+    #[serde(default)]
+    pub(super) aims: Aims,
     /// The traces and attempts of earlier releases, which may share the directory.
     #[serde(flatten)]
     others: Map<String, Value>,
@@ -53,6 +56,13 @@ impl Store {
         serde_json::from_value(json).map_err(|error| unreadable(format!("{path}: {error}")))
     }
 
+    pub(super) fn add(&mut self, classes: &BTreeMap<String, Tally>, aims: &Aims) {
+        for (class, tally) in classes {
+            self.classes.entry(class.clone()).or_default().add(*tally);
+        }
+        self.aims.add(aims);
+    }
+
     pub(super) fn write(&self, path: &Path) -> anyhow::Result<()> {
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
         write_json(path, self)
@@ -61,19 +71,18 @@ impl Store {
 
 /// Adds up the stores of `release` other than `own`, so that neither a concurrent shard nor another
 /// number of shards repeats their faults. An unreadable store is reported by its own campaign.
-pub(super) fn classes_of_others(own: &Path, release: &str) -> BTreeMap<String, Tally> {
-    let mut classes = BTreeMap::<String, Tally>::new();
+pub(super) fn sum_of_others(own: &Path, release: &str) -> Store {
+    let mut sum = Store::default();
     let stem = file_stem(release);
     for entry in own.parent().and_then(|dir| dir.read_dir().ok()).into_iter().flatten().flatten() {
         let (path, name) = (entry.path(), entry.file_name());
         let shard = name.to_str().and_then(|it| it.strip_prefix(&stem)?.strip_suffix(".json"));
         if path != own && shard.is_some_and(|it| it.is_empty() || it.starts_with("-shard-")) {
-            for (class, tally) in Store::read(&path).unwrap_or_default().classes {
-                classes.entry(class).or_default().add(tally);
-            }
+            let other = Store::read(&path).unwrap_or_default();
+            sum.add(&other.classes, &other.aims);
         }
     }
-    classes
+    sum
 }
 
 #[cfg(test)]
@@ -95,6 +104,7 @@ mod tests {
             let store = Store { format: FORMAT, classes, ..Store::default() };
             store.write(&path(release, shard)).unwrap();
         }
-        assert_eq!(classes_of_others(&path("kafka 4.4.1", "1/2"), "kafka 4.4.1")["a"].judged, 14);
+        let sum = sum_of_others(&path("kafka 4.4.1", "1/2"), "kafka 4.4.1");
+        assert_eq!(sum.classes["a"].judged, 14);
     }
 }

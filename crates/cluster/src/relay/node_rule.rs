@@ -36,6 +36,8 @@ impl Message {
     pub const FETCH: Self = Self(Api::Key(ApiKey::Fetch));
     pub const ALTER_PARTITION: Self = Self(Api::Key(ApiKey::AlterPartition));
     pub const BROKER_HEARTBEAT: Self = Self(Api::Key(ApiKey::BrokerHeartbeat));
+    #[doc(hidden)]
+    pub const BROKER_REGISTRATION: Self = Self(Api::Key(ApiKey::BrokerRegistration));
 
     /// Returns true for an HTTP method, which only the requests to a service have.
     pub const fn is_method(self) -> bool {

@@ -42,6 +42,9 @@ pub enum LaneEvent {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         preset: Option<String>,
     },
+    /// The events since `started` repeat those of earlier runs on the same cluster, with their
+    /// original wall-clock times.
+    Resumed,
     /// A broker's values of the configs that let it discard records or producers.
     Defaults(Configs),
     Write(Write),
@@ -87,7 +90,7 @@ pub struct Write {
     pub broker: i32,
     /// Nanoseconds since the start of the run.
     pub sent_ns: u64,
-    /// True if a `delay` step held the request back.
+    /// True if a `delay` step held the request back, or a `resend` step repeated it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub late: bool,
 }

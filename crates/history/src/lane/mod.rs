@@ -3,6 +3,8 @@
 mod consumers;
 mod event;
 mod legacy;
+mod moments;
+mod operation;
 mod plan;
 mod responses;
 mod share;
@@ -10,6 +12,8 @@ mod storage;
 
 pub use consumers::*;
 pub use event::*;
+pub use moments::*;
+pub use operation::*;
 pub use plan::*;
 pub use responses::*;
 pub use share::*;

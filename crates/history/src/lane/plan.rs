@@ -39,6 +39,9 @@ pub enum Step {
         ids: String,
         longest: bool,
     },
+    /// Keeps the topic at the end of the run. In the next run on the same cluster, the lane with
+    /// this name continues with it, and skips its `create` steps.
+    Keep,
     /// Creates the topic with each partition's replicas, after deleting it if it exists. Omits the
     /// configs that the cluster rejects.
     Create {
@@ -70,6 +73,13 @@ pub enum Step {
     Elect {
         partition: u8,
     },
+    /// Makes `broker` the preferred leader, elects it, and waits briefly until it leads. If it has no
+    /// replica, it replaces the last one. The default is the last replica that is in sync.
+    Lead {
+        partition: u8,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        broker: Option<u8>,
+    },
     /// Starts to move the replica at this position of the assignment to a log directory.
     MoveReplica {
         partition: u8,
@@ -97,6 +107,16 @@ pub enum Step {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         max_time_ms: Option<i64>,
     },
+    /// Sends an idempotent batch to every partition, in one request per leader.
+    ProduceAll {
+        #[serde(default)]
+        codec: Codec,
+        records: Vec<RecordShape>,
+    },
+    /// Sends the last five idempotent batches of a partition again.
+    Resend {
+        partition: u8,
+    },
     /// Bumps the idempotent producer's epoch, which restarts its sequence numbers.
     BumpEpoch,
     /// Replaces the idempotent producer with one that has a new ID.
@@ -113,6 +133,13 @@ pub enum Step {
         percent: u8,
         committed: bool,
         max_bytes: i32,
+    },
+    /// Fetches from `broker`, which need not lead. `percent` refers to the last read of the leader.
+    ReadReplica {
+        partition: u8,
+        broker: u8,
+        percent: u8,
+        committed: bool,
     },
     /// Looks up offsets by timestamp and by leader epoch.
     Lookup {
@@ -213,6 +240,7 @@ impl Step {
     pub const fn name(&self) -> &'static str {
         match self {
             Self::Name { .. } => "name",
+            Self::Keep => "keep",
             Self::Create { .. } => "create",
             Self::Delete => "delete",
             Self::AddPartition => "add-partition",
@@ -221,14 +249,18 @@ impl Step {
             Self::Reassign { .. } => "reassign",
             Self::CancelReassignment { .. } => "cancel-reassignment",
             Self::Elect { .. } => "elect",
+            Self::Lead { .. } => "lead",
             Self::MoveReplica { .. } => "move-replica",
             Self::Offload { .. } => "offload",
             Self::SetUser { .. } => "set-user",
             Self::Produce { .. } => "produce",
+            Self::ProduceAll { .. } => "produce-all",
+            Self::Resend { .. } => "resend",
             Self::BumpEpoch => "bump-epoch",
             Self::NewProducer => "new-producer",
             Self::DeleteRecords { .. } => "delete-records",
             Self::Read { .. } => "read",
+            Self::ReadReplica { .. } => "read-replica",
             Self::Lookup { .. } => "lookup",
             Self::InitTransactions { .. } => "init-transactions",
             Self::EndTransaction { .. } => "end-transaction",

@@ -110,6 +110,18 @@ fn summary_names_the_fewer_situations_and_full_report_names_all() {
 }
 
 #[test]
+fn summary_has_the_share_of_pairs_and_full_report_names_the_missing_ones() {
+    let mut verdict = verdict(1);
+    let stored = json!({ "a": { "reached": true, "operations": ["read"] } });
+    verdict.situations = serde_json::from_value(stored).unwrap();
+    for all in [false, true] {
+        let text = report(&verdict, all);
+        assert!(text.contains("  traffic      1 of 22 pairs"), "{text}");
+        assert_eq!(text.contains("a lacks acks-1-write, plain-write,"), all, "{text}");
+    }
+}
+
+#[test]
 fn shortest_report_names_excused_records_apart_from_verified_ones() {
     for excused in [0, 3] {
         let mut verdict = verdict(usize::MAX);

@@ -6,6 +6,7 @@ use history::internal::application::Guarantee;
 use history::{Capability, Key};
 use nemesis::internal::{APPLICATION_FAULTS, ApplicationConfig, STEERED_FAULTS, SteeredConfig};
 use nemesis::{FaultKind, Needs};
+use workloads::internal::MIX;
 
 use super::Plan;
 use super::fault_schedule::FETCH_SIZE_CONFIGS;
@@ -130,7 +131,8 @@ impl Plan {
     fn fetch_bytes(&self) -> Option<f64> {
         let (rate, bytes) = (self.queue.send_rate_per_s(), self.record_bytes());
         let is_light = rate <= MAX_LIGHT_SENDS_PER_S && rate * bytes <= MAX_LIGHT_BYTES_PER_S;
-        let is_even = self.workloads().is_empty()
+        // The mix has topics of its own, and the limit applies to each partition.
+        let is_even = self.workloads().iter().all(|it| it.name() == MIX)
             && self.queue.pipelined_producers == 0
             && self.vary_records.is_none();
         let records = (self.busy_rate_per_s() * FETCH_PERIOD.as_secs_f64()).ceil();

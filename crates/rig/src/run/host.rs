@@ -8,6 +8,7 @@ use cluster::{Cluster, NodeSpec};
 use history::{History, Key, Record, ShortageValue};
 use nemesis::internal::Step;
 use tracing::warn;
+use workloads::internal::PastEvents;
 
 use super::carried::Carried;
 use super::node_logs::NodeLogs;
@@ -27,6 +28,8 @@ pub(super) struct Host {
     /// The latest run's partitions, with their last names in its history.
     partitions: Mutex<BTreeMap<Key, Key>>,
     pub(super) carried: Carried,
+    /// The events of the lanes that the latest run has left for the next.
+    pub(super) lasting_lanes: Arc<PastEvents>,
 }
 
 impl Host {

@@ -21,6 +21,7 @@ mod host;
 mod identify;
 pub(crate) mod input;
 pub(crate) mod judge;
+mod lasting_lanes;
 pub(crate) mod leftovers;
 mod node_logs;
 pub(crate) mod observer;

@@ -243,7 +243,8 @@ impl Run<'_> {
             reactions: &reactions,
         };
         let load = (&clients, &workloads, Duration::from_millis(self.queue_plan().time_limit_ms));
-        let player = Player::new(self.plan, &cluster, load, recorder, promise, &feedback);
+        let mut player = Player::new(self.plan, &cluster, load, recorder, promise, &feedback);
+        player.resume_lanes(&self.host.lasting_lanes);
         player.sample_cleanup_configs(&mut watching);
         player.record_states(&mut watching);
         let upgrade =

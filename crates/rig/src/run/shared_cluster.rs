@@ -2,7 +2,8 @@
 //!
 //! Each run has its own topics, clients, history and verdict. The runs share one directory, where
 //! each replaces the files of the one before, and each reads the records of the earlier ones again
-//! after its faults (`carried.rs`). The caller must stop after a run that leaves the cluster broken.
+//! after its faults (`carried.rs`). Some lanes continue in the next run (`lasting_lanes.rs`). The caller
+//! must stop after a run that leaves the cluster broken.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -21,6 +22,7 @@ use tracing::{info, warn};
 
 use super::bring_up::Prepared;
 use super::host::Host;
+use super::lasting_lanes;
 use super::phases::{Ended, run_on};
 use super::sites::sites;
 use super::store::{RunDir, TestFile, now_text};
@@ -58,7 +60,7 @@ pub struct Finished {
 impl Finished {
     /// Returns how many of the acknowledged records were written in earlier runs.
     pub fn carried_records(&self) -> u64 {
-        super::carried::count_in(&self.history)
+        super::carried::count_in(&self.history) + lasting_lanes::count_in(&self.history)
     }
 }
 
@@ -98,7 +100,14 @@ impl<'a> SharedCluster<'a> {
         let history = File::open(run_dir.history()).map_err(Into::into).and_then(History::read);
         let history = history.context("cannot read the history")?;
         self.host.carry(&history, &plan.program()?.steps);
+        let continuing = lasting_lanes::continuing(&plan.lanes, &history, &verdict.lanes);
+        self.host.lasting_lanes = continuing.into();
         Ok(Some(Finished { verdict, history, entries }))
+    }
+
+    /// Returns true if the lane with this name can continue in the next run.
+    pub fn can_resume(&self, lane: &str) -> bool {
+        self.host.lasting_lanes.contains_key(lane)
     }
 
     pub fn is_interrupted(&self) -> bool {

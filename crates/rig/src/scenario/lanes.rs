@@ -31,10 +31,11 @@ pub(super) fn check(lanes: &[LanePlan], steps: &[Step]) -> Result<(), String> {
         }
     }
     let phases = lanes.iter().map(|lane| lane.phases.len()).max().unwrap_or(0);
-    let played = steps.iter().filter_map(|step| match step.action {
-        Action::Lanes(phase, _) => Some(phase),
-        _ => None,
-    });
+    let is_brief = |step: &Step| matches!(step.action, Action::LanesWithin(..));
+    if steps.iter().any(is_brief) && lanes.iter().any(|lane| lane.compared) {
+        return Err("`lanes N within TIME` cannot be combined with a compared lane".to_owned());
+    }
+    let played = steps.iter().filter_map(|step| step.action.lane_phase());
     match phases.checked_sub(1) {
         _ if played.eq(0..phases) => Ok(()),
         None => Err("a `lanes` step needs a `[[lane]]` table with phases".to_owned()),

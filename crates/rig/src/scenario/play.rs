@@ -19,7 +19,7 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
-use workloads::internal::{ClientSet, Lanes, ScriptedUsers};
+use workloads::internal::{ClientSet, Lanes, PastEvents, ScriptedUsers};
 use workloads::{
     ClientError, Clients, QueueClients, QueueSummary, Recovered, ScriptedClient,
     ScriptedTransactions, Sent, Stop, async_trait,
@@ -153,6 +153,15 @@ impl<'a> Player<'a> {
         }
     }
 
+    /// Lets the lanes with `past` events continue from them.
+    pub(crate) fn resume_lanes(&mut self, past: &Arc<PastEvents>) {
+        self.lanes = self.lanes.take().map(|lanes| lanes.resuming(Arc::clone(past)));
+    }
+
+    fn lanes(&self) -> Result<&Lanes, StepError> {
+        self.lanes.as_ref().ok_or_else(|| StepError::because("the plan has no lanes"))
+    }
+
     /// Adds tasks that record each broker's partition states, if the plan asks for that.
     pub(crate) fn record_states(&self, tasks: &mut JoinSet<()>) {
         if let Some(sampler) = &self.sampler {
@@ -275,9 +284,10 @@ impl Workload for Player<'_> {
                 read.map_err(StepError::because)?;
             }
             Action::Lanes(phase, spread) => {
-                let lanes = self.lanes.as_ref();
-                let lanes = lanes.ok_or_else(|| StepError::because("the plan has no lanes"))?;
-                Box::pin(lanes.run_phase(*phase, *spread, &Stop::new())).await;
+                Box::pin(self.lanes()?.run_phase(*phase, *spread, &Stop::new())).await;
+            }
+            Action::LanesWithin(phase, limit) => {
+                self.lanes()?.run_phase_within(*phase, *limit).await;
             }
             Action::Load(true) => self.start_load().await?,
             Action::Load(false) => self.stop_load().await?,

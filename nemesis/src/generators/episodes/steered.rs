@@ -11,6 +11,9 @@
 //! Most states are built by intercepting messages, which starts and ends at once. A network
 //! partition leaves TCP in backoff, and a JVM needs seconds to restart.
 //!
+//! An episode also announces its critical moments. In a round, the lanes run a phase at each. The
+//! lanes of the default run act all the time, and so need no step.
+//!
 //! Invariants:
 //!
 //! - No fault damages a disk, moves a replica or changes a config. The checkers therefore permit no
@@ -28,6 +31,7 @@ use std::time::Duration;
 use cluster::NodeName;
 use cluster::relay::Message;
 use history::Key;
+use history::internal::lane::CriticalMoment;
 use history::internal::situation::Situation;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
@@ -59,6 +63,11 @@ const RESTART_MS: u64 = 30_000;
 /// Largest `replica.lag.time.max.ms` whose expiry is worth waiting for.
 const MAX_AWAITED_LAG_MS: u64 = 10_000;
 
+/// Time for the lanes in a state that a timeout would end, on fast nodes and on others.
+const BRIEF_PHASE_MS: [u64; 2] = [300, 800];
+/// Time for the lanes in a state that lasts until the episode ends it.
+const LONG_PHASE_MS: [u64; 2] = [2_000, 4_000];
+
 /// A busy partition that gives an episode its roles.
 #[derive(Clone, Debug)]
 pub struct Focus {
@@ -84,10 +93,35 @@ pub struct SteeredConfig {
 /// A kind of episode.
 #[derive(Clone, Copy)]
 struct Recipe {
+    name: &'static str,
     aims: &'static [Situation],
     /// True if it tests nothing unless `replica.lag.time.max.ms` expires.
     needs_short_lag: bool,
     build: fn(&mut Steered<'_>),
+}
+
+/// An episode that a round can have, and the situations at which it aims.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Aim {
+    /// Identifies the episode in the stores of hunts.
+    pub name: &'static str,
+    pub situations: &'static [Situation],
+}
+
+/// A steered episode whose lanes run their phases from 1 on.
+pub(crate) struct AnnouncedEpisode {
+    pub(crate) steps: Vec<Step>,
+    /// `L`, `F` and the other replicas.
+    pub(crate) roles: Vec<NodeName>,
+    /// The moment of each phase. Its broker is a position in `roles`.
+    pub(crate) moments: Vec<CriticalMoment>,
+}
+
+/// Returns the recipes of the default run, followed by `others`.
+fn recipes(config: &EpisodeConfig, others: &[Recipe]) -> Vec<Recipe> {
+    let mut recipes = [elections::RECIPES, membership::RECIPES, others].concat();
+    recipes.retain(|recipe| !recipe.needs_short_lag || config.lag_ms <= MAX_AWAITED_LAG_MS);
+    recipes
 }
 
 /// Generates `cycles` cycles of episodes.
@@ -97,8 +131,7 @@ pub fn steered_episodes(
     cycles: u64,
     rng: &mut ChaCha8Rng,
 ) -> Program {
-    let mut recipes = [elections::RECIPES, membership::RECIPES].concat();
-    recipes.retain(|recipe| !recipe.needs_short_lag || config.lag_ms <= MAX_AWAITED_LAG_MS);
+    let mut recipes = recipes(config, &[]);
     let (mut steps, mut last_id) = (Vec::new(), 0);
     if !config.warm_up.is_zero() {
         steps.push(Action::Wait(config.warm_up).into());
@@ -107,17 +140,41 @@ pub fn steered_episodes(
         recipes.shuffle(rng);
         for recipe in &recipes {
             let Some(focus) = steered.focuses.choose(rng) else { break };
-            let (partition, followers) = (&focus.partition, vec!["F", "G"]);
-            let base = Episode { config, partition, followers, rng, steps, undo: Vec::new() };
-            let mut episode = Steered { base, config: steered, focus, last_id };
-            episode.begin(recipe.aims);
-            (recipe.build)(&mut episode);
-            episode.recover();
-            (steps, last_id) = (episode.base.steps, episode.last_id);
+            steps.push(Action::Aim(recipe.aims.to_vec()).into());
+            let mut episode = Steered { last_id, ..Steered::new((config, steered), focus, rng) };
+            episode.build(recipe);
+            steps.append(&mut episode.base.steps);
+            last_id = episode.last_id;
         }
     }
     Program { steps }
 }
+
+/// Returns the episodes that a round can have.
+pub(crate) fn aims(config: &EpisodeConfig) -> Vec<Aim> {
+    let recipes = recipes(config, elections::RECIPES_OF_ROUNDS);
+    recipes.iter().map(|it| Aim { name: it.name, situations: it.aims }).collect()
+}
+
+/// Generates the episode of a round.
+pub(crate) fn announced_episode(
+    (config, steered): (&EpisodeConfig, &SteeredConfig),
+    aim: Aim,
+    rng: &mut ChaCha8Rng,
+) -> Option<AnnouncedEpisode> {
+    let recipes = recipes(config, elections::RECIPES_OF_ROUNDS);
+    let recipe = recipes.iter().find(|it| it.name == aim.name)?;
+    let focus = steered.focuses.choose(rng)?;
+    let mut episode =
+        Steered { moments: Some(Vec::new()), ..Steered::new((config, steered), focus, rng) };
+    episode.build(recipe);
+    let (steps, roles) = (episode.base.steps, focus.replicas.clone());
+    Some(AnnouncedEpisode { steps, roles, moments: episode.moments? })
+}
+
+/// The positions of the roles in a focus.
+const L: u8 = 0;
+const F: u8 = 1;
 
 /// Returns the Fetch responses of `leaders` to `followers`.
 fn replication(leaders: impl Nodes, followers: impl Nodes) -> Messages {
@@ -140,12 +197,53 @@ struct Steered<'a> {
     config: &'a SteeredConfig,
     focus: &'a Focus,
     last_id: u64,
+    /// The moments so far. `None` if no lanes wait for them.
+    moments: Option<Vec<CriticalMoment>>,
 }
 
-impl Steered<'_> {
+impl<'a> Steered<'a> {
+    fn new(
+        (config, steered): (&'a EpisodeConfig, &'a SteeredConfig),
+        focus: &'a Focus,
+        rng: &'a mut ChaCha8Rng,
+    ) -> Self {
+        let (partition, followers) = (&focus.partition, vec!["F", "G"]);
+        let (steps, undo) = (Vec::new(), Vec::new());
+        let base = Episode { config, partition, followers, rng, steps, undo };
+        Self { base, config: steered, focus, last_id: 0, moments: None }
+    }
+
+    fn build(&mut self, recipe: &Recipe) {
+        self.begin();
+        (recipe.build)(self);
+        self.recover();
+    }
+
+    /// Announces a moment whose state a timeout would soon end. The next step must not depend on
+    /// the one before.
+    fn announce(&mut self, moment: CriticalMoment) {
+        self.run_lanes(moment, BRIEF_PHASE_MS);
+    }
+
+    /// Announces a moment that lasts through the following waits, without prolonging it.
+    fn signal(&mut self, moment: CriticalMoment) {
+        self.run_lanes(moment, [1, 1]);
+    }
+
+    /// Announces a moment whose state lasts, and in which most partitions accept writes.
+    fn dwell(&mut self, moment: CriticalMoment) {
+        self.run_lanes(moment, LONG_PHASE_MS);
+    }
+
+    fn run_lanes(&mut self, moment: CriticalMoment, [fast_ms, slow_ms]: [u64; 2]) {
+        let Some(moments) = &mut self.moments else { return };
+        moments.push(moment);
+        let limit_ms = if self.config.has_fast_nodes { fast_ms } else { slow_ms };
+        self.base.push(Action::LanesWithin(moments.len(), Duration::from_millis(limit_ms)));
+    }
+
     /// Binds the roles, and gives every broker its partitions back.
-    fn begin(&mut self, aims: &[Situation]) {
-        self.base.push(Action::Aim(aims.to_vec()));
+    fn begin(&mut self) {
         let mut replicas = self.focus.replicas.iter().copied().map(Selector::Node);
         for (name, count) in [("L", 1), ("F", 1), ("G", usize::MAX)] {
             let nodes = replicas.by_ref().take(count).collect();

@@ -1,5 +1,6 @@
 //! The episodes of a round: outages, restarts, operator actions, upgrades, and steered ones.
 
+mod mistakes;
 mod operator;
 
 use std::slice;
@@ -7,13 +8,16 @@ use std::time::Duration;
 
 use cluster::NodeName;
 use cluster::relay::{ClientAction, Message, Side};
+use history::internal::lane::CriticalMoment;
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 
+#[cfg(test)]
+pub(super) use self::mistakes::{MAINTENANCE, REFORMATTED_VOTER};
 use super::{Episode, PowerLoss, Round, RoundConfig, Stage, numbered, recovery, selectors};
 use crate::catalog::FaultKind;
-use crate::generators::episodes::steered::steered_episodes;
+use crate::generators::episodes::steered::{Aim, announced_episode};
 use crate::generators::services::cut_off;
 use crate::program::condition::Condition;
 use crate::program::step::{Acks, Action, Injection, Step, UpgradeStep};
@@ -125,24 +129,27 @@ struct Builder<'a> {
     config: &'a RoundConfig,
     rng: &'a mut ChaCha8Rng,
     round: Round,
-    phases: usize,
 }
 
-/// Generates a round.
-pub fn generate_round(config: &RoundConfig, rng: &mut ChaCha8Rng) -> Round {
-    let mut builder = Builder { config, rng, round: Round::default(), phases: 0 };
-    let (acks, limit) = (Acks::All, config.recovery_limit);
-    let send = |key| Action::Send { count: 3, key, acks, limit, must: true, record_key: None };
-    builder.closed(config.partitions.iter().cloned().map(|key| send(key).may_fail()).collect());
+/// Generates a round, which has only the steered episode `aim` if one is given.
+pub fn generate_round(config: &RoundConfig, aim: Option<Aim>, rng: &mut ChaCha8Rng) -> Round {
+    let mut builder = Builder { config, rng, round: Round::default() };
+    builder.send(true);
     builder.phase();
     // The lanes discover the brokers in their first phase.
     builder.close_from(0);
-    let count = builder.pick(&EPISODE_COUNTS).unwrap_or(0);
-    for _ in 0..count {
-        builder.episode();
+    if let Some(aim) = aim {
+        builder.add_episode(|it| it.steered(aim));
+    } else {
+        for _ in 0..builder.pick(&EPISODE_COUNTS).unwrap_or(0) {
+            builder.episode();
+        }
     }
-    if count == 0 {
+    if builder.round.episodes.is_empty() {
         builder.phase();
+    } else if config.brokers.len() > 1 {
+        builder.phase_at(CriticalMoment::Recovered);
+        return builder.round;
     }
     builder.phase();
     builder.round
@@ -153,25 +160,27 @@ impl<'a> Builder<'a> {
         let config = self.config;
         let has = |fault| config.faults.contains(&fault);
         let has_controller = !config.controllers.is_empty();
-        // A steered episode numbers its own faults from 1.
-        let allows_steered = config.steered.is_some() && self.round.episodes.is_empty();
-        let recipes: [(u32, bool, Recipe<'a>); 9] = [
+        let recipes: [(u32, bool, Recipe<'a>); 8] = [
             (8, config.brokers.len() > 1, Self::outage),
             (4, true, Self::restart),
             (8, has_controller && config.brokers.len() > 1, Self::cascade),
-            (4, allows_steered, Self::steered),
             (1, has(FaultKind::RECONFIGURE), Self::reconfiguration),
             (1, has_controller, Self::interrupted_start),
             (1, has_controller, Self::reregistration),
             (12, has(FaultKind::UPGRADE), Self::mixed_releases),
             (8, !config.services.is_empty(), Self::service_outage),
         ];
-        let recipes = [&recipes[..], &self.operator_recipes()].concat();
+        let recipes = [&recipes[..], &self.operator_recipes(), &self.mistake_recipes()].concat();
         let chosen = recipes.choose_weighted(self.rng, |it| it.0 * u32::from(it.1));
-        let Ok((_, _, recipe)) = chosen else { return };
+        if let Ok((_, _, recipe)) = chosen {
+            self.add_episode(recipe);
+        }
+    }
+
+    fn add_episode(&mut self, recipe: impl FnOnce(&mut Self) -> String) {
         let first = self.round.stages.len();
         let name = recipe(self);
-        self.round.stages.push(recovery(config));
+        self.round.stages.push(recovery(self.config));
         self.round.episodes.push(Episode { name, stages: first..self.round.stages.len() });
     }
 
@@ -231,7 +240,7 @@ impl<'a> Builder<'a> {
                 self.closed(vec![Action::Unregister(selectors(&[broker])).may_fail()]);
             }
             if position + 1 < brokers.len() {
-                self.phase();
+                self.announce(CriticalMoment::Away, broker);
             }
             active.push(fault);
         }
@@ -240,8 +249,8 @@ impl<'a> Builder<'a> {
         active[..shuffled].shuffle(self.rng);
         for (position, fault) in active.iter().enumerate() {
             self.heal_and_await(slice::from_ref(fault), &fault.nodes);
-            if position == 0 {
-                self.phase();
+            if let (0, [broker]) = (position, &fault.nodes[..]) {
+                self.announce(CriticalMoment::Returned, *broker);
             }
         }
         if damaged.is_some() {
@@ -289,17 +298,22 @@ impl<'a> Builder<'a> {
         format!("restart by {}", outage.kind())
     }
 
-    /// Runs one of the default run's episodes under its load, beside two phases.
-    fn steered(&mut self) -> String {
-        let Some((config, steered)) = &self.config.steered else { return String::new() };
-        let all = steered_episodes(config, steered, 1, self.rng).steps;
-        let first = all.into_iter().skip(1).take_while(|step| step.aims().is_none());
-        let spread = self.config.session;
-        let tracks = vec![first.collect(), vec![self.lanes(spread), self.lanes(spread)]];
-        self.closed(vec![Action::Load(true).into(), Action::AwaitProgress(Duration::ZERO).into()]);
-        self.round.stages.push(Stage { tracks, ..Stage::default() });
-        self.closed(vec![Action::Load(false).into()]);
-        "incident".to_owned()
+    /// Runs a steered episode under the default run's load. It must be the first, because it numbers
+    /// its faults and phases from 1.
+    fn steered(&mut self, aim: Aim) -> String {
+        let configs = self.config.steered.as_ref().map(|(config, steered)| (config, steered));
+        if let Some(episode) = configs.and_then(|it| announced_episode(it, aim, self.rng)) {
+            self.assign_roles(&episode.roles);
+            let announcements = &mut self.round.announcements;
+            let broker = |role: u8| announcements.roles[usize::from(role)];
+            let moments = episode.moments.iter().map(|it| Some(it.map_broker(broker)));
+            announcements.phases.extend(moments.collect::<Vec<_>>());
+            let load = [Action::Load(true), Action::AwaitProgress(Duration::ZERO)];
+            self.closed(load.map(Step::from).into());
+            self.closed(episode.steps);
+            self.closed(vec![Action::Load(false).into()]);
+        }
+        aim.name.to_owned()
     }
 
     /// Kills or pauses a service in the middle of a phase, or cuts one broker off from it.
@@ -402,7 +416,11 @@ impl<'a> Builder<'a> {
     /// Runs a phase once the controller has reacted to `active`.
     fn phase_during(&mut self, active: &Active) {
         self.await_fencing(active);
-        self.phase();
+        match (active.outage, &active.nodes[..]) {
+            (Outage::Unreplicated, [broker]) => self.announce(CriticalMoment::Tail, *broker),
+            (_, [broker]) => self.announce(CriticalMoment::Away, *broker),
+            _ => self.phase(),
+        }
     }
 
     fn await_fencing(&mut self, active: &Active) {
@@ -475,8 +493,45 @@ impl<'a> Builder<'a> {
     }
 
     fn lanes(&mut self, spread: Duration) -> Step {
-        self.phases += 1;
-        Action::Lanes(self.phases - 1, spread).into()
+        self.round.announcements.phases.push(None);
+        Action::Lanes(self.round.phases() - 1, spread).into()
+    }
+
+    /// Writes to the partitions outside the lanes.
+    fn send(&mut self, must: bool) {
+        let RoundConfig { partitions, recovery_limit, session, .. } = self.config;
+        let (acks, limit) = (Acks::All, if must { *recovery_limit } else { *session });
+        let send = |key| Action::Send { count: 3, key, acks, limit, must, record_key: None };
+        self.closed(partitions.iter().cloned().map(|key| send(key).may_fail()).collect());
+    }
+
+    /// Returns the index by which lanes know `broker`.
+    fn index_of(&self, broker: NodeName) -> Option<u8> {
+        self.config.brokers.iter().position(|it| *it == broker)?.try_into().ok()
+    }
+
+    /// Makes `first` the first replicas of the aimed lanes, unless an earlier episode has chosen them.
+    fn assign_roles(&mut self, first: &[NodeName]) {
+        if self.round.announcements.roles.is_empty() {
+            let mut others = self.config.brokers.clone();
+            others.retain(|it| !first.contains(it));
+            others.shuffle(self.rng);
+            let roles = first.iter().chain(&others).filter_map(|it| self.index_of(*it));
+            self.round.announcements.roles = roles.collect();
+        }
+    }
+
+    /// Runs a phase at a moment of `broker`.
+    fn announce(&mut self, moment: fn(u8) -> CriticalMoment, broker: NodeName) {
+        self.assign_roles(&[broker]);
+        self.phase_at(moment(self.index_of(broker).unwrap_or(0)));
+    }
+
+    fn phase_at(&mut self, moment: CriticalMoment) {
+        self.phase();
+        if let Some(last) = self.round.announcements.phases.last_mut() {
+            *last = Some(moment);
+        }
     }
 
     fn phase(&mut self) {

@@ -5,12 +5,16 @@
 //! after the recovery. A round that was traced can be repeated with one more fault at a message or
 //! file system call of one stage (`precise.rs`).
 //!
+//! An *aimed* round has one steered episode instead. Episodes of both kinds announce their critical
+//! moments, so that the lanes can be generated for them.
+//!
 //! Invariants:
 //!
 //! - Each episode ends with every fault healed and the initial release running. Any episode can
 //!   therefore be left out, and a round means the same on a new cluster.
 //! - A fault that destroys acknowledged data affects one of at least three brokers. It overlaps
-//!   other faults only if a replica of each partition outside the lanes stays in service longer.
+//!   other faults only if a replica of each partition outside the lanes stays in service longer, or
+//!   has stopped cleanly as an eligible leader replica.
 //! - The stages depend only on the cluster and the random stream, and not on the topic's name.
 
 mod episodes;
@@ -23,10 +27,11 @@ use std::time::Duration;
 
 use cluster::NodeName;
 use history::Key;
+use history::internal::lane::Announcements;
 
 pub use self::episodes::generate_round;
 use super::episodes::EpisodeConfig;
-use super::episodes::steered::SteeredConfig;
+use super::episodes::steered::{Aim, SteeredConfig, aims};
 use crate::catalog::FaultKind;
 use crate::program::step::{Action, Program, Step};
 use crate::selector::Selector;
@@ -44,11 +49,20 @@ pub struct RoundConfig {
     /// The faults that may be used.
     pub faults: Vec<FaultKind>,
     pub power_loss: PowerLoss,
+    /// True if every committed record has two replicas in the ISR or the ELR (KIP-966).
+    pub has_eligible_replicas: bool,
     /// The parameters of the default run's episodes, if the cluster supports them.
     pub steered: Option<(EpisodeConfig, SteeredConfig)>,
     /// `broker.session.timeout.ms`.
     pub session: Duration,
     pub recovery_limit: Duration,
+}
+
+impl RoundConfig {
+    /// Returns the steered episodes that the cluster supports.
+    pub fn aims(&self) -> Vec<Aim> {
+        self.steered.as_ref().map(|(config, _)| aims(config)).unwrap_or_default()
+    }
 }
 
 /// The nodes that may lose power together without losing a replicated record.
@@ -65,6 +79,7 @@ pub enum PowerLoss {
 pub struct Round {
     stages: Vec<Stage>,
     episodes: Vec<Episode>,
+    announcements: Announcements,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -107,7 +122,11 @@ impl Round {
 
     /// Returns the number of phases that each lane needs.
     pub fn phases(&self) -> usize {
-        self.program().actions().filter(|action| matches!(action, Action::Lanes(..))).count()
+        self.announcements.phases.len()
+    }
+
+    pub const fn announcements(&self) -> &Announcements {
+        &self.announcements
     }
 
     /// Yields the names of the episodes.
@@ -119,11 +138,8 @@ impl Round {
     pub fn omit_episode(&mut self, index: usize) {
         let stages = self.episodes.get(index).map(|it| it.stages.clone()).unwrap_or_default();
         for stage in &mut self.stages[stages] {
-            let phases = stage.tracks.iter().flatten().filter_map(|step| match step.action {
-                Action::Lanes(phase, _) => Some(Action::Lanes(phase, Duration::ZERO).into()),
-                _ => None,
-            });
-            *stage = Stage::of(phases.collect());
+            let phases = stage.tracks.iter().flatten().filter_map(|step| step.action.lane_phase());
+            *stage = Stage::of(phases.map(|it| Action::Lanes(it, Duration::ZERO).into()).collect());
         }
     }
 

@@ -7,6 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::precise::{Point, Site, least_tried};
 use super::*;
+use crate::fault_step::FaultStep;
 
 fn config(power_loss: PowerLoss) -> RoundConfig {
     RoundConfig {
@@ -16,6 +17,7 @@ fn config(power_loss: PowerLoss) -> RoundConfig {
         partitions: vec!["t-0".into()],
         faults: FaultKind::all().collect(),
         power_loss,
+        has_eligible_replicas: true,
         steered: None,
         session: Duration::from_secs(2),
         recovery_limit: Duration::from_secs(10),
@@ -23,7 +25,7 @@ fn config(power_loss: PowerLoss) -> RoundConfig {
 }
 
 fn rounds(config: &RoundConfig, count: u64) -> impl Iterator<Item = Round> {
-    (0..count).map(|seed| generate_round(config, &mut ChaCha8Rng::seed_from_u64(seed)))
+    (0..count).map(|seed| generate_round(config, None, &mut ChaCha8Rng::seed_from_u64(seed)))
 }
 
 fn points() -> [Point; 5] {
@@ -40,9 +42,10 @@ fn points() -> [Point; 5] {
 fn round_without_its_episodes_has_the_same_phases_and_no_fault() {
     for mut round in rounds(&config(PowerLoss::AnyNodes), 200) {
         let (phases, program) = (round.phases(), round.program());
+        assert!(program.actions().filter_map(Action::lane_phase).eq(0..phases));
         assert_eq!(program.to_string().parse(), Ok(program));
         (0..2).for_each(|episode| round.omit_episode(episode));
-        assert_eq!(round.phases(), phases);
+        assert!(round.program().actions().filter_map(Action::lane_phase).eq(0..phases));
         assert!(round.program().steps.iter().all(|step| step.fault().is_none()));
     }
 }
@@ -62,6 +65,13 @@ fn fault_that_destroys_data_affects_one_node_and_never_the_last_in_service() {
                 faults.clone().map(|it| destructive.contains(&it.kind())).collect();
             if name == episodes::CASCADE {
                 assert!(matches!(destroys[..], [false, _, false] | [_, false, false]), "{part:?}");
+            } else if name == episodes::MAINTENANCE {
+                // Every other broker stays eligible.
+                let is_clean =
+                    |it: &&FaultStep| [FaultKind::STOP, FaultKind::INTERCEPT].contains(&it.kind());
+                let victims = faults.filter(|it| !is_clean(it)).flat_map(|it| it.who().flatten());
+                let victims: BTreeSet<_> = victims.map(ToString::to_string).collect();
+                assert_eq!(victims.len(), 1, "{part:?}");
             } else if destroys.contains(&true) {
                 assert_eq!(faults.flat_map(|fault| fault.who().flatten()).count(), 1, "{part:?}");
                 seen += 1;
@@ -69,6 +79,20 @@ fn fault_that_destroys_data_affects_one_node_and_never_the_last_in_service() {
         }
     }
     assert!(seen > 20, "{seen}");
+}
+
+#[test]
+fn operator_makes_mistakes_only_if_the_cluster_has_eligible_replicas() {
+    for (controllers, name) in [(1, episodes::MAINTENANCE), (0, episodes::REFORMATTED_VOTER)] {
+        for has_eligible_replicas in [true, false] {
+            let mut config = RoundConfig { has_eligible_replicas, ..config(PowerLoss::None) };
+            config.controllers.truncate(controllers);
+            let found = rounds(&config, 50).find(|round| round.episodes().any(|it| it == name));
+            assert_eq!(found.is_some(), has_eligible_replicas, "{name}");
+            let program = found.unwrap_or_default().program();
+            assert!(program.steps.is_empty() || program.to_string().parse() == Ok(program));
+        }
+    }
 }
 
 #[test]

@@ -23,16 +23,18 @@ pub(crate) struct LanePreset {
     rebalances: &'static [&'static [GroupProtocol]],
 }
 
-struct Theme {
-    create: StepType,
+pub(super) struct Theme {
+    pub(super) create: StepType,
+    /// The steps that follow the creation.
+    pub(super) setup: &'static [StepType],
     /// The ages that some records have.
-    ages_ms: &'static [i32],
+    pub(super) ages_ms: &'static [i32],
     /// The sequences from which each phase draws. One that is listed twice is twice as likely.
-    sequences: &'static [&'static [StepType]],
-    per_phase: usize,
+    pub(super) sequences: &'static [&'static [StepType]],
+    pub(super) per_phase: usize,
 }
 
-const PRODUCE: &[StepType] = &[Generator::produce, Generator::produce];
+pub(super) const PRODUCE: &[StepType] = &[Generator::produce, Generator::produce];
 /// Writes a batch, and sends it again after the next step.
 const RESEND: &[StepType] =
     &[|_| Step::Deliver, |_| Step::Delay { api: DelayedApi::Produce, retried: true }, PRODUCE[0]];
@@ -45,21 +47,21 @@ const READ_INSIDE: StepType = |it| Step::Read {
     max_bytes: it.pick(&[1, 300, i32::MAX]),
 };
 /// Observes the end offset right after a write, which a new leader must not report too low.
-const READ_END: &[StepType] = &[PRODUCE[0], |it| Step::Read {
+pub(super) const READ_END: &[StepType] = &[PRODUCE[0], |it| Step::Read {
     partition: it.partition,
     percent: 100,
     committed: false,
     max_bytes: i32::MAX,
 }];
-const LOOKUP: &[StepType] = &[|it| Step::Lookup { partition: it.partition }];
+pub(super) const LOOKUP: &[StepType] = &[|it| Step::Lookup { partition: it.partition }];
 const DELETE_RECORDS: &[StepType] =
     &[|it| Step::DeleteRecords { partition: it.partition, percent: Some(it.pick(&[10, 25, 50])) }];
 
 /// A lookup between two entries of a sparse index takes another code path.
-const INDEX: ConfigChoices = ("index.interval.bytes", &["0", "200", "1000"]);
+pub(super) const INDEX: ConfigChoices = ("index.interval.bytes", &["0", "200", "1000"]);
 /// Kafka 4 rejects this size, and then rolls its segments only by time.
 const SEGMENT_BYTES: ConfigChoices = ("segment.bytes", &["4096"]);
-const SEGMENT_MS: ConfigChoices = ("segment.ms", &["500"]);
+pub(super) const SEGMENT_MS: ConfigChoices = ("segment.ms", &["500"]);
 const COMPACTED: &[ConfigChoices] = &[
     ("cleanup.policy", &["compact"]),
     ("min.cleanable.dirty.ratio", &["0.01"]),
@@ -71,6 +73,7 @@ const COMPACTED: &[ConfigChoices] = &[
 
 const WRITTEN: Theme = Theme {
     create: |it| it.topic(3, &[INDEX, SEGMENT_BYTES, SEGMENT_MS]),
+    setup: &[],
     ages_ms: &[],
     sequences: &[PRODUCE, PRODUCE, PRODUCE, RESEND, READ_END, READ_END, READ, LOOKUP],
     per_phase: 16,
@@ -115,8 +118,8 @@ pub(crate) const LOG: LanePreset = LanePreset {
     rebalances: &[],
 };
 
-const COMMIT: &[StepType] = &[|it| it.commit(false), |it| it.commit(false)];
-const DESCRIBE: &[StepType] = &[|_| Step::Describe];
+pub(super) const COMMIT: &[StepType] = &[|it| it.commit(false), |it| it.commit(false)];
+pub(super) const DESCRIBE: &[StepType] = &[|_| Step::Describe];
 /// Sends a commit after the member has rejoined or was replaced.
 const fn fenced_commit(join: StepType) -> [StepType; 5] {
     [
@@ -130,6 +133,7 @@ const fn fenced_commit(join: StepType) -> [StepType; 5] {
 
 const OFFSETS: Theme = Theme {
     create: |it| it.topic(3, &[]),
+    setup: &[],
     ages_ms: &[],
     sequences: &[
         COMMIT,
@@ -182,7 +186,7 @@ const HARMLESS: &[ConfigChoices] = &[
     ("retention.ms", &["-1", "86400000"]),
     ("segment.ms", &["500", "60000"]),
 ];
-const CONFIGURE: &[StepType] = &[|it| {
+pub(super) const CONFIGURE: &[StepType] = &[|it| {
     let config = it.pick(HARMLESS);
     it.change(config)
 }];
@@ -194,6 +198,7 @@ const REASSIGN: StepType = |it| {
 
 const RECREATED: Theme = Theme {
     create: |it| it.topic(3, &[]),
+    setup: &[],
     ages_ms: &[],
     sequences: &[
         PRODUCE,
@@ -210,6 +215,7 @@ const RECREATED: Theme = Theme {
 
 const MOVED: Theme = Theme {
     create: |it| it.topic(2, &[("min.insync.replicas", &["1"])]),
+    setup: &[],
     ages_ms: &[],
     // The result of a cancellation is certain only after a partition's first reassignment.
     sequences: &[
@@ -261,10 +267,12 @@ impl LanePreset {
 }
 
 impl Generator {
-    fn themed_phases(&mut self, theme: &Theme, count: usize) -> Vec<Vec<Step>> {
+    pub(super) fn themed_phases(&mut self, theme: &Theme, count: usize) -> Vec<Vec<Step>> {
         (self.is_idempotent, self.ages_ms) = (true, theme.ages_ms);
         let mut steps = vec![(theme.create)(self)];
-        let phases = (0..count).map(|_| {
+        steps.extend(theme.setup.iter().map(|step_type| step_type(self)));
+        let phases = (0..count).map(|phase| {
+            self.phase = phase;
             for _ in 0..theme.per_phase {
                 self.partition = self.rng.random_range(0..MAX_PARTITIONS);
                 steps.extend(self.pick(theme.sequences).iter().map(|step_type| step_type(self)));
@@ -277,8 +285,11 @@ impl Generator {
     /// Creates a topic with two partitions, and one of the values of each config.
     fn topic(&mut self, replicas: u8, configs: &[ConfigChoices]) -> Step {
         let replicas = vec![self.replicas(replicas), self.replicas(replicas)];
-        let values = configs.iter().map(|(name, it)| ((*name).into(), self.pick(it).to_owned()));
-        Step::Create { replicas, configs: values.collect::<Configs>() }
+        Step::Create { replicas, configs: self.one_of_each(configs) }
+    }
+
+    pub(super) fn one_of_each(&mut self, configs: &[ConfigChoices]) -> Configs {
+        configs.iter().map(|(name, it)| ((*name).into(), self.pick(it).to_owned())).collect()
     }
 }
 

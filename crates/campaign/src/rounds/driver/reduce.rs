@@ -98,7 +98,7 @@ impl Driver<'_, '_> {
         let only = |kept: Option<usize>| RoundFaults {
             omitted: episodes.clone().filter(|it| Some(*it) != kept).collect(),
             precise: None,
-            seed: faults.seed,
+            ..*faults
         };
         let mut choices = vec![only(None)];
         choices.extend(episodes.clone().map(|episode| only(Some(episode))));
@@ -163,8 +163,13 @@ impl Driver<'_, '_> {
         }
         let name = |index| format!("{}r{}c{index:02}", target.lane, self.played);
         let lanes = candidates.into_iter().enumerate();
-        let lanes =
-            lanes.map(|(index, phases)| LanePlan { name: name(index), compared: false, phases });
+        let lanes = lanes.map(|(index, mut phases)| {
+            // No later round continues a copy.
+            for steps in &mut phases {
+                steps.retain(|it| *it != Step::Keep);
+            }
+            LanePlan { name: name(index), compared: false, phases }
+        });
         let plan = self.plan(faults)?.with_lanes(lanes.collect());
         let start = Instant::now();
         let played = self.play(&plan, false).await?;

@@ -4,8 +4,11 @@
 use std::time::Duration;
 
 use cluster::internal::Protocol;
+use history::Capability;
 use nemesis::internal::SERVICE_FAULTS;
 use nemesis::{FaultKind, Rhythm};
+use workloads::internal::MIX;
+use workloads::registry::QUEUE;
 
 use super::options::NemesisOptions;
 use super::{Plan, PlanPatch};
@@ -86,6 +89,11 @@ impl PlanPatch {
             defaults.workload.partitions = u32::try_from(partitions).ok();
             defaults.workload.producers = Some(PRODUCERS);
             defaults.producer.delivery_timeout = Some(DELIVERY_TIMEOUT);
+            // Only a running broker of another system shows whether it has the APIs of lanes.
+            let cluster = &unsteered.cluster;
+            let has_mix = cluster.supports(Capability::Transactions)
+                && !cluster.system.definition().needs_discovery();
+            defaults.workload.workload = has_mix.then(|| [QUEUE, MIX].map(str::to_owned).into());
         }
         let mut plan = defaults.then(self).draft()?;
         if !plan.is_steered_by_replicas() {
@@ -103,6 +111,9 @@ impl PlanPatch {
     pub fn common_to(mut self, plans: &[Plan]) -> Self {
         if plans.iter().all(Plan::is_steered_by_replicas) {
             self.nemesis.slow_nodes = Some(!plans.iter().all(Plan::has_fast_nodes));
+            if plans.windows(2).any(|it| it[0].workload != it[1].workload) {
+                self.workload.workload = Some(vec![QUEUE.to_owned()]);
+            }
         } else {
             self.nemesis.steered = Some(false);
         }
@@ -138,6 +149,27 @@ mod tests {
             let patch = patch(&format!("--seed 1 {flags}"));
             assert_eq!(patch.draft_default_run().unwrap(), patch.draft().unwrap(), "{flags}");
         }
+    }
+
+    #[test]
+    fn default_run_has_the_mix_unless_its_workloads_or_faults_are_given() {
+        for (flags, workload, name) in [
+            ("", "queue,mix", "highwater-queue"),
+            ("--system kafka --acks 1 --rate 200", "queue,mix", "kafka-queue"),
+            ("--workload queue", "queue", "highwater-queue"),
+            ("--workload txn", "txn", "highwater-txn"),
+            ("--nemesis kill", "queue", "highwater-queue"),
+            ("--nemesis kill --workload mix", "mix", "highwater-mix"),
+        ] {
+            let plan = plan(flags).unwrap();
+            assert_eq!((&*plan.workload, &*plan.name), (workload, name), "{flags}");
+        }
+    }
+
+    #[test]
+    fn mix_does_not_change_the_faults() {
+        let program = |flags| plan(flags).unwrap().program().unwrap();
+        assert_eq!(program("--seed 1"), program("--seed 1 --workload queue"));
     }
 
     #[test]

@@ -10,6 +10,7 @@ use nemesis::{FaultKind, Needs};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use workloads::internal::{LANE_BROKER_CONFIGS, SHARE_BROKER_CONFIGS};
+use workloads::registry::QUEUE;
 use workloads::rng::stream;
 
 use crate::plan::patch::{PlanPatch, resolve};
@@ -31,18 +32,22 @@ const SHORT_TIMER_PROBABILITY: f64 = 0.75;
 const OLD_LEVEL_PROBABILITY: f64 = 0.12;
 
 /// Limits at their bounds, and the synonyms of configs in other units.
-const CONFIGS: [(&str, &[&str]); 13] = [
+const CONFIGS: [(&str, &[&str]); 17] = [
     ("auto.leader.rebalance.enable", &["false"]),
     ("log.index.interval.bytes", &["0", "1"]),
     ("log.retention.hours", &["-1", "720"]),
     ("log.retention.minutes", &["43200"]),
     ("log.roll.hours", &["1"]),
     ("log.segment.delete.delay.ms", &["0"]),
+    ("max.incremental.fetch.session.cache.slots", &["0", "2"]),
     ("metadata.log.entries.between.snapshots", &["40", "400"]),
     ("min.insync.replicas", &["1"]),
     ("num.io.threads", &["1", "8"]),
+    ("offsets.load.buffer.size", &["1024"]),
     ("offsets.topic.num.partitions", &["1", "7"]),
+    ("replica.fetch.max.bytes", &["1024"]),
     ("replica.fetch.response.max.bytes", &["100000"]),
+    ("transaction.state.log.load.buffer.size", &["1024"]),
     ("transaction.state.log.num.partitions", &["1", "7"]),
     ("transactional.id.expiration.ms", &["2000"]),
 ];
@@ -151,6 +156,7 @@ pub fn draw_cluster(flags: &PlanPatch, seed: u64, has_disks: bool) -> Result<Pla
 fn base_plan(flags: &PlanPatch, seed: u64) -> Result<Plan, Failure> {
     let mut own = PlanPatch::default();
     own.workload.topics = Some(vec!["t".to_owned()]);
+    own.workload.workload = Some(vec![QUEUE.to_owned()]);
     own.workload.rate = Some(RATE_PER_S);
     own.cluster.varied_partitions = Some(true);
     (own.run.seed, own.run.name) = (Some(seed), Some("round".to_owned()));

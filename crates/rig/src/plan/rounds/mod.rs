@@ -11,22 +11,27 @@ mod tests;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cluster::kafka::apache_release;
 use history::Capability;
 use history::internal::lane::LanePlan;
-use nemesis::internal::{FaultClass, PowerLoss, Program, Round, RoundConfig, Site, generate_round};
+use nemesis::internal::{
+    Aim, FaultClass, PowerLoss, Program, Round, RoundConfig, Site, generate_round,
+};
 use nemesis::{FaultKind, Needs};
 use workloads::internal::LaneStorage;
 use workloads::rng::stream;
 
 pub use self::draw::{draw_cluster, unsupported};
 use super::system::SystemKind;
-use super::{Expectation, Plan, ScenarioPlan};
+use super::{ClusterPlan, Expectation, Plan, ScenarioPlan};
 use crate::process::exit::Failure;
 
 /// Everything that determines the faults of a round on a given cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoundFaults {
     pub seed: u64,
+    /// The steered episode that replaces the random ones.
+    pub aim: Option<Aim>,
     /// The positions of the episodes that run without their faults.
     pub omitted: BTreeSet<usize>,
     pub precise: Option<(Site, FaultClass)>,
@@ -53,7 +58,7 @@ impl RoundPlan {
         let mut plan = base.clone();
         plan.queue.topics = vec![format!("t{number}")];
         let config = round_config(&plan);
-        let mut round = generate_round(&config, &mut stream(faults.seed, "round"));
+        let mut round = generate_round(&config, faults.aim, &mut stream(faults.seed, "round"));
         for episode in &faults.omitted {
             round.omit_episode(*episode);
         }
@@ -92,6 +97,23 @@ impl RoundPlan {
     }
 }
 
+/// Returns the steered episodes that the rounds on the cluster of `base` can have.
+pub fn aims(base: &Plan) -> Vec<Aim> {
+    round_config(base).aims()
+}
+
+/// Returns true if the controller keeps eligible leader replicas, as Kafka's does from 4.1 on.
+fn has_elr(cluster: &ClusterPlan) -> bool {
+    let configs = &cluster.system_config;
+    let is_default = match cluster.system {
+        SystemKind::Kafka => apache_release(&cluster.version) >= Some((4, 1)),
+        system => system == SystemKind::Highwater,
+    };
+    is_default
+        && configs.get("eligible.leader.replicas.enable").is_none_or(|it| it != "false")
+        && !configs.contains_key("metadata.version")
+}
+
 fn round_config(plan: &Plan) -> RoundConfig {
     use FaultKind as K;
     let (cluster, episodes) = (&plan.cluster, plan.episode_config());
@@ -109,6 +131,8 @@ fn round_config(plan: &Plan) -> RoundConfig {
         K::REPLACE_DISK if !has_copies => false,
         K::REPLACE_CONTROLLER if cluster.controllers == 0 && !has_copies => false,
         K::DECOMMISSION if cluster.system != SystemKind::Kafka => false,
+        // Kafka's documentation forbids it while another voter lags.
+        K::REFORMAT_CONTROLLER if cluster.system != SystemKind::Highwater => false,
         _ if fault.spec().needs == Needs::Disks && !has_disks => false,
         _ => cluster.lacks_for(*fault).is_none(),
     };
@@ -130,6 +154,7 @@ fn round_config(plan: &Plan) -> RoundConfig {
         partitions: plan.queue.keys().into_iter().take(cluster.brokers as usize).collect(),
         faults: FaultKind::all().filter(is_usable).collect(),
         power_loss,
+        has_eligible_replicas: has_copies && has_elr(cluster),
         session: Duration::from_millis(episodes.session_ms),
         recovery_limit: Duration::from_millis(plan.recovery_limit_ms),
         steered: plan.is_steered_by_replicas().then_some((episodes, steered)),

@@ -9,8 +9,10 @@ fn round_on_any_drawn_cluster_is_a_valid_scenario_file() {
     for flags in ["", "--system kafka", "--system kafka:3.9.1 --upgrade-to kafka:4.1.1"] {
         for seed in 0..20 {
             let base = draw_cluster(&patch(flags), seed, true).unwrap();
+            let aim = aims(&base).get(usize::try_from(seed).unwrap() % 16).copied();
             let round =
-                RoundPlan::new(&base, 3, &RoundFaults { seed, ..Default::default() }).unwrap();
+                RoundPlan::new(&base, 3, &RoundFaults { seed, aim, ..Default::default() }).unwrap();
+            assert!(round.plan.workloads().is_empty());
             let plan = round.with_lanes(generate_lanes(seed, 2, round.round.phases()));
             let text =
                 scenario_file(&plan).unwrap_or_else(|error| panic!("{flags} {seed}: {error}"));
@@ -54,7 +56,7 @@ fn operator_episodes_occur_only_on_clusters_that_support_them() {
             let config = round_config(&base);
             for number in 0..8 {
                 let program =
-                    generate_round(&config, &mut stream(seed, &number.to_string())).program();
+                    generate_round(&config, None, &mut stream(seed, &number.to_string())).program();
                 faults.extend(program.steps.iter().filter_map(nemesis::internal::Step::fault));
             }
             assert_eq!(base.cluster.has_remote_faults(), base.cluster.features.tiered_storage);

@@ -1,11 +1,13 @@
 //! Steered episodes about elections, leader epochs and truncation.
 
 use cluster::relay::ErrorCode;
+use history::internal::lane::CriticalMoment::{Away, Elected, Returned, Tail};
 use history::internal::situation::Situation as S;
 
 use super::super::faults::{block, isr_requests, on};
 use super::{
-    MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, heartbeats, replication,
+    F, L, MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, heartbeats,
+    replication,
 };
 use crate::partition::PartitionKind::BrokerOnly;
 use crate::program::condition::Condition::{Intercepted, IsrHas, LeaderIsNot};
@@ -14,6 +16,7 @@ use crate::steps::NodeFault::{Kill, Pause};
 
 pub(super) const RECIPES: &[Recipe] = &[
     Recipe {
+        name: "replicas fail in turn",
         aims: &[
             S::ElectedWithStaleHighWatermark,
             S::BelowMinIsr,
@@ -26,30 +29,44 @@ pub(super) const RECIPES: &[Recipe] = &[
         build: replicas_fail_in_turn,
     },
     Recipe {
+        name: "deposed leader returns",
         aims: &[S::DeposedLeader, S::UncommittedTail, S::DivergentReplica],
         needs_short_lag: false,
         build: deposed_leader_returns,
     },
     Recipe {
+        name: "two leaders fail",
         aims: &[S::RepeatedFailover, S::RetryOnNewLeader, S::ControllerFailover],
         needs_short_lag: false,
         build: two_leaders_fail,
     },
 ];
 
+/// The episodes that differ from the others only by what the lanes do in them.
+pub(super) const RECIPES_OF_ROUNDS: &[Recipe] = &[Recipe {
+    name: "crashed leader returns",
+    aims: &[S::UncommittedTail, S::DivergentReplica, S::ElectedAfterRestart],
+    needs_short_lag: false,
+    build: crashed_leader_returns,
+}];
+
 /// `F` misses committed records, and `G` is elected before it knows that they are committed. Alone,
 /// `G` must commit nothing (R19), report no latest offset (R34) and not admit `F` (R4, R5). When it
 /// fails too, `F` must not be elected (R29, R30).
 fn replicas_fail_in_turn(it: &mut Steered<'_>) {
     let fenced = it.fence("F");
+    it.dwell(Away(F));
     it.sleep(WRITES_MS);
     let stall = it.inject(&replication("L", "G").hold());
     it.inject(&replication(("L", "G"), "F").drop());
     it.commit_unnoticed(&stall, "G");
     it.inject(&replication("G", "L").hold());
+    it.signal(Tail(L));
     it.fence("L");
     it.probe();
+    it.announce(Elected);
     it.bring_back(&fenced, "F");
+    it.announce(Returned(F));
     it.sleep(RETRY_MS);
     it.probe();
     it.take_down("G");
@@ -64,6 +81,7 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
     it.settle();
     let metadata = it.hold_metadata("L");
     let partition = it.inject(&block(BrokerOnly, "L", ("F", "G")));
+    it.signal(Tail(L));
     it.write(WRITES_MS);
     // Dropping heartbeats would close the connections on which retries are recognized.
     let fenced = it.fence_by(&heartbeats("L").hold(), "L");
@@ -76,6 +94,8 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
         it.heal(&reject);
     }
     it.probe();
+    it.dwell(Elected);
+    it.dwell(Away(L));
     let unanswered = it.inject(&replication("F", "L").drop());
     for fault in metadata.iter().chain([&partition]) {
         it.heal(fault);
@@ -88,6 +108,28 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
     it.heal(&unanswered);
     it.until_intercepted(&truncated);
     it.probe();
+    it.dwell(Returned(L));
+}
+
+/// `L` crashes with a tail, and the others move on for some time. It recovers that tail from its
+/// disk, and gets only the Fetch response that makes it truncate (R21 to R23).
+fn crashed_leader_returns(it: &mut Steered<'_>) {
+    it.settle();
+    let stall = it.inject(&replication("L", ("F", "G")).drop());
+    it.write(WRITES_MS);
+    it.announce(Tail(L));
+    it.probe();
+    let killed = it.fence_by(&on(Kill, "L"), "L");
+    it.heal(&stall);
+    it.probe();
+    it.dwell(Elected);
+    it.dwell(Away(L));
+    it.dwell(Away(L));
+    let truncated = it.inject(&replication(("F", "G"), "L").hold_after(1));
+    it.bring_back(&killed, "L");
+    it.until_intercepted(&truncated);
+    it.probe();
+    it.dwell(Returned(L));
 }
 
 /// `F` has committed records above its high watermark, and must keep them under a leader that it
@@ -100,6 +142,7 @@ fn two_leaders_fail(it: &mut Steered<'_>) {
     let stall = it.inject(&replication("L", "F").hold());
     it.commit_unnoticed(&stall, "F");
     it.write(WRITES_MS);
+    it.announce(Tail(L));
     it.inject(&replication(("F", "G"), ("F", "G")).hold());
     let controller = it.inject(&on(Kill, "C"));
     it.inject(&on(Kill, "L"));
@@ -107,10 +150,12 @@ fn two_leaders_fail(it: &mut Steered<'_>) {
     it.base.then_await(it.base.of(IsrHas, ("F", "G")), RETRY_MS);
     let limit_ms = it.fencing_ms().saturating_add(2 * RESTART_MS);
     it.base.then_expect(it.base.of(LeaderIsNot, "L"), limit_ms);
+    it.signal(Tail(F));
     it.sleep(2 * RETRY_MS);
     it.probe();
     // A controller may end the session early if its connection closes.
     let lost = it.inject(&heartbeats("F").drop());
     it.until_intercepted(&lost);
     it.fence_by(&on(Pause, "F"), "F");
+    it.announce(Elected);
 }

@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use cluster::relay::{ErrorCode, Message};
+use history::internal::lane::CriticalMoment::{Away, Elected, Returned, Tail};
 use history::internal::situation::Situation as S;
 
 use super::super::faults::{Nodes as _, isr_requests, isr_responses, on, requests, responses};
 use super::super::sleep;
-use super::{MAX_AWAITED_LAG_MS, REACTION_MS, RETRY_MS, Recipe, Steered, WRITES_MS, replication};
+use super::{
+    F, L, MAX_AWAITED_LAG_MS, REACTION_MS, RETRY_MS, Recipe, Steered, WRITES_MS, replication,
+};
 use crate::program::condition::Condition::{Alive, IsrHas, IsrLacks, LeaderIs};
 use crate::program::step::Action;
 use crate::selector::Selector::Controllers;
@@ -22,21 +25,25 @@ const HEARTBEAT_DELAY: Duration = Duration::from_millis(250);
 
 pub(super) const RECIPES: &[Recipe] = &[
     Recipe {
+        name: "lagging follower is elected",
         aims: &[S::LaggingFollower, S::ElectedAfterJoining, S::SimultaneousFailures],
         needs_short_lag: true,
         build: lagging_follower_is_elected,
     },
     Recipe {
+        name: "fenced follower returns",
         aims: &[S::FencedFollower, S::IsrChangeRejected, S::ControlledShutdown],
         needs_short_lag: false,
         build: fenced_follower_returns,
     },
     Recipe {
+        name: "follower stalls while joining",
         aims: &[S::IsrChangePending, S::IsrChangeLate, S::EmptyEpoch],
         needs_short_lag: false,
         build: follower_stalls_while_joining,
     },
     Recipe {
+        name: "follower restarts while joining",
         aims: &[S::IsrChangeLate, S::ElectedAfterRestart],
         needs_short_lag: false,
         build: follower_restarts_while_joining,
@@ -49,7 +56,9 @@ pub(super) const RECIPES: &[Recipe] = &[
 fn lagging_follower_is_elected(it: &mut Steered<'_>) {
     let shrink_ms = 2 * it.base.config.lag_ms;
     let unanswered = it.inject(&replication("L", "F").drop());
+    it.signal(Tail(L));
     it.base.try_await(it.base.of(IsrLacks, "F"), shrink_ms);
+    it.dwell(Away(F));
     it.sleep(RETRY_MS);
     it.probe();
     it.base.push(Action::Writes(false));
@@ -58,6 +67,7 @@ fn lagging_follower_is_elected(it: &mut Steered<'_>) {
     let delay = it.config.tolerable_delay;
     let slow = delay.map(|delay| it.inject(&replication("L", "F").delay(delay)));
     it.heal(&unanswered);
+    it.announce(Returned(F));
     for _ in 0..2 {
         it.sleep(WRITES_MS);
         it.probe();
@@ -74,6 +84,7 @@ fn lagging_follower_is_elected(it: &mut Steered<'_>) {
     it.take_down(("L", "G"));
     it.base.then_await(is_in_sync, RETRY_MS);
     it.base.then_expect(LeaderIs(last, "F".selectors()), EXPECTATION_MS);
+    it.announce(Elected);
 }
 
 /// `F` is fenced while it is caught up, and then stalls. `L` must not wait for it (R2, R17), nor
@@ -87,11 +98,13 @@ fn fenced_follower_returns(it: &mut Steered<'_>) {
     let is_fast = it.config.has_fast_nodes && it.config.tolerable_delay.is_some();
     it.then_expect_commit_without_f(if is_fast { FAST_COMMIT_MS } else { EXPECTATION_MS });
     it.probe();
+    it.dwell(Away(F));
     let lost = it.inject(&isr_requests().drop());
     it.bring_back(&fenced, "F");
     it.probe();
     it.heal(&stall);
     it.until_intercepted(&lost);
+    it.announce(Returned(F));
     it.sleep(WRITES_MS);
     let rejected = it.inject(&isr_requests().reject(ErrorCode::INELIGIBLE_REPLICA));
     it.heal(&lost);
@@ -99,7 +112,9 @@ fn fenced_follower_returns(it: &mut Steered<'_>) {
     // The shutdown changes the partitions, which would free a leader that is stuck.
     it.recover();
     it.inject(&responses(Message::BROKER_HEARTBEAT, Controllers, "L").delay(HEARTBEAT_DELAY));
+    it.signal(Away(L));
     it.inject(&on(Stop, "L"));
+    it.announce(Elected);
 }
 
 /// `F` stalls while its ISR expansions are pending. `L` must keep waiting for it (R9), because it is
@@ -107,11 +122,13 @@ fn fenced_follower_returns(it: &mut Steered<'_>) {
 /// Where `G` is elected, `F` misses that and the return to `L`, and must resume fetching (R31, R32).
 fn follower_stalls_while_joining(it: &mut Steered<'_>) {
     let fenced = it.fence("F");
+    it.dwell(Away(F));
     let pending = it.inject(&isr_requests().hold());
     let late = it.inject(&requests(Message::ALTER_PARTITION, "G", Controllers).hold());
     it.bring_back(&fenced, "F");
     it.until_intercepted(&pending);
     let stall = it.inject(&replication("L", "F").hold());
+    it.signal(Tail(L));
     // Until its lag expires, the leader would wait for the follower in any case (R17).
     let lag_ms = Some(it.base.config.lag_ms).filter(|ms| *ms <= MAX_AWAITED_LAG_MS);
     it.sleep(lag_ms.unwrap_or(0) + RETRY_MS + WRITES_MS);
@@ -123,6 +140,7 @@ fn follower_stalls_while_joining(it: &mut Steered<'_>) {
     it.hold_metadata("F");
     // A restart would give the controller another reason to reject the late request.
     let deposed = it.fence("L");
+    it.announce(Elected);
     it.bring_back(&deposed, "L");
     it.heal(&late);
     it.heal(&stall);
@@ -137,6 +155,7 @@ fn follower_stalls_while_joining(it: &mut Steered<'_>) {
 /// begins with the election of `F`.
 fn follower_restarts_while_joining(it: &mut Steered<'_>) {
     let fenced = it.fence("F");
+    it.dwell(Away(F));
     // Unlike the first request, a retry has all of the leader's partitions.
     let lost = it.inject(&isr_requests().drop());
     let response = it.inject(&isr_responses().hold());
@@ -148,6 +167,7 @@ fn follower_restarts_while_joining(it: &mut Steered<'_>) {
     let killed = it.fence_by(&on(Kill, "F"), "F");
     it.until(IsrLacks, "F");
     it.inject(&replication("L", "F").hold());
+    it.announce(Tail(L));
     it.sleep(WRITES_MS);
     it.heal(&response);
     it.probe();
@@ -155,4 +175,5 @@ fn follower_restarts_while_joining(it: &mut Steered<'_>) {
     it.bring_back(&killed, "F");
     it.probe();
     it.heal(&request);
+    it.announce(Returned(F));
 }

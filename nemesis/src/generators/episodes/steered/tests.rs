@@ -5,7 +5,7 @@ use rand::SeedableRng as _;
 use super::super::tests::config;
 use super::*;
 
-fn cycle(config: &EpisodeConfig, has_fast_nodes: bool) -> Program {
+fn steered(config: &EpisodeConfig, has_fast_nodes: bool) -> SteeredConfig {
     let focus = Focus {
         partition: Key::new("t", 0),
         replicas: (1..=config.replicas).map(NodeName::new).collect(),
@@ -13,8 +13,28 @@ fn cycle(config: &EpisodeConfig, has_fast_nodes: bool) -> Program {
         idle: Some(Key::new("t", 2)),
     };
     let tolerable_delay = Some(Duration::from_millis(200));
-    let steered = SteeredConfig { focuses: vec![focus], has_fast_nodes, tolerable_delay };
+    SteeredConfig { focuses: vec![focus], has_fast_nodes, tolerable_delay }
+}
+
+fn cycle(config: &EpisodeConfig, has_fast_nodes: bool) -> Program {
+    let steered = steered(config, has_fast_nodes);
     steered_episodes(config, &steered, 1, &mut ChaCha8Rng::seed_from_u64(1))
+}
+
+#[test]
+fn only_a_round_runs_lanes_at_the_moments_and_never_inside_a_chain_of_steps() {
+    let config = config(3);
+    assert!(cycle(&config, true).actions().all(|it| it.lane_phase().is_none()));
+    for aim in aims(&config) {
+        let rng = &mut ChaCha8Rng::seed_from_u64(1);
+        let episode = announced_episode((&config, &steered(&config, true)), aim, rng).unwrap();
+        let phases = episode.steps.iter().filter_map(|it| it.action.lane_phase());
+        assert!(episode.moments.len() >= 3 && phases.eq(1..=episode.moments.len()), "{aim:?}");
+        let mut pairs = episode.steps.windows(2);
+        assert!(!pairs.any(|it| it[0].action.lane_phase().is_some() && it[1].follows), "{aim:?}");
+        let program = Program { steps: episode.steps };
+        assert_eq!(program.to_string().parse(), Ok(program));
+    }
 }
 
 #[test]

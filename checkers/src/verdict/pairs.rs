@@ -1,0 +1,97 @@
+//! Counts the pairs of a situation and a kind of operation, in one verdict or in many.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use history::internal::lane::Operation;
+use serde::{Deserialize, Serialize};
+
+use super::situation_report::SituationReport;
+
+/// The number of verdicts with each pair, by situation and operation. A situation without
+/// operations is one that the runs could have paired with them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pairs(BTreeMap<String, BTreeMap<String, u64>>);
+
+impl Pairs {
+    pub fn of(situations: &BTreeMap<String, SituationReport>) -> Self {
+        let paired = situations.iter().filter_map(|(name, report)| {
+            let operations = report.operations.as_ref()?.iter().map(|it| (it.clone(), 1));
+            Some((name.clone(), operations.collect()))
+        });
+        Self(paired.collect())
+    }
+
+    pub fn add(&mut self, other: &Self) {
+        for (situation, operations) in &other.0 {
+            let own = self.0.entry(situation.clone()).or_default();
+            for (operation, count) in operations {
+                let sum = own.entry(operation.clone()).or_default();
+                *sum = sum.saturating_add(*count);
+            }
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the number of verdicts that have a pair.
+    pub fn count(&self, situation: &str, operation: Operation) -> u64 {
+        self.0.get(situation).and_then(|it| it.get(operation.name())).copied().unwrap_or(0)
+    }
+
+    /// Returns each situation that lacks a pair, with the names of those operations.
+    pub fn missing(&self) -> Vec<(&str, Vec<&'static str>)> {
+        let lacking = |situation: &str| {
+            let operations = Operation::ALL.iter().filter(|it| self.count(situation, **it) == 0);
+            operations.map(|it| it.name()).collect::<Vec<_>>()
+        };
+        let all = self.0.keys().map(|situation| (situation.as_str(), lacking(situation)));
+        all.filter(|(_, operations)| !operations.is_empty()).collect()
+    }
+
+    /// Describes what each situation lacks, as items of a comma-separated list.
+    pub fn describe_missing(&self) -> Vec<Vec<String>> {
+        let describe = |(situation, mut operations): (&str, Vec<&str>)| {
+            if operations.len() == Operation::ALL.len() {
+                operations = vec!["all operations"];
+            }
+            let first = format!("{situation} lacks {}", operations.remove(0));
+            [first].into_iter().chain(operations.into_iter().map(str::to_owned)).collect()
+        };
+        self.missing().into_iter().map(describe).collect()
+    }
+}
+
+impl fmt::Display for Pairs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let total = self.0.len() * Operation::ALL.len();
+        let reached = total - self.missing().iter().map(|it| it.1.len()).sum::<usize>();
+        let percent = (100 * reached).checked_div(total).unwrap_or(0);
+        write!(f, "{reached} of {total} pairs of a situation and an operation reached ({percent}%)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn only_situations_of_runs_with_lanes_have_pairs() {
+        let names: Vec<_> = Operation::ALL.iter().map(|it| it.name()).collect();
+        let situations = json!({
+            "a": { "operations": names[2..] }, "b": { "operations": [] }, "c": { "reached": true },
+        });
+        let mut pairs = Pairs::of(&from_value(situations).unwrap());
+        let expected =
+            [vec!["a lacks acks-1-write", "plain-write"], vec!["b lacks all operations"]];
+        assert_eq!(pairs.describe_missing(), expected);
+        // The operations of a later release do not count.
+        pairs.add(&from_value(json!({ "a": { "plain-write": 2, "elect": 2, "x": 1 } })).unwrap());
+        assert_eq!(pairs.count("a", Operation::Elect), 3);
+        assert!(pairs.to_string().starts_with("21 of 44 pairs"), "{pairs}");
+    }
+}

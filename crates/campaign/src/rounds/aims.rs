@@ -1,0 +1,98 @@
+//! Steers rounds toward the pairs of a situation and an operation that are least covered.
+//!
+//! The next steered episode is the one that has run least often, where a run counts half while one of
+//! its pairs is missing. A situation that a system cannot reach thus gets at most twice its share.
+//! Within the round, an operation is drawn the more often, the fewer rounds have had it in the
+//! episode's situations.
+
+use std::collections::BTreeMap;
+
+use checkers::internal::Pairs;
+use history::internal::lane::Operation;
+use history::internal::situation::Situation;
+use nemesis::internal::Aim;
+use rand::seq::SliceRandom as _;
+use serde::{Deserialize, Serialize};
+use workloads::rng::Stream;
+
+/// What the rounds on one release have covered.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Aims {
+    /// The number of rounds with each steered episode.
+    episodes: BTreeMap<String, u64>,
+    /// The number of rounds with each pair.
+    pub(super) pairs: Pairs,
+}
+
+impl Aims {
+    pub(super) fn add(&mut self, other: &Self) {
+        for (name, rounds) in &other.episodes {
+            let sum = self.episodes.entry(name.clone()).or_default();
+            *sum = sum.saturating_add(*rounds);
+        }
+        self.pairs.add(&other.pairs);
+    }
+
+    pub(super) fn count_episode(&mut self, aim: Aim) {
+        *self.episodes.entry(aim.name.to_owned()).or_default() += 1;
+    }
+
+    pub(super) fn is_tried(&self, aim: Aim) -> bool {
+        self.episodes.contains_key(aim.name)
+    }
+
+    /// Chooses among `aims`. Ties go to the one with more missing pairs, and then to a random one.
+    pub(super) fn next_episode(&self, mut aims: Vec<Aim>, rng: &mut Stream) -> Option<Aim> {
+        aims.shuffle(rng);
+        aims.into_iter().min_by_key(|aim| {
+            let missing = Operation::ALL.iter().flat_map(|it| self.counts(aim.situations, *it));
+            let missing = missing.filter(|count| *count == 0).count();
+            let rounds = self.episodes.get(aim.name).copied().unwrap_or(0);
+            (rounds.saturating_mul(if missing == 0 { 2 } else { 1 }), std::cmp::Reverse(missing))
+        })
+    }
+
+    /// Returns how much `operation` is wanted in a round that aims at `situations`.
+    pub(super) fn weight(&self, situations: &[Situation], operation: Operation) -> f64 {
+        self.counts(situations, operation).map(|count| 1.0 / (count as f64 + 1.0)).sum()
+    }
+
+    fn counts(&self, situations: &[Situation], operation: Operation) -> impl Iterator<Item = u64> {
+        situations.iter().map(move |it| self.pairs.count(it.name(), operation))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Map, from_value, json};
+    use workloads::rng::stream;
+
+    use super::*;
+
+    const COVERED: Aim = Aim { name: "covered", situations: &[Situation::EmptyEpoch] };
+    const OPEN: Aim = Aim { name: "open", situations: &[Situation::DeposedLeader] };
+
+    fn aims() -> Aims {
+        let all: Map<_, _> = Operation::ALL.iter().map(|it| (it.name().into(), json!(1))).collect();
+        let pairs = json!({ "empty-epoch": all, "deposed-leader": { "read": 3 } });
+        from_value(json!({ "pairs": pairs })).unwrap()
+    }
+
+    #[test]
+    fn episode_with_missing_pairs_runs_first_and_at_most_twice_as_often() {
+        let (mut aims, rng) = (aims(), &mut stream(1, "test"));
+        let order = [(); 6].map(|()| {
+            let aim = aims.next_episode(vec![COVERED, OPEN], rng).unwrap();
+            aims.count_episode(aim);
+            aim
+        });
+        assert_eq!(order, [OPEN, COVERED, OPEN, OPEN, COVERED, OPEN]);
+    }
+
+    #[test]
+    fn covered_operation_is_wanted_less() {
+        let weight = |operation| aims().weight(OPEN.situations, operation);
+        assert!(weight(Operation::Elect) > 3.0 * weight(Operation::Read));
+    }
+}

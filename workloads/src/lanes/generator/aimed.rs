@@ -1,0 +1,304 @@
+//! Aims the lanes of a round at its critical moments.
+//!
+//! An *aimed* lane has one partition, whose replicas have the roles of the round's first episode. It
+//! draws a few kinds of operation, the less covered ones more often, and performs them at every
+//! moment. Around them it does what makes that moment matter: it leaves records in a tail, writes
+//! and moves the leadership while a replica is away, and reads from a replica that returns.
+//!
+//! The other lanes keep their steps. Some also get those that a comparison cannot use.
+//!
+//! After the recovery, lanes make each replica prove itself: they elect it, read its log, and send
+//! their last batches again. A divergence of its producer state shows in no other way.
+
+use history::internal::lane::{
+    Announcements, Configs, CriticalMoment, LanePlan, Operation, ProducerKind, RecordShape, Step,
+};
+use rand::RngExt as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
+
+use super::{Generator, MAX_BROKERS, MAX_PARTITIONS, MIN_ISR, StepType};
+use crate::lanes::sampler::Sampler as _;
+use crate::lanes::values::{CODECS, ConfigChoices, PERCENTAGES};
+use crate::shared::rng::stream;
+
+/// The number of operations that an aimed lane draws by their weights.
+const DRAWN_OPERATIONS: usize = 3;
+const REPLICAS: usize = 3;
+
+/// Thresholds so low that a log rolls, and is compacted or deleted, within one episode.
+const LOGS: &[&[ConfigChoices]] = &[
+    &[],
+    &[("segment.ms", &["1"])],
+    &[
+        ("cleanup.policy", &["compact"]),
+        ("min.cleanable.dirty.ratio", &["0.0"]),
+        ("segment.ms", &["1"]),
+    ],
+    &[("retention.ms", &["0", "2000"]), ("segment.ms", &["1", "500"])],
+];
+
+/// The steps that a lane which is not aimed may also get.
+const FURTHER_STEPS: &[StepType] = &[
+    Generator::resend,
+    Generator::produce_all,
+    |it| it.batch_without_max_time(ProducerKind::Plain),
+    |it| it.one_step(Operation::ReadReplica),
+    Generator::rotate,
+    Generator::hand_over,
+];
+
+/// Aims `aimed` of `lanes`, if the round has roles, and varies the others. `weight` returns how
+/// much an operation is wanted.
+pub fn aim_lanes(
+    lanes: &mut [LanePlan],
+    announcements: &Announcements,
+    aimed: usize,
+    weight: impl Fn(Operation) -> f64,
+) {
+    let mut left = if announcements.roles.is_empty() { 0 } else { aimed };
+    for lane in lanes {
+        // The name of a generated lane contains its seed.
+        let mut generator = Generator::new(stream(0, &format!("aim of {}", lane.name)));
+        if lane.phases.iter().flatten().any(|it| matches!(it, Step::Consumer(_))) {
+            continue;
+        }
+        if left > 0 {
+            left -= 1;
+            lane.phases = generator.aimed_phases(announcements, &weight);
+        } else {
+            generator.vary(&mut lane.phases, announcements);
+        }
+    }
+}
+
+impl Generator {
+    fn vary(&mut self, phases: &mut [Vec<Step>], announcements: &Announcements) {
+        let types: Vec<_> = FURTHER_STEPS.iter().copied().filter(|_| self.one_in(6)).collect();
+        let proves = self.one_in(4);
+        for (steps, moment) in phases.iter_mut().zip(&announcements.phases) {
+            self.partition = self.rng.random_range(0..MAX_PARTITIONS);
+            for step_type in &types {
+                steps.insert(self.rng.random_range(0..=steps.len()), step_type(self));
+            }
+            if proves && *moment == Some(CriticalMoment::Recovered) {
+                steps.splice(0..0, self.proof());
+            }
+        }
+    }
+
+    fn aimed_phases(
+        &mut self,
+        Announcements { roles, phases }: &Announcements,
+        weight: impl Fn(Operation) -> f64,
+    ) -> Vec<Vec<Step>> {
+        (self.partition, self.has_cold_keys) = (0, true);
+        let drawn = (0..DRAWN_OPERATIONS)
+            .filter_map(|_| Operation::ALL.choose_weighted(&mut self.rng, |it| weight(*it)).ok());
+        let operations: Vec<Operation> = drawn.copied().collect();
+        self.is_idempotent |= operations.contains(&Operation::LateWrite);
+        let create = self.create_with(roles);
+        let mut all: Vec<Vec<Step>> =
+            phases.iter().map(|moment| self.steps_at(*moment, &operations, &create)).collect();
+        let has_transactions = all.iter().flatten().any(|it| {
+            matches!(
+                it,
+                Step::Produce { producer: ProducerKind::Transactional, .. }
+                    | Step::Commit { transactional: true, .. }
+            )
+        });
+        if let Some(first) = all.first_mut() {
+            first.insert(0, create);
+            if has_transactions {
+                // The first moment then meets an open transaction.
+                first.insert(1, self.init_transactions());
+                first.push(self.batch(ProducerKind::Transactional));
+            }
+        }
+        all
+    }
+
+    fn create_with(&mut self, roles: &[u8]) -> Step {
+        let mut replicas: Vec<u8> = roles.iter().copied().take(REPLICAS).collect();
+        // The episode's faults affect whole nodes, so other orders meet other situations.
+        let first_shuffled = self.pick(&[REPLICAS, REPLICAS, REPLICAS, 1, 1, 0]);
+        if let Some(others) = replicas.get_mut(first_shuffled..) {
+            others.shuffle(&mut self.rng);
+        }
+        let mut configs = if self.one_in(4) { self.configs() } else { Configs::new() };
+        let log = self.pick(LOGS);
+        configs.extend(self.one_of_each(log));
+        configs.remove(MIN_ISR);
+        // Without a broker to spare, no new replica could copy the log.
+        if roles.len() <= REPLICAS && self.one_in(3) {
+            replicas.truncate(2);
+            configs.insert(MIN_ISR.to_owned(), "1".to_owned());
+        }
+        Step::Create { replicas: vec![replicas], configs }
+    }
+
+    fn steps_at(
+        &mut self,
+        moment: Option<CriticalMoment>,
+        operations: &[Operation],
+        create: &Step,
+    ) -> Vec<Step> {
+        let mut own: Vec<Vec<Step>> =
+            operations.iter().map(|it| self.steps_of(*it, create)).collect();
+        own.shuffle(&mut self.rng);
+        let own = own.concat();
+        let parts = match moment {
+            None => vec![self.writes(4), own],
+            // Only a write with acks=1 completes, so any other ends the lane's part in the tail.
+            Some(CriticalMoment::Tail(_)) => {
+                let count = self.pick(&[0, 1, 3]);
+                let unreplicated = (0..count).map(|_| self.batch(ProducerKind::LeaderOnly));
+                vec![unreplicated.collect(), own, self.writes(1)]
+            }
+            Some(CriticalMoment::Away(_)) => {
+                let (first, last) = (self.sometimes(Self::hand_over), self.sometimes(Self::resend));
+                let count = self.pick(&[0, 2, 6]);
+                vec![first, self.writes(count), own, last, vec![Step::Sleep { ms: 300 }]]
+            }
+            Some(CriticalMoment::Returned(broker)) => {
+                let lead = Step::Lead { partition: 0, broker: Some(broker) };
+                let lead = self.one_in(3).then(|| vec![lead, self.read_all(), self.resend()]);
+                vec![vec![self.read_replica(broker, 0)], lead.unwrap_or_default(), own]
+            }
+            Some(CriticalMoment::Elected) => {
+                vec![vec![self.read_all()], self.sometimes(Self::resend), own, self.writes(1)]
+            }
+            Some(CriticalMoment::Recovered) => vec![self.proof(), own],
+        };
+        parts.concat()
+    }
+
+    /// Returns the steps that elect each replica in turn, and query it.
+    fn proof(&mut self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for _ in 0..REPLICAS {
+            steps.extend([self.rotate(), self.read_all(), self.resend()]);
+            steps.extend(self.sometimes(|it| it.one_step(Operation::Lookup)));
+        }
+        steps
+    }
+
+    fn steps_of(&mut self, operation: Operation, create: &Step) -> Vec<Step> {
+        match operation {
+            // The transaction that ends was opened earlier, when its write could complete.
+            Operation::CommitTransaction | Operation::AbortTransaction => {
+                vec![self.one_step(operation), self.batch(ProducerKind::Transactional)]
+            }
+            // A lane that always recreates its topic would have no tail left to find.
+            Operation::DeleteTopic => Vec::from_iter(self.one_in(3).then(|| create.clone())),
+            _ => vec![self.one_step(operation)],
+        }
+    }
+
+    fn one_step(&mut self, operation: Operation) -> Step {
+        let partition = self.partition;
+        let producer =
+            if self.is_idempotent { ProducerKind::Idempotent } else { ProducerKind::Plain };
+        match operation {
+            Operation::LeaderOnlyWrite => self.batch(ProducerKind::LeaderOnly),
+            Operation::PlainWrite => self.batch(ProducerKind::Plain),
+            Operation::IdempotentWrite => self.batch(ProducerKind::Idempotent),
+            Operation::TransactionalWrite => self.batch(ProducerKind::Transactional),
+            Operation::CompressedWrite => {
+                let (codec, records) = (self.pick(CODECS), self.records(5));
+                self.write(producer, codec, records)
+            }
+            Operation::Tombstone => {
+                let record = RecordShape { key: Some(self.key()), bytes: None, age_ms: 0 };
+                let codec = self.codec();
+                self.write(producer, codec, vec![record])
+            }
+            Operation::LateWrite => self.resend(),
+            Operation::InitTransactions => self.init_transactions(),
+            Operation::CommitTransaction => Step::EndTransaction { commit: true },
+            Operation::AbortTransaction => Step::EndTransaction { commit: false },
+            Operation::CommitOffset => self.commit(false),
+            Operation::CommitTransactionalOffset => self.commit(true),
+            Operation::JoinGroup => Step::Join { is_static: self.one_in(2) },
+            Operation::Read | Operation::ReadCommitted => Step::Read {
+                partition,
+                percent: self.pick(PERCENTAGES),
+                committed: operation == Operation::ReadCommitted,
+                max_bytes: self.pick(&[1, 300, i32::MAX]),
+            },
+            Operation::ReadReplica => {
+                let broker = self.rng.random_range(0..MAX_BROKERS);
+                self.read_replica(broker, 0)
+            }
+            Operation::Lookup => Step::Lookup { partition },
+            Operation::DeleteRecords => {
+                Step::DeleteRecords { partition, percent: self.mostly(PERCENTAGES) }
+            }
+            Operation::Configure => self.configure(),
+            Operation::Reassign => self.hand_over(),
+            Operation::Elect => self.rotate(),
+            Operation::DeleteTopic => Step::Delete,
+        }
+    }
+
+    /// Returns the step that makes any broker the leader, which may first have to copy the log.
+    fn hand_over(&mut self) -> Step {
+        Step::Lead {
+            partition: self.partition,
+            broker: Some(self.rng.random_range(0..MAX_BROKERS)),
+        }
+    }
+
+    fn read_all(&mut self) -> Step {
+        let (partition, committed) = (self.partition, self.one_in(2));
+        Step::Read { partition, percent: 0, committed, max_bytes: i32::MAX }
+    }
+
+    fn writes(&mut self, count: usize) -> Vec<Step> {
+        (0..count).map(|_| self.produce()).collect()
+    }
+
+    fn sometimes(&mut self, step_type: StepType) -> Vec<Step> {
+        Vec::from_iter(self.one_in(3).then(|| step_type(self)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lanes::generate_lanes;
+
+    fn aimed(roles: &[u8], wanted: Operation) -> Vec<LanePlan> {
+        use CriticalMoment as M;
+        let phases = vec![None, Some(M::Tail(2)), Some(M::Returned(2)), Some(M::Recovered)];
+        let mut lanes = generate_lanes(1, 40, phases.len());
+        let announcements = Announcements { roles: roles.to_vec(), phases };
+        aim_lanes(&mut lanes, &announcements, 30, |it| f64::from(it == wanted));
+        lanes
+    }
+
+    fn has(steps: &[Step], name: &str) -> bool {
+        steps.iter().any(|it| it.name() == name)
+    }
+
+    #[test]
+    fn aimed_lanes_have_the_roles_and_perform_the_wanted_operation_at_each_moment() {
+        let mut lanes = aimed(&[2, 0, 1], Operation::DeleteRecords);
+        lanes.retain(|lane| lane.phases.iter().all(|steps| has(steps, "delete-records")));
+        assert!(lanes.len() >= 30, "{}", lanes.len());
+        let leads = |lane: &&LanePlan| matches!(&lane.phases[0][0], Step::Create { replicas, .. } if replicas[0][0] == 2);
+        assert!(lanes.iter().filter(leads).count() >= 20);
+        let proves = |lane: &&LanePlan| {
+            lane.phases[3].iter().filter(|it| it.name() == "lead").count() >= REPLICAS
+                && matches!(lane.phases[2][0], Step::ReadReplica { broker: 2, .. })
+        };
+        assert_eq!(lanes.iter().filter(proves).count(), 30);
+    }
+
+    #[test]
+    fn lanes_keep_their_steps_in_a_round_without_roles() {
+        for (lane, original) in aimed(&[], Operation::Read).iter().zip(generate_lanes(1, 40, 4)) {
+            let mut steps = lane.phases.iter().flatten();
+            assert!(original.phases.iter().flatten().all(|own| steps.any(|it| it == own)));
+        }
+    }
+}

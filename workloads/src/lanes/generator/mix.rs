@@ -1,0 +1,429 @@
+//! Generates the lanes of the `mix` workload, one for each kind of traffic in a production cluster.
+//!
+//! The kinds follow the choices that the protocol gives a client, a topic's owner and an operator.
+//! Every broker leads a partition of each, so a fault on any broker meets all of them.
+//!
+//! Like the presets, they keep apart what together triggers a known defect of Kafka:
+//!
+//! | rule | avoids, in `docs/findings/` |
+//! |---|---|
+//! | DeleteRecords and retention remove only records from long before any outage | `deleted-divergence` |
+//! | lookups use a topic that has one segment and loses no record | `empty-timestamp-lookup`, `lost-timestamp` |
+//! | only a topic with `min.insync.replicas=1` and no compaction moves, and never twice at once | `empty-elr-member`, `compacted-epoch-start`, `replaced-reassignment` |
+//! | a recreated topic has no configs, and `min.insync.replicas` never changes | `inherited-topic-configs`, `erased-elr` |
+//! | no request of a transaction is delayed | `delayed-end-txn` |
+
+use history::internal::lane::{Codec, LanePlan, ProducerKind, RecordShape, Step};
+use rand::RngExt as _;
+
+use super::presets::{
+    COMMIT, CONFIGURE, DESCRIBE, INDEX, LOOKUP, PRODUCE, READ_END, SEGMENT_MS, Theme,
+};
+use super::{Generator, MIN_ISR, StepType};
+use crate::lanes::sampler::Sampler as _;
+use crate::lanes::values::{CODECS, ConfigChoices};
+use crate::shared::rng::stream;
+
+/// Every number of brokers up to six divides this, so that all are equally likely.
+const BROKER_INDEXES: u8 = 60;
+const HOUR_MS: i32 = 3_600_000;
+
+const READ: &[StepType] = &[|it| Step::Read {
+    partition: it.partition,
+    percent: it.recent_percent(),
+    committed: it.one_in(2),
+    max_bytes: it.pick(&[1, 300, i32::MAX]),
+}];
+/// Reads as a consumer in another rack does (KIP-392).
+const READ_REPLICA: &[StepType] = &[|it| {
+    let (broker, percent) = (it.any_broker(), it.recent_percent());
+    it.read_replica(broker, percent)
+}];
+const RESEND: &[StepType] = &[Generator::resend];
+/// Elects another replica, as a balancer of leaders does, and makes it show its state.
+const ROTATE: &[StepType] = &[Generator::rotate, READ[0], RESEND[0]];
+const PLAIN: &[StepType] = &[(|it| it.batch(ProducerKind::Plain)) as StepType; 2];
+const LEADER_ONLY: &[StepType] = &[(|it| it.batch(ProducerKind::LeaderOnly)) as StepType; 2];
+/// The batch of a producer that lingers.
+const LINGERED: &[StepType] = &[|it| {
+    let (count, codec) = (it.pick(&[8, 8, 20, 70]), it.pick(CODECS));
+    let records = it.keyed_records(count);
+    it.write(ProducerKind::Idempotent, codec, records)
+}];
+/// Exceeds the default `batch.size`, and often a follower's `replica.fetch.max.bytes`.
+const LARGE: &[StepType] = &[|it| {
+    let bytes = Some(it.pick(&[5_000, 20_000, u16::MAX]));
+    let record = RecordShape { key: Some(it.key()), bytes, age_ms: 0 };
+    it.write(ProducerKind::Idempotent, Codec::None, vec![record; it.phase % 2 + 1])
+}];
+const TO_ALL: &[StepType] = &[Generator::produce_all];
+const IN_TXN: &[StepType] = &[|it| it.batch(ProducerKind::Transactional)];
+const END_TXN: &[StepType] = &[IN_TXN[0], |it| Step::EndTransaction { commit: !it.one_in(3) }];
+const END_WITH_OFFSET: &[StepType] = &[|it| it.commit(true), END_TXN[1]];
+const fn init_transactions<const V2: bool>(it: &mut Generator) -> Step {
+    Step::InitTransactions { v2: V2, timeout_ms: 60_000, resume: it.phase % 2 == 1 }
+}
+
+const COMPACTION: &[ConfigChoices] =
+    &[("cleanup.policy", &["compact"]), ("min.cleanable.dirty.ratio", &["0.01"]), SEGMENT_MS];
+const ONE_IN_SYNC: ConfigChoices = (MIN_ISR, &["1"]);
+
+const IDEMPOTENT: Theme = Theme {
+    create: |it| it.spread_topic((3, 3), &[]),
+    setup: &[],
+    ages_ms: &[],
+    sequences: &[
+        PRODUCE,
+        PRODUCE,
+        PRODUCE,
+        PRODUCE,
+        READ_END,
+        READ_END,
+        READ,
+        READ,
+        READ_REPLICA,
+        READ_REPLICA,
+        RESEND,
+        ROTATE,
+    ],
+    per_phase: 14,
+};
+const LARGE_RECORDS: Theme = Theme {
+    create: |it| it.spread_topic((3, 3), &[("segment.bytes", &["1048576"])]),
+    sequences: &[LARGE, LARGE, LARGE, PRODUCE, READ_END, READ, READ_REPLICA, RESEND],
+    ..IDEMPOTENT
+};
+const ROLLED: Theme =
+    Theme { create: |it| it.spread_topic((3, 3), &[SEGMENT_MS, INDEX]), ..IDEMPOTENT };
+const COMPACTED: Theme = Theme { create: |it| it.spread_topic((3, 3), COMPACTION), ..IDEMPOTENT };
+/// Like a repartition topic of Kafka Streams.
+const PURGED: Theme = Theme {
+    setup: &[|it| Step::ProduceAll { codec: Codec::None, records: it.records(40) }],
+    sequences: &[
+        PRODUCE,
+        PRODUCE,
+        PRODUCE,
+        PRODUCE,
+        PRODUCE,
+        READ_END,
+        READ_END,
+        READ,
+        READ_REPLICA,
+        ROTATE,
+        &[|it| Step::DeleteRecords { partition: it.partition, percent: Some(10) }],
+    ],
+    ..ROLLED
+};
+const BATCHED_ACROSS: Theme = Theme {
+    create: |it| it.spread_topic((6, 3), &[]),
+    sequences: &[TO_ALL, TO_ALL, TO_ALL, TO_ALL, READ, READ_REPLICA, RESEND],
+    ..IDEMPOTENT
+};
+const TRANSACTIONS: &[&[StepType]] = &[
+    IN_TXN,
+    IN_TXN,
+    IN_TXN,
+    END_TXN,
+    END_TXN,
+    END_WITH_OFFSET,
+    PRODUCE,
+    READ,
+    READ,
+    READ,
+    READ_REPLICA,
+    ROTATE,
+];
+const TRANSACTIONAL: Theme =
+    Theme { setup: &[init_transactions::<true>], sequences: TRANSACTIONS, ..IDEMPOTENT };
+
+const KINDS: &[(&str, Theme)] = &[
+    // Producers. The Java client and franz-go are idempotent, and batch across partitions.
+    ("idempotent", IDEMPOTENT),
+    ("batched", BATCHED_ACROSS),
+    // The partitions of one request can then wait for different followers.
+    (
+        "batched-two-replicas",
+        Theme { create: |it| it.spread_topic((6, 2), &[ONE_IN_SYNC]), ..BATCHED_ACROSS },
+    ),
+    (
+        "lingered",
+        Theme { sequences: &[LINGERED, LINGERED, PRODUCE, READ, READ_REPLICA, RESEND], ..ROLLED },
+    ),
+    ("large", LARGE_RECORDS),
+    // librdkafka is not idempotent by default, and many other libraries use acks=1.
+    ("plain", Theme { sequences: &[PLAIN, PLAIN, PLAIN, READ, READ, READ_REPLICA], ..IDEMPOTENT }),
+    (
+        "acks-1",
+        Theme {
+            sequences: &[LEADER_ONLY, LEADER_ONLY, LEADER_ONLY, READ_END, READ, READ, READ_REPLICA],
+            ..IDEMPOTENT
+        },
+    ),
+    (
+        "short-lived",
+        Theme {
+            sequences: &[
+                PRODUCE,
+                PRODUCE,
+                &[|_| Step::NewProducer, PRODUCE[0]],
+                &[|_| Step::BumpEpoch, PRODUCE[0]],
+                READ,
+                RESEND,
+                ROTATE,
+            ],
+            ..IDEMPOTENT
+        },
+    ),
+    // Transactions, with version 1 as in librdkafka, and version 2 as in the Java client.
+    ("txn-v1", Theme { setup: &[init_transactions::<false>], ..TRANSACTIONAL }),
+    ("txn-v2", TRANSACTIONAL),
+    ("txn-rolled", Theme { create: ROLLED.create, ..TRANSACTIONAL }),
+    ("txn-compacted", Theme { create: COMPACTED.create, ..TRANSACTIONAL }),
+    (
+        "txn-restarted",
+        Theme {
+            sequences: &[
+                IN_TXN,
+                IN_TXN,
+                END_TXN,
+                END_WITH_OFFSET,
+                &[init_transactions::<false>],
+                &[init_transactions::<true>],
+                READ,
+                READ,
+            ],
+            ..TRANSACTIONAL
+        },
+    ),
+    // Topics.
+    ("rolled", ROLLED),
+    ("compacted", COMPACTED),
+    (
+        "compacted-lingered",
+        Theme {
+            sequences: &[LINGERED, PRODUCE, PRODUCE, READ, READ_REPLICA, RESEND, ROTATE],
+            ..COMPACTED
+        },
+    ),
+    ("purged", PURGED),
+    // Records with the times of their events, which are out of order. Sarama has left the largest
+    // timestamp of a batch unset.
+    (
+        "event-time",
+        Theme {
+            create: |it| it.spread_topic((3, 3), &[INDEX]),
+            ages_ms: &[-5_000, 400, 5_000, HOUR_MS],
+            sequences: &[
+                PRODUCE,
+                PRODUCE,
+                PRODUCE,
+                &[|it| it.batch_without_max_time(ProducerKind::Plain)],
+                READ_END,
+                READ,
+                LOOKUP,
+                ROTATE,
+            ],
+            ..IDEMPOTENT
+        },
+    ),
+    // The log starts with expired records. Later ones are behind a current record, and so must stay.
+    (
+        "backfilled",
+        Theme {
+            create: |it| it.spread_topic((3, 3), &[("retention.ms", &["3600000"]), SEGMENT_MS]),
+            setup: &[|it| it.aged_to_all(2 * HOUR_MS), |it| it.aged_to_all(0)],
+            ages_ms: &[2 * HOUR_MS],
+            ..IDEMPOTENT
+        },
+    ),
+    (
+        "rewritten",
+        Theme {
+            create: |it| {
+                let codec = ("compression.type", &["uncompressed", "gzip", "lz4", "zstd"][..]);
+                it.spread_topic((3, 3), &[codec, ("message.timestamp.type", &["LogAppendTime"])])
+            },
+            ..IDEMPOTENT
+        },
+    ),
+    // A consumer that commits as a member of its group.
+    (
+        "group",
+        Theme {
+            sequences: &[COMMIT, COMMIT, COMMIT, DESCRIBE, &[|_| Step::Join { is_static: true }]],
+            ..IDEMPOTENT
+        },
+    ),
+    // The operator.
+    (
+        "configured",
+        Theme {
+            sequences: &[
+                PRODUCE,
+                PRODUCE,
+                PRODUCE,
+                READ,
+                CONFIGURE,
+                &[|_| Step::AddPartition, TO_ALL[0]],
+                ROTATE,
+            ],
+            ..IDEMPOTENT
+        },
+    ),
+    (
+        "moved",
+        Theme {
+            create: |it| it.spread_topic((3, 2), &[ONE_IN_SYNC, SEGMENT_MS]),
+            sequences: &[
+                PRODUCE,
+                PRODUCE,
+                PRODUCE,
+                READ_END,
+                READ_REPLICA,
+                &[
+                    |it| Step::Lead { partition: it.partition, broker: Some(it.any_broker()) },
+                    READ[0],
+                    RESEND[0],
+                ],
+            ],
+            ..IDEMPOTENT
+        },
+    ),
+    (
+        "recreated",
+        Theme {
+            sequences: &[
+                PRODUCE,
+                PRODUCE,
+                PRODUCE,
+                TO_ALL,
+                TO_ALL,
+                READ_END,
+                READ,
+                READ_REPLICA,
+                &[IDEMPOTENT.create],
+            ],
+            ..IDEMPOTENT
+        },
+    ),
+];
+
+/// The kinds whose logs change with their age and size.
+const LASTING: [Theme; 4] = [LARGE_RECORDS, ROLLED, COMPACTED, PURGED];
+/// The number of lanes that can live as long as a cluster.
+pub const LASTING_LANES: usize = LASTING.len();
+
+pub(in crate::lanes) fn generate_mix(seed: u64, phases: usize) -> Vec<LanePlan> {
+    let lane =
+        |(kind, theme): &(&str, Theme)| themed_lane(format!("mix-{kind}"), theme, seed, phases);
+    KINDS.iter().map(lane).collect()
+}
+
+/// Generates one round of the lasting lane with this `number`.
+pub fn generate_lasting_lane(name: String, number: usize, seed: u64, phases: usize) -> LanePlan {
+    let theme = &LASTING[number % LASTING_LANES];
+    let mut lane = themed_lane(name, &Theme { per_phase: 6, ..*theme }, seed, phases);
+    if let Some(first) = lane.phases.first_mut() {
+        first.insert(0, Step::Keep);
+    }
+    lane
+}
+
+fn themed_lane(name: String, theme: &Theme, seed: u64, phases: usize) -> LanePlan {
+    let mut generator = Generator { has_cold_keys: true, ..Generator::new(stream(seed, &name)) };
+    LanePlan { name, compared: false, phases: generator.themed_phases(theme, phases) }
+}
+
+impl Generator {
+    fn any_broker(&mut self) -> u8 {
+        self.rng.random_range(0..BROKER_INDEXES)
+    }
+
+    /// Samples a position within about the last two phases' records, so that reads stay short.
+    fn recent_percent(&mut self) -> u8 {
+        let span = u8::try_from(200 / (self.phase + 2)).unwrap_or(100).max(1);
+        100 - self.rng.random_range(1..=span)
+    }
+
+    /// Samples records that a compacted topic accepts.
+    fn keyed_records(&mut self, count: usize) -> Vec<RecordShape> {
+        let mut records = self.records(count);
+        for record in &mut records {
+            record.key.get_or_insert(0);
+        }
+        records
+    }
+
+    fn aged_to_all(&mut self, age_ms: i32) -> Step {
+        let records = self.records(5).into_iter().map(|it| RecordShape { age_ms, ..it });
+        Step::ProduceAll { codec: Codec::None, records: records.collect() }
+    }
+
+    /// Creates a topic whose partitions are led by three brokers in turn. The second three have
+    /// their followers in the opposite order of the first.
+    fn spread_topic(
+        &mut self,
+        (partitions, count): (u8, usize),
+        configs: &[ConfigChoices],
+    ) -> Step {
+        let (first, is_reversed) = (self.any_broker(), self.one_in(2));
+        let replicas = (0..partitions).map(|partition| {
+            let steps = if is_reversed == (partition < 3) { [0, 2, 1] } else { [0, 1, 2] };
+            steps[..count].iter().map(|step| first + partition % 3 + step).collect()
+        });
+        Step::Create { replicas: replicas.collect(), configs: self.one_of_each(configs) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    fn steps(lane: &LanePlan) -> impl Iterator<Item = &Step> {
+        lane.phases.iter().flatten()
+    }
+
+    #[test]
+    fn each_of_three_brokers_leads_every_kind_with_distinct_followers() {
+        for lane in (0..10).flat_map(|seed| generate_mix(seed, 1)) {
+            let Step::Create { replicas, .. } = &lane.phases[0][0] else { panic!("{lane:?}") };
+            let brokers = |all: &[u8]| all.iter().map(|it| it % 3).collect::<BTreeSet<_>>().len();
+            assert_eq!(brokers(&replicas.iter().map(|it| it[0]).collect::<Vec<_>>()), 3);
+            assert!(replicas.iter().all(|it| brokers(it) == it.len()), "{replicas:?}");
+        }
+    }
+
+    #[test]
+    fn no_lane_has_the_trigger_of_a_known_defect_of_kafka() {
+        for lane in (0..5).flat_map(|seed| generate_mix(seed, 12)) {
+            let has = |name| steps(&lane).any(|it| it.name() == name);
+            let sets = |name| steps(&lane).flat_map(Step::configs).any(|it| it.0 == name);
+            let moves = steps(&lane).any(|it| matches!(it, Step::Lead { broker: Some(_), .. }));
+            let is_recreated = steps(&lane).filter(|it| it.name() == "create").count() > 1;
+            let is_triggered = has("delay")
+                || has("reassign")
+                || (has("lookup") && (has("delete-records") || sets("segment.ms")))
+                || (moves && (sets("cleanup.policy") || !sets(MIN_ISR)))
+                || (is_recreated && steps(&lane).any(|it| !it.configs().is_empty()));
+            assert!(!is_triggered, "{}", lane.name);
+        }
+    }
+
+    #[test]
+    fn longer_run_starts_with_the_steps_of_a_shorter_one() {
+        let (short, long) = (generate_mix(1, 2), generate_mix(1, 150));
+        assert!(short.iter().zip(&long).all(|(short, long)| short.phases == long.phases[..2]));
+    }
+
+    #[test]
+    fn lasting_lane_has_only_the_state_that_can_be_resumed() {
+        let resumable =
+            "keep create produce produce-all resend read read-replica lead delete-records";
+        for number in 0..LASTING_LANES {
+            let lane = generate_lasting_lane("a".into(), number, 1, 20);
+            assert!(steps(&lane).all(|step| resumable.split(' ').any(|it| it == step.name())));
+        }
+    }
+}

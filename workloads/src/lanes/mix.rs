@@ -1,0 +1,61 @@
+//! The `mix` workload: one lane for each kind of traffic, each at its own pace.
+//!
+//! Other lanes complete a phase together, so one that waits for a stalled broker would stop all
+//! traffic during the faults. These only start and close together.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use futures_util::future::BoxFuture;
+
+use super::LANE_BROKER_CONFIGS;
+use super::generator::generate_mix;
+use super::runner::{Lanes, PHASE_MS};
+use crate::shared::stop::Stop;
+use crate::workload::context::Context;
+use crate::workload::{Clients, Recovered, Workload};
+
+/// The workload's name.
+pub const MIX: &str = "mix";
+/// Longer runs stretch their phases, because each check of a read costs as much as its whole log.
+const MAX_PHASES: u64 = 150;
+
+pub(crate) struct Mix;
+
+impl Workload for Mix {
+    fn name(&self) -> &'static str {
+        MIX
+    }
+
+    fn summary(&self) -> &'static str {
+        "Many kinds of producer, consumer and topic, and an operator. Part of the default run."
+    }
+
+    fn broker_configs(&self) -> &[(&str, &str)] {
+        LANE_BROKER_CONFIGS
+    }
+
+    fn clients(&self, context: &Context, seed: u64) -> Box<dyn Clients> {
+        let phases = (context.plan.time_limit_ms / PHASE_MS).clamp(1, MAX_PHASES);
+        let mut lanes = Lanes::new(context, generate_mix(seed, phases.try_into().unwrap_or(1)));
+        lanes.preset = Some(MIX);
+        Box::new(MixClients(lanes))
+    }
+}
+
+struct MixClients(Lanes);
+
+#[async_trait(?Send)]
+impl Clients for MixClients {
+    fn run<'a>(&'a mut self, duration: Duration, stop: &'a Stop) -> BoxFuture<'a, ()> {
+        Box::pin(self.0.run_independently(duration, stop))
+    }
+
+    async fn finish(&mut self, recovered: Recovered) {
+        self.0.finish(recovered).await;
+    }
+
+    async fn read_back(&mut self, timeout: Duration) {
+        self.0.read_back(timeout).await;
+    }
+}
