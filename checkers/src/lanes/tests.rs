@@ -254,10 +254,11 @@ fn log_cases() -> Vec<Case> {
             json!([configure("retention.bytes", "1", DONE), first(), produce(2, at(1)), read])
         }),
         // A size limit excuses nothing until the lane may have written that much.
-        case(Rule::DeletedEarly, (1_000_000, 2_000_000), |bytes| {
-            let large = with(first(), "/request/produce/records/0/bytes", bytes);
-            let read = with(read(&[0]), "/log_start", 1);
-            json!([configure("retention.bytes", "2000000", DONE), large, read])
+        case(Rule::DeletedEarly, (30, 40), |count| {
+            let large = |id| with(produce(id, LOST), "/request/produce/records/0/bytes", 60_000);
+            let (large, read): (Vec<_>, _) = ((2..count).map(large).collect(), read(&[0]));
+            let limit = configure("retention.bytes", "2000000", DONE);
+            json!([limit, first(), large, with(read, "/log_start", 1)])
         }),
         case(Rule::DeletedEarly, (1, 0), |it| edited("/bounds/0", it)),
         case(Rule::DeletedEarly, ("NOT_LEADER_OR_FOLLOWER", LOST), |it| {

@@ -72,7 +72,10 @@ pub(crate) const VIOLATIONS: &[Violation] = &[
         },
     ),
     ("high-watermark-advances-below-min-isr", Invalid("hw-violation"), |trace| {
-        let advances = |a: &Json, b: &Json| int(&a["high_watermark"]) < int(&b["high_watermark"]);
+        // A single replica is its own minimum ISR.
+        let advances = |a: &Json, b: &Json| {
+            list(&a["isr"]).len() > 1 && int(&a["high_watermark"]) < int(&b["high_watermark"])
+        };
         for probe in <[usize; 2]>::from(leader_probes(trace, advances)?) {
             trace.set(probe, json!({"isr": [trace.value(probe)["id"]], "partition_epoch": 50}));
         }

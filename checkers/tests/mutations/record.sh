@@ -47,6 +47,7 @@ record compaction $calm --time-limit 3s --topic-config cleanup.policy=compact \
 record txn $calm --time-limit 3s --workload txn
 record eos --nemesis none --time-limit 5s --workload eos --probe-interval 2s
 record lanes $calm --time-limit 2s --workload lanes --probe-interval 8s
+record mix $calm --time-limit 3s --workload mix --probe-interval 8s
 record share $calm --time-limit 9s --workload share --probe-interval 8s --system kafka --brokers 1
 record conformance-restart $calm --time-limit 2s --workload conformance,restart --probe-interval 8s
 

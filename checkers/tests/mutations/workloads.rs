@@ -116,6 +116,13 @@ const WORKLOADS: &[Workload] = &[
         ],
     },
     Workload {
+        name: "mix",
+        path: "lanes::Mix",
+        events: &["lane"],
+        strict: &["lane-record-altered", "lane-record-above-high-watermark"],
+        after_loss: &["lane-tail-lost", "lane-aborted-record-read"],
+    },
+    Workload {
         name: "share",
         path: "lanes::Share",
         events: &["lane"],

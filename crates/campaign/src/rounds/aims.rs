@@ -26,6 +26,10 @@ pub(super) struct Aims {
 }
 
 impl Aims {
+    pub(super) fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
     pub(super) fn add(&mut self, other: &Self) {
         for (name, rounds) in &other.episodes {
             let sum = self.episodes.entry(name.clone()).or_default();

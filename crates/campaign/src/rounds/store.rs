@@ -21,7 +21,7 @@ pub(super) struct Store {
     /// Every class that a trace has shown.
     #[serde(default)]
     pub(super) classes: BTreeMap<String, Tally>,
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "Aims::is_empty")]
     pub(super) aims: Aims,
     /// The traces and attempts of earlier releases, which may share the directory.
     #[serde(flatten)]

@@ -267,13 +267,14 @@ mod tests {
     #[test]
     fn only_milestones_that_the_plan_can_reach_are_required() {
         use Milestone::{AcknowledgedSend, CompletedSend, ConsumedRecord, OffsetCommit};
-        let log = Milestone::LaneWrite { preset: "log", lanes: BTreeSet::new() };
+        let [log, mix] =
+            ["log", "mix"].map(|preset| Milestone::LaneWrite { preset, lanes: BTreeSet::new() });
         for (flags, expected) in [
-            ("", &[AcknowledgedSend, ConsumedRecord, OffsetCommit][..]),
-            ("--acks 0 --commits false", &[CompletedSend, ConsumedRecord]),
+            ("", &[AcknowledgedSend, ConsumedRecord, OffsetCommit, mix][..]),
+            ("--workload queue --acks 0 --commits false", &[CompletedSend, ConsumedRecord]),
             ("--consumers 0 --workload log", &[AcknowledgedSend, log]),
-            ("--rate 1", &[AcknowledgedSend]),
-            ("--rate 0.1", &[]),
+            ("--workload queue --rate 1", &[AcknowledgedSend]),
+            ("--workload queue --rate 0.1", &[]),
         ] {
             assert_eq!(Milestone::all_of(&plan(flags)), expected, "{flags}");
         }
@@ -313,7 +314,8 @@ mod tests {
     async fn schedule_is_delayed_only_by_the_time_past_its_first_step() {
         const READY: Duration = Duration::from_millis(50);
         for first_step in [Duration::ZERO, TIMEOUT] {
-            let progress = progress_of(&plan("--consumers 0"), Arc::new(Events::default()));
+            let progress =
+                progress_of(&plan("--workload queue --consumers 0"), Arc::new(Events::default()));
             let acknowledging = async {
                 sleep(READY).await;
                 let acknowledged = Instant::now();
@@ -329,7 +331,7 @@ mod tests {
     #[tokio::test]
     async fn timeout_records_what_is_missing() {
         let events = Arc::new(Events::default());
-        let progress = progress_of(&plan("--commits false"), events.clone());
+        let progress = progress_of(&plan("--workload queue --commits false"), events.clone());
         progress.record(completion(0, Kind::Ok, Function::Send));
         progress.wait(Duration::ZERO, Duration::from_millis(1)).await;
         let step: serde_json::Value = observed(&events.0.lock().unwrap()[1], "step").unwrap();

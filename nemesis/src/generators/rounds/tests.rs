@@ -52,8 +52,9 @@ fn round_without_its_episodes_has_the_same_phases_and_no_fault() {
 
 #[test]
 fn fault_that_destroys_data_affects_one_node_and_never_the_last_in_service() {
+    let partitions = ["t-0", "t-1", "t-2"].map(Into::into).into();
     let mut seen = 0;
-    for round in rounds(&config(PowerLoss::OneBroker), 500) {
+    for round in rounds(&RoundConfig { partitions, ..config(PowerLoss::OneBroker) }, 500) {
         for Episode { name, stages } in &round.episodes {
             let part: Vec<_> = round.stages[stages.clone()].iter().flat_map(Stage::steps).collect();
             let faults = part.iter().filter_map(|step| match &step.action {

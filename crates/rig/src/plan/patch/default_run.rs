@@ -91,7 +91,8 @@ impl PlanPatch {
             defaults.producer.delivery_timeout = Some(DELIVERY_TIMEOUT);
             // Only a running broker of another system shows whether it has the APIs of lanes.
             let cluster = &unsteered.cluster;
-            let has_mix = cluster.supports(Capability::Transactions)
+            let has_mix = unsteered.workloads().is_empty()
+                && cluster.supports(Capability::Transactions)
                 && !cluster.system.definition().needs_discovery();
             defaults.workload.workload = has_mix.then(|| [QUEUE, MIX].map(str::to_owned).into());
         }
@@ -158,6 +159,7 @@ mod tests {
             ("--system kafka --acks 1 --rate 200", "queue,mix", "kafka-queue"),
             ("--workload queue", "queue", "highwater-queue"),
             ("--workload txn", "txn", "highwater-txn"),
+            ("--compare-after-restart", "queue", "highwater-queue"),
             ("--nemesis kill", "queue", "highwater-queue"),
             ("--nemesis kill --workload mix", "mix", "highwater-mix"),
         ] {

@@ -155,7 +155,9 @@ fn workload_flag_and_its_alias_flags_select_the_union_of_workloads() {
     let names = |flags| -> Vec<_> {
         plan(flags).unwrap().workloads().iter().map(|workload| workload.name()).collect()
     };
-    assert!(names("").is_empty());
+    assert_eq!(names(""), ["mix"]);
+    assert!(names("--workload queue").is_empty());
+    assert_eq!(names("--compare-after-restart"), ["restart"]);
     assert_eq!(names("--workload admin,log --workload log"), ["log", "admin"]);
     assert_eq!(
         names("--workload log --extra-topics --compare-after-restart"),
