@@ -1,4 +1,4 @@
-//! What the episodes of a round tell the generator of its lanes.
+//! The critical moments of a round's episodes, from which its lanes are generated.
 
 /// A time at which an operation is most likely to expose a defect of replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
