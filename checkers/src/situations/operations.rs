@@ -1,7 +1,7 @@
 //! Pairs each situation with the operations that lanes performed in it.
 //!
-//! The partitions of lanes are not probed. But faults affect whole nodes and links, so a partition
-//! is taken to share the state of a probed one with the same leader. A request therefore counts if:
+//! Situations are recognized on the queue's partitions. But faults affect whole nodes and links, so a
+//! lane's partition is taken to share the state of one with the same leader. A request counts if:
 //!
 //! - it was pending within [`WINDOW_NS`] of some evidence of the situation, and after the first fault
 //! - it went to that partition's leader or its predecessor, unless the situation concerns the whole
