@@ -60,6 +60,8 @@ pub struct Lanes {
     latest: Arc<AtomicUsize>,
     /// Held by a phase that all lanes complete together, which the next one must not overtake.
     turn: Arc<Mutex<()>>,
+    /// The phases that were still running when their callers stopped waiting.
+    overdue: Arc<Mutex<Vec<JoinHandle<()>>>>,
     /// The share groups of this many lanes use the run's client library.
     pub(super) library_groups: usize,
     /// The preset that the lanes belong to. They then remain for a restart after their closing.
@@ -115,6 +117,7 @@ impl Lanes {
             running: Arc::default(),
             latest: Arc::default(),
             turn: Arc::default(),
+            overdue: Arc::default(),
             library_groups: 0,
             preset: None,
             coordinators: &[Role::GroupCoordinator, Role::TxnCoordinator],
@@ -132,7 +135,7 @@ impl Lanes {
         let turn = Arc::clone(&self.turn).lock_owned().await;
         self.latest.store(phase, Ordering::Relaxed);
         let (this, stop) = (self.clone(), stop.clone());
-        let task = tokio::spawn(async move {
+        let mut task = tokio::spawn(async move {
             let running = this.running().await;
             let mut lanes = running.lock_all().await;
             running.brokers.clear_recovered().await;
@@ -155,7 +158,7 @@ impl Lanes {
             survey(&running.brokers, &mut lanes, Duration::ZERO).await;
             drop(turn);
         });
-        propagate_panic(task).await;
+        propagate_panic(&mut task).await;
     }
 
     /// Starts each lane's steps of `phase`, and waits up to `limit` for them. A lane that is slower
@@ -164,7 +167,7 @@ impl Lanes {
         drop(self.turn.lock().await);
         self.latest.store(phase, Ordering::Relaxed);
         let this = self.clone();
-        let task = tokio::spawn(async move {
+        let mut task = tokio::spawn(async move {
             let (running, is_over) =
                 (this.running().await, &|| this.latest.load(Ordering::Relaxed) != phase);
             let mut work = Vec::new();
@@ -176,7 +179,9 @@ impl Lanes {
             }
             tokio::join!(join_all(work), running.brokers.clear_recovered());
         });
-        let _ = timeout(limit, propagate_panic(task)).await;
+        if timeout(limit, propagate_panic(&mut task)).await.is_err() {
+            self.overdue.lock().await.push(task);
+        }
     }
 
     /// Runs all phases over `duration`, without letting a lane wait for another. Lanes pause while
@@ -217,6 +222,10 @@ impl Lanes {
     async fn stopped(&self) -> Option<(&Brokers, Vec<OwnedMutexGuard<Lane>>)> {
         drop(self.turn.lock().await);
         self.latest.store(CLOSING, Ordering::Relaxed);
+        let overdue = std::mem::take(&mut *self.overdue.lock().await);
+        for mut task in overdue {
+            propagate_panic(&mut task).await;
+        }
         let running = self.running.get()?;
         Some((&running.brokers, running.lock_all().await))
     }
@@ -276,7 +285,7 @@ impl Lanes {
     }
 }
 
-async fn propagate_panic(task: JoinHandle<()>) {
+async fn propagate_panic(task: &mut JoinHandle<()>) {
     if let Err(error) = task.await
         && let Ok(panic) = error.try_into_panic()
     {
