@@ -86,7 +86,7 @@ pub mod internal {
         Reference, Replay, Require, WHOLE_VALUE,
     };
     pub use crate::lanes::{
-        LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, Lanes, MIX, PastEvents, SHARE,
+        LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, Lanes, PastEvents, SHARE,
         SHARE_BROKER_CONFIGS, add_share_steps, aim_lanes, events_to_carry, generate_compared_lanes,
         generate_lanes, generate_lasting_lane, lane_configs,
     };

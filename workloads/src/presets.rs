@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
+use history::internal::lane::MIX;
 
 use crate::conformance::{Conformance, SHORT_TIMERS, Selection};
 use crate::lanes::{self, LanePreset, Lanes};
@@ -39,7 +40,7 @@ pub(crate) const ADMIN: Preset = Preset {
 };
 
 /// The names of the workloads that run a fixed selection of lanes.
-pub const PRESETS: [&str; 4] = [LOG.lanes.name, GROUPS.lanes.name, ADMIN.lanes.name, lanes::MIX];
+pub const PRESETS: [&str; 4] = [LOG.lanes.name, GROUPS.lanes.name, ADMIN.lanes.name, MIX];
 
 impl Workload for Preset {
     fn name(&self) -> &'static str {

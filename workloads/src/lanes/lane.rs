@@ -7,7 +7,7 @@ use std::time::Duration;
 use history::internal::ObserverEvent;
 use history::internal::lane::{
     AdminRequest, Batch, Configs, DelayedApi, LaneEvent, LanePlan, LaneValue, Member, NewTopic,
-    Outcome, Producer, Reply, Request, Step, Txn, Write,
+    Outcome, Producer, Reply, Request, Txn, Write,
 };
 use kafka_protocol::ResponseError;
 use uuid::Uuid;
@@ -148,7 +148,7 @@ impl Lane {
         preset: Option<&str>,
     ) -> Self {
         let names = Names::of(plan);
-        let is_kept = plan.phases.iter().flatten().any(|step| *step == Step::Keep);
+        let is_kept = plan.is_kept();
         let lane = Self {
             brokers: Arc::clone(brokers),
             routes: Routes::new(Arc::clone(brokers), names.clone(), number),

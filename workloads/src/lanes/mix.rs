@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
+use history::internal::lane::MIX;
 
 use super::LANE_BROKER_CONFIGS;
 use super::generator::generate_mix;
@@ -15,8 +16,6 @@ use crate::shared::stop::Stop;
 use crate::workload::context::Context;
 use crate::workload::{Clients, Recovered, Workload};
 
-/// The workload's name.
-pub const MIX: &str = "mix";
 /// Longer runs stretch their phases, because each check of a read costs as much as its whole log.
 const MAX_PHASES: u64 = 150;
 

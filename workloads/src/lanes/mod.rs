@@ -57,7 +57,6 @@ pub use compared_generator::generate_compared_lanes;
 pub(crate) use generator::{ADMIN, GROUPS, LOG, LanePreset};
 pub use generator::{LASTING_LANES, aim_lanes, generate_lanes, generate_lasting_lane};
 pub use lasting::{PastEvents, events_to_carry};
-pub use mix::MIX;
 pub(crate) use mix::Mix;
 pub use runner::Lanes;
 pub(crate) use share::Share;

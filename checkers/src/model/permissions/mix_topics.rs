@@ -7,9 +7,7 @@ use std::collections::BTreeMap;
 
 use history::History;
 use history::internal::fault::Moment;
-use history::internal::lane::{AdminRequest, LaneEvent, Request};
-
-const PRESET: &str = "mix";
+use history::internal::lane::{AdminRequest, LaneEvent, MIX, Request};
 
 #[derive(Default)]
 pub(super) struct MixTopic {
@@ -27,7 +25,7 @@ pub(super) fn mix_topics<'a>(
     for event in &history.lanes {
         let lane = event.value.lane.as_str();
         match (&event.value.event, by_lane.get_mut(lane)) {
-            (LaneEvent::Started { topic, preset: Some(preset), .. }, _) if preset == PRESET => {
+            (LaneEvent::Started { topic, preset: Some(preset), .. }, _) if preset == MIX => {
                 by_lane.insert(lane, (topic, MixTopic::default()));
             }
             (LaneEvent::Defaults(configs), Some((_, topic))) => {

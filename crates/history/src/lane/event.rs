@@ -32,6 +32,9 @@ pub struct LaneValue {
     pub event: LaneEvent,
 }
 
+/// The name of the `mix` workload, and the preset of its lanes.
+pub const MIX: &str = "mix";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LaneEvent {

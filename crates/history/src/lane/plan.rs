@@ -27,6 +27,13 @@ pub struct LanePlan {
     pub phases: Vec<Vec<Step>>,
 }
 
+impl LanePlan {
+    /// Returns true if the lane's topic remains, so that a later run can continue it.
+    pub fn is_kept(&self) -> bool {
+        self.phases.iter().flatten().any(|step| *step == Step::Keep)
+    }
+}
+
 /// One action of a client, an operator or the network.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "kebab-case", rename_all_fields = "kebab-case")]

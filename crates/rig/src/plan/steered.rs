@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use history::internal::application::Guarantee;
+use history::internal::lane::MIX;
 use history::{Capability, Key};
 use nemesis::internal::{APPLICATION_FAULTS, ApplicationConfig, STEERED_FAULTS, SteeredConfig};
 use nemesis::{FaultKind, Needs};
-use workloads::internal::MIX;
 
 use super::Plan;
 use super::fault_schedule::FETCH_SIZE_CONFIGS;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use checkers::Validity;
 use checkers::internal::LaneReport;
-use history::internal::lane::{LaneEvent, LanePlan, Outcome, Request, Step, Write};
+use history::internal::lane::{LaneEvent, LanePlan, Outcome, Request, Write};
 use history::{Effect, History};
 use workloads::internal::{PastEvents, events_to_carry};
 
@@ -25,11 +25,7 @@ pub(super) fn continuing(
     if history.faults().with_effects(&LASTING_EFFECTS).next().is_some() {
         return PastEvents::new();
     }
-    let is_kept = |name: &str| {
-        plans
-            .iter()
-            .any(|it| it.name == name && it.phases.iter().flatten().any(|it| *it == Step::Keep))
-    };
+    let is_kept = |name: &str| plans.iter().any(|it| it.name == name && it.is_kept());
     let sound = lanes.iter().filter(|it| it.valid == Validity::True && !it.has_waivers);
     let events = |name: &String| {
         events_to_carry(history.lanes.iter().map(|it| &it.value).filter(|it| it.lane == *name))
@@ -58,6 +54,7 @@ pub(super) fn count_in(history: &History) -> u64 {
 
 #[cfg(test)]
 mod tests {
+    use history::internal::lane::Step;
     use serde_json::{from_value, json};
 
     use super::*;

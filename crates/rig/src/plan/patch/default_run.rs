@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use cluster::internal::Protocol;
 use history::Capability;
+use history::internal::lane::MIX;
 use nemesis::internal::SERVICE_FAULTS;
 use nemesis::{FaultKind, Rhythm};
-use workloads::internal::MIX;
 use workloads::registry::QUEUE;
 
 use super::options::NemesisOptions;
