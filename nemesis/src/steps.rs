@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use cluster::internal::Damage;
 use cluster::relay::{ClientAction, Side};
-use cluster::{CallPattern, DiskFault, Release};
+use cluster::{CallPattern, Corruption, DiskFault, Release};
 use history::Key;
 
 use crate::args::{SharedArgs, shared};
@@ -130,6 +130,13 @@ pub(crate) fn remote_store(nodes: Vec<Selector>, delay: Option<Duration>) -> Fau
 pub(crate) fn remove_directory(nodes: Vec<Selector>, key: Key) -> FaultStep {
     let text = format!("corrupt {key} on {} by remove-directory", list(&nodes));
     let args = CorruptArgs { key, damage: Damage::MissingDirectory };
+    step(FaultKind::CORRUPT, shared(args), &text, vec![nodes])
+}
+
+/// Returns the step that cuts `bytes` off the end of a partition's log on stopped `nodes`.
+pub(crate) fn cut_tail(nodes: Vec<Selector>, key: Key, bytes: u64) -> FaultStep {
+    let text = format!("corrupt {key} on {} by truncate {bytes}", list(&nodes));
+    let args = CorruptArgs { key, damage: Damage::Corruption(Corruption::CutTail(bytes)) };
     step(FaultKind::CORRUPT, shared(args), &text, vec![nodes])
 }
 

@@ -149,9 +149,9 @@ pub(crate) enum Command {
     TrackRecord(track_record::TrackRecordArgs),
     /// Search for violations with generated requests and faults.
     ///
-    /// Most of the time goes to rounds, in which many generated request sequences share a cluster
-    /// and its faults. The rest goes to short runs that derive their configs, clients and faults
-    /// from their seeds.
+    /// It opens with the default run. Most of the time then goes to rounds, in which many generated
+    /// request sequences share a cluster and its faults. The rest goes to short runs that derive
+    /// their configs, clients and faults from their seeds.
     /// Accepts all flags of `test`. Options you set stay fixed; the rest are randomized. The
     /// defaults change to --time-limit 15s (60s with --upgrade-to), --probe-interval 200ms and a
     /// shorter --recovery-limit.

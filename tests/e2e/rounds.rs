@@ -4,25 +4,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::rounds::{aims, draw_cluster};
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
 use crate::driver::{PROGRAM, highwater, json, output_text};
 use crate::evidence::TestDir;
-
-/// Records that every steered episode has run, so that the hunt does not start with those.
-fn skip_steered_episodes(results: &Path) {
-    let mut flags = PlanPatch::default();
-    (flags.cluster.brokers, flags.cluster.controllers) = (Some(3), Some(1));
-    let aims = aims(&draw_cluster(&flags, 3, false).expect("the flags are valid"));
-    let episodes: Map<_, _> = aims.iter().map(|it| (it.name.to_owned(), json!(1))).collect();
-    let store = json!({ "format": 1, "aims": { "episodes": episodes } });
-    let dir = results.join("experiments");
-    let file = dir.join(concat!("highwater-", env!("CARGO_PKG_VERSION"), ".json"));
-    fs::create_dir(dir).expect("the directory is writable");
-    fs::write(file, store.to_string()).expect("the directory is writable");
-}
 
 /// Hunts a broker that runs `damage` in its data directory before each start. Returns the summary
 /// and the broker's path.
@@ -33,7 +18,6 @@ fn hunt_lossy_broker(dir: &TestDir, damage: &str) -> (Value, String) {
     fs::write(&lossy, script).expect("the directory is writable");
     fs::set_permissions(&lossy, fs::Permissions::from_mode(0o755)).expect("the file exists");
     let [lossy, results] = [&*lossy, dir.path()].map(|path| path.to_string_lossy());
-    skip_steered_episodes(dir.path());
     // This seed draws a single node, so no replica can restore the records.
     let hunt = "hunt --seed=3 --jobs=1 --random-share=0 --stop-at=1 --format=json".split(' ');
     let output =

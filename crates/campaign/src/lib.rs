@@ -101,7 +101,7 @@ pub mod internal {
         pub use crate::findings::{Ledger, State, Tracked};
     }
     pub mod hunt {
-        pub use crate::hunt::{Findings, Hunt, hunt};
+        pub use crate::hunt::{Findings, Hunt, Opening, hunt};
     }
     pub mod known {
         pub use crate::known::{KnownIssues, built_in, candidates, defect_of, load};

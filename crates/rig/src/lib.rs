@@ -48,7 +48,7 @@ pub mod internal {
         }
         pub mod rounds {
             pub use crate::plan::rounds::{
-                RoundFaults, RoundPlan, aims, draw_cluster, unsupported,
+                RoundFaults, RoundPlan, aims, draw_aimed_cluster, draw_cluster, unsupported,
             };
         }
         pub mod run_config {

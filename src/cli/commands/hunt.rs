@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use campaign::internal::hunt::{Findings, Hunt, hunt as search};
+use campaign::internal::hunt::{Findings, Hunt, Opening, hunt as search};
 use campaign::internal::known::{self, KnownIssues};
 use campaign::internal::notify::Webhook;
 use campaign::internal::reporting::Extent;
@@ -44,12 +44,13 @@ const OWN: &[&str] = &[
     "notify-format",
 ];
 
-/// Executes rounds and randomized runs concurrently until the time budget is spent.
+/// Executes the default run, rounds and randomized runs concurrently until the budget is spent.
 pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let given = given_flags(std::env::args_os());
     let passed_on = given.into_iter().filter(|flag| !OWN.contains(&flag.name.as_str()));
     let mut flags: Vec<GivenFlag> = passed_on.collect();
     let own = args.test.campaign_patch()?.with_files_read()?;
+    let own_flags = own.inline_configs(flags.clone());
     let cluster = ClusterPlan::from_args(&own.cluster)?;
     let system = cluster.system;
     // Restarting every node takes longer than a normal run of a hunt.
@@ -99,7 +100,14 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let rounds = rounds.inspect_err(|reason| info!("only random runs: {reason}")).ok();
     let command = ["test", "--swarm"].map(str::to_owned).into_iter();
     let flags = patch.inline_configs(flags);
+    let jobs = args.jobs.map_or(default_jobs(system), usize::from);
+    let random_share = args.random_share.unwrap_or(DEFAULT_RANDOM_SHARE);
+    let opening = (rounds.is_some() && random_share > 0.0)
+        .then(|| Opening::new(&own, args.budget, jobs))
+        .flatten()
+        .map(|it| (it.clone(), it.args(&own_flags)));
     let plan = Hunt {
+        opening,
         seed,
         shard: args.shard,
         system: own.cluster.system.unwrap_or_else(|| system.to_string()),
@@ -108,8 +116,8 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
         release,
         known,
         budget: args.budget,
-        jobs: args.jobs.map_or(default_jobs(system), usize::from),
-        random_share: args.random_share.unwrap_or(DEFAULT_RANDOM_SHARE),
+        jobs,
+        random_share,
         stop_at: args.stop_at.map(usize::from),
         time_limit,
         timeout: Timeout::of_plan(&run_plan),

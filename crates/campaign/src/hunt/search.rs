@@ -16,6 +16,7 @@ use tokio::task::spawn_blocking;
 use tracing::info;
 
 use super::findings::{Findings, Origin, crashes};
+use super::opening::Opening;
 use super::share::Share;
 use crate::known::{KnownIssues, statuses};
 use crate::rounds::{Coverage, Goal, Search, last_round, session_duration};
@@ -59,6 +60,8 @@ pub struct Hunt {
     pub patch: PlanPatch,
     /// The arguments that repeat a run, without its seed.
     pub args: Vec<String>,
+    /// The run of the first seed, with the arguments that repeat it.
+    pub opening: Option<(Opening, Vec<String>)>,
     /// The hunt's directory.
     pub results: PathBuf,
     /// The disk quota for runs that were not valid.
@@ -68,6 +71,12 @@ pub struct Hunt {
 impl Hunt {
     fn job(&self, seed: u64) -> Job {
         Job::test(&self.patch, seed, self.dir(seed), self.timeout)
+    }
+
+    /// Returns the first job if it is the default run. Its time counts as that of rounds.
+    fn opening_job(&self, seed: u64) -> Option<(Job, Duration)> {
+        let (Opening { patch, time_limit, timeout }, _) = self.opening.as_ref()?;
+        Some((Job::test(patch, seed, self.dir(seed), *timeout), *time_limit))
     }
 
     fn dir(&self, seed: u64) -> PathBuf {
@@ -84,6 +93,8 @@ struct Supply<'a> {
     share: Share,
     /// The longest duration of a random run. `None` before the first job.
     longest_run: Option<Duration>,
+    /// The seed of the default run, once it has started.
+    opened: Option<u64>,
     random_starts: Starts,
     session_starts: Starts,
 }
@@ -114,6 +125,12 @@ impl Supply<'_> {
     /// Returns a job that is expected to end within `left`, or the first one regardless.
     fn next(&mut self, rounds: Option<&mut Search>, left: Duration) -> Option<(u64, Job)> {
         let (hunt, seed) = (self.hunt, self.seed);
+        if let Some((job, expected)) = hunt.opening_job(seed).filter(|_| self.opened.is_none()) {
+            self.share.start(seed, false, expected);
+            (self.seed, self.longest_run) = (self.seeds.take(), Some(hunt.time_limit));
+            self.opened = Some(seed);
+            return Some((seed, job));
+        }
         let fits = |needed| self.longest_run.is_none() || needed <= left;
         let (run_time, longest) =
             (self.longest_run.unwrap_or(hunt.time_limit), session_duration(hunt.system_kind));
@@ -139,7 +156,15 @@ impl Supply<'_> {
 
     fn finish(&mut self, seed: u64, took: Duration, is_random: bool) {
         self.share.finish(seed, took);
+        let is_random = is_random && self.opened != Some(seed);
         self.longest_run = self.longest_run.max(is_random.then_some(took));
+    }
+
+    /// Returns the command that repeats the run with `seed`, which is not a session.
+    fn command(&self, seed: u64) -> String {
+        let opening = self.hunt.opening.as_ref().filter(|_| self.opened == Some(seed));
+        let args = opening.map_or(&self.hunt.args, |it| &it.1);
+        command_line(&[&args[..], &[format!("--seed={seed}")]].concat())
     }
 }
 
@@ -165,6 +190,7 @@ pub async fn hunt(
         seeds,
         share: Share::default(),
         longest_run: None,
+        opened: None,
         random_starts: Starts::default(),
         session_starts: Starts::default(),
     };
@@ -198,7 +224,7 @@ pub async fn hunt(
         }
         let command = match coverage {
             Some(_) => last_round(&record.dir),
-            None => command_line(&[&hunt.args[..], &[format!("--seed={seed}")]].concat()),
+            None => supply.command(seed),
         };
         if coverage.is_none() && !record.is_stopped() {
             let dir = record.dir.clone();

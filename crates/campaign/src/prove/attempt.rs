@@ -25,8 +25,6 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 const RECOVERY_LIMIT: Duration = Duration::from_secs(10);
 /// Short enough that the budget of one bug covers several clusters.
 const SESSION_BUDGET: Duration = Duration::from_secs(30);
-/// As in a new hunt with this many jobs, one session at a time tries the steered episodes.
-const AIMED_SESSION_INTERVAL: u64 = 4;
 const SEEDED_BUGS: &str = "seeded.bugs";
 
 /// The test to run.
@@ -103,9 +101,8 @@ pub(super) fn job(
         return Ok(template.job(seed, run, timeout));
     }
     let search = Search::open(&template.patch, (*context.known).clone(), &context.results, None)?;
-    let may_aim = seed.is_multiple_of(AIMED_SESSION_INTERVAL);
     let search = search.map_err(Failure::usage)?;
-    let mut session = search.session((seed, Goal::FirstFinding), timeout.wall_time(), may_aim)?;
+    let mut session = search.session((seed, Goal::FirstFinding), timeout.wall_time(), seed)?;
     session.budget = session.budget.min(SESSION_BUDGET);
     Ok(Job { timeout, ..session.job(run)? })
 }

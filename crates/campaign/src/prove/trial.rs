@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use checkers::is_gray_box;
 use rig::internal::plan::durations::as_millis;
+use rig::internal::plan::patch::PlanPatch;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::store::newest;
@@ -23,6 +24,7 @@ use super::attempt::{
 };
 use super::case::{Case, HUNT_FLAGS};
 use super::table::{Attempt, BugResult, Control, Detection, Proof};
+use crate::hunt::Opening;
 use crate::known::KnownIssues;
 use crate::process::execute;
 use crate::repeat::repeat_on;
@@ -119,19 +121,22 @@ async fn trial(
     let started = Instant::now();
     let budget = Duration::from_millis(settings.budget_ms);
     // Random mode runs attempts concurrently. Scenarios run in order, most effective first.
-    let (scenarios, generated, runner) = if settings.random {
-        // As in a hunt, most jobs are rounds, and a run that the budget stops is still checked.
+    let (first, generated, runner) = if settings.random {
+        // As in a hunt, the default run opens, most jobs are rounds, and a run that the budget
+        // stops is still checked.
+        let opening = Opening::new(&PlanPatch::default(), budget, settings.jobs.max(1));
+        let opening = opening.map(|it| TestKind::Random(it.args(&[])[1..].join(" ")));
         let random = TestKind::Random(HUNT_FLAGS.to_owned());
         let runner = Runner::fixed(settings.jobs.max(1), &context.interrupts)
             .with_known_issues(Arc::clone(&context.known))
             .with_budget(budget);
-        (&[][..], vec![TestKind::Rounds, random, TestKind::Rounds], runner)
+        (Vec::from_iter(opening), vec![TestKind::Rounds, random, TestKind::Rounds], runner)
     } else {
         let random = TestKind::Random(case.random.to_owned());
-        (case.scenarios, vec![random], Runner::fixed(1, &context.interrupts))
+        let scenarios = case.scenarios.iter().cloned().map(TestKind::Scenario);
+        (scenarios.collect(), vec![random], Runner::fixed(1, &context.interrupts))
     };
-    let written = scenarios.iter().cloned().map(TestKind::Scenario);
-    let courses = (first_seed..).zip(written.chain(generated.into_iter().cycle()));
+    let courses = (first_seed..).zip(first.into_iter().chain(generated.into_iter().cycle()));
     let jobs = courses.map_while(|(seed, course)| {
         let timeout = Timeout::Budget(budget.checked_sub(started.elapsed())?);
         Some(

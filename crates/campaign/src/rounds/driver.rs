@@ -200,11 +200,11 @@ impl Driver<'_, '_> {
         Ok(())
     }
 
-    /// Sometimes chooses the least covered steered episode.
+    /// Sometimes chooses the least covered episode.
     fn aim(&self, seed: u64, covered: &Aims) -> Option<Aim> {
         let (all, rng) = (aims(&self.session.base), &mut stream(seed, "aim"));
-        let is_due = self.session.tries_episodes && all.iter().any(|it| !covered.is_tried(*it));
-        (rng.random_bool(AIMED_PROBABILITY) || is_due).then(|| covered.next_episode(all, rng))?
+        let is_due = rng.random_bool(AIMED_PROBABILITY) || self.session.tries_episodes;
+        is_due.then(|| covered.next_episode(all, rng))?
     }
 
     fn lanes(

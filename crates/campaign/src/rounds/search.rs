@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use nemesis::Needs;
+use nemesis::internal::Aim;
 use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::rounds::{aims, draw_cluster, unsupported};
+use rig::internal::plan::rounds::{aims, draw_aimed_cluster, draw_cluster, unsupported};
 use rig::internal::plan::system::SystemKind;
 use rig::internal::plan::{ClusterPlan, preflight};
 use rig::internal::process::exit::Failure;
@@ -48,6 +49,10 @@ const OPTIONS: [&str; 19] = [
 ];
 /// The duration of a session, in typical random runs. Longer ones save starts, but try fewer configs.
 const SESSION_RUNS: u64 = 3;
+/// One session in this many has only aimed rounds.
+const AIMED_SESSION_INTERVAL: u64 = 4;
+/// The ordinal of the first of them. A hunt opens with the same episodes in the default run.
+const FIRST_AIMED_SESSION: u64 = 1;
 /// The fraction of a campaign's budget for shrinking. One failure takes about six rounds, so a
 /// system with many defects would otherwise leave no time to search.
 const REDUCTION_SHARE: f64 = 0.1;
@@ -89,8 +94,10 @@ pub struct Search {
     seen: BTreeMap<String, bool>,
     /// The signatures that had been seen when each running session started, by its seed.
     running: BTreeMap<u64, BTreeSet<String>>,
-    /// The seed of the running session that has only aimed rounds.
-    aiming: Option<u64>,
+    /// The ordinal of the next session. Aimed ones follow each other until every episode has run.
+    ordinal: u64,
+    /// The episodes of each running session that has only aimed rounds, by its seed.
+    aiming: BTreeMap<u64, Vec<Aim>>,
     /// The time that remains for shrinking. `None` before the first session.
     reduction_budget: Option<Duration>,
 }
@@ -127,7 +134,8 @@ impl Search {
             store: Store::read(&path)?,
             seen: BTreeMap::new(),
             running: BTreeMap::new(),
-            aiming: None,
+            ordinal: 0,
+            aiming: BTreeMap::new(),
             reduction_budget: None,
             flags,
             known,
@@ -144,20 +152,18 @@ impl Search {
         sum
     }
 
-    /// Plans the session with `seed`, for a campaign that has `left` of its budget. If it `may_aim`
-    /// and some steered episode has never run, its cluster supports them and its rounds try them.
+    /// Plans the session with `seed`, for a campaign that has `left` of its budget. Its `ordinal`
+    /// decides whether it gets a cluster for the steered episodes, and only aimed rounds.
     pub(crate) fn session(
         &self,
         (seed, goal): (u64, Goal),
         left: Duration,
-        may_aim: bool,
+        ordinal: u64,
     ) -> Result<Session, Failure> {
         let (has_disks, attempts) = (self.without_disks.is_none(), self.attempts());
-        let mut steerable = PlanPatch::default();
-        (steerable.cluster.brokers, steerable.cluster.controllers) = (Some(3), Some(1));
-        let aimed = may_aim.then(|| draw_cluster(&steerable.then(&self.flags), seed, has_disks));
-        let aimed = aimed.and_then(Result::ok);
-        let aimed = aimed.filter(|base| aims(base).iter().any(|it| !attempts.aims.is_tried(*it)));
+        let aimed = (ordinal % AIMED_SESSION_INTERVAL == FIRST_AIMED_SESSION)
+            .then(|| draw_aimed_cluster(&self.flags, seed));
+        let aimed = aimed.and_then(Result::ok).filter(|base| !aims(base).is_empty());
         let tries_episodes = aimed.is_some();
         let base = aimed.map_or_else(|| draw_cluster(&self.flags, seed, has_disks), Ok)?;
         let budget = left.min(session_duration(base.cluster.system));
@@ -192,20 +198,19 @@ impl Search {
         let name = self.path.with_extension("claims");
         let claims = Some(Claims(dir.with_file_name(name.file_name()?)));
         let reduction_budget = *self.reduction_budget.get_or_insert(left.mul_f64(REDUCTION_SHARE));
-        // Concurrent sessions would try the same episodes.
-        let session = self.session((seed, goal), left, self.aiming.is_none());
-        let tries_episodes = session.as_ref().is_ok_and(|it| it.tries_episodes);
+        let session = self.session((seed, goal), left, self.ordinal);
+        let aimed = session.as_ref().ok().filter(|it| it.tries_episodes).map(|it| aims(&it.base));
         let job = session.and_then(|it| Session { claims, reduction_budget, ..it }.job(dir));
         let job = job.inspect_err(|error| warn!("cannot plan the rounds: {error}")).ok()?;
         self.running.insert(seed, self.seen.keys().cloned().collect());
-        self.aiming = self.aiming.or(tries_episodes.then_some(seed));
+        self.aiming.extend(aimed.map(|aims| (seed, aims)));
+        self.ordinal += 1;
         Some(job)
     }
 
     /// Adds the results of the session with `seed`, if there is one, to `record` and to the store.
     pub(crate) fn finish(&mut self, seed: u64, record: &mut RunRecord) -> Option<Coverage> {
         let earlier = self.running.remove(&seed)?;
-        self.aiming.take_if(|it| *it == seed);
         let mut report = SessionReport::read(&record.dir);
         for (signature, failure) in &mut report.failures {
             // One stall of the host can make concurrent sessions miss the same deadline.
@@ -220,7 +225,10 @@ impl Search {
         if let Err(error) = self.store.write(&self.path) {
             warn!("cannot store the attempted faults: {error:#}");
         }
-        let (mut coverage, classes) = (report.coverage, self.attempts().classes);
+        let (mut coverage, Store { classes, aims, .. }) = (report.coverage, self.attempts());
+        if self.aiming.remove(&seed).is_some_and(|all| all.iter().any(|it| !aims.is_tried(*it))) {
+            self.ordinal = FIRST_AIMED_SESSION;
+        }
         coverage.lanes.get_or_insert_default();
         coverage.covered = classes.values().filter(|tally| tally.judged > 0).count();
         (coverage.enumerated, coverage.shard) = (classes.len(), self.shard);

@@ -36,7 +36,7 @@ pub struct Session {
     /// What earlier sessions have covered.
     #[serde(default)]
     pub(super) aims: Aims,
-    /// True if every round is aimed until each steered episode has run.
+    /// True if every round is aimed.
     #[serde(default)]
     pub(super) tries_episodes: bool,
     /// `None` if failures are only rerun, and not shrunk.

@@ -3,6 +3,7 @@
 mod mistakes;
 mod operator;
 
+use std::ops::Range;
 use std::slice;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 
+pub(super) use self::mistakes::mistakes;
 #[cfg(test)]
 pub(super) use self::mistakes::{MAINTENANCE, REFORMATTED_VOTER};
 use super::{Episode, PowerLoss, Round, RoundConfig, Stage, numbered, recovery, selectors};
@@ -22,7 +24,7 @@ use crate::generators::services::cut_off;
 use crate::program::condition::Condition;
 use crate::program::step::{Acks, Action, Injection, Step, UpgradeStep};
 use crate::selector::Selector::{self, All, Controllers};
-use crate::steps::{InterceptArgs, NodeFault, PartitionArgs, intercept, partition};
+use crate::steps::{InterceptArgs, NodeFault, PartitionArgs, cut_tail, intercept, partition};
 use crate::target::NodeTarget;
 
 /// The numbers of episodes, repeated by their weights.
@@ -35,7 +37,10 @@ const OVERLAP_MS: u64 = 1_000;
 const FENCING_MARGIN: Duration = Duration::from_secs(2);
 /// Time in which an unfenced broker rejoins its ISRs, so that a trace attributes that to its start.
 const REJOIN: Duration = Duration::from_millis(500);
+/// The bytes that a torn write lacks. It then ends in a record, or in the header of a small batch.
+const TORN_BYTES: Range<u64> = 1..70;
 pub(super) const CASCADE: &str = "outage of each broker in turn";
+pub(super) const TORN_WRITES: &str = "kill with torn writes";
 
 /// A way to take nodes out of service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,15 +128,15 @@ struct Active {
 }
 
 /// Adds the stages of an episode up to its recovery, and returns its name.
-type Recipe<'a> = fn(&mut Builder<'a>) -> String;
+pub(super) type Recipe<'a> = fn(&mut Builder<'a>) -> String;
 
-struct Builder<'a> {
+pub(super) struct Builder<'a> {
     config: &'a RoundConfig,
     rng: &'a mut ChaCha8Rng,
     round: Round,
 }
 
-/// Generates a round, which has only the steered episode `aim` if one is given.
+/// Generates a round, which has only the episode `aim` if one is given.
 pub fn generate_round(config: &RoundConfig, aim: Option<Aim>, rng: &mut ChaCha8Rng) -> Round {
     let mut builder = Builder { config, rng, round: Round::default() };
     builder.send(true);
@@ -139,7 +144,10 @@ pub fn generate_round(config: &RoundConfig, aim: Option<Aim>, rng: &mut ChaCha8R
     // The lanes discover the brokers in their first phase.
     builder.close_from(0);
     if let Some(aim) = aim {
-        builder.add_episode(|it| it.steered(aim));
+        match mistakes(config).filter(|it| it.0 == aim) {
+            Some((_, recipe)) => builder.add_episode(recipe),
+            None => builder.add_episode(|it| it.steered(aim)),
+        }
     } else {
         for _ in 0..builder.pick(&EPISODE_COUNTS).unwrap_or(0) {
             builder.episode();
@@ -170,7 +178,7 @@ impl<'a> Builder<'a> {
             (12, has(FaultKind::UPGRADE), Self::mixed_releases),
             (8, !config.services.is_empty(), Self::service_outage),
         ];
-        let recipes = [&recipes[..], &self.operator_recipes(), &self.mistake_recipes()].concat();
+        let recipes = [&recipes[..], &self.operator_recipes()].concat();
         let chosen = recipes.choose_weighted(self.rng, |it| it.0 * u32::from(it.1));
         if let Ok((_, _, recipe)) = chosen {
             self.add_episode(recipe);
@@ -191,11 +199,13 @@ impl<'a> Builder<'a> {
         let broker = self.one_broker();
         let mut active = vec![self.inject(first, broker.clone())];
         self.phase_during(&active[0]);
-        if first.ends_process() && !first.needs_healthy_peers(config) && self.rng.random_bool(0.3) {
+        let is_torn = self.maybe_tear_logs(&active[0]);
+        let needs_healthy_peers = is_torn || first.needs_healthy_peers(config);
+        if first.ends_process() && !needs_healthy_peers && self.rng.random_bool(0.3) {
             self.rebalance();
         }
         let chance = if first.affects_only_replication() { 0.8 } else { 0.25 };
-        if !first.needs_healthy_peers(config) && self.rng.random_bool(chance) {
+        if !needs_healthy_peers && self.rng.random_bool(chance) {
             // A controlled shutdown needs the controller.
             let may_stop = first.affects_only_replication();
             let second = self.pick_outage(|it| {
@@ -215,10 +225,29 @@ impl<'a> Builder<'a> {
         let names: Vec<_> = active.iter().map(|it| it.outage.kind().to_string()).collect();
         active.shuffle(self.rng);
         self.heal(&active);
-        if first.needs_healthy_peers(config) {
+        if needs_healthy_peers {
             self.close_from(first_stage);
         }
-        names.join(" and ")
+        if is_torn { TORN_WRITES.to_owned() } else { names.join(" and ") }
+    }
+
+    /// Sometimes leaves a killed broker with an incomplete last batch in the partitions outside the
+    /// lanes. A signal never interrupts a write, so no other fault reaches that part of log recovery.
+    fn maybe_tear_logs(&mut self, active: &Active) -> bool {
+        let config = self.config;
+        // A cluster in which a disk may be replaced has another copy of every committed record.
+        let needed = [FaultKind::CORRUPT, FaultKind::REPLACE_DISK];
+        let is_torn = active.outage == Outage::Node(NodeFault::Kill)
+            && needed.iter().all(|it| config.faults.contains(it))
+            && self.rng.random();
+        if is_torn {
+            for key in &config.partitions {
+                let bytes = self.rng.random_range(TORN_BYTES);
+                let fault = cut_tail(selectors(&active.nodes), key.clone(), bytes);
+                self.closed(vec![numbered(Action::FaultStep(fault), self.round.next_id())]);
+            }
+        }
+        is_torn
     }
 
     /// Takes every broker out of service in turn, and returns them one at a time in any order. The

@@ -5,8 +5,8 @@
 //! after the recovery. A round that was traced can be repeated with one more fault at a message or
 //! file system call of one stage (`precise.rs`).
 //!
-//! An *aimed* round has one steered episode instead. Episodes of both kinds announce their critical
-//! moments, so that the lanes can be generated for them.
+//! An *aimed* round has one chosen episode instead: a steered one, or an operator's mistakes. All
+//! episodes announce their critical moments, so that the lanes can be generated for them.
 //!
 //! Invariants:
 //!
@@ -59,9 +59,10 @@ pub struct RoundConfig {
 }
 
 impl RoundConfig {
-    /// Returns the steered episodes that the cluster supports.
+    /// Returns the episodes that an aimed round on the cluster can have.
     pub fn aims(&self) -> Vec<Aim> {
-        self.steered.as_ref().map(|(config, _)| aims(config)).unwrap_or_default()
+        let steered = self.steered.iter().flat_map(|(config, _)| aims(config));
+        steered.chain(episodes::mistakes(self).map(|it| it.0)).collect()
     }
 }
 

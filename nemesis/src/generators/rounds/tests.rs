@@ -25,7 +25,11 @@ fn config(power_loss: PowerLoss) -> RoundConfig {
 }
 
 fn rounds(config: &RoundConfig, count: u64) -> impl Iterator<Item = Round> {
-    (0..count).map(|seed| generate_round(config, None, &mut ChaCha8Rng::seed_from_u64(seed)))
+    aimed_rounds(config, None, count)
+}
+
+fn aimed_rounds(config: &RoundConfig, aim: Option<Aim>, count: u64) -> impl Iterator<Item = Round> {
+    (0..count).map(move |seed| generate_round(config, aim, &mut ChaCha8Rng::seed_from_u64(seed)))
 }
 
 fn points() -> [Point; 5] {
@@ -53,8 +57,10 @@ fn round_without_its_episodes_has_the_same_phases_and_no_fault() {
 #[test]
 fn fault_that_destroys_data_affects_one_node_and_never_the_last_in_service() {
     let partitions = ["t-0", "t-1", "t-2"].map(Into::into).into();
-    let mut seen = 0;
-    for round in rounds(&RoundConfig { partitions, ..config(PowerLoss::OneBroker) }, 500) {
+    let (mut seen, mut torn) = (0, 0);
+    let config = RoundConfig { partitions, ..config(PowerLoss::OneBroker) };
+    let maintenance = aimed_rounds(&config, Some(episodes::MAINTENANCE), 50);
+    for round in rounds(&config, 500).chain(maintenance) {
         for Episode { name, stages } in &round.episodes {
             let part: Vec<_> = round.stages[stages.clone()].iter().flat_map(Stage::steps).collect();
             let faults = part.iter().filter_map(|step| match &step.action {
@@ -66,33 +72,38 @@ fn fault_that_destroys_data_affects_one_node_and_never_the_last_in_service() {
                 faults.clone().map(|it| destructive.contains(&it.kind())).collect();
             if name == episodes::CASCADE {
                 assert!(matches!(destroys[..], [false, _, false] | [_, false, false]), "{part:?}");
-            } else if name == episodes::MAINTENANCE {
+            } else if name == episodes::MAINTENANCE.name {
                 // Every other broker stays eligible.
                 let is_clean =
                     |it: &&FaultStep| [FaultKind::STOP, FaultKind::INTERCEPT].contains(&it.kind());
                 let victims = faults.filter(|it| !is_clean(it)).flat_map(|it| it.who().flatten());
                 let victims: BTreeSet<_> = victims.map(ToString::to_string).collect();
                 assert_eq!(victims.len(), 1, "{part:?}");
+            } else if name == episodes::TORN_WRITES {
+                let victims = faults.flat_map(|it| it.who().flatten()).map(ToString::to_string);
+                assert_eq!(victims.collect::<BTreeSet<_>>().len(), 1, "{part:?}");
+                assert!(round.stages[stages.clone()].iter().all(|it| !it.is_open));
+                torn += 1;
             } else if destroys.contains(&true) {
                 assert_eq!(faults.flat_map(|fault| fault.who().flatten()).count(), 1, "{part:?}");
                 seen += 1;
             }
         }
     }
-    assert!(seen > 20, "{seen}");
+    assert!(seen > 20 && torn > 3, "{seen}, {torn}");
 }
 
 #[test]
 fn operator_makes_mistakes_only_if_the_cluster_has_eligible_replicas() {
-    for (controllers, name) in [(1, episodes::MAINTENANCE), (0, episodes::REFORMATTED_VOTER)] {
-        for has_eligible_replicas in [true, false] {
-            let mut config = RoundConfig { has_eligible_replicas, ..config(PowerLoss::None) };
-            config.controllers.truncate(controllers);
-            let found = rounds(&config, 50).find(|round| round.episodes().any(|it| it == name));
-            assert_eq!(found.is_some(), has_eligible_replicas, "{name}");
-            let program = found.unwrap_or_default().program();
-            assert!(program.steps.is_empty() || program.to_string().parse() == Ok(program));
+    for (controllers, aim) in [(1, episodes::MAINTENANCE), (0, episodes::REFORMATTED_VOTER)] {
+        let mut config = config(PowerLoss::None);
+        config.controllers.truncate(controllers);
+        assert_eq!(config.aims(), [aim]);
+        for round in aimed_rounds(&config, Some(aim), 10) {
+            assert!(round.episodes().eq([aim.name]));
+            assert_eq!(round.program().to_string().parse(), Ok(round.program()));
         }
+        assert_eq!(RoundConfig { has_eligible_replicas: false, ..config }.aims(), []);
     }
 }
 

@@ -3,7 +3,8 @@
 //! An *aimed* lane has one partition, whose replicas have the roles of the round's first episode. It
 //! draws a few kinds of operation, the less covered ones more often, and performs them at every
 //! moment. Around them it does what makes that moment matter: it leaves records in a tail, writes
-//! and moves the leadership while a replica is away, and reads from a replica that returns.
+//! and moves the leadership while a replica is away, and reads from a replica that returns. Either
+//! the tail or the log that replaces it can be the longer one.
 //!
 //! The other lanes keep their steps. Some also get those that a comparison cannot use.
 //!
@@ -24,6 +25,8 @@ use crate::shared::rng::stream;
 /// The number of operations that an aimed lane draws by their weights.
 const DRAWN_OPERATIONS: usize = 3;
 const REPLICAS: usize = 3;
+/// Time in which retention and compaction run once, with the intervals that lanes ask for.
+const CLEANUP_MS: u16 = 600;
 
 /// Thresholds so low that a log rolls, and is compacted or deleted, within one episode.
 const LOGS: &[&[ConfigChoices]] = &[
@@ -46,6 +49,16 @@ const FURTHER_STEPS: &[StepType] = &[
     Generator::rotate,
     Generator::hand_over,
 ];
+
+/// The choices that hold for all phases of an aimed lane.
+struct Habits {
+    operations: Vec<Operation>,
+    create: Step,
+    /// A broker that has no replica at first, and so must copy the log before it leads.
+    outsider: Option<u8>,
+    /// True if the lane writes much into a tail, and little while a replica is away.
+    has_long_tail: bool,
+}
 
 /// Aims `aimed` of `lanes`, if the round has roles, and varies the others. `weight` returns how
 /// much an operation is wanted.
@@ -96,9 +109,10 @@ impl Generator {
             .filter_map(|_| Operation::ALL.choose_weighted(&mut self.rng, |it| weight(*it)).ok());
         let operations: Vec<Operation> = drawn.copied().collect();
         self.is_idempotent |= operations.contains(&Operation::LateWrite);
-        let create = self.create_with(roles);
+        let (create, outsider) = self.create_with(roles);
+        let habits = Habits { operations, create, outsider, has_long_tail: self.one_in(3) };
         let mut all: Vec<Vec<Step>> =
-            phases.iter().map(|moment| self.steps_at(*moment, &operations, &create)).collect();
+            phases.iter().map(|moment| self.steps_at(*moment, &habits)).collect();
         let has_transactions = all.iter().flatten().any(|it| {
             matches!(
                 it,
@@ -107,7 +121,7 @@ impl Generator {
             )
         });
         if let Some(first) = all.first_mut() {
-            first.insert(0, create);
+            first.insert(0, habits.create);
             if has_transactions {
                 // The first moment then meets an open transaction.
                 first.insert(1, self.init_transactions());
@@ -117,7 +131,8 @@ impl Generator {
         all
     }
 
-    fn create_with(&mut self, roles: &[u8]) -> Step {
+    /// Returns the step that creates the topic, and a broker that gets no replica of it.
+    fn create_with(&mut self, roles: &[u8]) -> (Step, Option<u8>) {
         let mut replicas: Vec<u8> = roles.iter().copied().take(REPLICAS).collect();
         // The episode's faults affect whole nodes, so other orders meet other situations.
         let first_shuffled = self.pick(&[REPLICAS, REPLICAS, REPLICAS, 1, 1, 0]);
@@ -129,39 +144,41 @@ impl Generator {
         configs.extend(self.one_of_each(log));
         configs.remove(MIN_ISR);
         // Without a broker to spare, no new replica could copy the log.
-        if roles.len() <= REPLICAS && self.one_in(3) {
+        if roles.len() <= REPLICAS && self.one_in(2) {
             replicas.truncate(2);
             configs.insert(MIN_ISR.to_owned(), "1".to_owned());
         }
-        Step::Create { replicas: vec![replicas], configs }
+        let outsider = roles.iter().copied().find(|it| !replicas.contains(it));
+        (Step::Create { replicas: vec![replicas], configs }, outsider)
     }
 
-    fn steps_at(
-        &mut self,
-        moment: Option<CriticalMoment>,
-        operations: &[Operation],
-        create: &Step,
-    ) -> Vec<Step> {
+    fn steps_at(&mut self, moment: Option<CriticalMoment>, habits: &Habits) -> Vec<Step> {
         let mut own: Vec<Vec<Step>> =
-            operations.iter().map(|it| self.steps_of(*it, create)).collect();
+            habits.operations.iter().map(|it| self.steps_of(*it, &habits.create)).collect();
         own.shuffle(&mut self.rng);
         let own = own.concat();
         let parts = match moment {
             None => vec![self.writes(4), own],
             // Only a write with acks=1 completes, so any other ends the lane's part in the tail.
             Some(CriticalMoment::Tail(_)) => {
-                let count = self.pick(&[0, 1, 3]);
+                let count = if habits.has_long_tail { 8 } else { self.pick(&[0, 1, 1, 3]) };
                 let unreplicated = (0..count).map(|_| self.batch(ProducerKind::LeaderOnly));
                 vec![unreplicated.collect(), own, self.writes(1)]
             }
             Some(CriticalMoment::Away(_)) => {
-                let (first, last) = (self.sometimes(Self::hand_over), self.sometimes(Self::resend));
-                let count = self.pick(&[0, 2, 6]);
-                vec![first, self.writes(count), own, last, vec![Step::Sleep { ms: 300 }]]
+                let count = if habits.has_long_tail { 0 } else { self.pick(&[2, 6]) };
+                let (writes, resend) = (self.writes(count), self.sometimes(Self::resend));
+                let mut parts = vec![writes, own, resend, vec![Step::Sleep { ms: CLEANUP_MS }]];
+                if self.one_in(2) {
+                    let broker = habits.outsider.unwrap_or_else(|| self.any_role());
+                    let lead = Step::Lead { partition: 0, broker: Some(broker) };
+                    parts.insert(self.pick(&[0, parts.len(), parts.len()]), vec![lead]);
+                }
+                parts
             }
             Some(CriticalMoment::Returned(broker)) => {
                 let lead = Step::Lead { partition: 0, broker: Some(broker) };
-                let lead = self.one_in(3).then(|| vec![lead, self.read_all(), self.resend()]);
+                let lead = self.one_in(2).then(|| vec![lead, self.read_all(), self.resend()]);
                 vec![vec![self.read_replica(broker, 0)], lead.unwrap_or_default(), own]
             }
             Some(CriticalMoment::Elected) => {
@@ -226,7 +243,7 @@ impl Generator {
                 max_bytes: self.pick(&[1, 300, i32::MAX]),
             },
             Operation::ReadReplica => {
-                let broker = self.rng.random_range(0..MAX_BROKERS);
+                let broker = self.any_role();
                 self.read_replica(broker, 0)
             }
             Operation::Lookup => Step::Lookup { partition },
@@ -242,10 +259,11 @@ impl Generator {
 
     /// Returns the step that makes any broker the leader, which may first have to copy the log.
     fn hand_over(&mut self) -> Step {
-        Step::Lead {
-            partition: self.partition,
-            broker: Some(self.rng.random_range(0..MAX_BROKERS)),
-        }
+        Step::Lead { partition: self.partition, broker: Some(self.any_role()) }
+    }
+
+    fn any_role(&mut self) -> u8 {
+        self.rng.random_range(0..MAX_BROKERS)
     }
 
     fn read_all(&mut self) -> Step {

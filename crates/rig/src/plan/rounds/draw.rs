@@ -153,6 +153,19 @@ pub fn draw_cluster(flags: &PlanPatch, seed: u64, has_disks: bool) -> Result<Pla
     Ok(plan)
 }
 
+/// Like [`draw_cluster`], for a cluster that has only aimed rounds. They use neither the nodes' own
+/// disks nor their file system calls, and both cost much CPU time.
+///
+/// # Errors
+/// Fails if `flags` are invalid.
+pub fn draw_aimed_cluster(flags: &PlanPatch, seed: u64) -> Result<Plan, Failure> {
+    let mut steerable = PlanPatch::default();
+    (steerable.cluster.brokers, steerable.cluster.controllers) = (Some(3), Some(1));
+    let mut plan = draw_cluster(&steerable.then(flags), seed, false)?;
+    plan.cluster.node_needs.remove(&Needs::FileCalls);
+    Ok(plan)
+}
+
 fn base_plan(flags: &PlanPatch, seed: u64) -> Result<Plan, Failure> {
     let mut own = PlanPatch::default();
     own.workload.topics = Some(vec!["t".to_owned()]);

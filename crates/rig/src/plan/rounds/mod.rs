@@ -21,7 +21,7 @@ use nemesis::{FaultKind, Needs};
 use workloads::internal::LaneStorage;
 use workloads::rng::stream;
 
-pub use self::draw::{draw_cluster, unsupported};
+pub use self::draw::{draw_aimed_cluster, draw_cluster, unsupported};
 use super::system::SystemKind;
 use super::{ClusterPlan, Expectation, Plan, ScenarioPlan};
 use crate::process::exit::Failure;

@@ -4,10 +4,10 @@ use cluster::relay::ErrorCode;
 use history::internal::lane::CriticalMoment::{Away, Elected, Returned, Tail};
 use history::internal::situation::Situation as S;
 
-use super::super::faults::{block, isr_requests, on};
+use super::super::faults::{Nodes, block, isr_requests, on};
 use super::{
-    F, L, MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS, heartbeats,
-    replication,
+    F, Injected, L, MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS,
+    heartbeats, replication,
 };
 use crate::partition::PartitionKind::BrokerOnly;
 use crate::program::condition::Condition::{Intercepted, IsrHas, LeaderIsNot};
@@ -101,11 +101,19 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
         it.heal(fault);
     }
     it.bring_back(&fenced, "L");
-    it.until_intercepted(&unanswered);
+    truncate_only(it, &unanswered, "F");
+}
+
+/// Lets `L` get the one Fetch response of `leaders` that makes it truncate, and announces its return.
+///
+/// A fetcher sends its first request as soon as it has one partition. Only the retry of a request
+/// that stays `unanswered` has them all.
+fn truncate_only(it: &mut Steered<'_>, unanswered: &Injected, leaders: impl Nodes) {
+    it.until_intercepted(unanswered);
     it.sleep(RETRY_MS);
     it.probe();
-    let truncated = it.inject(&replication("F", "L").hold_after(1));
-    it.heal(&unanswered);
+    let truncated = it.inject(&replication(leaders, "L").hold_after(1));
+    it.heal(unanswered);
     it.until_intercepted(&truncated);
     it.probe();
     it.dwell(Returned(L));
@@ -125,11 +133,9 @@ fn crashed_leader_returns(it: &mut Steered<'_>) {
     it.dwell(Elected);
     it.dwell(Away(L));
     it.dwell(Away(L));
-    let truncated = it.inject(&replication(("F", "G"), "L").hold_after(1));
+    let unanswered = it.inject(&replication(("F", "G"), "L").drop());
     it.bring_back(&killed, "L");
-    it.until_intercepted(&truncated);
-    it.probe();
-    it.dwell(Returned(L));
+    truncate_only(it, &unanswered, ("F", "G"));
 }
 
 /// `F` has committed records above its high watermark, and must keep them under a leader that it

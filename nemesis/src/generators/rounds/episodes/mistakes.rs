@@ -8,34 +8,40 @@ use std::slice;
 use cluster::NodeName;
 use cluster::relay::{ClientAction, Message, Side};
 use history::internal::lane::CriticalMoment;
+use history::internal::situation::Situation as S;
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 
-use super::super::{numbered, selectors};
+use super::super::{RoundConfig, numbered, selectors};
 use super::{Active, Builder, Outage, REPLICAS, Recipe};
 use crate::catalog::FaultKind;
+use crate::generators::episodes::steered::Aim;
 use crate::program::condition::Condition;
 use crate::program::step::Action;
 use crate::selector::Selector::Controllers;
 use crate::steps::NodeFault::{Kill, ReformatController, ReplaceDisk, Stop};
 use crate::steps::{InterceptArgs, intercept, remove_directory};
 
-pub(in super::super) const MAINTENANCE: &str = "maintenance with mistakes";
-pub(in super::super) const REFORMATTED_VOTER: &str = "voter reformatted while another lags";
+pub(in super::super) const MAINTENANCE: Aim = Aim {
+    name: "maintenance with mistakes",
+    situations: &[S::ControlledShutdown, S::BelowMinIsr, S::ElectedAfterRestart],
+};
+pub(in super::super) const REFORMATTED_VOTER: Aim =
+    Aim { name: "voter reformatted while another lags", situations: &[S::ControllerFailover] };
 
-impl<'a> Builder<'a> {
-    /// Returns each recipe with its weight, and whether the cluster supports it.
-    pub(super) fn mistake_recipes(&self) -> [(u32, bool, Recipe<'a>); 2] {
-        let config = self.config;
-        let has = |fault| config.has_eligible_replicas && config.faults.contains(&fault);
-        let is_combined = config.controllers.is_empty();
-        let can_damage = [FaultKind::CORRUPT, FaultKind::REPLACE_DISK, FaultKind::INTERCEPT];
-        [
-            (8, !is_combined && can_damage.into_iter().all(has), Self::maintenance),
-            (4, is_combined && has(FaultKind::REFORMAT_CONTROLLER), Self::reformatted_voter),
-        ]
+/// Returns the mistakes that the cluster must survive.
+pub(in super::super) fn mistakes<'a>(config: &RoundConfig) -> Option<(Aim, Recipe<'a>)> {
+    let has = |fault| config.has_eligible_replicas && config.faults.contains(&fault);
+    if config.controllers.is_empty() {
+        has(FaultKind::REFORMAT_CONTROLLER)
+            .then_some((REFORMATTED_VOTER, Builder::reformatted_voter))
+    } else {
+        let needed = [FaultKind::CORRUPT, FaultKind::REPLACE_DISK, FaultKind::INTERCEPT];
+        needed.into_iter().all(has).then_some((MAINTENANCE, Builder::maintenance))
     }
+}
 
+impl Builder<'_> {
     /// Stops all brokers in turn. One loses its disk or a partition's directory, another may be
     /// started and stopped again too soon, and they return in any order.
     fn maintenance(&mut self) -> String {
@@ -74,7 +80,7 @@ impl<'a> Builder<'a> {
             self.heal_and_await(slice::from_ref(fault), &fault.nodes);
         }
         self.close_from(first_stage);
-        MAINTENANCE.to_owned()
+        MAINTENANCE.name.to_owned()
     }
 
     /// Removes the directory of the partition whose preferred leader is `broker`.
@@ -125,6 +131,6 @@ impl<'a> Builder<'a> {
         self.closed(early.map(Action::may_fail).into());
         self.heal(&[stopped]);
         self.close_from(first_stage);
-        REFORMATTED_VOTER.to_owned()
+        REFORMATTED_VOTER.name.to_owned()
     }
 }

@@ -1,0 +1,76 @@
+//! The default run, with which a hunt opens.
+//!
+//! It takes every kind of traffic through every situation in the time of a few rounds, so it finds
+//! most in the first minutes. Rounds vary far more, and get the rest of the time.
+
+use std::time::Duration;
+
+use rig::internal::plan::flag::GivenFlag;
+use rig::internal::plan::patch::{PlanPatch, resolve};
+
+use crate::Timeout;
+
+/// The part of a budget in which a run's workload must end, so that it is read back and checked.
+const WORKLOAD_SHARE: f64 = 0.75;
+/// The largest part of the time of all concurrent jobs that the run may take.
+const MAX_SHARE: f64 = 1.0 / 3.0;
+
+/// The first job of a hunt.
+#[derive(Clone, Debug)]
+pub struct Opening {
+    pub(crate) patch: PlanPatch,
+    pub(crate) time_limit: Duration,
+    pub(crate) timeout: Timeout,
+}
+
+impl Opening {
+    /// Returns the default run with `flags`, unless they rule out its episodes or it does not fit.
+    pub fn new(flags: &PlanPatch, budget: Duration, jobs: usize) -> Option<Self> {
+        let mut patch = flags.clone();
+        patch.run.swarm = None;
+        let usual = Duration::from_millis(resolve(&[&patch]).ok()?.time_limit_ms);
+        let time_limit = time_limit(usual, budget, jobs)?;
+        patch.workload.time_limit = Some(time_limit);
+        let plan = resolve(&[&patch]).ok().filter(|it| it.is_steered())?;
+        Some(Self { patch, time_limit, timeout: Timeout::of_plan(&plan) })
+    }
+
+    /// Returns the arguments that repeat the run without its seed, given the hunt's own `flags`.
+    pub fn args(&self, flags: &[GivenFlag]) -> Vec<String> {
+        let limit = format!("--time-limit={}s", self.time_limit.as_secs());
+        let flags = flags.iter().flat_map(GivenFlag::words);
+        ["test".to_owned()].into_iter().chain(flags).chain([limit]).collect()
+    }
+}
+
+/// Shortens the `usual` time limit to fit, unless fewer than half of the episodes would remain.
+fn time_limit(usual: Duration, budget: Duration, jobs: usize) -> Option<Duration> {
+    let available = budget.mul_f64(WORKLOAD_SHARE.min(MAX_SHARE * jobs as f64));
+    (available >= usual / 2).then(|| Duration::from_secs(usual.min(available).as_secs()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn run_ends_within_the_budget_and_leaves_most_time_to_rounds() {
+        let cases = [(900, 1, Some(60)), (60, 4, Some(45)), (100, 1, Some(33)), (60, 1, None)];
+        for (budget, jobs, expected) in cases {
+            let limit = time_limit(Duration::from_secs(60), Duration::from_secs(budget), jobs);
+            assert_eq!(limit.map(|it| it.as_secs()), expected, "{budget} s, {jobs} jobs");
+        }
+    }
+
+    #[test]
+    fn run_is_omitted_if_a_flag_rules_out_its_episodes() {
+        let opening = |name, value| {
+            let flags = PlanPatch::from_flags(&[GivenFlag::new(name, value)]).unwrap();
+            Opening::new(&flags, Duration::from_secs(900), 2)
+        };
+        assert!(opening("nemesis", "kill").is_none());
+        let flags = [GivenFlag::new("log-dirs", "2")];
+        let args = opening("system", "highwater").unwrap().args(&flags);
+        assert_eq!(args, ["test", "--log-dirs=2", "--time-limit=60s"]);
+    }
+}
