@@ -14,7 +14,7 @@ use wire::versions::Versions;
 use wire::{requests, versions};
 
 use super::generator::TOPIC_CONFIGS;
-use super::player::{Player, STEP, format_code, format_result, format_sorted};
+use super::player::{Player, STEP, format_code, format_result, format_sorted, one_per_mention};
 use super::step::{Broker, Change, Name, TopicsStep};
 use crate::conformance::exchange::TIMEOUT_MS;
 use crate::conformance::observation::Abort;
@@ -326,7 +326,8 @@ impl Player<'_> {
                 settings.sort();
                 (entry.resource_name.to_string(), format_code(entry.error_code), settings)
             });
-            Ok(format_sorted(actual))
+            let mentions = request.resources.iter().map(|it| it.resource_name.as_str());
+            Ok(format_sorted(one_per_mention(actual.collect(), mentions, |it| &it.0).into_iter()))
         })
         .await
     }

@@ -104,9 +104,41 @@ pub(super) fn format_codes(codes: impl IntoIterator<Item = i16>) -> String {
     codes.into_iter().map(format_code).collect::<Vec<_>>().join(", ")
 }
 
+/// Repeats the entry of a resource that a request mentions more often than its response. The protocol
+/// does not say whether each mention gets an entry, and Kafka's recorded responses have one for each.
+pub(super) fn one_per_mention<'a, T: Clone>(
+    mut entries: Vec<T>,
+    mentions: impl Iterator<Item = &'a str>,
+    name_of: impl Fn(&T) -> &str,
+) -> Vec<T> {
+    let mut seen = Vec::new();
+    for name in mentions {
+        seen.push(name);
+        let own: Vec<&T> = entries.iter().filter(|it| name_of(it) == name).collect();
+        let is_lacking = own.len() < seen.iter().filter(|it| **it == name).count();
+        let repeated = own.first().filter(|_| is_lacking).map(|it| (*it).clone());
+        entries.extend(repeated);
+    }
+    entries
+}
+
 /// Sorts and formats response entries whose order the protocol does not specify.
 pub(super) fn format_sorted<T: Ord + Debug>(parts: impl Iterator<Item = T>) -> String {
     let mut parts: Vec<T> = parts.collect();
     parts.sort();
     format!("{parts:?}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn repeated_mention_needs_one_entry_but_excuses_no_missing_or_extra_one() {
+        let entries = |found: &[&'static str], mentions: [&'static str; 2]| {
+            one_per_mention(found.to_vec(), mentions.into_iter(), |it| it).concat()
+        };
+        assert_eq!([entries(&["a"], ["a", "a"]), entries(&["a", "a"], ["a", "a"])], ["aa", "aa"]);
+        assert_eq!([entries(&["a"], ["a", "b"]), entries(&["a"; 3], ["a", "a"])], ["a", "aaa"]);
+    }
 }
