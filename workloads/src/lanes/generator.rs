@@ -130,6 +130,8 @@ struct Generator {
     delayed: DelayedApi,
     config: ConfigChoices,
     is_idempotent: bool,
+    /// The numbers of records in a batch.
+    batch_sizes: &'static [usize],
     /// The ages that some records have.
     ages_ms: &'static [i32],
     /// True if some keys rarely recur, so that compaction keeps their records.
@@ -156,6 +158,7 @@ impl Generator {
             delayed: DelayedApi::Produce,
             is_idempotent,
             ages_ms: if varies_timestamps { AGES_MS } else { &[] },
+            batch_sizes: &[1, 1, 2, 5],
             has_cold_keys: false,
             phase: 0,
         }
@@ -268,7 +271,7 @@ impl Generator {
     }
 
     fn batch(&mut self, producer: ProducerKind) -> Step {
-        let count = self.pick(&[1, 1, 2, 5]);
+        let count = self.pick(self.batch_sizes);
         let (records, codec) = (self.records(count), self.codec());
         self.write(producer, codec, records)
     }

@@ -1,7 +1,8 @@
 //! Steers rounds toward the pairs of a situation and an operation that are least covered.
 //!
-//! The next steered episode is the one that has run least often, where a run counts half while one of
-//! its pairs is missing. A situation that a system cannot reach thus gets at most twice its share.
+//! The next episode is the one that has run least often. A run counts half while one of its pairs is
+//! missing, so a situation that a system cannot reach gets at most twice its share. It counts double
+//! if the default run has the episode, because that run tests it far more cheaply.
 //! Within the round, an operation is drawn the more often, the fewer rounds have had it in the
 //! episode's situations.
 
@@ -46,14 +47,16 @@ impl Aims {
         self.episodes.contains_key(aim.name)
     }
 
-    /// Chooses among `aims`. Ties go to the one with more missing pairs, and then to a random one.
+    /// Chooses among `aims`. Ties go to one that only rounds have, then to the one with more missing
+    /// pairs, and then to a random one.
     pub(super) fn next_episode(&self, mut aims: Vec<Aim>, rng: &mut Stream) -> Option<Aim> {
         aims.shuffle(rng);
         aims.into_iter().min_by_key(|aim| {
             let missing = Operation::ALL.iter().flat_map(|it| self.counts(aim.situations, *it));
             let missing = missing.filter(|count| *count == 0).count();
             let rounds = self.episodes.get(aim.name).copied().unwrap_or(0);
-            (rounds.saturating_mul(if missing == 0 { 2 } else { 1 }), std::cmp::Reverse(missing))
+            let factor = (1 + u64::from(missing == 0)) * (1 + u64::from(aim.is_in_default_run));
+            (rounds.saturating_mul(factor), aim.is_in_default_run, std::cmp::Reverse(missing))
         })
     }
 
@@ -74,8 +77,9 @@ mod tests {
 
     use super::*;
 
-    const COVERED: Aim = Aim { name: "covered", situations: &[Situation::EmptyEpoch] };
-    const OPEN: Aim = Aim { name: "open", situations: &[Situation::DeposedLeader] };
+    const COVERED: Aim =
+        Aim { name: "covered", situations: &[Situation::EmptyEpoch], is_in_default_run: true };
+    const OPEN: Aim = Aim { name: "open", situations: &[Situation::DeposedLeader], ..COVERED };
 
     fn aims() -> Aims {
         let all: Map<_, _> = Operation::ALL.iter().map(|it| (it.name().into(), json!(1))).collect();
@@ -84,14 +88,16 @@ mod tests {
     }
 
     #[test]
-    fn episode_with_missing_pairs_runs_first_and_at_most_twice_as_often() {
-        let (mut aims, rng) = (aims(), &mut stream(1, "test"));
-        let order = [(); 6].map(|()| {
-            let aim = aims.next_episode(vec![COVERED, OPEN], rng).unwrap();
-            aims.count_episode(aim);
-            aim
-        });
-        assert_eq!(order, [OPEN, COVERED, OPEN, OPEN, COVERED, OPEN]);
+    fn episode_with_missing_pairs_or_only_in_rounds_runs_first_and_at_most_twice_as_often() {
+        for preferred in [OPEN, Aim { name: "own", is_in_default_run: false, ..COVERED }] {
+            let (mut aims, rng) = (aims(), &mut stream(1, "test"));
+            let order = [(); 6].map(|()| {
+                let aim = aims.next_episode(vec![COVERED, preferred], rng).unwrap();
+                aims.count_episode(aim);
+                aim == preferred
+            });
+            assert_eq!(order, [true, false, true, true, false, true]);
+        }
     }
 
     #[test]

@@ -106,6 +106,8 @@ pub struct Aim {
     /// Identifies the episode in the stores of hunts.
     pub name: &'static str,
     pub situations: &'static [Situation],
+    /// True if the default run has the episode too.
+    pub is_in_default_run: bool,
 }
 
 /// A steered episode whose lanes run their phases from 1 on.
@@ -153,7 +155,12 @@ pub fn steered_episodes(
 /// Returns the episodes that a round can have.
 pub(crate) fn aims(config: &EpisodeConfig) -> Vec<Aim> {
     let recipes = recipes(config, elections::RECIPES_OF_ROUNDS);
-    recipes.iter().map(|it| Aim { name: it.name, situations: it.aims }).collect()
+    let aim = |recipe: &Recipe| Aim {
+        name: recipe.name,
+        situations: recipe.aims,
+        is_in_default_run: elections::RECIPES_OF_ROUNDS.iter().all(|it| it.name != recipe.name),
+    };
+    recipes.iter().map(aim).collect()
 }
 
 /// Generates the episode of a round.

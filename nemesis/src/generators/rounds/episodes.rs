@@ -16,7 +16,7 @@ use rand_chacha::ChaCha8Rng;
 
 pub(super) use self::mistakes::mistakes;
 #[cfg(test)]
-pub(super) use self::mistakes::{MAINTENANCE, REFORMATTED_VOTER};
+pub(super) use self::mistakes::{INTERRUPTED_START, REFORMATTED_VOTER, REMOVED_DIRECTORY};
 use super::{Episode, PowerLoss, Round, RoundConfig, Stage, numbered, recovery, selectors};
 use crate::catalog::FaultKind;
 use crate::generators::episodes::steered::{Aim, announced_episode};
@@ -144,7 +144,7 @@ pub fn generate_round(config: &RoundConfig, aim: Option<Aim>, rng: &mut ChaCha8R
     // The lanes discover the brokers in their first phase.
     builder.close_from(0);
     if let Some(aim) = aim {
-        match mistakes(config).filter(|it| it.0 == aim) {
+        match mistakes(config).into_iter().find(|it| it.0 == aim) {
             Some((_, recipe)) => builder.add_episode(recipe),
             None => builder.add_episode(|it| it.steered(aim)),
         }

@@ -62,7 +62,7 @@ impl RoundConfig {
     /// Returns the episodes that an aimed round on the cluster can have.
     pub fn aims(&self) -> Vec<Aim> {
         let steered = self.steered.iter().flat_map(|(config, _)| aims(config));
-        steered.chain(episodes::mistakes(self).map(|it| it.0)).collect()
+        steered.chain(episodes::mistakes(self).into_iter().map(|it| it.0)).collect()
     }
 }
 

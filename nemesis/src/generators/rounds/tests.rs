@@ -59,7 +59,8 @@ fn fault_that_destroys_data_affects_one_node_and_never_the_last_in_service() {
     let partitions = ["t-0", "t-1", "t-2"].map(Into::into).into();
     let (mut seen, mut torn) = (0, 0);
     let config = RoundConfig { partitions, ..config(PowerLoss::OneBroker) };
-    let maintenance = aimed_rounds(&config, Some(episodes::MAINTENANCE), 50);
+    let aims = config.aims();
+    let maintenance = aims.iter().flat_map(|aim| aimed_rounds(&config, Some(*aim), 25));
     for round in rounds(&config, 500).chain(maintenance) {
         for Episode { name, stages } in &round.episodes {
             let part: Vec<_> = round.stages[stages.clone()].iter().flat_map(Stage::steps).collect();
@@ -72,7 +73,7 @@ fn fault_that_destroys_data_affects_one_node_and_never_the_last_in_service() {
                 faults.clone().map(|it| destructive.contains(&it.kind())).collect();
             if name == episodes::CASCADE {
                 assert!(matches!(destroys[..], [false, _, false] | [_, false, false]), "{part:?}");
-            } else if name == episodes::MAINTENANCE.name {
+            } else if aims.iter().any(|it| it.name == name) {
                 // Every other broker stays eligible.
                 let is_clean =
                     |it: &&FaultStep| [FaultKind::STOP, FaultKind::INTERCEPT].contains(&it.kind());
@@ -95,10 +96,13 @@ fn fault_that_destroys_data_affects_one_node_and_never_the_last_in_service() {
 
 #[test]
 fn operator_makes_mistakes_only_if_the_cluster_has_eligible_replicas() {
-    for (controllers, aim) in [(1, episodes::MAINTENANCE), (0, episodes::REFORMATTED_VOTER)] {
+    use episodes::{INTERRUPTED_START, REFORMATTED_VOTER, REMOVED_DIRECTORY};
+    for (controllers, aim) in
+        [(1, REMOVED_DIRECTORY), (1, INTERRUPTED_START), (0, REFORMATTED_VOTER)]
+    {
         let mut config = config(PowerLoss::None);
         config.controllers.truncate(controllers);
-        assert_eq!(config.aims(), [aim]);
+        assert!(config.aims().contains(&aim) && config.aims().len() == controllers + 1);
         for round in aimed_rounds(&config, Some(aim), 10) {
             assert!(round.episodes().eq([aim.name]));
             assert_eq!(round.program().to_string().parse(), Ok(round.program()));

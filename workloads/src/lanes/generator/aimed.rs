@@ -19,11 +19,12 @@ use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
 use super::{Generator, MAX_BROKERS, MAX_PARTITIONS, MIN_ISR, StepType};
 use crate::lanes::sampler::Sampler as _;
-use crate::lanes::values::{CODECS, ConfigChoices, PERCENTAGES};
+use crate::lanes::values::{CODECS, COLD_KEYS, ConfigChoices, PERCENTAGES};
 use crate::shared::rng::stream;
 
-/// The number of operations that an aimed lane draws by their weights.
-const DRAWN_OPERATIONS: usize = 3;
+/// How many operations an aimed lane draws by their weights. Each may undo what another has set up,
+/// or stall the lane until the moment is over.
+const DRAWN_OPERATIONS: &[usize] = &[1, 1, 2, 3];
 const REPLICAS: usize = 3;
 /// Time in which retention and compaction run once, with the intervals that lanes ask for.
 const CLEANUP_MS: u16 = 600;
@@ -104,15 +105,21 @@ impl Generator {
         Announcements { roles, phases }: &Announcements,
         weight: impl Fn(Operation) -> f64,
     ) -> Vec<Vec<Step>> {
-        (self.partition, self.has_cold_keys) = (0, true);
-        let drawn = (0..DRAWN_OPERATIONS)
+        (self.partition, self.has_cold_keys) = (0, self.one_in(3));
+        // Only then do the batches of two divergent logs reliably end at the same offsets.
+        if !self.one_in(3) {
+            self.batch_sizes = &[1];
+        }
+        let drawn = (0..self.pick(DRAWN_OPERATIONS))
             .filter_map(|_| Operation::ALL.choose_weighted(&mut self.rng, |it| weight(*it)).ok());
         let operations: Vec<Operation> = drawn.copied().collect();
         self.is_idempotent |= operations.contains(&Operation::LateWrite);
         let (create, outsider) = self.create_with(roles);
         let habits = Habits { operations, create, outsider, has_long_tail: self.one_in(3) };
-        let mut all: Vec<Vec<Step>> =
-            phases.iter().map(|moment| self.steps_at(*moment, &habits)).collect();
+        // An operation before the first moment could cost the replicas their roles.
+        let first = phases.iter().position(Option::is_some).unwrap_or(0);
+        let mut all: Vec<Vec<Step>> = (0..first).map(|_| self.writes(4)).collect();
+        all.extend(phases[first..].iter().map(|moment| self.steps_at(*moment, &habits)));
         let has_transactions = all.iter().flatten().any(|it| {
             matches!(
                 it,
@@ -162,15 +169,15 @@ impl Generator {
             // Only a write with acks=1 completes, so any other ends the lane's part in the tail.
             Some(CriticalMoment::Tail(_)) => {
                 let count = if habits.has_long_tail { 8 } else { self.pick(&[0, 1, 1, 3]) };
-                let unreplicated = (0..count).map(|_| self.batch(ProducerKind::LeaderOnly));
+                let unreplicated = (0..count).map(|_| self.unreplicated_batch());
                 vec![unreplicated.collect(), own, self.writes(1)]
             }
-            Some(CriticalMoment::Away(_)) => {
-                let count = if habits.has_long_tail { 0 } else { self.pick(&[2, 6]) };
+            Some(CriticalMoment::Away(away)) => {
+                let count = if habits.has_long_tail { 0 } else { self.pick(&[2, 8, 8]) };
                 let (writes, resend) = (self.writes(count), self.sometimes(Self::resend));
                 let mut parts = vec![writes, own, resend, vec![Step::Sleep { ms: CLEANUP_MS }]];
-                if self.one_in(2) {
-                    let broker = habits.outsider.unwrap_or_else(|| self.any_role());
+                let broker = habits.outsider.unwrap_or_else(|| self.any_role());
+                if broker != away && self.one_in(2) {
                     let lead = Step::Lead { partition: 0, broker: Some(broker) };
                     parts.insert(self.pick(&[0, parts.len(), parts.len()]), vec![lead]);
                 }
@@ -178,7 +185,7 @@ impl Generator {
             }
             Some(CriticalMoment::Returned(broker)) => {
                 let lead = Step::Lead { partition: 0, broker: Some(broker) };
-                let lead = self.one_in(2).then(|| vec![lead, self.read_all(), self.resend()]);
+                let lead = (!self.one_in(3)).then(|| vec![lead, self.read_all(), self.resend()]);
                 vec![vec![self.read_replica(broker, 0)], lead.unwrap_or_default(), own]
             }
             Some(CriticalMoment::Elected) => {
@@ -187,6 +194,16 @@ impl Generator {
             Some(CriticalMoment::Recovered) => vec![self.proof(), own],
         };
         parts.concat()
+    }
+
+    /// Samples a batch for a tail. Its keys rarely recur, so that compaction cannot hide it.
+    fn unreplicated_batch(&mut self) -> Step {
+        let count = self.pick(self.batch_sizes);
+        let (mut records, codec) = (self.records(count), self.codec());
+        for record in &mut records {
+            record.key = Some(self.rng.random_range(COLD_KEYS));
+        }
+        self.write(ProducerKind::LeaderOnly, codec, records)
     }
 
     /// Returns the steps that elect each replica in turn, and query it.
@@ -301,8 +318,9 @@ mod tests {
     #[test]
     fn aimed_lanes_have_the_roles_and_perform_the_wanted_operation_at_each_moment() {
         let mut lanes = aimed(&[2, 0, 1], Operation::DeleteRecords);
-        lanes.retain(|lane| lane.phases.iter().all(|steps| has(steps, "delete-records")));
+        lanes.retain(|lane| lane.phases[1..].iter().all(|steps| has(steps, "delete-records")));
         assert!(lanes.len() >= 30, "{}", lanes.len());
+        assert!(lanes.iter().filter(|it| !has(&it.phases[0], "delete-records")).count() >= 30);
         let leads = |lane: &&LanePlan| matches!(&lane.phases[0][0], Step::Create { replicas, .. } if replicas[0][0] == 2);
         assert!(lanes.iter().filter(leads).count() >= 20);
         let proves = |lane: &&LanePlan| {

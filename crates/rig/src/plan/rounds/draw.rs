@@ -163,6 +163,10 @@ pub fn draw_aimed_cluster(flags: &PlanPatch, seed: u64) -> Result<Plan, Failure>
     (steerable.cluster.brokers, steerable.cluster.controllers) = (Some(3), Some(1));
     let mut plan = draw_cluster(&steerable.then(flags), seed, false)?;
     plan.cluster.node_needs.remove(&Needs::FileCalls);
+    // Otherwise neither retention nor compaction would run within an episode.
+    for (name, value) in LANE_BROKER_CONFIGS.iter().chain(&TIMERS) {
+        add_config(&mut plan.cluster, name, value);
+    }
     Ok(plan)
 }
 

@@ -4,7 +4,7 @@ use cluster::relay::ErrorCode;
 use history::internal::lane::CriticalMoment::{Away, Elected, Returned, Tail};
 use history::internal::situation::Situation as S;
 
-use super::super::faults::{Nodes, block, isr_requests, on};
+use super::super::faults::{block, isr_requests, on};
 use super::{
     F, Injected, L, MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS,
     heartbeats, replication,
@@ -101,20 +101,24 @@ fn deposed_leader_returns(it: &mut Steered<'_>) {
         it.heal(fault);
     }
     it.bring_back(&fenced, "L");
-    truncate_only(it, &unanswered, "F");
+    truncate_only(it, &unanswered, &["F"]);
 }
 
-/// Lets `L` get the one Fetch response of `leaders` that makes it truncate, and announces its return.
+/// Lets `L` get only the Fetch response of each of `leaders` that makes it truncate.
 ///
 /// A fetcher sends its first request as soon as it has one partition. Only the retry of a request
 /// that stays `unanswered` has them all.
-fn truncate_only(it: &mut Steered<'_>, unanswered: &Injected, leaders: impl Nodes) {
+fn truncate_only(it: &mut Steered<'_>, unanswered: &Injected, leaders: &[&str]) {
     it.until_intercepted(unanswered);
     it.sleep(RETRY_MS);
     it.probe();
-    let truncated = it.inject(&replication(leaders, "L").hold_after(1));
+    // A rule counts the messages of all its links together.
+    let hold = |leader: &&str| it.inject(&replication(*leader, "L").hold_after(1));
+    let truncated: Vec<_> = leaders.iter().map(hold).collect();
     it.heal(unanswered);
-    it.until_intercepted(&truncated);
+    for rule in &truncated {
+        it.until_intercepted(rule);
+    }
     it.probe();
     it.dwell(Returned(L));
 }
@@ -135,7 +139,7 @@ fn crashed_leader_returns(it: &mut Steered<'_>) {
     it.dwell(Away(L));
     let unanswered = it.inject(&replication(("F", "G"), "L").drop());
     it.bring_back(&killed, "L");
-    truncate_only(it, &unanswered, ("F", "G"));
+    truncate_only(it, &unanswered, &["F", "G"]);
 }
 
 /// `F` has committed records above its high watermark, and must keep them under a leader that it

@@ -41,11 +41,13 @@ fn only_a_round_runs_lanes_at_the_moments_and_never_inside_a_chain_of_steps() {
 fn response_that_truncates_a_former_leader_answers_a_retry() {
     let config = config(3);
     for name in ["deposed leader returns", "crashed leader returns"] {
-        let (aim, rng) = (Aim { name, situations: &[] }, &mut ChaCha8Rng::seed_from_u64(1));
+        let aim = aims(&config).into_iter().find(|it| it.name == name).unwrap();
+        let rng = &mut ChaCha8Rng::seed_from_u64(1);
         let episode = announced_episode((&config, &steered(&config, true)), aim, rng).unwrap();
         let steps: Vec<_> = episode.steps.iter().map(ToString::to_string).collect();
         let position = |text| steps.iter().position(|it| it.contains(text)).unwrap();
         assert!(position("to L intercepted") < position("to L after 1"), "{steps:#?}");
+        assert!(!steps.iter().any(|it| it.contains("F,G to L after 1")), "{steps:#?}");
     }
 }
 

@@ -19,45 +19,65 @@ use crate::generators::episodes::steered::Aim;
 use crate::program::condition::Condition;
 use crate::program::step::Action;
 use crate::selector::Selector::Controllers;
-use crate::steps::NodeFault::{Kill, ReformatController, ReplaceDisk, Stop};
+use crate::steps::NodeFault::{self, Kill, ReformatController, ReplaceDisk, Stop};
 use crate::steps::{InterceptArgs, intercept, remove_directory};
 
-pub(in super::super) const MAINTENANCE: Aim = Aim {
-    name: "maintenance with mistakes",
-    situations: &[S::ControlledShutdown, S::BelowMinIsr, S::ElectedAfterRestart],
-};
+const OF_MAINTENANCE: &[S] = &[S::ControlledShutdown, S::BelowMinIsr, S::ElectedAfterRestart];
+pub(in super::super) const REMOVED_DIRECTORY: Aim =
+    aim("directory removed during maintenance", OF_MAINTENANCE);
+pub(in super::super) const INTERRUPTED_START: Aim =
+    aim("start interrupted during maintenance", OF_MAINTENANCE);
 pub(in super::super) const REFORMATTED_VOTER: Aim =
-    Aim { name: "voter reformatted while another lags", situations: &[S::ControllerFailover] };
+    aim("voter reformatted while another lags", &[S::ControllerFailover]);
+/// The probability that a draw takes the order in which the controller has the hardest choice.
+const HARDEST_ORDER: f64 = 0.8;
+
+const fn aim(name: &'static str, situations: &'static [S]) -> Aim {
+    Aim { name, situations, is_in_default_run: false }
+}
 
 /// Returns the mistakes that the cluster must survive.
-pub(in super::super) fn mistakes<'a>(config: &RoundConfig) -> Option<(Aim, Recipe<'a>)> {
+pub(in super::super) fn mistakes<'a>(config: &RoundConfig) -> Vec<(Aim, Recipe<'a>)> {
+    use FaultKind as K;
     let has = |fault| config.has_eligible_replicas && config.faults.contains(&fault);
-    if config.controllers.is_empty() {
-        has(FaultKind::REFORMAT_CONTROLLER)
-            .then_some((REFORMATTED_VOTER, Builder::reformatted_voter))
-    } else {
-        let needed = [FaultKind::CORRUPT, FaultKind::REPLACE_DISK, FaultKind::INTERCEPT];
-        needed.into_iter().all(has).then_some((MAINTENANCE, Builder::maintenance))
-    }
+    let is_combined = config.controllers.is_empty();
+    let can_maintain = !is_combined && [K::CORRUPT, K::REPLACE_DISK].into_iter().all(has);
+    let all: [(bool, Aim, Recipe<'a>); 3] = [
+        (can_maintain, REMOVED_DIRECTORY, Builder::removed_directory),
+        (can_maintain && has(K::INTERCEPT), INTERRUPTED_START, Builder::start_after_loss),
+        (is_combined && has(K::REFORMAT_CONTROLLER), REFORMATTED_VOTER, Builder::reformatted_voter),
+    ];
+    all.into_iter().filter(|it| it.0).map(|(_, aim, recipe)| (aim, recipe)).collect()
 }
 
 impl Builder<'_> {
-    /// Stops all brokers in turn. One loses its disk or a partition's directory, another may be
-    /// started and stopped again too soon, and they return in any order.
-    fn maintenance(&mut self) -> String {
+    /// Removes a partition's directory from one of the last two brokers, after a clean shutdown.
+    fn removed_directory(&mut self) -> String {
+        self.maintenance(Stop, |_, _| {});
+        REMOVED_DIRECTORY.name.to_owned()
+    }
+
+    /// One of the last two brokers crashes and loses data. The other is started, and stopped again
+    /// too soon.
+    fn start_after_loss(&mut self) -> String {
+        let ending = self.pick(&[Kill, ReplaceDisk]).unwrap_or(Kill);
+        self.maintenance(ending, |it, intact| *intact = it.interrupt_start(intact));
+        INTERRUPTED_START.name.to_owned()
+    }
+
+    /// Stops all brokers in turn, and returns them in any order. Only the last two can be elected:
+    /// one ends with `ending` and loses data, and `meanwhile` acts on the other.
+    fn maintenance(&mut self, ending: NodeFault, meanwhile: fn(&mut Self, &mut Active)) {
         let (config, first_stage) = (self.config, self.round.stages.len());
         let mut brokers = config.brokers.clone();
         brokers.shuffle(self.rng);
-        // Only the last two replicas of a partition can be elected.
-        let last_two = [brokers.len() - 1, brokers.len() - 2];
-        let [damaged, other] =
-            if self.rng.random_bool(0.7) { last_two } else { [last_two[1], last_two[0]] };
+        let (last, before) = (brokers.len() - 1, brokers.len() - 2);
+        let (damaged, intact) =
+            if self.rng.random_bool(HARDEST_ORDER) { (last, before) } else { (before, last) };
         let mut active = Vec::new();
         for (position, &broker) in brokers.iter().enumerate() {
-            let ending =
-                self.pick(&[Stop, Stop, Kill, ReplaceDisk]).filter(|_| position == damaged);
-            let fault =
-                self.inject_between_phases(Outage::Node(ending.unwrap_or(Stop)), vec![broker]);
+            let outage = Outage::Node(if position == damaged { ending } else { Stop });
+            let fault = self.inject_between_phases(outage, vec![broker]);
             self.await_fencing(&fault);
             self.closed(vec![Action::Probe.into()]);
             if position == 0 {
@@ -65,22 +85,19 @@ impl Builder<'_> {
             }
             active.push(fault);
         }
-        if active[damaged].outage != Outage::Node(ReplaceDisk) {
+        if ending != ReplaceDisk {
             self.remove_directory(brokers[damaged]);
         }
-        if self.rng.random() {
-            active[other] = self.interrupt_start(&active[other]);
-        }
+        meanwhile(self, &mut active[intact]);
         active.shuffle(self.rng);
         // The controller has a choice only while no intact replica is back.
-        if self.rng.random() {
+        if self.rng.random_bool(HARDEST_ORDER) {
             active.sort_by_key(|it| it.nodes != [brokers[damaged]]);
         }
         for fault in &active {
             self.heal_and_await(slice::from_ref(fault), &fault.nodes);
         }
         self.close_from(first_stage);
-        MAINTENANCE.name.to_owned()
     }
 
     /// Removes the directory of the partition whose preferred leader is `broker`.
