@@ -1,7 +1,7 @@
 //! Decides which records and producers a broker may have removed from a lane's partition.
 //!
 //! `DeleteRecords` and retention remove only records below a read's log start offset. Compaction
-//! may remove a record anywhere, but a tombstone only together with the older values of its key.
+//! may remove a record anywhere, but a key's last tombstone only together with its older values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -68,7 +68,12 @@ impl RecordDeletions {
 impl Log {
     /// Reports a key's last value in `read` if a later tombstone is gone. One read is not enough,
     /// because the cleaner may have removed both between two of its fetches.
-    pub(super) fn check_deleted_keys(&mut self, read: &LogRead, now: &mut Now) {
+    pub(super) fn check_deleted_keys(
+        &mut self,
+        read: &LogRead,
+        transactions: &Transactions,
+        now: &mut Now,
+    ) {
         let key_of = |id| self.sent.get(&id).filter(|it| it.txn.is_none())?.record.key;
         let last: BTreeMap<u8, &ReadRecord> =
             read.records.iter().filter_map(|it| Some((key_of(it.id)?, it))).collect();
@@ -77,7 +82,12 @@ impl Log {
             let is_tombstone = |id| self.sent.get(&id).is_some_and(|it| it.record.bytes.is_none());
             let value = key_of(tombstone.id).and_then(|key| last.get(&key));
             let Some(value) = value.filter(|it| it.offset < offset) else { continue };
-            if !is_tombstone(tombstone.id) || is_tombstone(value.id) {
+            // A follower that copies a compacted log never gets a tombstone that was superseded.
+            let is_superseded = |it| self.is_superseded(offset, it, transactions);
+            if !is_tombstone(tombstone.id)
+                || is_tombstone(value.id)
+                || self.sent.get(&tombstone.id).is_some_and(is_superseded)
+            {
                 continue;
             }
             undeleted.insert((read.broker, value.id));
@@ -125,19 +135,23 @@ impl Log {
         now: &Now,
     ) -> bool {
         let Some(tombstone_ms) = cleanup.tombstone_ms else { return false };
-        let supersedes = |other: &Sent| {
+        // The cleaner discards records without a key, which predate a change of the policy.
+        sent.record.key.is_none()
+            || (sent.record.bytes.is_none()
+                && now.may_have_elapsed(sent.earliest_ms(), tombstone_ms))
+            || transactions.state(sent.txn) != TxnState::Committed
+            || self.is_superseded(offset, sent, transactions)
+    }
+
+    /// Returns true if the log may have a committed record with the key of `sent` after `offset`.
+    fn is_superseded(&self, offset: i64, sent: &Sent, transactions: &Transactions) -> bool {
+        self.sent.values().any(|other| {
             other.record.key == sent.record.key
                 && matches!(
                     transactions.state(other.txn),
                     TxnState::Committed | TxnState::CommitRequested
                 )
                 && (other.offsets.last() > Some(&offset) || other.attempts > other.offsets.len())
-        };
-        // The cleaner discards records without a key, which predate a change of the policy.
-        sent.record.key.is_none()
-            || (sent.record.bytes.is_none()
-                && now.may_have_elapsed(sent.earliest_ms(), tombstone_ms))
-            || transactions.state(sent.txn) != TxnState::Committed
-            || self.sent.values().any(supersedes)
+        })
     }
 }

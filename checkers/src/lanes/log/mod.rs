@@ -308,7 +308,7 @@ impl Log {
         }
         self.deletions.check(read, now);
         if cleanup.tombstone_ms.is_some() {
-            self.check_deleted_keys(read, now);
+            self.check_deleted_keys(read, transactions, now);
         }
         lookups::check(read, has_removals || read.log_start > 0, now);
     }

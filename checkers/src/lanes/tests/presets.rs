@@ -4,8 +4,8 @@ use serde_json::{Value as Json, json};
 
 use super::consumers::{beat, error};
 use super::{
-    Case, DONE, LOST, Rule, at, case, configure, history, power_cycle, produce, producer, read,
-    rules, view, with, write,
+    Case, DONE, LOST, Rule, at, case, configure, end, history, in_txn, init, power_cycle, produce,
+    producer, read, rules, view, with, write,
 };
 use crate::CheckStatus;
 use crate::lanes::LaneSignature;
@@ -84,6 +84,15 @@ pub(super) fn cases() -> Vec<Case> {
             json!([beat("y", 0, it), join(1, "t"), sync(1)])
         }),
     ]
+}
+
+#[test]
+fn tombstone_may_be_gone_if_a_committed_transaction_has_superseded_it() {
+    let after = |commit, ids: &[u32]| {
+        rules(&json!([deleted_key(), init(0), in_txn(3), end(commit, DONE), read(ids), read(ids)]))
+    };
+    assert_eq!(after(true, &[1, 0, 3]), []);
+    assert_eq!(after(false, &[1, 0, 0]), [Rule::RevivedKey]);
 }
 
 #[test]
