@@ -103,9 +103,8 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let jobs = args.jobs.map_or(default_jobs(system), usize::from);
     let random_share = args.random_share.unwrap_or(DEFAULT_RANDOM_SHARE);
     let opening = (rounds.is_some() && random_share > 0.0)
-        .then(|| Opening::new(&own, args.budget, jobs))
-        .flatten()
-        .map(|it| (it.clone(), it.args(&own_flags)));
+        .then(|| Opening::new(&own, &own_flags, args.budget, jobs))
+        .flatten();
     let plan = Hunt {
         opening,
         seed,

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use rig::internal::plan::Plan;
 use rig::internal::plan::flag::GivenFlag;
 use rig::internal::plan::patch::{PlanPatch, resolve};
 
@@ -19,27 +20,30 @@ const MAX_SHARE: f64 = 1.0 / 3.0;
 #[derive(Clone, Debug)]
 pub struct Opening {
     pub(crate) patch: PlanPatch,
+    /// The flags of `test` that repeat the run, without its seed.
+    pub(crate) flags: Vec<String>,
     pub(crate) time_limit: Duration,
     pub(crate) timeout: Timeout,
 }
 
 impl Opening {
-    /// Returns the default run with `flags`, unless they rule out its episodes or it does not fit.
-    pub fn new(flags: &PlanPatch, budget: Duration, jobs: usize) -> Option<Self> {
-        let mut patch = flags.clone();
+    /// Returns the default run with the user's options, which are given both as a patch and as
+    /// flags. Returns `None` if they rule out its episodes, or if it does not fit.
+    pub fn new(
+        own: &PlanPatch,
+        flags: &[GivenFlag],
+        budget: Duration,
+        jobs: usize,
+    ) -> Option<Self> {
+        let mut patch = own.clone();
         patch.run.swarm = None;
         let usual = Duration::from_millis(resolve(&[&patch]).ok()?.time_limit_ms);
         let time_limit = time_limit(usual, budget, jobs)?;
         patch.workload.time_limit = Some(time_limit);
-        let plan = resolve(&[&patch]).ok().filter(|it| it.is_steered())?;
-        Some(Self { patch, time_limit, timeout: Timeout::of_plan(&plan) })
-    }
-
-    /// Returns the arguments that repeat the run without its seed, given the hunt's own `flags`.
-    pub fn args(&self, flags: &[GivenFlag]) -> Vec<String> {
-        let limit = format!("--time-limit={}s", self.time_limit.as_secs());
-        let flags = flags.iter().flat_map(GivenFlag::words);
-        ["test".to_owned()].into_iter().chain(flags).chain([limit]).collect()
+        let plan = resolve(&[&patch]).ok().filter(Plan::is_steered)?;
+        let limit = format!("--time-limit={}s", time_limit.as_secs());
+        let flags = flags.iter().flat_map(GivenFlag::words).chain([limit]).collect();
+        Some(Self { patch, flags, time_limit, timeout: Timeout::of_plan(&plan) })
     }
 }
 
@@ -65,12 +69,11 @@ mod tests {
     #[test]
     fn run_is_omitted_if_a_flag_rules_out_its_episodes() {
         let opening = |name, value| {
-            let flags = PlanPatch::from_flags(&[GivenFlag::new(name, value)]).unwrap();
-            Opening::new(&flags, Duration::from_secs(900), 2)
+            let flags = [GivenFlag::new(name, value)];
+            let own = PlanPatch::from_flags(&flags).unwrap();
+            Opening::new(&own, &flags, Duration::from_secs(900), 2).map(|it| it.flags.join(" "))
         };
-        assert!(opening("nemesis", "kill").is_none());
-        let flags = [GivenFlag::new("log-dirs", "2")];
-        let args = opening("system", "highwater").unwrap().args(&flags);
-        assert_eq!(args, ["test", "--log-dirs=2", "--time-limit=60s"]);
+        assert_eq!(opening("nemesis", "kill"), None);
+        assert_eq!(opening("allow", "duplicate").unwrap(), "--allow=duplicate --time-limit=60s");
     }
 }

@@ -60,8 +60,8 @@ pub struct Hunt {
     pub patch: PlanPatch,
     /// The arguments that repeat a run, without its seed.
     pub args: Vec<String>,
-    /// The run of the first seed, with the arguments that repeat it.
-    pub opening: Option<(Opening, Vec<String>)>,
+    /// The run of the first seed.
+    pub opening: Option<Opening>,
     /// The hunt's directory.
     pub results: PathBuf,
     /// The disk quota for runs that were not valid.
@@ -73,10 +73,21 @@ impl Hunt {
         Job::test(&self.patch, seed, self.dir(seed), self.timeout)
     }
 
-    /// Returns the first job if it is the default run. Its time counts as that of rounds.
-    fn opening_job(&self, seed: u64) -> Option<(Job, Duration)> {
-        let (Opening { patch, time_limit, timeout }, _) = self.opening.as_ref()?;
-        Some((Job::test(patch, seed, self.dir(seed), *timeout), *time_limit))
+    /// Returns the default run if `seed` is the first of the hunt.
+    fn opening(&self, seed: u64) -> Option<&Opening> {
+        self.opening.as_ref().filter(|_| seed == self.seeds().take())
+    }
+
+    fn seeds(&self) -> Seeds {
+        self.shard.unwrap_or(Shard::WHOLE).seeds(self.seed)
+    }
+
+    /// Returns the command that repeats the run with `seed`, which is not a session.
+    fn command(&self, seed: u64) -> String {
+        let opening = self.opening(seed).map(|it| [&["test".to_owned()], &it.flags[..]].concat());
+        let mut args = opening.unwrap_or_else(|| self.args.clone());
+        args.push(format!("--seed={seed}"));
+        command_line(&args)
     }
 
     fn dir(&self, seed: u64) -> PathBuf {
@@ -93,8 +104,6 @@ struct Supply<'a> {
     share: Share,
     /// The longest duration of a random run. `None` before the first job.
     longest_run: Option<Duration>,
-    /// The seed of the default run, once it has started.
-    opened: Option<u64>,
     random_starts: Starts,
     session_starts: Starts,
 }
@@ -125,11 +134,11 @@ impl Supply<'_> {
     /// Returns a job that is expected to end within `left`, or the first one regardless.
     fn next(&mut self, rounds: Option<&mut Search>, left: Duration) -> Option<(u64, Job)> {
         let (hunt, seed) = (self.hunt, self.seed);
-        if let Some((job, expected)) = hunt.opening_job(seed).filter(|_| self.opened.is_none()) {
-            self.share.start(seed, false, expected);
+        if let Some(Opening { patch, time_limit, timeout, .. }) = hunt.opening(seed) {
+            // Its time counts as that of rounds.
+            self.share.start(seed, false, *time_limit);
             (self.seed, self.longest_run) = (self.seeds.take(), Some(hunt.time_limit));
-            self.opened = Some(seed);
-            return Some((seed, job));
+            return Some((seed, Job::test(patch, seed, hunt.dir(seed), *timeout)));
         }
         let fits = |needed| self.longest_run.is_none() || needed <= left;
         let (run_time, longest) =
@@ -156,15 +165,8 @@ impl Supply<'_> {
 
     fn finish(&mut self, seed: u64, took: Duration, is_random: bool) {
         self.share.finish(seed, took);
-        let is_random = is_random && self.opened != Some(seed);
+        let is_random = is_random && self.hunt.opening(seed).is_none();
         self.longest_run = self.longest_run.max(is_random.then_some(took));
-    }
-
-    /// Returns the command that repeats the run with `seed`, which is not a session.
-    fn command(&self, seed: u64) -> String {
-        let opening = self.hunt.opening.as_ref().filter(|_| self.opened == Some(seed));
-        let args = opening.map_or(&self.hunt.args, |it| &it.1);
-        command_line(&[&args[..], &[format!("--seed={seed}")]].concat())
     }
 }
 
@@ -183,14 +185,13 @@ pub async fn hunt(
         .with_budget(hunt.budget);
     let mut archive = Archive::new(hunt.keep_bytes).with_budget(hunt.budget);
     let mut findings = Findings { seed: hunt.seed, shard: hunt.shard, ..Findings::default() };
-    let mut seeds = hunt.shard.unwrap_or(Shard::WHOLE).seeds(hunt.seed);
+    let mut seeds = hunt.seeds();
     let mut supply = Supply {
         hunt,
         seed: seeds.take(),
         seeds,
         share: Share::default(),
         longest_run: None,
-        opened: None,
         random_starts: Starts::default(),
         session_starts: Starts::default(),
     };
@@ -224,7 +225,7 @@ pub async fn hunt(
         }
         let command = match coverage {
             Some(_) => last_round(&record.dir),
-            None => supply.command(seed),
+            None => hunt.command(seed),
         };
         if coverage.is_none() && !record.is_stopped() {
             let dir = record.dir.clone();

@@ -124,8 +124,8 @@ async fn trial(
     let (first, generated, runner) = if settings.random {
         // As in a hunt, the default run opens, most jobs are rounds, and a run that the budget
         // stops is still checked.
-        let opening = Opening::new(&PlanPatch::default(), budget, settings.jobs.max(1));
-        let opening = opening.map(|it| TestKind::Random(it.args(&[])[1..].join(" ")));
+        let opening = Opening::new(&PlanPatch::default(), &[], budget, settings.jobs.max(1));
+        let opening = opening.map(|it| TestKind::Random(it.flags.join(" ")));
         let random = TestKind::Random(HUNT_FLAGS.to_owned());
         let runner = Runner::fixed(settings.jobs.max(1), &context.interrupts)
             .with_known_issues(Arc::clone(&context.known))

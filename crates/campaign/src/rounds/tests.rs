@@ -4,6 +4,7 @@ use std::time::Duration;
 use checkers::{Class, GapOrigin};
 use futures_util::FutureExt as _;
 use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::rounds::aims;
 use serde_json::{Value, from_value, json};
 
 use super::claims::Claims;
@@ -154,6 +155,26 @@ fn only_a_session_that_starts_later_confirms_a_missed_deadline() {
         }
     }
     assert_eq!(outcomes, [Outcome::Unknown, Outcome::Unknown, Outcome::Failed]);
+}
+
+#[test]
+fn aimed_sessions_follow_each_other_until_every_episode_has_run() {
+    let root = tempfile::tempdir().unwrap();
+    let search = Search::open(&PlanPatch::default(), KnownIssues::default(), root.path(), None);
+    let mut search = search.unwrap().unwrap();
+    let are_aimed = [0, 1, 2, 3, 4, 5, 6].map(|seed: u64| {
+        let dir = root.path().join(seed.to_string());
+        search.next_job(seed, Goal::AllFindings, dir.clone(), Duration::MAX).unwrap();
+        let (session, mut report) =
+            (Session::read(&dir.join("plan.json")).unwrap(), SessionReport::default());
+        if seed >= 2 {
+            aims(&session.base).into_iter().for_each(|it| report.aims.count_episode(it));
+        }
+        report.write(&dir).unwrap();
+        search.finish(seed, &mut RunRecord { dir, ..record(&[]) }).unwrap();
+        session.tries_episodes
+    });
+    assert_eq!(are_aimed, [false, true, true, false, false, false, true]);
 }
 
 #[test]
