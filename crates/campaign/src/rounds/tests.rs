@@ -167,8 +167,8 @@ fn aimed_sessions_follow_each_other_until_every_episode_has_run() {
         search.next_job(seed, Goal::AllFindings, dir.clone(), Duration::MAX).unwrap();
         let (session, mut report) =
             (Session::read(&dir.join("plan.json")).unwrap(), SessionReport::default());
-        if seed >= 2 {
-            aims(&session.base).into_iter().for_each(|it| report.aims.count_episode(it));
+        for aim in aims(&session.base).into_iter().filter(|_| seed >= 2) {
+            report.aims.count_episode(aim);
         }
         report.write(&dir).unwrap();
         search.finish(seed, &mut RunRecord { dir, ..record(&[]) }).unwrap();

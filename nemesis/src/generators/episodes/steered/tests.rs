@@ -38,7 +38,7 @@ fn only_a_round_runs_lanes_at_the_moments_and_never_inside_a_chain_of_steps() {
 }
 
 #[test]
-fn response_that_truncates_a_former_leader_answers_a_retry() {
+fn former_leader_truncates_on_the_response_to_a_retry() {
     let config = config(3);
     for name in ["deposed leader returns", "crashed leader returns"] {
         let aim = aims(&config).into_iter().find(|it| it.name == name).unwrap();
