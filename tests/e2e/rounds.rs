@@ -2,37 +2,53 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::time::Duration;
 
-use serde_json::Value;
+use rig::internal::plan::flag::GivenFlag;
+use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::rounds::draw_cluster;
+use serde_json::{Value, json};
 
 use crate::driver::{PROGRAM, highwater, json, output_text};
 use crate::evidence::TestDir;
 
-/// Hunts a broker that runs `damage` in its data directory before each start. Returns the summary
-/// and the broker's path.
-fn hunt_lossy_broker(dir: &TestDir, damage: &str) -> (Value, String) {
+/// This seed draws a single node, so no replica can restore the records.
+const SEED: u64 = 3;
+
+/// Returns the path of a broker that runs `damage` in its data directory before each start.
+fn lossy_broker(dir: &TestDir, damage: &str) -> String {
     let lossy = dir.path().join("lossy");
     let script =
         format!("#!/bin/sh\n(cd \"${{3%/*}}/../data\" && {damage})\nexec '{PROGRAM}' \"$@\"\n");
     fs::write(&lossy, script).expect("the directory is writable");
     fs::set_permissions(&lossy, fs::Permissions::from_mode(0o755)).expect("the file exists");
-    let [lossy, results] = [&*lossy, dir.path()].map(|path| path.to_string_lossy());
-    // This seed draws a single node, so no replica can restore the records.
-    let hunt = "hunt --seed=3 --jobs=1 --random-share=0 --stop-at=1 --format=json".split(' ');
-    let output =
-        highwater(&hunt.chain(["--program", &lossy, "--results", &results]).collect::<Vec<_>>());
-    assert_eq!(output.status.code(), Some(1), "{}", output_text(&output));
-    (serde_json::from_slice(&output.stdout).expect("JSON"), lossy.into_owned())
+    lossy.to_string_lossy().into_owned()
 }
 
 pub(crate) fn session_ends_at_a_loss_of_an_earlier_rounds_records() {
     let dir = TestDir::new();
     // Round N has the topic tN.
     let damage = r#"[ -d t1-0 ] && for log in t0-*/*.log; do : > "$log"; done"#;
-    let (found, _) = hunt_lossy_broker(&dir, damage);
-    let finding = found["anomalies"].as_object().and_then(|it| it.values().next());
-    let job = Path::new(finding.and_then(|it| it["run"].as_str()).expect("a failed run"));
+    let flags = [("program", &*lossy_broker(&dir, damage)), ("recovery-limit", "10s")]
+        .map(|(name, value)| GivenFlag::new(name, value));
+    let flags = PlanPatch::from_flags(&flags).expect("the flags are valid");
+    // On a slow host, the budget of a hunt's session would allow only one round.
+    let (job, budget) = (dir.path(), Duration::from_secs(600));
+    let session = json!({
+        "base": draw_cluster(&flags, SEED, false).expect("the flags are valid"),
+        "goal": "all-findings", "budget": budget, "limit": budget, "attempts": {},
+        "known": { "issues": [], "today": "2027-01-01" },
+    });
+    let file = job.join("plan.json");
+    fs::write(&file, session.to_string()).expect("the directory is writable");
+    let output = highwater(&[
+        "test",
+        "--plan",
+        &file.to_string_lossy(),
+        "--results",
+        &job.to_string_lossy(),
+    ]);
+    assert_eq!(output.status.code(), Some(1), "{}", output_text(&output));
     let (verdict, test) = (json(job, "verdict.json"), json(job, "test.json"));
     let examples = verdict["anomalies"]["lost-write"]["examples"].as_array().expect("examples");
     let is_of_first_round = |it: &Value| it["key"].as_str().is_some_and(|it| it.starts_with("t0-"));
@@ -40,7 +56,7 @@ pub(crate) fn session_ends_at_a_loss_of_an_earlier_rounds_records() {
     assert!(verdict["ledger"]["lost"].as_u64() > Some(0), "{verdict}");
     assert_ne!(test["plan"]["queue"]["topics"][0], "t0");
     // The file that held the session is left with the plan of that round, for a rerun.
-    let left = fs::read(job.join("plan.json")).expect("the plan exists");
+    let left = fs::read(file).expect("the plan exists");
     let left: Value = serde_json::from_slice(&left).expect("JSON");
     assert_eq!(left["scenario"], test["plan"]["scenario"]);
 }
@@ -48,8 +64,12 @@ pub(crate) fn session_ends_at_a_loss_of_an_earlier_rounds_records() {
 pub(crate) fn failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug() {
     let dir = TestDir::new();
     let damage = r#"for log in lane-s*/*.log; do [ -f "$log" ] && : > "$log"; done"#;
-    let (found, lossy) = hunt_lossy_broker(&dir, damage);
-    let results = dir.path().to_string_lossy();
+    let (lossy, results) = (lossy_broker(&dir, damage), dir.path().to_string_lossy());
+    let hunt = format!("hunt --seed={SEED} --jobs=1 --random-share=0 --stop-at=1 --format=json");
+    let args = hunt.split(' ').chain(["--program", &lossy, "--results", &results]);
+    let output = highwater(&args.collect::<Vec<_>>());
+    assert_eq!(output.status.code(), Some(1), "{}", output_text(&output));
+    let found: Value = serde_json::from_slice(&output.stdout).expect("JSON");
     let failed = found["experiments"]["lanes"]["failed"].as_object().expect("failed lanes");
     let mut reduced = failed.values().map(|it| &it["reduced"]);
     let small = reduced.find(|it| it["steps"].as_u64().is_some_and(|steps| steps <= 10));
