@@ -22,7 +22,6 @@ pub struct Opening {
     pub(crate) patch: PlanPatch,
     /// The flags of `test` that repeat the run, without its seed.
     pub(crate) flags: Vec<String>,
-    pub(crate) time_limit: Duration,
     pub(crate) timeout: Timeout,
 }
 
@@ -43,7 +42,7 @@ impl Opening {
         let plan = resolve(&[&patch]).ok().filter(Plan::is_steered)?;
         let limit = format!("--time-limit={}s", time_limit.as_secs());
         let flags = flags.iter().flat_map(GivenFlag::words).chain([limit]).collect();
-        Some(Self { patch, flags, time_limit, timeout: Timeout::of_plan(&plan) })
+        Some(Self { patch, flags, timeout: Timeout::of_plan(&plan) })
     }
 }
 

@@ -134,9 +134,8 @@ impl Supply<'_> {
     /// Returns a job that is expected to end within `left`, or the first one regardless.
     fn next(&mut self, rounds: Option<&mut Search>, left: Duration) -> Option<(u64, Job)> {
         let (hunt, seed) = (self.hunt, self.seed);
-        if let Some(Opening { patch, time_limit, timeout, .. }) = hunt.opening(seed) {
-            // Its time counts as that of rounds.
-            self.share.start(seed, false, *time_limit);
+        if let Some(Opening { patch, timeout, .. }) = hunt.opening(seed) {
+            // It counts toward neither share, so that the next job is a session.
             (self.seed, self.longest_run) = (self.seeds.take(), Some(hunt.time_limit));
             return Some((seed, Job::test(patch, seed, hunt.dir(seed), *timeout)));
         }

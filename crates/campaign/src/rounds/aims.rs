@@ -20,7 +20,7 @@ use workloads::rng::Stream;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(super) struct Aims {
-    /// The number of rounds with each steered episode.
+    /// The number of aimed rounds with each episode.
     episodes: BTreeMap<String, u64>,
     /// The number of rounds with each pair.
     pub(super) pairs: Pairs,

@@ -40,9 +40,9 @@ use crate::record_counts::RecordCounts;
 use crate::{Finding, Release};
 
 const LANES_PER_ROUND: usize = 40;
-/// How many of them are aimed at the moments of a steered episode, and at those of any other.
+/// How many of them are aimed at the moments of an aimed round, and at those of any other.
 const AIMED_LANES: [usize; 2] = [28, 10];
-/// The probability that a round has a steered episode, if its cluster supports them.
+/// The probability that a round is aimed, if its cluster supports an episode for that.
 const AIMED_PROBABILITY: f64 = 0.3;
 /// The most generated rounds on one cluster. Each leaves a topic, which slows down restarts.
 const MAX_ROUNDS: u32 = 10;
@@ -167,7 +167,7 @@ impl Driver<'_, '_> {
         if let Some(aim) = aim {
             self.report.aims.count_episode(aim);
         }
-        // A steered episode has no stage for a precise fault.
+        // An aimed round has no stage for a precise fault.
         let played = self.play(&plan, faults.precise.is_none() && aim.is_none()).await?;
         for site in self.cluster.sites(&played.run, &round.round) {
             for class in site.point.classes(&round.config) {

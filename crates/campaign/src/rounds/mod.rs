@@ -18,13 +18,13 @@
 //! | `driver.rs` | runs a session's rounds, in the child process | no |
 //! | `driver/reduce.rs` | reruns a failed lane alone, and saves its smallest scenario | no |
 //! | `shrink.rs` | minimizes a lane, with many candidates per round | yes |
-//! | `aims.rs` | chooses the steered episode of a round, and its operations | yes |
+//! | `aims.rs` | chooses the episode of an aimed round, and its operations | yes |
 //! | `avoid.rs` | omits the triggers of known issues | yes |
 //! | `claims.rs` | which session shrinks a signature | no |
 //! | `report.rs` | a session's results, and their effect on its record | no |
 //! | `coverage.rs` | counts for summaries | yes |
 //! | `leads.rs` | which logged errors are unexpected | yes |
-//! | `store.rs` | the attempts at precise faults and steered episodes, by release | no |
+//! | `store.rs` | the attempts at precise faults and aimed rounds, by release | no |
 
 mod aims;
 mod avoid;

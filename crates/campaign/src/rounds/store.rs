@@ -1,4 +1,4 @@
-//! The attempts at precise faults and steered episodes on one release, in `RESULTS/experiments/`.
+//! The attempts at precise faults and aimed rounds on one release, in `RESULTS/experiments/`.
 
 use std::collections::BTreeMap;
 use std::fs;

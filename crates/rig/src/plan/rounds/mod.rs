@@ -30,7 +30,7 @@ use crate::process::exit::Failure;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoundFaults {
     pub seed: u64,
-    /// The steered episode that replaces the random ones.
+    /// The episode that replaces the random ones.
     pub aim: Option<Aim>,
     /// The positions of the episodes that run without their faults.
     pub omitted: BTreeSet<usize>,
@@ -97,7 +97,7 @@ impl RoundPlan {
     }
 }
 
-/// Returns the steered episodes that the rounds on the cluster of `base` can have.
+/// Returns the episodes that the aimed rounds on the cluster of `base` can have.
 pub fn aims(base: &Plan) -> Vec<Aim> {
     round_config(base).aims()
 }
