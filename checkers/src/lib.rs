@@ -97,7 +97,7 @@ pub use windows::Windowing;
 pub mod internal {
     pub use crate::judging::judge_exhaustively;
     pub use crate::judging::{check, check_with, check_with_allowing, judge, judge_allowing};
-    pub use crate::lanes::LaneSignature;
+    pub use crate::lanes::{LaneSignature, with_lane_checker};
     pub use crate::model::replicas::COORDINATOR_TOPICS;
     pub use crate::registry::reader_of;
     pub use crate::situations::SituationTracker;

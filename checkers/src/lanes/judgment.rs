@@ -55,6 +55,7 @@ impl LaneResult {
             failures: failures.collect(),
             gap: self.gap,
             has_waivers: !lane.waived.is_empty(),
+            excused: lane.waived.keys().filter_map(|it| it.record).collect(),
         }
     }
 }

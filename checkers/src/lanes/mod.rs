@@ -46,9 +46,11 @@ mod transactions;
 
 use std::collections::BTreeMap;
 
-use history::History;
+use history::internal::lane::LaneValue;
+use history::{At, History};
 
 use crate::model::permissions::{Outages, Permissions};
+use crate::verdict::lane_report::LaneReport;
 use conditions::Conditions;
 use judgment::Judgment;
 pub use rule::LaneSignature;
@@ -73,4 +75,20 @@ fn with_judgments(
         excuses::add_tolerated(&mut judgment, &events, conditions);
         visit(judgment);
     }
+}
+
+/// Gives `test` a function that checks the events of one lane under the faults of `history`.
+pub fn with_lane_checker<T>(
+    history: &History,
+    test: impl FnOnce(&dyn Fn(&[At<LaneValue>]) -> LaneReport) -> T,
+) -> T {
+    let permissions = &Permissions::new(history, &[]);
+    let outages = &Outages::new(history, permissions);
+    test(&|events| {
+        let name = events.first().map_or("", |it| &it.value.lane);
+        let conditions = Conditions { history, permissions, outages, withheld: &[] };
+        let events: Vec<_> = events.iter().collect();
+        let judgment = inheritance::judge(name, &events, conditions);
+        judgment.result().into_report(&judgment)
+    })
 }

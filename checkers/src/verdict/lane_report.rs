@@ -1,6 +1,8 @@
 //! The result of each lane, by which a campaign tells its failures and gaps from those of the
 //! others.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::Validity;
@@ -20,6 +22,9 @@ pub struct LaneReport {
     /// True if a permission has excused a broken rule.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_waivers: bool,
+    /// The IDs of the records that a permission has excused from a rule.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub excused: BTreeSet<u32>,
 }
 
 /// A rule that a lane found broken.

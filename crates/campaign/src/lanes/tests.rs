@@ -24,6 +24,7 @@ fn lane(name: &str, broken: &[Broken], origin: Option<GapOrigin>) -> LaneReport 
         valid: Validity::False,
         failures: broken.iter().map(failure).collect(),
         has_waivers: false,
+        excused: std::collections::BTreeSet::new(),
         gap: origin.map(|origin| LaneGap { origin, reason: "unread".to_owned(), is_explained }),
     }
 }

@@ -1,0 +1,128 @@
+//! Edits every acknowledged record and every committed offset of whole recorded runs, and checks that
+//! the verdict notices each edit.
+//!
+//! `mutations/` plants violations where its author expected them. Here nobody chooses: each workload
+//! lists all of its records with all edits that apply to them. A mutant may survive only if the
+//! unedited verdict had excused its record, or if a rule of Kafka allows the edit. The workloads decide
+//! the latter from the history, without the checkers' models.
+//!
+//! Each test prints its survivors by kind of traffic and by reason. By default it tries a seeded sample
+//! of [`DEFAULT_SAMPLE`] mutants. `HIGHWATER_MUTANTS` takes another number, or `all`.
+//!
+//! `record.sh` records the runs in `recorded/` again.
+
+mod lanes;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::path::Path;
+use std::process::ExitCode;
+
+use libtest_mimic::{Arguments, Failed, Trial};
+use rand::SeedableRng as _;
+use rand::seq::SliceRandom as _;
+use rand_chacha::ChaCha8Rng;
+
+const MUTANTS: &str = "HIGHWATER_MUTANTS";
+const DEFAULT_SAMPLE: usize = 150;
+const SEED: u64 = 1;
+/// The most unexplained survivors that a failure describes for each kind of traffic and edit.
+const MAX_EXAMPLES: usize = 2;
+
+/// Edits the records of one workload in a history, which it gets as text.
+type Workload = fn(&str, &mut Tally) -> Result<(), Failed>;
+
+/// Each workload, with the recordings that have it.
+const WORKLOADS: &[(&str, Workload, &[&str])] =
+    &[("lanes", lanes::mutate, &["highwater", "kafka", "round"])];
+
+fn main() -> ExitCode {
+    let trials = WORKLOADS.iter().flat_map(|&(workload, mutate, recordings)| {
+        recordings.iter().map(move |recording| {
+            let name = format!("{workload}/{recording}");
+            Trial::test(name.clone(), move || {
+                let mut tally = Tally::default();
+                mutate(&read(recording)?, &mut tally)?;
+                tally.conclude(&name)
+            })
+        })
+    });
+    libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
+}
+
+fn read(recording: &str) -> io::Result<String> {
+    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/every_record/recorded");
+    let file = File::open(directory.join(format!("{recording}.jsonl.zst")))?;
+    io::read_to_string(history::decoded(file)?.0)
+}
+
+/// Returns the candidates in a seeded order, and how many of them must yield a mutant.
+fn sample<T>(mut candidates: Vec<T>) -> Result<(Vec<T>, usize), Failed> {
+    candidates.shuffle(&mut ChaCha8Rng::seed_from_u64(SEED));
+    let count = match std::env::var(MUTANTS).as_deref() {
+        Err(_) => DEFAULT_SAMPLE,
+        Ok("all") => usize::MAX,
+        Ok(text) => text.parse().map_err(|_| format!("{MUTANTS} must be a number or `all`"))?,
+    };
+    Ok((candidates, count))
+}
+
+/// What became of a mutant.
+enum Fate {
+    /// The verdict has an anomaly or a gap.
+    Noticed,
+    /// The unedited verdict had excused the record.
+    Excused,
+    /// This rule of Kafka allows the edit.
+    Allowed(&'static str),
+    /// A blind spot, with the record that shows it.
+    Unexplained(String),
+}
+
+#[derive(Default)]
+struct Tally {
+    mutants: usize,
+    /// By reason, the survivors of each kind of traffic.
+    explained: BTreeMap<&'static str, BTreeMap<String, usize>>,
+    /// By kind of traffic and edit.
+    unexplained: BTreeMap<(String, String), Vec<String>>,
+}
+
+impl Tally {
+    fn add(&mut self, traffic: &str, edit: &str, fate: Fate) {
+        self.mutants += 1;
+        let reason = match fate {
+            Fate::Noticed => return,
+            Fate::Excused => "the unedited verdict had excused the record",
+            Fate::Allowed(rule) => rule,
+            Fate::Unexplained(record) => {
+                let key = (traffic.to_owned(), edit.to_owned());
+                return self.unexplained.entry(key).or_default().push(record);
+            }
+        };
+        *self.explained.entry(reason).or_default().entry(traffic.to_owned()).or_default() += 1;
+    }
+
+    fn conclude(&self, name: &str) -> Result<(), Failed> {
+        let explained: usize = self.explained.values().flat_map(BTreeMap::values).sum();
+        let unexplained: usize = self.unexplained.values().map(Vec::len).sum();
+        let (mutants, noticed) = (self.mutants, self.mutants - explained - unexplained);
+        let mut text = format!(
+            "{name}: {mutants} mutants, {noticed} noticed, {explained} explained, {unexplained} \
+             unexplained\n"
+        );
+        for (reason, by_traffic) in &self.explained {
+            writeln!(text, "  {reason}: {by_traffic:?}")?;
+        }
+        for ((traffic, edit), records) in &self.unexplained {
+            let (count, examples) = (records.len(), &records[..records.len().min(MAX_EXAMPLES)]);
+            writeln!(text, "  UNEXPLAINED in {traffic}, {edit}: {count}, such as {examples:?}")?;
+        }
+        if unexplained > 0 || noticed == 0 {
+            return Err(text.into());
+        }
+        Ok(io::stdout().write_all(text.as_bytes())?)
+    }
+}
