@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use history::internal::lane::Write;
+
+use super::exemptions::Exemption;
 use super::rule::Rule;
 use crate::model::permissions::Permission;
 
@@ -31,6 +34,14 @@ pub(super) enum Detail {
     UnknownEpoch,
 }
 
+/// The leader that acknowledged a record with acks=1.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Leadership {
+    pub(super) broker: i32,
+    /// Whether an election may have followed. `None` if the reads have no leader epochs.
+    pub(super) has_changed: Option<bool>,
+}
+
 /// What a broken rule concerns. Permissions and contexts apply only to that.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Subject {
@@ -40,6 +51,8 @@ pub(super) struct Subject {
     /// which this one contradicts.
     pub(super) since: Option<u64>,
     pub(super) detail: Option<Detail>,
+    /// Set if only that leader is known to have had the record.
+    pub(super) leader: Option<Leadership>,
 }
 
 impl Subject {
@@ -90,6 +103,8 @@ pub(super) struct Now {
     pub(super) broken: Vec<Broken>,
     /// The rules that a model has excused itself, because its state depends on the permission.
     pub(super) waived: Vec<(Rule, Arc<Permission>)>,
+    /// What the rules could not decide on that partition.
+    pub(super) exemptions: Vec<(Option<i32>, Exemption)>,
 }
 
 impl Now {
@@ -105,6 +120,15 @@ impl Now {
         text: String,
     ) {
         self.broken.push(Broken { rule, partition: self.partition, subject, earlier, text });
+    }
+
+    pub(super) fn exempt(&mut self, exemption: Exemption) {
+        self.exemptions.push((self.partition, exemption));
+    }
+
+    /// Returns the wall-clock time at which the request of this event was sent.
+    pub(super) const fn sent_ms(&self, write: &Write) -> i64 {
+        self.wall_ms.saturating_sub_unsigned(self.time_ns.saturating_sub(write.sent_ns) / 1_000_000)
     }
 
     /// Returns true if a broker may consider `duration_ms` to have passed since `since_ms`.

@@ -34,6 +34,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         for (occurrence, permission) in &lane.waived {
             findings.waive(permission, occurrence.rule.anomaly());
         }
+        lane.exemptions.report(&mut findings.waivers);
         findings.lanes.push(result.into_report(&lane));
         findings.ledger.append(lane.ledger);
         findings.visibility.append(lane.visibility);

@@ -12,7 +12,8 @@ use crate::verdict::lane_report::LaneGap;
 use crate::verdict::ledger::{RecordState, counted};
 
 /// The failures that keep a lane from reading its records.
-const BLOCKING_READS: [Rule; 3] = [Rule::StuckTopic, Rule::Leaderless, Rule::Unreadable];
+const BLOCKING_READS: [Rule; 4] =
+    [Rule::StuckTopic, Rule::Leaderless, Rule::Unreadable, Rule::FailedTraffic];
 /// The errors for a topic that a plan can describe, but that the cluster need not accept.
 const UNACCEPTABLE: &[&str] = &[
     "INVALID_CONFIG",
@@ -75,6 +76,8 @@ impl<'a> Lane<'a> {
             LaneGap::new(Unexplained, "its final metadata was not read from every broker")
         } else if self.metadata.is_creating && self.metadata.incarnations == 0 {
             LaneGap::new(if is_rejected { Test } else { Cluster }, "its topic could not be created")
+        } else if let Some(reason) = self.traffic.gap(&self.transactions) {
+            LaneGap::new(Cluster, reason)
         } else if self.consumers.is_unsettled {
             // Coordinators space their assignments by the wall clock.
             let is_caused = self.conditions.has_had(&[Effect::ClockSkew], u64::MAX)

@@ -7,6 +7,8 @@
 //! | permission | explains |
 //! |---|---|
 //! | `restore-checkpoint` | `stable-regressed` on that node, and `undeleted-records` |
+//! | `lose-unreplicated` | the loss of an unread record with acks=1 after an election; `restore-checkpoint` does after a restart |
+//! | `damage-response` | `rejected-batch` |
 //! | `skew-timers` | `altered-record` for a `LogAppendTime`, and whatever expires |
 //! | `change-log-dir` | `wrong-log-dir` on that node |
 //! | `expire-offsets` | `lost-offset` and `lost-txn-offset` |
@@ -23,12 +25,12 @@ use std::sync::Arc;
 use history::At;
 use history::internal::lane::LaneValue;
 
-use super::broken::{Broken, Detail, Now};
+use super::broken::{Broken, Detail, Leadership, Now};
 use super::conditions::Conditions;
 use super::judgment::Judgment;
 use super::lane::{Lane, replay};
 use super::rule::{Area, Loss, Rule};
-use crate::model::permissions::{Act, Copies, Permission, Subject};
+use crate::model::permissions::{Act, Copies, Permission, Scope, Size, Subject};
 
 /// The acts that the models tolerate themselves, the most specific first.
 const TOLERATED: &[Act] =
@@ -131,6 +133,17 @@ impl Lane<'_> {
         let on_broker = |acts: &[Act], id: i32| {
             permissions.any(acts, Subject::Node(&node_name(id)), since_ns..=now.time_ns).cloned()
         };
+        if broken.rule == Rule::RejectedBatch {
+            let between = self.start_ns(now.index)..=now.time_ns;
+            return permissions.find(Act::DamageResponse, Subject::Cluster, between).cloned();
+        }
+        if let Some(leader) = broken.subject.leader
+            && let Some(permission) = self
+                .new_leader(broken, leader, now)
+                .or_else(|| on_broker(&[Act::RestoreCheckpoint, Act::Exit], leader.broker))
+        {
+            return Some(permission);
+        }
         match broken.subject.detail {
             Some(Detail::Inexcusable) => return None,
             Some(Detail::AppendTime) => {
@@ -160,6 +173,26 @@ impl Lane<'_> {
                 (self.missed(broken, since_ns, now)?, self.copies(broken.partition));
             copies.iter().find_map(|it| outages.absence(missed, it, since_ns, now.time_ns))
         })
+    }
+
+    /// Returns the permission to lack a record with acks=1 because `leader` may have been replaced.
+    fn new_leader(
+        &self,
+        broken: &Broken,
+        leader: Leadership,
+        now: &Now,
+    ) -> Option<Arc<Permission>> {
+        let (since_ns, is_plain) = (self.since_ns(broken), self.metadata.is_plain());
+        if leader.has_changed.unwrap_or(!is_plain) {
+            let scope = Scope::Replicas(self.partition_name(broken.partition));
+            let cause = "acks=1 and a new leader";
+            let draft = Permission::draft(Act::LoseUnreplicated, cause, scope, Size::Unreplicated);
+            return Some(Arc::new(draft.since(now.index, since_ns).until(now.time_ns)));
+        }
+        // Another system may fail over without a new leader epoch.
+        let Conditions { permissions, .. } = self.conditions;
+        let fault = permissions.find(Act::FailOver, Subject::Cluster, since_ns..=now.time_ns);
+        fault.filter(|_| is_plain).cloned()
     }
 
     /// Returns what a replica may do, and why, if it was out of sync after `since_ns`.

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::exemptions::Exemptions;
 use super::former_checks::FormerChecks;
 use super::rule::{LaneSignature, Rule};
 use crate::model::permissions::Permission;
@@ -49,13 +50,14 @@ impl LaneResult {
             anomaly: it.signature.rule.anomaly().name().to_owned(),
             text: it.text,
         });
+        let waived = lane.waived.keys().filter_map(|it| it.record);
         LaneReport {
             name: lane.name.to_owned(),
             valid: self.valid,
             failures: failures.collect(),
             gap: self.gap,
             has_waivers: !lane.waived.is_empty(),
-            excused: lane.waived.keys().filter_map(|it| it.record).collect(),
+            excused: waived.chain(lane.exemptions.records()).collect(),
         }
     }
 }
@@ -87,6 +89,7 @@ pub(crate) struct Judgment<'a> {
     pub(super) name: &'a str,
     pub(super) occurrences: Vec<Occurrence>,
     pub(super) waived: BTreeMap<Key, Arc<Permission>>,
+    pub(super) exemptions: Exemptions,
     pub(super) gap: Option<LaneGap>,
     pub(super) former_checks: FormerChecks,
     pub(super) ledger: Ledger,

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::fault::Moment;
 use history::internal::lane::{
-    AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead, Outcome, Request, StorageEvent,
-    Write, expires_soon,
+    AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead, MIX, Outcome, Request,
+    StorageEvent, Write, expires_soon,
 };
 use history::{At, Expiry};
 
@@ -25,6 +25,7 @@ use super::rule::{LaneSignature, Rule};
 use super::share::{ShareGroup, Surroundings};
 use super::storage::Storage;
 use super::timeline;
+use super::traffic::TrafficEvidence;
 use super::transactions::Transactions;
 use crate::model::permissions::Act;
 use crate::verdict::gaps::GapOrigin;
@@ -54,6 +55,7 @@ pub(super) struct Lane<'a> {
     deletions: TopicDeletions<'a>,
     pub(super) consumers: Consumers<'a>,
     pub(super) late: LateRequests,
+    pub(super) traffic: TrafficEvidence<'a>,
     pub(super) has_v1: bool,
     /// The outcome of the last `CreateTopics` request.
     pub(super) creation: Option<&'a Outcome>,
@@ -103,6 +105,10 @@ pub(super) fn replay<'a>(
             let key = Key { rule, record: None, index: Some(event.index) };
             lane.judgment.waived.insert(key, permission);
         }
+        for (partition, exemption) in now.exemptions.drain(..) {
+            let during = (lane.start_ns(exemption.cause.index), event.time_ns);
+            lane.judgment.exemptions.add(lane.partition_name(partition), exemption, during);
+        }
     }
     lane.conclude(finished.is_some(), &now)
 }
@@ -143,6 +149,7 @@ impl<'a> Lane<'a> {
             deletions: TopicDeletions::default(),
             consumers: Consumers::default(),
             late: LateRequests::default(),
+            traffic: TrafficEvidence::default(),
             has_v1: false,
             creation: None,
             surveyed: BTreeSet::new(),
@@ -159,6 +166,10 @@ impl<'a> Lane<'a> {
 
     pub(super) fn start_ns(&self, index: u64) -> u64 {
         start_ns(self.events, index)
+    }
+
+    pub(super) fn partition_name(&self, partition: Option<i32>) -> String {
+        format!("{}-{}", self.topic, partition.unwrap_or(0))
     }
 
     /// Records `broken` as waived or as a failure, and updates the state of a lost record.
@@ -203,6 +214,7 @@ impl<'a> Lane<'a> {
                 self.judgment.former_checks = FormerChecks::new(preset.as_deref(), self.events);
                 (self.topic, self.brokers) = (topic.as_str(), brokers.as_slice());
                 self.started_ms = now.wall_ms;
+                self.traffic.is_mixed = preset.as_deref() == Some(MIX);
                 self.reassignments = conditions.reassignments(topic);
             }
             LaneEvent::Write(write) => self.write(write, now),
@@ -244,6 +256,7 @@ impl<'a> Lane<'a> {
                 let may_expire = now.may_have_elapsed(self.started_ms, expiration_ms.unwrap_or(0));
                 self.transactions.check(*producer, may_expire, now);
             }
+            LaneEvent::Repeated(kinds) => self.traffic.repeated = Some(kinds),
             LaneEvent::Closing => now.is_closing = true,
             LaneEvent::Unmet { goal, expiry, state } => self.unmet(*goal, *expiry, state, now),
             // Only another system's run can judge responses and versions.
@@ -265,7 +278,8 @@ impl<'a> Lane<'a> {
         let (log, cleanup) =
             (self.logs.entry(read.partition).or_default(), self.metadata.cleanup());
         log.check(read, cleanup, &mut self.transactions, now);
-        self.last_stable.read(read, log.txn_records(read, cleanup, now), &self.transactions, now);
+        self.last_stable.read(read, log, &self.transactions, now);
+        self.traffic.read(read, now);
         let retained = self.storage.retained_from(read, self.brokers, &self.metadata);
         log.retained_from = log.retained_from.into_iter().chain(retained).min();
     }
@@ -296,6 +310,7 @@ impl<'a> Lane<'a> {
                     batch,
                     write,
                     self.metadata.cleanup(),
+                    &self.transactions,
                     now,
                 );
             }
@@ -305,6 +320,7 @@ impl<'a> Lane<'a> {
             Request::Group(request) => self.group.write(request, write, now),
             Request::Txn(_) => {}
         }
+        self.traffic.write(write, &self.metadata, now);
     }
 
     fn admin(&mut self, request: &'a AdminRequest, write: &'a Write, now: &Now) {
@@ -359,6 +375,7 @@ impl<'a> Lane<'a> {
             Goal::Retention if !self.must_have_expired(now) => return,
             Goal::Retention => (Rule::RetainedRecords, "the deletion of expired records"),
             Goal::Fencing => (Rule::StuckTransactionalId, "a new producer epoch"),
+            Goal::Traffic => (Rule::FailedTraffic, "each kind of its traffic"),
             Goal::Writes => (Rule::Unwritable, "a closing write"),
             Goal::StableLog => (Rule::HangingTransaction, "the last stable offset"),
             Goal::ShareGroup => (Rule::ShareStuck, "the share group"),

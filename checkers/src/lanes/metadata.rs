@@ -163,6 +163,11 @@ impl<'a> Metadata<'a> {
         self.partitions.ever().any(|it| *it < self.former_partitions)
     }
 
+    /// Returns true for a lane on a system that does not replicate as Kafka does.
+    pub(super) fn is_plain(&self) -> bool {
+        self.live == Some(NO_TOPIC_ID)
+    }
+
     pub(super) fn is_tiered(&self) -> bool {
         self.values(REMOTE_STORAGE).contains(&"true")
     }

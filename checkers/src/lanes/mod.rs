@@ -11,10 +11,12 @@
 //! | the transactional ID | `transactions.rs` |
 //! | the group and its offsets | `group.rs`, `deletions.rs` |
 //! | the members of a group that has several | `consumers/` |
+//! | the success of each kind of traffic | `traffic.rs` |
 //!
 //! Each model allows both outcomes of an indeterminate request (`register.rs`). No model knows of
 //! restarts or elections, so none of them may change what a lane has observed. A model reports
-//! every broken rule. `excuses.rs` then looks for a permission, `contexts.rs` completes the signature,
+//! every broken rule, and every case that a rule cannot decide (`exemptions.rs`). `excuses.rs` then
+//! looks for a permission, `contexts.rs` completes the signature,
 //! and `conclusion.rs` accounts for the records and the missing evidence.
 
 mod broken;
@@ -25,6 +27,7 @@ mod consumers;
 mod contexts;
 mod deletions;
 mod excuses;
+mod exemptions;
 mod former_checks;
 mod group;
 mod inheritance;
@@ -42,6 +45,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod traffic;
 mod transactions;
 
 use std::collections::BTreeMap;

@@ -82,6 +82,7 @@ rules! {
         StuckReplica = "stuck-replica", StuckReplica, Log;
         Unwritable = "unwritable", Unavailable, Log;
         Unreadable = "unreadable", Unavailable, Log;
+        FailedTraffic = "failed-traffic", Unavailable, Either;
         WrongLogDir = "wrong-log-dir", WrongAnswer, Nothing;
         StuckLogDirMove = "stuck-log-dir-move", StuckReassignment, Log;
         StuckOffload = "stuck-offload", Unavailable, Log;
@@ -98,6 +99,8 @@ rules! {
         ForeignRecord = "foreign-record", ForeignRecord, Nothing;
         AlteredRecord = "altered-record", CorruptRecord, Log;
         RejectedRecord = "rejected-record", G1a, Nothing;
+        RejectedBatch = "rejected-batch", WrongAnswer, Nothing;
+        MisplacedRecord = "misplaced-record", InconsistentOffsets, Nothing;
         DuplicateRecord = "duplicate-record", Duplicate, Log;
         UndeletedRecords = "undeleted-records", WrongAnswer, Log;
         RetainedRecords = "retained-records", WrongDeletion, Log;
@@ -127,6 +130,7 @@ rules! {
         UncommittedRecord = "uncommitted-record", G1a, Either;
         HiddenRecord = "hidden-record", TornTxn, Either;
         PassedTransaction = "passed-transaction", LsoViolation, Either;
+        UnstableRecord = "unstable-record", ReadBeyondLso, Either;
         FencedTransaction = "fenced-transaction", ZombieWrite, Coordinator;
         EpochRegressed = "epoch-regressed", WrongAnswer, Coordinator;
         HangingTransaction = "hanging-transaction", HangingTxn, Either;

@@ -2,6 +2,7 @@ mod consumers;
 mod excuses;
 mod permissions;
 mod presets;
+mod scopes;
 mod signatures;
 mod visibility;
 
@@ -448,6 +449,7 @@ fn liveness_cases() -> Vec<Case> {
         (Rule::StuckReplica, "full-isr"),
         (Rule::StuckTransactionalId, "fencing"),
         (Rule::Unwritable, "writes"),
+        (Rule::FailedTraffic, "traffic"),
         (Rule::HangingTransaction, "stable-log"),
         (Rule::Unreadable, "reads"),
         (Rule::Unreadable, "remote-reads"),
@@ -477,6 +479,7 @@ fn every_rule_catches_its_case_and_allows_its_near_miss() {
         consumers::membership_cases(),
         coordinator_cases(),
         liveness_cases(),
+        scopes::cases(),
         share::cases(),
         storage_cases(),
         visibility::cases(),
@@ -484,10 +487,16 @@ fn every_rule_catches_its_case_and_allows_its_near_miss() {
     .concat();
     let failure =
         |events: &Json| judge_lanes(&history(events)).remove(0).failures.into_iter().next();
+    let mut mistakes = Vec::new();
     for (rule, wrong, right) in &cases {
-        assert_eq!(failure(wrong).map(|it| it.signature.rule), Some(*rule), "{wrong}");
-        assert_eq!(failure(right), None, "{right}");
+        for (events, expected) in [(wrong, Some(*rule)), (right, None)] {
+            let found = failure(events);
+            if found.as_ref().map(|it| it.signature.rule) != expected {
+                mistakes.push(format!("expected {expected:?}, found {found:?} in {events}"));
+            }
+        }
     }
+    assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
     let covered: BTreeSet<Rule> = cases.iter().map(|case| case.0).collect();
     assert_eq!(Vec::from_iter(covered), Rule::ALL);
 }

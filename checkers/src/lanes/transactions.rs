@@ -25,12 +25,23 @@ pub(super) struct Transactions {
     producers: BTreeMap<u32, Producer>,
     /// The newest epoch, and the index of the event that showed it.
     producer: Option<(Producer, u64)>,
+    /// The timeout of that epoch's transactions.
+    timeout_ms: i64,
+    /// The newest transaction and its earliest start, until a request may have ended it.
+    running: Option<(u32, i64)>,
 }
 
 impl Transactions {
     /// A write outside a transaction counts as committed.
     pub(super) fn state(&self, number: Option<u32>) -> TxnState {
         number.map_or(TxnState::Committed, |it| self.states.get(&it).copied().unwrap_or_default())
+    }
+
+    /// Returns true if neither a request nor its timeout can have ended transaction `number`.
+    pub(super) fn is_running(&self, number: u32, now: &Now) -> bool {
+        self.running.is_some_and(|(own, started_ms)| {
+            own == number && !now.may_have_elapsed(started_ms, self.timeout_ms)
+        })
     }
 
     /// Notes that a read shows `outcome`. Returns the state, which differs if it was already known.
@@ -55,12 +66,19 @@ impl Transactions {
 
     pub(super) fn write(&mut self, write: &Write, now: &mut Now) {
         if let Some(txn) = write.request.txn() {
+            if !self.producers.contains_key(&txn.number) {
+                self.running = Some((txn.number, now.sent_ms(write)));
+            }
             self.producers.entry(txn.number).or_insert(txn.producer);
             self.states.entry(txn.number).or_default();
         }
         let Request::Txn(request) = write.request else { return };
+        if matches!(request, TxnRequest::Init { .. } | TxnRequest::End { .. }) {
+            self.running = None;
+        }
         match (request, &write.outcome) {
-            (TxnRequest::Init { resume, .. }, Outcome::Ok(Reply::Producer(producer))) => {
+            (TxnRequest::Init { resume, timeout_ms }, Outcome::Ok(Reply::Producer(producer))) => {
+                self.timeout_ms = timeout_ms.into();
                 for state in self.states.values_mut().filter(|it| **it == TxnState::Open) {
                     *state = TxnState::Aborted;
                 }

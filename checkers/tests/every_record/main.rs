@@ -61,10 +61,11 @@ fn read(recording: &str) -> io::Result<String> {
 /// Returns the candidates in a seeded order, and how many of them must yield a mutant.
 fn sample<T>(mut candidates: Vec<T>) -> Result<(Vec<T>, usize), Failed> {
     candidates.shuffle(&mut ChaCha8Rng::seed_from_u64(SEED));
-    let count = match std::env::var(MUTANTS).as_deref() {
-        Err(_) => DEFAULT_SAMPLE,
-        Ok("all") => usize::MAX,
-        Ok(text) => text.parse().map_err(|_| format!("{MUTANTS} must be a number or `all`"))?,
+    let requested = std::env::var_os(MUTANTS);
+    let count = match requested.as_ref().map(|it| it.to_string_lossy()).as_deref() {
+        None => DEFAULT_SAMPLE,
+        Some("all") => usize::MAX,
+        Some(text) => text.parse().map_err(|_| format!("{MUTANTS} must be a number or `all`"))?,
     };
     Ok((candidates, count))
 }

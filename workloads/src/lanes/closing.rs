@@ -35,6 +35,7 @@ const GOALS: &[Goal] = &[
     Goal::Reads,
     Goal::Coordinators,
     Goal::Assignment,
+    Goal::Traffic,
     Goal::LogDirs,
     Goal::Offload,
     Goal::RemoteReads,
@@ -80,6 +81,8 @@ impl Lane {
             let timeout = match (goal, recovered.retention_timeout) {
                 (Goal::Retention, Some(timeout)) if unmet.is_empty() => timeout,
                 (Goal::Retention, _) => continue,
+                // New traffic would only fail for the same reason.
+                (Goal::Traffic, _) if !unmet.is_empty() => continue,
                 _ => recovered.timeout,
             };
             let is_short = is_shortened(goal, &unmet);
@@ -151,7 +154,12 @@ impl Lane {
             }
             Goal::Retention if !self.topic.expires || self.topic.is_tiered => {}
             Goal::Retention => self.check_retention().await?,
-            Goal::Writes => self.write_closing().await?,
+            Goal::Writes => {
+                for partition in 0..self.topic.partitions {
+                    self.write_closing_to(partition).await?;
+                }
+            }
+            Goal::Traffic => Box::pin(self.repeat_traffic(since_us)).await?,
             Goal::StableLog => {
                 for partition in 0..self.topic.partitions {
                     let read = self.read(partition, Query::END).await?;
@@ -205,25 +213,23 @@ impl Lane {
         Ok(())
     }
 
-    async fn write_closing(&mut self) -> anyhow::Result<()> {
+    pub(super) async fn write_closing_to(&mut self, partition: i32) -> anyhow::Result<()> {
         let kind =
             if self.idempotent.is_some() { ProducerKind::Idempotent } else { ProducerKind::Plain };
-        for partition in 0..self.topic.partitions {
-            let outcome = self.produce(partition, kind, Codec::None, &[CLOSING_RECORD], None).await;
-            let outcome = outcome.unwrap_or(Outcome::NoResponse);
-            if let Outcome::Ok(Reply::Offset(offset)) = outcome {
-                self.topic.closing_ends.insert(partition, offset.saturating_add(1));
-            }
-            // Older releases reject records and markers if the partition has fewer replicas than
-            // `min.insync.replicas`, until an operator lowers it.
-            if outcome.is_error(&["NOT_ENOUGH_REPLICAS"]) {
-                let (name, value) = ("min.insync.replicas".to_owned(), Some("1".to_owned()));
-                self.admin(AdminRequest::Configure { name, value }).await;
-            }
-            let is_final = matches!(outcome, Outcome::Ok(_))
-                || outcome.is_error(&["INVALID_TIMESTAMP", "MESSAGE_TOO_LARGE"]);
-            ensure!(is_final, "a write to partition {partition} got {outcome:?}");
+        let outcome = self.produce(partition, kind, Codec::None, &[CLOSING_RECORD], None).await;
+        let outcome = outcome.unwrap_or(Outcome::NoResponse);
+        if let Outcome::Ok(Reply::Offset(offset)) = outcome {
+            self.topic.closing_ends.insert(partition, offset.saturating_add(1));
         }
+        // Older releases reject records and markers if the partition has fewer replicas than
+        // `min.insync.replicas`, until an operator lowers it.
+        if outcome.is_error(&["NOT_ENOUGH_REPLICAS"]) {
+            let (name, value) = ("min.insync.replicas".to_owned(), Some("1".to_owned()));
+            self.admin(AdminRequest::Configure { name, value }).await;
+        }
+        let is_final = matches!(outcome, Outcome::Ok(_))
+            || outcome.is_error(&["INVALID_TIMESTAMP", "MESSAGE_TOO_LARGE"]);
+        ensure!(is_final, "a write to partition {partition} got {outcome:?}");
         Ok(())
     }
 

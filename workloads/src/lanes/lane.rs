@@ -16,6 +16,7 @@ use wire::{WireError, error_name};
 use super::brokers::{Brokers, Retry};
 use super::compared_state::Compared;
 use super::consumers::Consumers;
+use super::repetition::Repetition;
 use super::routes::{Names, Role, Routes};
 use super::share_state::ShareGroup;
 use super::transcript::Mark;
@@ -137,6 +138,7 @@ pub(super) struct Lane {
     /// The broker defaults that are already recorded.
     pub(super) defaults: BTreeSet<Configs>,
     pub(super) compared: Option<Compared>,
+    pub(super) repetition: Repetition,
     pub(super) counter: u32,
 }
 
@@ -172,6 +174,7 @@ impl Lane {
             delayed: Vec::new(),
             defaults: BTreeSet::new(),
             compared: plan.compared.then(Compared::new),
+            repetition: Repetition::default(),
             counter: 0,
         };
         let (topic, preset) = (lane.names.topic.clone(), preset.map(str::to_owned));
@@ -301,6 +304,9 @@ impl Lane {
         };
         if is_transient(&outcome) {
             self.routes.invalidate(role);
+        }
+        if !outcome.is_ok() {
+            self.repetition.failure = Some(outcome.clone());
         }
         if let Some(compared) = &mut self.compared {
             compared.note(&request, &outcome);

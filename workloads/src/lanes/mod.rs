@@ -37,6 +37,7 @@ mod pacing;
 mod plain;
 mod producers;
 mod reads;
+mod repetition;
 mod replicas;
 mod routes;
 mod runner;

@@ -62,8 +62,13 @@ impl Lane {
         Some(outcome)
     }
 
-    /// Sends an idempotent batch to each partition, and retries those that fail one by one.
-    pub(super) async fn produce_all(&mut self, codec: Codec, shapes: &[RecordShape]) -> Option<()> {
+    /// Sends an idempotent batch to each partition, and retries those that fail one by one. Returns
+    /// true if all were acknowledged.
+    pub(super) async fn produce_all(
+        &mut self,
+        codec: Codec,
+        shapes: &[RecordShape],
+    ) -> Option<bool> {
         self.partition(0).await?;
         let (mut batches, mut has_failed) = (Vec::new(), false);
         for partition in 0..self.topic.partitions {
@@ -81,7 +86,7 @@ impl Lane {
         if has_failed {
             self.bump_epoch();
         }
-        Some(())
+        Some(!has_failed)
     }
 
     /// Sends the last idempotent batches again, until the leader is unavailable.
@@ -219,12 +224,14 @@ impl Lane {
         self.transactions.open
     }
 
-    pub(super) async fn end_transaction(&mut self, commit: bool) {
-        let Some(txn) = self.transactions.open.take() else { return };
+    /// Returns true if the coordinator accepted the request.
+    pub(super) async fn end_transaction(&mut self, commit: bool) -> bool {
+        let Some(txn) = self.transactions.open.take() else { return false };
         let outcome = self.write(Request::Txn(TxnRequest::End { txn, commit })).await;
         if txn.v2 || !matches!(outcome, Outcome::Ok(_)) {
             self.transactions.session = Session::from_outcome(&outcome);
         }
+        outcome.is_ok()
     }
 
     /// Aborts the open transaction after one of its writes has failed.

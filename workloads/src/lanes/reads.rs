@@ -24,6 +24,8 @@ const LATEST_TIERED: i64 = -5;
 pub(super) struct Query {
     /// The position in the log at which the read starts.
     pub(super) percent: u8,
+    /// A later start, if the log reaches it.
+    pub(super) min_offset: i64,
     pub(super) committed: bool,
     pub(super) max_bytes: i32,
     pub(super) lookups: bool,
@@ -31,7 +33,7 @@ pub(super) struct Query {
 
 impl Query {
     pub(super) const ALL: Self =
-        Self { percent: 0, committed: false, max_bytes: 1 << 20, lookups: false };
+        Self { percent: 0, min_offset: 0, committed: false, max_bytes: 1 << 20, lookups: false };
     /// Observes the offsets, and skips the committed records.
     pub(super) const END: Self = Self { percent: 100, ..Self::ALL };
 }
@@ -40,9 +42,10 @@ pub(super) fn offset_at((start, end): (i64, i64), percent: u8) -> i64 {
     start.saturating_add(end.saturating_sub(start).saturating_mul(percent.into()) / 100)
 }
 
-/// Returns true if `read` has a record at or above the high watermark of its last Fetch response.
+/// Returns true if `read` has a record that its last Fetch response reports as not yet visible.
 pub(super) fn passes_high_watermark(read: &LogRead) -> bool {
-    read.records.iter().any(|it| it.offset >= read.high_watermark)
+    let is_unstable = |offset| read.committed && (0..=offset).contains(&read.last_stable);
+    read.records.iter().any(|it| it.offset >= read.high_watermark || is_unstable(it.offset))
 }
 
 /// Fails if `read` stopped below both `limit` and the end that its isolation level may see.
@@ -82,8 +85,8 @@ impl Lane {
         loop {
             let mark = Mark::now();
             let result = Box::pin(self.read_leader(partition, query)).await;
-            // Kafka reads its high watermark before the records, so only a later `ListOffsets` can
-            // prove that they were uncommitted, and only until the followers have caught up.
+            // Kafka reads its high watermark and last stable offset before the records, so only a later
+            // read can prove that they were uncommitted, and only until those offsets advance.
             if result.as_ref().is_ok_and(passes_high_watermark) {
                 let _ = Box::pin(self.read_leader(partition, Query::END)).await;
             }
@@ -131,7 +134,7 @@ impl Lane {
             requested_ns,
             bounds: Some(bounds),
             committed,
-            from: offset_at(bounds, query.percent),
+            from: offset_at(bounds, query.percent).max(query.min_offset.min(bounds.1)),
             ..LogRead::default()
         };
         if query.lookups {

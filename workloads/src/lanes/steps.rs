@@ -17,6 +17,7 @@ const MAX_PARTITIONS: i32 = 4;
 impl Lane {
     /// Returns `None` if the step did not apply.
     pub(super) async fn execute(&mut self, step: Step) -> Option<()> {
+        self.repetition.note(&step);
         match step {
             Step::Name { .. } | Step::Keep => {}
             Step::Create { .. } if self.topic.lifetime.is_resumed => {}
@@ -61,7 +62,9 @@ impl Lane {
                 let partition = self.partition(partition).await?;
                 self.produce(partition, producer, codec, &records, max_time_ms).await?;
             }
-            Step::ProduceAll { codec, records } => self.produce_all(codec, &records).await?,
+            Step::ProduceAll { codec, records } => {
+                self.produce_all(codec, &records).await?;
+            }
             Step::Resend { partition } => self.resend(partition).await?,
             Step::BumpEpoch => self.bump_epoch(),
             Step::NewProducer => self.new_producer().await,
@@ -89,7 +92,9 @@ impl Lane {
                     (v2, Some(timeout_ms));
                 self.init_transactions(resume).await;
             }
-            Step::EndTransaction { commit } => self.end_transaction(commit).await,
+            Step::EndTransaction { commit } => {
+                self.end_transaction(commit).await;
+            }
             Step::Commit { partition, transactional, metadata_bytes } => {
                 self.commit(partition, transactional, metadata_bytes.into()).await?;
             }
@@ -98,7 +103,9 @@ impl Lane {
                 self.write(Request::Group(GroupRequest::DeleteOffset { partition })).await;
             }
             Step::DeleteGroup => drop(self.write(Request::Group(GroupRequest::Delete)).await),
-            Step::Join { is_static } => self.join(is_static).await,
+            Step::Join { is_static } => {
+                self.join(is_static).await;
+            }
             Step::Leave => {
                 let member = self.member.take()?;
                 self.write(Request::Group(GroupRequest::Leave { member })).await;
@@ -138,12 +145,13 @@ impl Lane {
         Some(())
     }
 
+    /// Returns true if the coordinator accepted the offset.
     pub(super) async fn commit(
         &mut self,
         partition: u8,
         transactional: bool,
         metadata_bytes: usize,
-    ) -> Option<()> {
+    ) -> Option<bool> {
         let partition = self.partition(partition).await?;
         let txn = if transactional {
             Some(self.add_to_transaction(Role::GroupCoordinator).await?)
@@ -163,20 +171,21 @@ impl Lane {
         if transactional && !matches!(outcome, Outcome::Ok(_)) {
             self.fail_transaction().await;
         }
-        Some(())
+        Some(outcome.is_ok())
     }
 
-    async fn join(&mut self, is_static: bool) {
+    /// Returns true if the member has its assignment.
+    pub(super) async fn join(&mut self, is_static: bool) -> bool {
         // A static member restarts without its member ID, and replaces its former instance.
         let known = self.member.clone().filter(|member| !(member.is_static && is_static));
         let member = known.unwrap_or(Member { id: String::new(), generation: -1, is_static });
         let assignment = self.unique().to_string();
-        match self.write(Request::Group(GroupRequest::Join { member, assignment })).await {
-            Outcome::Ok(Reply::Joined { member, .. }) => self.member = Some(member),
-            outcome if outcome.is_error(&["UNKNOWN_MEMBER_ID", "FENCED_INSTANCE_ID"]) => {
-                self.member = None;
-            }
-            _ => {}
+        let outcome = self.write(Request::Group(GroupRequest::Join { member, assignment })).await;
+        if let Outcome::Ok(Reply::Joined { member, .. }) = &outcome {
+            self.member = Some(member.clone());
+        } else if outcome.is_error(&["UNKNOWN_MEMBER_ID", "FENCED_INSTANCE_ID"]) {
+            self.member = None;
         }
+        outcome.is_ok()
     }
 }

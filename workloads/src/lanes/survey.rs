@@ -28,10 +28,12 @@ const DEFAULTS: &[&str] = &[
     "log.durability",
     "log.flush.interval.messages",
     "log.retention.check.interval.ms",
+    "max.message.bytes",
     "min.insync.replicas",
     "producer.id.expiration.ms",
     "retention.bytes",
     "retention.ms",
+    "segment.bytes",
     "transactional.id.expiration.ms",
     "unclean.leader.election.enable",
 ];

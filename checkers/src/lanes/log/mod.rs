@@ -2,19 +2,25 @@
 //!
 //! A record is committed at an offset once it was acknowledged with acks=all or returned by a read.
 //! Every later read that covers the offset must return the same record, unless it may have been
-//! removed (`cleanup.rs`).
-//! A record with an indeterminate outcome may appear at any time, once for each attempt.
+//! removed (`cleanup.rs`, `compaction.rs`). One with acks=1 must become committed (`unreplicated.rs`).
+//! A record with an indeterminate outcome may appear at any time, once for each attempt, or only once
+//! if it is idempotent (`producers.rs`).
 
 mod cleanup;
+mod compaction;
+mod producers;
+mod unreplicated;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
-use history::internal::lane::{
-    Batch, LogRead, Outcome, Producer, ReadRecord, Reply, SentRecord, Write,
-};
+use history::internal::lane::{Batch, LogRead, Outcome, ReadRecord, Reply, SentRecord, Write};
 
 use self::cleanup::RecordDeletions;
 pub(super) use self::cleanup::Removal;
+use self::compaction::Compaction;
+use self::producers::ProducerState;
+use self::unreplicated::Unreplicated;
 use super::broken::{Detail, Now, Record, Subject};
 use super::last_stable::TxnRecord;
 use super::lookups;
@@ -31,17 +37,28 @@ const MAX_CLOCK_OFFSET_MS: i64 = 86_400_000;
 struct Sent {
     record: SentRecord,
     txn: Option<u32>,
-    is_idempotent: bool,
+    /// The ID of its idempotent producer.
+    producer: Option<i64>,
     /// The index and the wall-clock start of the first attempt.
     index: u64,
     wall_ms: i64,
     /// The attempts that were not rejected.
     attempts: usize,
-    is_in_flight: bool,
+    /// True if a retry can have reached a leader that had forgotten that producer.
+    may_repeat: bool,
     offsets: BTreeSet<i64>,
 }
 
 impl Sent {
+    /// Returns true if its retries cannot have appended a second copy.
+    const fn is_unique(&self) -> bool {
+        self.producer.is_some() && !self.may_repeat
+    }
+
+    const fn max_copies(&self) -> usize {
+        if self.is_unique() { 1 } else { self.attempts }
+    }
+
     /// Returns the earliest timestamp under either `message.timestamp.type`.
     fn earliest_ms(&self) -> i64 {
         self.record.time_ms.min(self.wall_ms)
@@ -82,6 +99,8 @@ pub(super) struct Acknowledged {
     pub(super) confirmed: u64,
     pub(super) txn: Option<u32>,
     pub(super) state: RecordState,
+    /// False for acks=1.
+    is_replicated: bool,
 }
 
 /// What a consumer's model needs to know of a record.
@@ -97,31 +116,24 @@ pub(super) struct Origin {
     pub(super) subject: Subject,
 }
 
-/// The newest acknowledged record of a producer.
-#[derive(Clone, Copy, Debug)]
-struct LastWrite {
-    epoch: i16,
-    sequence: i32,
-    index: u64,
-    record: Record,
-}
-
-impl LastWrite {
-    fn subject(self) -> Subject {
-        Subject::record(self.record.id, self.record.offset).since(self.index)
-    }
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Log {
     sent: BTreeMap<u32, Sent>,
+    /// The IDs in `sent` by key, and those of which an attempt may still be in flight.
+    keys: BTreeMap<Option<u8>, Vec<u32>>,
+    in_flight: BTreeSet<u32>,
     committed: BTreeMap<i64, Entry>,
+    /// By record ID, the offsets at which an attempt may have left a copy that no read has shown.
+    unplaced: BTreeMap<u32, Range<i64>>,
+    unreplicated: Vec<Unreplicated>,
+    /// The epoch of the last read of a leader.
+    leader_epoch: i32,
     /// By record ID, including the records of deleted topics.
     pub(super) acknowledged: BTreeMap<u32, Acknowledged>,
     pub(super) deletions: RecordDeletions,
     /// The offset from which the deletion of the remote log explains no missing record.
     pub(super) retained_from: Option<i64>,
-    producers: BTreeMap<i64, LastWrite>,
+    producers: BTreeMap<i64, ProducerState>,
     /// The broker and ID of each record that a read returned without the tombstone of its key.
     undeleted: BTreeSet<(i32, u32)>,
     /// The offsets at which a replica kept an uncommitted record, where the others may have
@@ -135,7 +147,12 @@ impl Log {
         for id in self.sent.keys().copied().collect::<Vec<_>>() {
             self.set_state(id, RecordState::Removed);
         }
-        self.sent.retain(|_, sent| sent.is_in_flight);
+        self.sent.retain(|id, _| self.in_flight.contains(id));
+        self.keys.values_mut().for_each(|ids| ids.retain(|id| self.in_flight.contains(id)));
+        self.unplaced = self.in_flight.iter().map(|id| (*id, 0..i64::MAX)).collect();
+        // The successor may have received such a retry before any other batch of its producer.
+        self.sent.values_mut().for_each(|sent| sent.may_repeat |= sent.attempts > 1);
+        (self.unreplicated, self.leader_epoch) = (Vec::new(), 0);
         self.sent.values_mut().for_each(|sent| sent.offsets.clear());
         self.committed.clear();
         self.producers.clear();
@@ -157,8 +174,7 @@ impl Log {
         now: &Now,
     ) -> Option<Origin> {
         let sent = self.sent.get(&id)?;
-        let is_ambiguous =
-            sent.txn.is_some() && sent.attempts > 1 && self.may_forget_producers(cleanup, now);
+        let is_ambiguous = sent.txn.is_some() && sent.may_repeat;
         Some(Origin {
             digest: sent.record.digest,
             index: sent.index,
@@ -186,69 +202,79 @@ impl Log {
         }
     }
 
+    /// Returns true if a record was acknowledged with acks=all.
+    fn is_replicated(&self, id: u32) -> bool {
+        self.acknowledged.get(&id).is_some_and(|it| it.is_replicated)
+    }
+
     pub(super) fn produce(
         &mut self,
         batch: &Batch,
         write: &Write,
         cleanup: Cleanup,
+        transactions: &Transactions,
         now: &mut Now,
     ) {
-        let latency_ms = now.time_ns.saturating_sub(write.sent_ns) / 1_000_000;
+        let is_new = batch.records.iter().all(|it| !self.sent.contains_key(&it.id));
+        let base =
+            if let Outcome::Ok(Reply::Offset(base)) = write.outcome { Some(base) } else { None };
+        let is_attempt = Certainty::of(write) != Certainty::Rejected;
+        self.note_attempt(batch, write, is_attempt, now);
+        self.permit_repeats(Some(batch).filter(|_| is_attempt), cleanup, transactions, now);
+        self.check_sequence((batch, write), cleanup, transactions, now);
+        if is_attempt {
+            self.advance_producer(batch, base, now);
+        }
+        let Some(base) = base else { return };
         let (index, txn) = (now.index, batch.txn.map(|txn| txn.number));
-        for &record in &batch.records {
-            let sent = self.sent.entry(record.id).or_insert(Sent {
-                record,
-                txn,
-                is_idempotent: batch.sequence.is_some(),
-                index,
-                wall_ms: now.wall_ms.saturating_sub_unsigned(latency_ms),
-                attempts: 0,
-                is_in_flight: false,
-                offsets: BTreeSet::new(),
-            });
-            sent.attempts += usize::from(Certainty::of(write) != Certainty::Rejected);
-            sent.is_in_flight |= write.outcome == Outcome::NoResponse;
+        let is_replicated = batch.acks == -1;
+        if is_replicated && is_new {
+            // What a leader appended before this batch precedes it in every log that has both.
+            let settled = self.unplaced.iter_mut().filter(|(id, _)| !self.in_flight.contains(id));
+            settled.for_each(|(_, range)| range.end = range.end.min(base));
+            self.unreplicated.iter_mut().for_each(|it| it.is_overtaken |= it.record.offset >= base);
         }
-        let may_forget = self.may_forget_producers(cleanup, now);
-        let last = batch.sequence.and_then(|(it, _)| self.producers.get(&it.id).copied());
-        if write.outcome.is_error(&["OUT_OF_ORDER_SEQUENCE_NUMBER"]) && !write.late && !may_forget {
-            let text =
-                format!("partition {} rejected a producer's next sequence number", batch.partition);
-            let subject = last.map(LastWrite::subject).unwrap_or_default();
-            now.report_on(subject, Rule::RejectedSequence, None, text);
-        }
-        let (&Outcome::Ok(Reply::Offset(base)), -1) = (&write.outcome, batch.acks) else { return };
-        if let Some((Producer { id, epoch }, _)) = batch.sequence.filter(|_| !may_forget)
-            && let Some(newer) = last.filter(|it| it.epoch > epoch)
-        {
-            let text = format!(
-                "partition {} accepted epoch {epoch} of producer {id} after {}",
-                batch.partition, newer.epoch
-            );
-            now.report_on(newer.subject(), Rule::FencedBatch, Some(newer.index), text);
-        }
-        for (delta, record) in (0_i32..).zip(&batch.records) {
-            let record = Record { id: record.id, offset: base.saturating_add(delta.into()) };
-            let new = Acknowledged { index, confirmed: index, txn, state: RecordState::Unverified };
-            self.acknowledged.entry(record.id).or_insert(new);
-            self.commit((batch.partition, record.offset), record.id, may_forget, now);
-            if let Some((Producer { id, epoch }, first)) = batch.sequence {
-                let new = LastWrite { epoch, sequence: first.saturating_add(delta), index, record };
-                let last = self.producers.entry(id).or_insert(new);
-                if (last.epoch, last.sequence) <= (new.epoch, new.sequence) {
-                    *last = new;
-                }
+        for (delta, &SentRecord { id, .. }) in (0..).zip(&batch.records) {
+            let record = Record { id, offset: base.saturating_add(delta) };
+            let state = RecordState::Unverified;
+            let new = Acknowledged { index, confirmed: index, txn, state, is_replicated };
+            self.acknowledged.entry(id).or_insert(new);
+            if is_replicated {
+                self.commit((batch.partition, record.offset), id, now);
+            } else {
+                let (broker, min_epoch) = (write.broker, self.leader_epoch);
+                let it = Unreplicated { record, index, broker, min_epoch, is_overtaken: false };
+                self.unreplicated.push(it);
             }
         }
     }
 
-    fn commit(
-        &mut self,
-        (partition, offset): (i32, i64),
-        id: u32,
-        may_forget: bool,
-        now: &mut Now,
-    ) {
+    /// `is_attempt` is false if the broker rejected the batch.
+    fn note_attempt(&mut self, batch: &Batch, write: &Write, is_attempt: bool, now: &Now) {
+        let end = self.committed.last_key_value().map_or(0, |(it, _)| it.saturating_add(1));
+        for &record in &batch.records {
+            let sent = self.sent.entry(record.id).or_insert_with(|| {
+                self.keys.entry(record.key).or_default().push(record.id);
+                Sent {
+                    record,
+                    txn: batch.txn.map(|txn| txn.number),
+                    producer: batch.sequence.map(|(producer, _)| producer.id),
+                    index: now.index,
+                    wall_ms: now.sent_ms(write),
+                    attempts: 0,
+                    may_repeat: false,
+                    offsets: BTreeSet::new(),
+                }
+            });
+            sent.attempts += usize::from(is_attempt);
+            self.in_flight.extend((write.outcome == Outcome::NoResponse).then_some(record.id));
+            if is_attempt && !(write.outcome.is_ok() && batch.acks == -1) {
+                self.unplaced.entry(record.id).or_insert(end..end).end = i64::MAX;
+            }
+        }
+    }
+
+    fn commit(&mut self, (partition, offset): (i32, i64), id: u32, now: &mut Now) {
         let known = self.committed.get(&offset).copied();
         if known.is_some_and(|it| it.id == id) {
             return;
@@ -269,9 +295,7 @@ impl Log {
             let text =
                 format!("the rejected record {id} is at offset {offset} of partition {partition}");
             now.report_on(subject, Rule::RejectedRecord, Some(sent.index), text);
-        } else if sent.offsets.len()
-            > if sent.is_idempotent && !may_forget { 1 } else { sent.attempts }
-        {
+        } else if sent.offsets.len() > sent.max_copies() {
             let text = format!(
                 "record {id} is at the offsets {:?} of partition {partition}",
                 sent.offsets
@@ -283,9 +307,8 @@ impl Log {
     }
 
     fn lose(&self, subject: Subject, entry: Entry, rule: Rule, text: String, now: &mut Now) {
-        let is_acknowledged = self.acknowledged.contains_key(&entry.id);
         let detail = Detail::Lost { is_deleted: rule == Rule::DeletedEarly };
-        let rule = if is_acknowledged { rule } else { Rule::VanishedRecord };
+        let rule = if self.is_replicated(entry.id) { rule } else { Rule::VanishedRecord };
         now.report_on(subject.with(detail, true), rule, Some(entry.index), text);
     }
 
@@ -296,7 +319,7 @@ impl Log {
         transactions: &mut Transactions,
         now: &mut Now,
     ) {
-        let may_forget = self.may_forget_producers(cleanup, now);
+        self.permit_repeats(None, cleanup, transactions, now);
         if !read.records.is_sorted_by(|a, b| a.offset < b.offset) {
             now.report(
                 Rule::UnorderedRead,
@@ -307,54 +330,34 @@ impl Log {
         for record in &read.records {
             let removal = self.removal_of_replacement(record, cleanup, transactions, now);
             self.divergences.extend(removal.map(|it| (record.offset, it)));
-            self.check_record(read, *record, may_forget, transactions, now);
+            self.check_record(read, *record, transactions, now);
         }
         let has_removals = self.check_absences(read, cleanup, transactions, now);
-        if !may_forget {
-            self.check_producers(read, now);
-        }
+        self.check_unreplicated(read, cleanup, transactions, now);
+        self.check_producers(read, cleanup, transactions, now);
         self.deletions.check(read, now);
         if cleanup.tombstone_ms.is_some() {
             self.check_deleted_keys(read, transactions, now);
         }
+        self.locate_copies(read, cleanup, now);
         lookups::check(read, has_removals || read.log_start > 0, now);
     }
 
-    fn check_producers(&self, read: &LogRead, now: &mut Now) {
-        let mut ids = BTreeSet::new();
-        for &ReadRecord { id, offset, .. } in read.records.iter().filter(|it| !ids.insert(it.id)) {
-            if let Some(sent) = self.sent.get(&id).filter(|it| it.is_idempotent) {
-                let text =
-                    format!("one read of partition {} has record {id} twice", read.partition);
-                let subject = Subject::record(id, offset).inexcusable_if(true);
-                now.report_on(subject, Rule::DuplicateRecord, Some(sent.index), text);
-            }
-        }
-        let Some(found) = &read.producers else { return };
-        for (&id, last) in &self.producers {
-            let known = (last.epoch, last.sequence);
-            if !found.iter().any(|(it, sequence)| it.id == id && (it.epoch, *sequence) >= known) {
-                let text = format!(
-                    "the leader of partition {} has forgotten sequence {} of producer {id}",
-                    read.partition, last.sequence
-                );
-                now.report_on(last.subject(), Rule::ForgottenProducer, Some(last.index), text);
-            }
-        }
+    /// Iterates over the records from `log_start` on that hold back the last stable offset while their
+    /// transaction is open. A deleted record does not, and a second copy may belong to another one.
+    pub(super) fn txn_records(&self, log_start: i64) -> impl Iterator<Item = TxnRecord> {
+        self.committed.range(log_start..).filter_map(move |(&offset, &Entry { id, .. })| {
+            let sent = self.sent.get(&id).filter(|it| !it.may_repeat)?;
+            Some(TxnRecord { txn: sent.txn?, written: sent.index, record: Record { id, offset } })
+        })
     }
 
-    /// Iterates over the records that hold back the last stable offset of `read` while their
-    /// transaction is open. A deleted record does not, and a second copy may belong to another one.
-    pub(super) fn txn_records(
-        &self,
-        read: &LogRead,
-        cleanup: Cleanup,
-        now: &Now,
-    ) -> impl Iterator<Item = TxnRecord> + use<'_> {
-        let may_forget = self.may_forget_producers(cleanup, now);
-        self.committed.range(read.log_start..).filter_map(move |(&offset, &Entry { id, .. })| {
-            let sent = self.sent.get(&id).filter(|it| !may_forget || it.attempts == 1)?;
-            Some(TxnRecord { txn: sent.txn?, written: sent.index, record: Record { id, offset } })
+    /// Returns false if the record at `offset` is known not to be the first of a transaction.
+    pub(super) fn may_start_txn(&self, offset: i64, log_start: i64) -> bool {
+        let sent = self.committed.get(&offset).and_then(|it| self.sent.get(&it.id));
+        sent.filter(|it| !it.may_repeat).is_none_or(|sent| {
+            let first = self.txn_records(log_start).find(|it| Some(it.txn) == sent.txn);
+            first.is_some_and(|it| it.record.offset >= offset)
         })
     }
 
@@ -362,7 +365,6 @@ impl Log {
         &mut self,
         read: &LogRead,
         record: ReadRecord,
-        may_forget: bool,
         transactions: &mut Transactions,
         now: &mut Now,
     ) {
@@ -386,7 +388,7 @@ impl Log {
         }
         // A second copy may belong to a later transaction.
         if read.committed
-            && !(may_forget && attempts > 1)
+            && !sent.may_repeat
             && transactions.observe(sent.txn, TxnState::Committed) != TxnState::Committed
         {
             let subject = Subject { txn: sent.txn, ..subject };
@@ -398,7 +400,7 @@ impl Log {
             let (subject, text) = (subject.since(written), text("is not the leader's"));
             return now.report_on(subject, Rule::DivergentFollower, Some(known.index), text);
         }
-        self.commit((read.partition, offset), id, may_forget, now);
+        self.commit((read.partition, offset), id, now);
         let Some(entry) = self.committed.get_mut(&offset) else { return };
         if *entry.seen.get_or_insert(record) != record {
             // A retry may have replaced a copy that was lost.
@@ -424,28 +426,43 @@ impl Log {
         now: &mut Now,
     ) -> bool {
         let earliest = read.bounds.map_or(0, |(start, _)| start);
-        let mut absent = self.committed.clone();
+        let start = read.log_start.max(earliest);
+        let end = read.bounds.filter(|_| now.is_closing).map_or(i64::MAX, |(_, end)| end);
+        let returned: BTreeSet<i64> = read.records.iter().map(|it| it.offset).collect();
         // A consumer starts at the earliest offset, whatever a Fetch would return below it.
-        for record in read.records.iter().filter(|it| it.offset >= earliest) {
-            absent.remove(&record.offset);
-        }
-        let (may_forget, mut has_removals) = (self.may_forget_producers(cleanup, now), false);
-        for (offset, entry) in absent {
+        let absent = self.committed.iter().filter(|&(&offset, _)| {
+            (offset < start || offset >= end || (read.from..read.next).contains(&offset))
+                && (offset < earliest || !returned.contains(&offset))
+        });
+        // A Fetch returns no batch for a tail that compaction has emptied.
+        let tail =
+            self.committed.range(read.next.max(read.from)..end.max(read.next).max(read.from));
+        let tail = tail.filter(|&(&offset, entry)| {
+            read.bounds.is_some_and(|(_, latest)| offset < latest)
+                && !read.committed
+                && self.sent.get(&entry.id).is_some_and(|it| {
+                    cleanup.tombstone_ms.is_some()
+                        && self.is_removable(offset, it, cleanup, transactions, now)
+                })
+        });
+        let absent = absent.chain(tail);
+        let mut has_removals = false;
+        for (offset, entry) in absent.map(|(offset, it)| (*offset, *it)).collect::<Vec<_>>() {
             let Some(sent) = self.sent.get(&entry.id) else { continue };
-            let is_deleted = offset < read.log_start.max(earliest);
-            let is_truncated = now.is_closing && read.bounds.is_some_and(|(_, end)| end <= offset);
-            if offset < read.from && !is_deleted && !is_truncated {
-                continue;
-            }
-            let may_be_removed = (is_deleted && self.may_delete(offset, sent, cleanup, now))
-                || self.may_compact(offset, sent, cleanup, transactions, now);
-            if may_be_removed && !is_truncated && read.records.iter().all(|it| it.offset != offset)
-            {
-                // A Fetch returns no batch for a tail that compaction has emptied.
-                if read.bounds.is_some() && (is_deleted || (offset >= read.from && !read.committed))
-                {
+            let (is_deleted, is_truncated) = (offset < start, offset >= end);
+            let removal = if is_truncated || returned.contains(&offset) {
+                None
+            } else if is_deleted && self.may_delete(offset, sent, cleanup, now) {
+                Some(Compaction::Permitted)
+            } else {
+                self.is_compacted_in(read, (offset, sent), cleanup, transactions, now)
+            };
+            if let Some(removal) = removal {
+                if read.bounds.is_some() && (is_deleted || !read.committed) {
                     has_removals = true;
-                    self.set_state(entry.id, RecordState::Removed);
+                    if removal == Compaction::Permitted {
+                        self.set_state(entry.id, RecordState::Removed);
+                    }
                 }
                 continue;
             }
@@ -454,11 +471,9 @@ impl Log {
                 (Rule::DeletedEarly, "is below the log start offset")
             } else if is_truncated {
                 (Rule::LostRecord, "is beyond the log end")
-            } else if !(read.from..read.next).contains(&offset) {
-                continue;
             } else if !read.committed || sent.txn.is_none() {
                 (Rule::LostRecord, "is missing")
-            } else if (may_forget && sent.attempts > 1)
+            } else if sent.may_repeat
                 || transactions.observe(sent.txn, TxnState::Aborted) != TxnState::Committed
             {
                 continue;

@@ -55,6 +55,10 @@ pub(crate) enum Act {
     ChangeLogDir,
     /// Use the default of a config that the broker's release does not know.
     IgnoreConfig,
+    /// Drop the epoch and the sequence numbers of a producer.
+    ForgetProducer,
+    /// Elect a leader that lacks records which were acknowledged with acks=1.
+    LoseUnreplicated,
 }
 
 impl Act {
@@ -89,6 +93,8 @@ impl Act {
             Self::RepeatRequest => "repeat-request",
             Self::ChangeLogDir => "change-log-dir",
             Self::IgnoreConfig => "ignore-config",
+            Self::ForgetProducer => "forget-producer",
+            Self::LoseUnreplicated => "lose-unreplicated",
         }
     }
 }
@@ -156,6 +162,12 @@ pub(crate) enum Size {
     WrittenEarlier,
     /// One response to each client.
     OneResponse,
+    /// The state of one producer.
+    OneProducer,
+    /// The earlier records of one key.
+    OneKey,
+    /// Records with acks=1 that no read has returned.
+    Unreplicated,
 }
 
 impl fmt::Display for Size {
@@ -175,6 +187,9 @@ impl fmt::Display for Size {
             Self::SeenEarlier => f.write_str("data that was last seen before its end"),
             Self::WrittenEarlier => f.write_str("data that was written before its end"),
             Self::OneResponse => f.write_str("one response to each client"),
+            Self::OneProducer => f.write_str("one producer, until its next acknowledged batch"),
+            Self::OneKey => f.write_str("the earlier records of one key"),
+            Self::Unreplicated => f.write_str("unread records with acks=1"),
         }
     }
 }

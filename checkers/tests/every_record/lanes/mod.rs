@@ -41,8 +41,8 @@ pub(crate) fn mutate(text: &str, tally: &mut Tally) -> Result<(), Failed> {
             .iter()
             .any(|f| line.contains(&format!("\"f\":\"{f}\"")))
     };
-    let lines: Vec<&str> = text.split_inclusive('\n').filter(is_needed).collect();
-    let history = History::read(renumbered(&lines).as_bytes())?;
+    let needed: Vec<&str> = text.split_inclusive('\n').filter(is_needed).collect();
+    let history = History::read(renumbered(&needed).as_bytes())?;
     let mut by_name: BTreeMap<&str, Events> = BTreeMap::new();
     for event in &history.lanes {
         by_name.entry(&event.value.lane).or_default().push(event.clone());

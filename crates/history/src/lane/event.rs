@@ -4,14 +4,16 @@
 //! program order. Each retry is an event of its own. A request that was never sent has none.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use super::consumers::ConsumerEvent;
-use super::plan::{Codec, Configs, DelayedApi};
+use super::plan::{Codec, Configs, DelayedApi, ProducerKind};
 use super::responses::{ApiVersions, StepResponses};
 use super::share::ShareEvent;
 use super::storage::StorageEvent;
+use super::traffic::Traffic;
 use crate::run::expiry::Expiry;
 
 /// Returns true if a topic deletes its records so soon that a lane can wait for it. `satisfies`
@@ -77,6 +79,8 @@ pub enum LaneEvent {
         expiry: Option<Expiry>,
         state: String,
     },
+    /// The lane has sent these kinds of its traffic again, on the healed cluster.
+    Repeated(Vec<Traffic>),
     Finished,
     Consumer(ConsumerEvent),
     Share(ShareEvent),
@@ -217,7 +221,21 @@ pub enum Outcome {
     NoResponse,
 }
 
+impl fmt::Display for Outcome {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Ok(_) => "no error",
+            Self::Error(name) => name,
+            Self::NoResponse => "no response",
+        })
+    }
+}
+
 impl Outcome {
+    pub const fn is_ok(&self) -> bool {
+        matches!(self, Self::Ok(_))
+    }
+
     /// Returns true if the response has one of these errors.
     pub fn is_error(&self, names: &[&str]) -> bool {
         matches!(self, Self::Error(name) if names.contains(&name.as_str()))
@@ -289,6 +307,17 @@ pub struct Batch {
     /// The largest timestamp in the header, if it is not computed from the records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_time_ms: Option<i64>,
+}
+
+impl Batch {
+    pub const fn producer(&self) -> ProducerKind {
+        match (self.txn, self.sequence) {
+            (Some(_), _) => ProducerKind::Transactional,
+            (None, Some(_)) => ProducerKind::Idempotent,
+            (None, None) if self.acks == 1 => ProducerKind::LeaderOnly,
+            (None, None) => ProducerKind::Plain,
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -411,4 +440,6 @@ pub enum Goal {
     Assignment,
     /// A share group's start offsets pass the closing writes.
     ShareGroup,
+    /// Each kind of the lane's traffic succeeds once more, and is read back.
+    Traffic,
 }

@@ -9,6 +9,7 @@ mod plan;
 mod responses;
 mod share;
 mod storage;
+mod traffic;
 
 pub use consumers::*;
 pub use event::*;
@@ -18,3 +19,4 @@ pub use plan::*;
 pub use responses::*;
 pub use share::*;
 pub use storage::*;
+pub use traffic::*;

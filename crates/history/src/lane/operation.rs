@@ -4,7 +4,7 @@
 use super::event::{
     AdminRequest, Batch, GroupRequest, LaneEvent, LogRead, Request, TxnRequest, Write,
 };
-use super::plan::Codec;
+use super::plan::{Codec, ProducerKind};
 
 macro_rules! operations {
     ($($variant:ident = $name:literal, $description:literal;)*) => {
@@ -73,11 +73,11 @@ impl Operation {
     }
 
     fn of_batch(batch: &Batch, is_late: bool) -> Vec<Self> {
-        let producer = match (batch.txn, batch.sequence) {
-            (Some(_), _) => Self::TransactionalWrite,
-            (None, Some(_)) => Self::IdempotentWrite,
-            (None, None) if batch.acks == 1 => Self::LeaderOnlyWrite,
-            (None, None) => Self::PlainWrite,
+        let producer = match batch.producer() {
+            ProducerKind::Transactional => Self::TransactionalWrite,
+            ProducerKind::Idempotent => Self::IdempotentWrite,
+            ProducerKind::LeaderOnly => Self::LeaderOnlyWrite,
+            ProducerKind::Plain => Self::PlainWrite,
         };
         let kinds = [
             Some(producer),

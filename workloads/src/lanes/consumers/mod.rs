@@ -318,7 +318,7 @@ impl Lane {
             Some(Member { id: consumer.id.clone(), generation: consumer.epoch, is_static: false });
         let result = self.commit(partition, false, 0).await;
         self.member = None;
-        result
+        result.map(drop)
     }
 
     /// Reads the coordinator's metadata, so that no leader assigns a partition that it lacks.

@@ -1,0 +1,70 @@
+//! The permissions that follow from a lane's own requests, where a rule cannot decide a producer or a
+//! key. Unlike an excused loss, they leave the lane's model exact.
+//!
+//! | permission | granted by | until | counts |
+//! |---|---|---|---|
+//! | `forget-producer` | the deletion or expiry of a producer's last batch | its next acknowledged batch | the retries that may be appended again, and the rules that the leader broke |
+//! | `compact` | an indeterminate write | a read shows where it is | the missing records of its key |
+//!
+//! The verdict lists each from its cause to its last use, on one partition.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::model::permissions::{Act, Permission, Scope, Size, Waivers};
+
+/// Counts the records of which a second copy would not be reported.
+pub(super) const UNCHECKED_RETRIES: &str = "unchecked-retries";
+/// Counts the records that a read lacked, without a known successor of their key.
+pub(super) const UNCHECKED_KEYS: &str = "unchecked-keys";
+
+/// A request or a config, with the event from which it applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Cause {
+    pub(super) name: &'static str,
+    pub(super) index: u64,
+}
+
+/// One use of such a permission.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Exemption {
+    pub(super) act: Act,
+    pub(super) cause: Cause,
+    /// The name under which the verdict counts it.
+    pub(super) what: &'static str,
+    pub(super) record: Option<u32>,
+}
+
+#[derive(Debug, Default)]
+struct Uses {
+    from_ns: u64,
+    until_ns: u64,
+    /// Each record counts once, and so does everything else that has the same name.
+    counted: BTreeSet<(&'static str, Option<u32>)>,
+}
+
+/// The uses in one lane, by partition and permission.
+#[derive(Debug, Default)]
+pub(super) struct Exemptions(BTreeMap<(String, Act, Cause), Uses>);
+
+impl Exemptions {
+    pub(super) fn add(&mut self, partition: String, it: Exemption, (from_ns, now_ns): (u64, u64)) {
+        let uses = self.0.entry((partition, it.act, it.cause)).or_default();
+        (uses.from_ns, uses.until_ns) = (from_ns, now_ns);
+        uses.counted.insert((it.what, it.record));
+    }
+
+    pub(super) fn records(&self) -> impl Iterator<Item = u32> {
+        self.0.values().flat_map(|it| &it.counted).filter_map(|it| it.1)
+    }
+
+    pub(super) fn report(&self, waivers: &mut Waivers) {
+        for ((partition, act, cause), uses) in &self.0 {
+            let size = if *act == Act::Compact { Size::OneKey } else { Size::OneProducer };
+            let draft =
+                Permission::draft(*act, cause.name, Scope::Replicas(partition.clone()), size);
+            let permission = Arc::new(draft.since(cause.index, uses.from_ns).until(uses.until_ns));
+            uses.counted.iter().for_each(|(what, _)| waivers.add(&permission, what, 1));
+        }
+    }
+}

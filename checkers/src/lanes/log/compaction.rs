@@ -1,0 +1,185 @@
+//! Decides which records the cleaner may have removed from a lane's partition.
+//!
+//! It may remove a record that has no key, was aborted, is an expired tombstone, or has a later
+//! committed record of its key. A key's last tombstone goes only together with its older values.
+//!
+//! An indeterminate attempt may have appended such a later record at an unknown offset. The log keeps
+//! the range in which that copy can be. A later acknowledged batch bounds it from above, unless the
+//! attempt may still be in flight, and each read of a leader from below. The cleaner stays below the
+//! high watermark, so a read of a leader up to there would return the copy. Until then, the copy
+//! excuses only other reads. An indeterminate tombstone that may have expired excuses all of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::internal::lane::{LogRead, ReadRecord};
+
+use super::{Log, Sent};
+use crate::lanes::broken::{Now, Subject};
+use crate::lanes::exemptions::{Cause, Exemption, UNCHECKED_KEYS};
+use crate::lanes::metadata::Cleanup;
+use crate::lanes::rule::Rule;
+use crate::lanes::transactions::{Transactions, TxnState};
+use crate::model::permissions::Act;
+
+/// What shows that the cleaner may have removed a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Compaction {
+    /// The record was removable, or a tombstone of its key may have come and gone.
+    Permitted,
+    /// A copy at an unknown offset may supersede it, which a later read decides.
+    Undecided,
+}
+
+fn is_whole(read: &LogRead) -> bool {
+    read.bounds.is_some() && read.next >= read.high_watermark
+}
+
+impl Sent {
+    fn is_expired_tombstone(&self, cleanup: Cleanup, now: &Now) -> bool {
+        self.record.bytes.is_none()
+            && cleanup.tombstone_ms.is_some_and(|ms| now.may_have_elapsed(self.earliest_ms(), ms))
+    }
+
+    fn may_supersede(&self, other: &Self, transactions: &Transactions) -> bool {
+        self.record.key == other.record.key
+            && matches!(
+                transactions.state(self.txn),
+                TxnState::Committed | TxnState::CommitRequested
+            )
+    }
+}
+
+impl Log {
+    /// Narrows the ranges of the copies at unknown offsets by what `read` has covered.
+    pub(super) fn locate_copies(&mut self, read: &LogRead, cleanup: Cleanup, now: &Now) {
+        self.unplaced.retain(|id, range| {
+            let Some(sent) = self.sent.get(id) else { return false };
+            if read.bounds.is_none()
+                || read.from > range.start.max(read.log_start)
+                || (read.committed && sent.txn.is_some())
+                || sent.is_expired_tombstone(cleanup, now)
+            {
+                return true;
+            }
+            range.start = range.start.max(read.next);
+            !(range.is_empty() || (now.is_closing && is_whole(read)))
+        });
+    }
+
+    /// Returns true if the cleaner may have removed a record from any replica.
+    pub(super) fn may_compact(
+        &self,
+        offset: i64,
+        sent: &Sent,
+        cleanup: Cleanup,
+        transactions: &Transactions,
+        now: &Now,
+    ) -> bool {
+        cleanup.tombstone_ms.is_some()
+            && (self.is_removable(offset, sent, cleanup, transactions, now)
+                || self.unplaced_successors(offset, sent, transactions).next().is_some())
+    }
+
+    /// Returns why `read` may lack a record. Counts an excuse by a copy at an unknown offset.
+    pub(super) fn is_compacted_in(
+        &self,
+        read: &LogRead,
+        (offset, sent): (i64, &Sent),
+        cleanup: Cleanup,
+        transactions: &Transactions,
+        now: &mut Now,
+    ) -> Option<Compaction> {
+        cleanup.tombstone_ms?;
+        if self.is_removable(offset, sent, cleanup, transactions, now) {
+            return Some(Compaction::Permitted);
+        }
+        let copies = || self.unplaced_successors(offset, sent, transactions);
+        let (compaction, copy) = match copies().find(|it| it.is_expired_tombstone(cleanup, now)) {
+            Some(tombstone) => (Compaction::Permitted, tombstone),
+            None => (Compaction::Undecided, copies().next().filter(|_| !is_whole(read))?),
+        };
+        let cause = Cause { name: "an indeterminate write to a compacted key", index: copy.index };
+        let (act, what, record) = (Act::Compact, UNCHECKED_KEYS, Some(sent.record.id));
+        now.exempt(Exemption { act, cause, what, record });
+        Some(compaction)
+    }
+
+    pub(super) fn is_removable(
+        &self,
+        offset: i64,
+        sent: &Sent,
+        cleanup: Cleanup,
+        transactions: &Transactions,
+        now: &Now,
+    ) -> bool {
+        // The cleaner discards records without a key, which predate a change of the policy.
+        sent.record.key.is_none()
+            || sent.is_expired_tombstone(cleanup, now)
+            || transactions.state(sent.txn) != TxnState::Committed
+            || self.is_superseded(offset, sent, transactions)
+    }
+
+    /// Returns true if a record with the key of `sent` was committed after `offset`.
+    fn is_superseded(&self, offset: i64, sent: &Sent, transactions: &Transactions) -> bool {
+        let ids = self.keys.get(&sent.record.key).into_iter().flatten().rev();
+        ids.filter_map(|id| self.sent.get(id))
+            .any(|it| it.offsets.last() > Some(&offset) && it.may_supersede(sent, transactions))
+    }
+
+    /// Iterates over the records with the key of `sent` that may have a copy at an unknown offset
+    /// after `offset`.
+    fn unplaced_successors<'a>(
+        &'a self,
+        offset: i64,
+        sent: &'a Sent,
+        transactions: &'a Transactions,
+    ) -> impl Iterator<Item = &'a Sent> {
+        let later = self.unplaced.iter().filter(move |(_, it)| it.end > offset.saturating_add(1));
+        later.filter_map(|(id, _)| self.sent.get(id)).filter(move |it| {
+            it.offsets.len() < it.max_copies() && it.may_supersede(sent, transactions)
+        })
+    }
+
+    /// Reports a key's last value in `read` if a later tombstone is gone. One read is not enough,
+    /// because the cleaner may have removed both between two of its fetches.
+    pub(super) fn check_deleted_keys(
+        &mut self,
+        read: &LogRead,
+        transactions: &Transactions,
+        now: &mut Now,
+    ) {
+        let key_of = |id| self.sent.get(&id).filter(|it| it.txn.is_none())?.record.key;
+        let last: BTreeMap<u8, &ReadRecord> =
+            read.records.iter().filter_map(|it| Some((key_of(it.id)?, it))).collect();
+        let mut undeleted = BTreeSet::new();
+        for (&offset, tombstone) in self.committed.range(read.from..read.next.max(read.from)) {
+            let is_tombstone = |id| self.sent.get(&id).is_some_and(|it| it.record.bytes.is_none());
+            let value = key_of(tombstone.id).and_then(|key| last.get(&key));
+            let Some(value) = value.filter(|it| it.offset < offset) else { continue };
+            // A follower that copies a compacted log never gets a tombstone that was superseded.
+            let is_superseded = |it| {
+                self.is_superseded(offset, it, transactions)
+                    || (!is_whole(read)
+                        && self.unplaced_successors(offset, it, transactions).next().is_some())
+            };
+            if !is_tombstone(tombstone.id)
+                || is_tombstone(value.id)
+                || self.sent.get(&tombstone.id).is_some_and(is_superseded)
+            {
+                continue;
+            }
+            undeleted.insert((read.broker, value.id));
+            if self.undeleted.contains(&(read.broker, value.id)) {
+                let text = format!(
+                    "on broker {}, partition {} keeps record {} at offset {}, but not the tombstone \
+                     of its key at offset {offset}",
+                    read.broker, read.partition, value.id, value.offset
+                );
+                let written = self.sent_index(value.id).unwrap_or(0);
+                let subject = Subject::record(value.id, value.offset).since(written);
+                now.report_on(subject, Rule::RevivedKey, Some(tombstone.index), text);
+            }
+        }
+        self.undeleted.extend(undeleted);
+    }
+}
