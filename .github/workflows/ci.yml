@@ -87,6 +87,20 @@ jobs:
           docker run --rm --init --env OPENSSL_NO_VENDOR=1 --volume "$PWD:/highwater" --workdir /highwater "$RUST_IMAGE"
           cargo test --locked -p highwater-broker -p highwater-replication --features seeded-bugs --lib detects_
 
+  # `cargo test` edits only a sample of the recorded runs' records.
+  every-record:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: >-
+          docker run --rm --init --env OPENSSL_NO_VENDOR=1 --env HIGHWATER_MUTANTS=all
+          --volume "$PWD:/highwater" --workdir /highwater "$RUST_IMAGE"
+          cargo test --locked --release -p highwater-checkers --test every_record
+
   # `cargo test` runs only fixed seeds of the broker's simulation. A failure prints its seed and steps.
   simulation:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -30,7 +30,9 @@ impl<'a> Lane<'a> {
         let last_fault = self.conditions.history.faults().last_verified();
         for (&partition, log) in &self.logs {
             for (&id, record) in &log.acknowledged {
-                if self.transactions.state(record.txn) != TxnState::Committed {
+                if self.transactions.state(record.txn) != TxnState::Committed
+                    || record.was_never_durable()
+                {
                     continue;
                 }
                 // A waived outage excuses only the unread records that may have been lost.

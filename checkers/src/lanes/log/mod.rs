@@ -103,6 +103,14 @@ pub(super) struct Acknowledged {
     is_replicated: bool,
 }
 
+impl Acknowledged {
+    /// Returns true for a record with acks=1 that was lost, as permitted, before it was read. Kafka
+    /// does not guarantee its durability, so only the permission counts it.
+    pub(super) fn was_never_durable(self) -> bool {
+        self.state == RecordState::Excused && !self.is_replicated && self.confirmed == self.index
+    }
+}
+
 /// What a consumer's model needs to know of a record.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Origin {

@@ -192,7 +192,9 @@ fn verdict_counts_what_a_rule_could_not_decide() {
     assert_eq!(waived(&unknown), row("compact", "unchecked-keys"));
     let elected = json!([leader_only(1, 0), in_epoch(1, &[0])]);
     assert_eq!(waived(&elected), row("lose-unreplicated", "lost-write"));
-    assert_eq!(judge(&history(&elected)).ledger.unwrap().excused, 1);
+    let acknowledged = |it: &Json| judge(&history(it)).ledger.unwrap_or_default().acknowledged;
+    let kept = json!([leader_only(1, 0), in_epoch(1, &[1])]);
+    assert_eq!([&elected, &kept].map(acknowledged), [0, 1]);
     assert_eq!(waived(&json!([sequenced(0, at(0)), sequenced(0, at(0)), read(&[1])])), []);
 }
 

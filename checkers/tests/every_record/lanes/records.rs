@@ -103,15 +103,19 @@ fn vanish(
     Some(Mutant { events, rule: compaction(lane, record) })
 }
 
-fn is_never_stored(lane: &Lane, record: &Record) -> Option<Mutant> {
-    let mutant = vanish(lane, record, 0, |_| true)?;
+/// Returns the rule by which an election may remove `record` before its first read.
+fn election(lane: &Lane, record: &Record) -> Option<&'static str> {
     let leaders = || lane.reads(record).filter(|(_, it)| it.bounds.is_some());
     let before = leaders().rfind(|(at, _)| *at < record.acknowledged);
     let after = leaders().find(|(_, it)| (it.from..it.next).contains(&record.offset));
     let epoch = before.map_or(Some(0), |(_, it)| it.leader_epoch);
     let may_be_lost = record.batch.acks == 1 && after.is_none_or(|it| it.1.leader_epoch != epoch);
-    let rule = may_be_lost.then_some("a new leader may lack an unread record with acks=1");
-    Some(Mutant { rule: mutant.rule.or(rule), ..mutant })
+    may_be_lost.then_some("a new leader may lack an unread record with acks=1")
+}
+
+fn is_never_stored(lane: &Lane, record: &Record) -> Option<Mutant> {
+    let mutant = vanish(lane, record, 0, |_| true)?;
+    Some(Mutant { rule: mutant.rule.or_else(|| election(lane, record)), ..mutant })
 }
 
 /// Advances the log start offset past `record` before the final reads.
@@ -216,7 +220,9 @@ fn swaps_places(lane: &Lane, record: &Record) -> Option<Mutant> {
             *it = ReadRecord { offset: it.offset, epoch: it.epoch, ..content };
         }
     });
-    Some(Mutant { events, rule: None })
+    // The copies that were read are then those of other attempts.
+    let are_retried = [record, next].iter().all(|it| it.attempts.len() > 1);
+    Some(Mutant { events, rule: election(lane, record).filter(|_| are_retried) })
 }
 
 /// Makes the read at `at` continue to `record`, and return only that.
