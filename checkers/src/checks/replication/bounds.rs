@@ -61,7 +61,7 @@ impl Earlier<'_> {
         let older =
             self.outside.partition_point(|it| last.is_some_and(|last| it.index < last.index));
         let first = self.outside.get(older).unwrap_or(&probe);
-        probe.state.partition_epoch < 0
+        !probe.is_atomic()
             && may_be_cut(last.map(|it| &it.state), probe)
             && first.state.high_watermark == probe.state.high_watermark
             && probe.asked_ns.saturating_sub(first.answered_ns) <= MAX_CUT_NS

@@ -136,10 +136,10 @@ fn committed_end(probe: &Probe) -> i64 {
 }
 
 /// Returns true if the probe may combine the topic ID of one incarnation with the offsets of another.
-/// Without a partition epoch, it consists of several requests that share only the leader epoch, and
+/// Unless it is atomic, it consists of several requests that share only the leader epoch, and
 /// that is 0 in every new topic.
 const fn may_mix_topics(probe: &Probe) -> bool {
-    probe.state.partition_epoch < 0 && probe.state.leader_epoch == 0
+    !probe.is_atomic() && probe.state.leader_epoch == 0
 }
 
 /// Returns pairs of an earlier and a later probe in which `current` is below what was `reached`.

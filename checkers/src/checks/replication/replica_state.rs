@@ -65,12 +65,12 @@ fn elr_overlap(history: &History, probe: &Probe, findings: &mut Findings) {
     });
 }
 
-/// Checks that only one replica leads in a leader epoch. Only a probe with a partition epoch reads
-/// the role and the leader epoch atomically.
+/// Checks that only one replica leads in a leader epoch. Only an atomic probe reads the role and
+/// the leader epoch together.
 fn second_leaders(history: &History, probes: &[&Probe], findings: &mut Findings) {
     let mut leaders: BTreeMap<i32, &Probe> = BTreeMap::new();
     let mut reported = BTreeSet::new();
-    for probe in probes.iter().filter(|probe| probe.leads && probe.state.partition_epoch >= 0) {
+    for probe in probes.iter().filter(|probe| probe.leads && probe.is_atomic()) {
         let epoch = probe.state.leader_epoch;
         let first = *leaders.entry(epoch).or_insert(probe);
         if first.node != probe.node && reported.insert(epoch) {
@@ -86,7 +86,7 @@ fn second_leaders(history: &History, probes: &[&Probe], findings: &mut Findings)
 fn disagreements(history: &History, probes: &[&Probe], findings: &mut Findings) {
     let mut by_epoch: BTreeMap<i32, &Probe> = BTreeMap::new();
     let mut reported = BTreeSet::new();
-    for probe in probes.iter().filter(|probe| probe.state.partition_epoch >= 0) {
+    for probe in probes.iter().filter(|probe| probe.is_atomic()) {
         let epoch = probe.state.partition_epoch;
         let known = *by_epoch.entry(epoch).or_insert(probe);
         if sorted(&known.state.isr) == sorted(&probe.state.isr) || !reported.insert(epoch) {

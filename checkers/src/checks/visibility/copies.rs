@@ -31,8 +31,8 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
     findings.visibility.log_ends += partition.log_ends.count() as u64;
     let Some(min_isr) = &partition.min_isr else { return };
     check_small_isr(partition, min_isr, findings);
-    let mut states = partition.timeline.log.probes.iter().map(|probe| &probe.state);
-    let is_strict = states.all(|state| state.elr.is_some() || state.partition_epoch >= 0);
+    let mut probes = partition.timeline.log.probes.iter();
+    let is_strict = probes.all(|probe| probe.state.elr.is_some() || probe.is_atomic());
     let (mut reported_epochs, mut reported_end) = (BTreeSet::new(), 0);
     for claim in &partition.timeline.claims {
         let Some(Shortfall { lacking, required, replicas }) = shortfall(partition, min_isr, claim)
@@ -129,9 +129,7 @@ fn uncommitted_ns(partition: &Partition<'_>, claim: &Claim<'_>) -> u64 {
 fn check_small_isr(partition: &Partition<'_>, configured: &MinIsr, findings: &mut Findings) {
     let log = partition.timeline.log;
     let mut first = BTreeMap::new();
-    for (node, probe) in
-        log.probes_from(0).filter(|(_, it)| it.leads && it.state.partition_epoch >= 0)
-    {
+    for (node, probe) in log.probes_from(0).filter(|(_, it)| it.leads && it.is_atomic()) {
         let state = &probe.state;
         // Use the value that the leader reports. Without one, the check does not apply.
         let min_isr = state.min_insync_replicas.unwrap_or(0).min(configured.replicas());

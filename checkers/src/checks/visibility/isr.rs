@@ -71,7 +71,7 @@ const fn epochs(probe: &Probe) -> (i32, i32) {
 /// Checks the members that were probed between two probes of their leader. No permission applies,
 /// because a replica that has lost records must leave the ISR.
 fn check_members(partition: &Partition<'_>, findings: &mut Findings) {
-    let probes = partition.timeline.log.probes.iter().filter(|it| it.state.partition_epoch >= 0);
+    let probes = partition.timeline.log.probes.iter().filter(|it| it.is_atomic());
     let mut leaders: BTreeMap<_, Vec<&Probe>> = BTreeMap::new();
     for probe in probes.clone().filter(|probe| probe.leads) {
         leaders.entry(epochs(probe)).or_default().push(probe);
@@ -95,7 +95,7 @@ fn check_members(partition: &Partition<'_>, findings: &mut Findings) {
 fn check_former_members(partition: &Partition<'_>, shrinks: &Shrinks<'_>, findings: &mut Findings) {
     let (mut previous, mut reported) = (BTreeMap::new(), BTreeSet::new());
     for (leader, after) in partition.timeline.log.probes_from(0).filter(|(_, probe)| probe.leads) {
-        let is_cached = after.state.partition_epoch < 0;
+        let is_cached = !after.is_atomic();
         let before = previous.insert((leader, is_cached), after);
         let Some(before) =
             before.filter(|it| epochs(it) == epochs(after) && it.answered_ns <= after.asked_ns)
@@ -150,7 +150,7 @@ fn check_new_members(partition: &Partition<'_>, findings: &mut Findings) {
     let mut newest: BTreeMap<i32, &Probe> = BTreeMap::new();
     let mut reported = BTreeSet::new();
     let probes = partition.timeline.log.probes_from(0);
-    for (leader, probe) in probes.filter(|(_, probe)| probe.state.partition_epoch >= 0) {
+    for (leader, probe) in probes.filter(|(_, probe)| probe.is_atomic()) {
         let newer = newest.entry(probe.state.leader_epoch).or_insert(probe);
         if epochs(probe) > epochs(newer) {
             *newer = probe;

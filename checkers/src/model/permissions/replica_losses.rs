@@ -301,7 +301,7 @@ impl<'a> Grants<'a> {
 
     fn unclean_elections(&mut self, draft: &Draft) {
         let log = self.log;
-        let atomic = log.probes.iter().filter(|probe| probe.state.partition_epoch >= 0);
+        let atomic = log.probes.iter().filter(|probe| probe.is_atomic());
         let states: BTreeMap<i32, _> =
             atomic.clone().map(|it| (it.state.partition_epoch, &it.state)).collect();
         // The election was clean if the partition's preceding state has the new leader in its ISR.
