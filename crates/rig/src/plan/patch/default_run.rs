@@ -46,8 +46,8 @@ impl PlanPatch {
             return Ok(unsteered);
         }
         Ok(match self.draft_steered_by_replicas(&unsteered)? {
-            Some(plan) => plan,
-            None => self.draft_black_box(&unsteered)?.unwrap_or(unsteered),
+            Ok(plan) => plan,
+            Err(_) => self.draft_black_box(&unsteered)?.unwrap_or(unsteered),
         })
     }
 
@@ -60,9 +60,7 @@ impl PlanPatch {
         if !is_default || plan.is_steered() || plan.cluster.system.definition().needs_discovery() {
             return None;
         }
-        let mut candidate = plan.clone();
-        candidate.cluster.controllers = self.cluster.controllers.unwrap_or(1);
-        candidate.lacks_for_steering()
+        self.draft_steered_by_replicas(plan).ok()?.err()
     }
 
     /// Returns the defaults that make a run inject `faults` as steered episodes.
@@ -88,9 +86,13 @@ impl PlanPatch {
         Ok(Some(defaults.then(self).draft()?).filter(Plan::is_steered))
     }
 
-    fn draft_steered_by_replicas(&self, unsteered: &Plan) -> Result<Option<Plan>, Failure> {
+    /// Returns the plan with the defaults of a steered run, or else the prerequisite that it lacks.
+    fn draft_steered_by_replicas(
+        &self,
+        unsteered: &Plan,
+    ) -> Result<Result<Plan, &'static str>, Failure> {
         if !unsteered.cluster.system.definition().topology().has_controllers {
-            return Ok(None);
+            return Ok(Err("a system with controllers"));
         }
         let partitions =
             unsteered.cluster.full_layout().div_ceil(unsteered.queue.topics.len().max(1));
@@ -112,12 +114,12 @@ impl PlanPatch {
         }
         let mut plan = defaults.then(self).draft()?;
         if !plan.is_steered_by_replicas() {
-            return Ok(None);
+            return Ok(Err(plan.lacks_for_steering().unwrap_or("its default options")));
         }
         if plan.cluster.app.is_none() {
             plan.add_steering_configs();
         }
-        Ok(Some(plan))
+        Ok(Ok(plan))
     }
 
     /// Returns this patch with the options that give the systems of its `plans` the same faults and
