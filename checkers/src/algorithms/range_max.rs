@@ -5,6 +5,7 @@
 
 use std::ops::Range;
 
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RangeMax<T> {
     nodes: Vec<T>,
 }
@@ -34,6 +35,17 @@ impl<T: Copy + Ord> RangeMax<T> {
             (low, high) = (low.div_ceil(2), high / 2);
         }
         max
+    }
+
+    /// Returns the first position from `start` on whose value is above `limit`, in O(log² n).
+    pub(crate) fn first_above(&self, start: usize, limit: T) -> Option<usize> {
+        let len = self.nodes.len() / 2;
+        let (mut low, mut high) = (start, len);
+        while low < high {
+            let middle = low.midpoint(high);
+            if self.of(start..middle + 1) > Some(limit) { high = middle } else { low = middle + 1 }
+        }
+        (low < len).then_some(low)
     }
 }
 

@@ -14,6 +14,7 @@
 //! - A fault on nodes covers a partition only if one of them may hold a replica. If the history
 //!   does not show the replicas, every node may.
 
+mod delete_records;
 mod fault_index;
 mod grants;
 mod lanes;

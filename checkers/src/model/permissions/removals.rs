@@ -15,8 +15,9 @@
 use std::collections::BTreeSet;
 
 use history::internal::{CleanupConfig, topic_of};
-use history::{At, ExtraValue, History, RunConfigValue};
+use history::{ExtraValue, History, RunConfigValue};
 
+use super::delete_records;
 use super::permission::{Act, Permission, Scope, Size};
 use crate::model::cleanup_configs::{CleanupConfigs, Period, limits};
 use crate::model::survival::compaction::tombstone_retention_ms;
@@ -34,7 +35,8 @@ pub(super) fn permissions(history: &History) -> Vec<Permission> {
                 .open("the config cannot be changed while brokers run")
         }));
     }
-    deletions(history, &mut permissions);
+    permissions.extend(delete_records::permissions(history));
+    permissions.extend(topic_deletions(history));
     permissions.extend(log_workload(history));
     permissions
 }
@@ -98,20 +100,12 @@ fn during(period: Period, act: Act, cause: &str, scope: Scope, size: Size) -> Pe
     permission.until(period.until_ns.unwrap_or(u64::MAX))
 }
 
-/// Permits what `DeleteRecords` and `DeleteTopics` requests remove.
-fn deletions(history: &History, permissions: &mut Vec<Permission>) {
-    for At { index, value, .. } in &history.extra {
-        if let ExtraValue::Deleted { partition, asked_ns, before } = value {
-            let (scope, size) = (Scope::Partition(partition.clone()), Size::Below(*before));
-            let permission = Permission::draft(Act::RemovePrefix, "DeleteRecords", scope, size);
-            permissions.push(permission.since(*index, *asked_ns).open("it covers fixed offsets"));
-        }
-    }
-    permissions.extend(history.deleted.iter().map(|partition| {
+fn topic_deletions(history: &History) -> impl Iterator<Item = Permission> {
+    history.deleted.iter().map(|partition| {
         let scope = Scope::Partition(partition.clone());
         Permission::draft(Act::DeleteTopic, "DeleteTopics", scope, Size::Unbounded)
             .open("it covers one incarnation of the topic")
-    }));
+    })
 }
 
 /// Permits retention and compaction on the topics of the log workload, which states the expiry time

@@ -16,13 +16,14 @@
 //! |---|---|
 //! | `queue.rs` | the evidence in polls and in the leaders' log bounds |
 //! | `horizon.rs` | the point from which a poll counts as reading a record back |
-//! | `removal.rs`, `compaction.rs` | the records that each permission covers |
+//! | `removal.rs`, `compaction.rs`, `deletions.rs` | the records that each permission covers |
 //! | `expected_loss.rs` | the losses that a config explains, but does not permit |
 //! | `lost_records.rs` | the list of all losses, for diagnoses and reports |
 //! | `client_logs.rs` | a weaker rule for imports, which have no permissions or final reads |
 
 pub(crate) mod client_logs;
 pub(crate) mod compaction;
+mod deletions;
 pub(crate) mod expected_loss;
 pub(crate) mod horizon;
 pub(crate) mod lost_records;
@@ -84,7 +85,7 @@ pub(crate) fn fate<E: Evidence>(evidence: &E, record: E::Record) -> Fate<'_, E::
     }
     let write = evidence.write(record);
     (removal.topic_deletion.as_ref())
-        .or_else(|| removal.request(write.offset?))
+        .or_else(|| removal.request(write.offset?, write.sent_ns))
         .or_else(|| evidence.observed_removal(write))
         .map_or(Fate::Unverified, Fate::Removed)
 }

@@ -2,7 +2,7 @@
 //!
 //! `DeleteRecords` and retention advance the log start offset, so they remove only a prefix. A
 //! permission covers a record if its size does (age, offset, or distance from the log end), and if
-//! the log start offset may have passed the record.
+//! the log start offset may have passed the record. It covers no record that was sent after its end.
 //!
 //! A replica's log start offset only increases. If the leader reports its offsets after the time in
 //! question, and no replica was ever seen with a log start offset above the record, it had not
@@ -16,6 +16,7 @@ use history::{At, History, KeyLog, Operation, Sent};
 
 use crate::model::permissions::{Act, Permission, Permissions, Size, Skew, Subject, due_ns};
 use crate::model::survival::compaction::compactable;
+use crate::model::survival::deletions::Deletions;
 
 /// The time within which probes show a replica's new log start offset.
 const PROBE_DELAY_NS: u64 = 5_000_000_000;
@@ -68,8 +69,7 @@ impl<'a> Write<'a> {
 /// The removals permitted on one partition.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Removal {
-    /// The `DeleteRecords` requests with a higher offset than all earlier ones, in order.
-    requests: Vec<(i64, Arc<Permission>)>,
+    deletions: Deletions,
     retention: Vec<Arc<Permission>>,
     bound: Option<PrefixBound>,
     pub(crate) skew: Skew,
@@ -94,14 +94,14 @@ impl Removal {
             topic_deletion: permissions.all(Act::DeleteTopic, subject).next().cloned(),
             ..Self::default()
         };
+        let mut requests = Vec::new();
         for permission in permissions.all(Act::RemovePrefix, subject).cloned() {
             match permission.size {
-                Size::Below(end) if end <= removal.deleted_below(u64::MAX) => {}
-                Size::Below(end) => removal.requests.push((end, permission)),
+                Size::Below(end) => requests.push((end, permission)),
                 _ => removal.retention.push(permission),
             }
         }
-        removal
+        Self { deletions: Deletions::new(requests), ..removal }
     }
 
     /// The log workload configures its own topics, so the run's retention does not apply.
@@ -111,16 +111,15 @@ impl Removal {
         removal
     }
 
-    /// Returns the first `DeleteRecords` request that covers `offset`.
-    pub(crate) fn request(&self, offset: i64) -> Option<&Arc<Permission>> {
-        let first = self.requests.partition_point(|(end, _)| *end <= offset);
-        self.requests.get(first).map(|(_, permission)| permission)
+    /// Returns the first `DeleteRecords` request that covers a record at `offset` that was sent at
+    /// `sent_ns`.
+    pub(crate) fn request(&self, offset: i64, sent_ns: u64) -> Option<&Arc<Permission>> {
+        self.deletions.covering(offset, sent_ns)
     }
 
     /// Returns the offset below which `DeleteRecords` may have removed records by `time_ns`.
     pub(crate) fn deleted_below(&self, time_ns: u64) -> i64 {
-        let sent = self.requests.partition_point(|(_, request)| request.from_ns <= time_ns);
-        self.requests[..sent].last().map_or(0, |(end, _)| *end)
+        self.deletions.highest_by(time_ns)
     }
 
     /// Returns true if the record that `send` wrote at `offset` may be gone by `time_ns`.
@@ -166,7 +165,7 @@ impl Removal {
             Size::Expired => (write.expires_ns? <= time_ns).then_some(permission),
             _ => self.skew.expiry(permission, write.sent_ns, time_ns.min(permission.until_ns)),
         });
-        let request = || self.request(offset).filter(|it| it.from_ns <= time_ns);
+        let request = || self.request(offset, write.sent_ns).filter(|it| it.from_ns <= time_ns);
         let is_retained = || self.bound.as_ref().is_some_and(|it| it.excludes(offset, time_ns));
         let prefix = retention.or_else(request).filter(|_| !is_retained());
         prefix.or_else(|| write.compacted_by(time_ns))

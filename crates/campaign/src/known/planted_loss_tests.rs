@@ -27,16 +27,10 @@ use crate::record::{Outcome, RunRecord};
 const EXTENSION: &str = ".tar.zst";
 
 /// The cases that end otherwise than they should, by their cause. Each must still do so.
-const EXCEPTIONS: &[(&str, &[&str])] = &[
-    (
-        "the defect keeps a partition from being read, and no known issue accepts missing evidence",
-        &["leader-cannot-open-its-log, unchanged, as a random run"],
-    ),
-    (
-        "the permission of DeleteRecords also covers a later record that reuses a deleted offset",
-        &["emptied-log-crash, queue, as a scenario", "emptied-log-crash, queue, as a random run"],
-    ),
-];
+const EXCEPTIONS: &[(&str, &[&str])] = &[(
+    "the defect keeps a partition from being read, and no known issue accepts missing evidence",
+    &["leader-cannot-open-its-log, unchanged, as a random run"],
+)];
 
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src/known/recorded")
