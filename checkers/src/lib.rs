@@ -95,6 +95,7 @@ pub use windows::Windowing;
 /// Items that only Highwater's own crates use. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::checks::coverage::libraries::LIBRDKAFKA_FEATURE;
     pub use crate::judging::judge_exhaustively;
     pub use crate::judging::{check, check_with, check_with_allowing, judge, judge_allowing};
     pub use crate::lanes::{LaneSignature, with_lane_checker};

@@ -285,6 +285,11 @@ fn system_directories() -> Vec<Trial> {
             system_directory::broker_may_choose_its_id_and_advertised_port,
         ),
         trial(
+            "system_directory::run_is_unknown_if_only_the_rig_can_read",
+            &here,
+            system_directory::run_is_unknown_if_only_the_rig_can_read,
+        ),
+        trial(
             "system_directory::services_start_first_and_are_targets_of_faults",
             &here,
             system_directory::services_start_first_and_are_targets_of_faults,

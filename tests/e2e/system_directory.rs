@@ -72,6 +72,28 @@ advertised.listeners = "CLIENT://{{address}}:19092""#;
     assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
     let history = fs::read_to_string(format!("{results}/latest/history.jsonl")).expect("a history");
     assert!(history.contains(r#""brokers":{"n7":42}"#));
+    let checks = &json(dir.path(), "verdict.json")["checks"];
+    for check in ["recovery.library-writes", "recovery.library-reads"] {
+        assert_eq!(checks[check]["status"], "passed", "{check}");
+    }
+}
+
+pub(crate) fn run_is_unknown_if_only_the_rig_can_read() {
+    let dir = TestDir::new();
+    let results = dir.path().display().to_string();
+    fs::write(dir.path().join("system.toml"), format!("program = '{PROGRAM}'{MANIFEST}"))
+        .expect("write the manifest");
+    // The broker holds each Fetch of librdkafka. The rig's own client ignores these configs.
+    let flags = "--nemesis=none --time-limit=1s --rate=20 --topics=t --partitions=1 --consumers=0 \
+        --idempotence=false --recovery-limit=3s \
+        --consumer-config=fetch.min.bytes=1000000 --consumer-config=fetch.wait.max.ms=60000";
+    let places = [format!("--system={results}"), format!("--results={results}")];
+    let arguments = ["test", &places[0], &places[1]].into_iter().chain(flags.split_whitespace());
+    let output = highwater(&arguments.collect::<Vec<_>>());
+    let text = output_text(&output);
+    assert_eq!(output.status.code(), Some(2), "{text}");
+    assert!(text.contains("UNKNOWN: librdkafka could not read to the end of t-0"), "{text}");
+    assert_eq!(json(dir.path(), "verdict.json")["durability"]["valid"], true);
 }
 
 pub(crate) fn prepared_files_survive_a_power_loss() {

@@ -91,6 +91,7 @@ pub mod internal {
         generate_lanes, generate_lasting_lane, lane_configs,
     };
     pub use crate::presets::PRESETS;
+    pub use crate::queue::final_reads::Reads;
     pub use crate::shared::codec::{Codec, set_codec, take_codec};
     pub use crate::shared::records::batch::values_in;
     pub use crate::shared::records::stamp::MAX_STAMP_BYTES;

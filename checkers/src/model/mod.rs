@@ -14,6 +14,7 @@ pub(crate) mod producer_expiry;
 pub(crate) mod producers;
 pub(crate) mod replicas;
 pub(crate) mod stable_offsets;
+pub(crate) mod stalls;
 pub(crate) mod starvation;
 pub(crate) mod survival;
 pub(crate) mod timeline;

@@ -55,6 +55,7 @@ const fn use_of(kind: Kind) -> Use {
         | Kind::LogBounds
         | Kind::Deleted => Use::Checked(&crate::checks::durability::lost_write::CHECKER),
         Kind::Closing => Use::Checked(&crate::checks::liveness::writable::CHECKER),
+        Kind::LibraryClosing => Use::Checked(&crate::checks::coverage::libraries::CHECKER),
         Kind::Shortage => Use::Checked(&crate::checks::coverage::shortage::CHECKER),
         Kind::Client => Use::Checked(&crate::checks::coverage::client_driver::CHECKER),
         Kind::Busy | Kind::Starved | Kind::Slo => {

@@ -102,6 +102,7 @@ pub(crate) const CHECKERS: &[&Checker] = &[
     &events::CHECKER,
     &coverage::exposure::CHECKER,
     &coverage::client_driver::CHECKER,
+    &coverage::libraries::CHECKER,
     &coverage::shortage::CHECKER,
 ];
 

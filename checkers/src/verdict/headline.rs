@@ -1,11 +1,12 @@
 //! The one-line summary of a verdict.
 
 use crate::verdict::application_ledger::ApplicationLedger;
+use crate::verdict::check_report::CheckStatus;
 use crate::verdict::class::Class;
 use crate::verdict::ledger::{Ledger, counted};
 use crate::verdict::names::{
-    APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, EXPOSURE, IDLE_GROUPS, NO_FAULT,
-    NOTHING_PROCESSED, REFERENCE, TXN_OUTCOMES,
+    APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, EXPOSURE, IDLE_GROUPS, LIBRARY_READS,
+    LIBRARY_WRITES, NO_FAULT, NOTHING_PROCESSED, REFERENCE, TXN_OUTCOMES,
 };
 use crate::verdict::{SHORTAGE, Validity, Verdict};
 
@@ -184,6 +185,10 @@ impl Verdict {
             self.checkers.get(checker).is_some_and(|report| report.valid == Validity::Unknown)
         };
         let idle_group = self.checkers.get(IDLE_GROUPS).and_then(|it| it.reasons.first());
+        let library = [LIBRARY_WRITES, LIBRARY_READS].into_iter().find_map(|id| {
+            let check = self.checks.get(id).filter(|it| it.status == CheckStatus::Inconclusive)?;
+            check.reason.as_ref()?.split_once(": ")
+        });
         if is_unknown(SHORTAGE) {
             "the host ran out of resources".to_owned()
         } else if is_unknown(CLIENT_DRIVER) {
@@ -193,6 +198,8 @@ impl Verdict {
         } else if ledger.unverified > 0 {
             let writes = counted(ledger.acknowledged, "acknowledged write");
             format!("{} of {writes} could not be verified", ledger.unverified)
+        } else if let Some((summary, _)) = library {
+            summary.to_owned()
         } else if is_unknown(TXN_OUTCOMES) {
             match ledger.transactions.map_or(0, |transactions| transactions.unverified) {
                 0 => "too few transactions committed".to_owned(),

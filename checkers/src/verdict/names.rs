@@ -8,6 +8,8 @@ pub(crate) const TXN_OUTCOMES: &str = "txn-outcomes";
 pub(crate) const VISIBILITY: &str = "visibility";
 
 pub(crate) const APPLICATION_EXPOSURE: &str = "application.exposure";
+pub(crate) const LIBRARY_READS: &str = "recovery.library-reads";
+pub(crate) const LIBRARY_WRITES: &str = "recovery.library-writes";
 pub(crate) const REFERENCE: &str = "application.reference";
 
 /// The start of the reason if no fault was verified.

@@ -80,6 +80,7 @@ pub use run::wait;
 pub mod internal {
     pub use crate::clients::commits::ConsumerGroupValue;
     pub use crate::clients::producer::ProducerValue;
+    pub use crate::clients::read_back::{ClientRole, LibraryClosingValue};
     pub use crate::imported::client_entries::{ClientComplaint, ClientSymptom};
     pub use crate::imported::log_entries::{
         Complaint, Disposition, LogLevel, LogMessages, OtherLines, OtherMessage, Symptom,

@@ -13,7 +13,9 @@ use crate::clients::conformance::{AttemptValue, CONFORMANCE};
 use crate::clients::deleted::{DELETED, DeletedValue};
 use crate::clients::keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
 use crate::clients::producer::{PRODUCER, ProducerValue};
-use crate::clients::read_back::{CLOSING, ClosingValue, LOG_BOUNDS, LogBoundsValue};
+use crate::clients::read_back::{
+    CLOSING, ClosingValue, LOG_BOUNDS, LibraryClosingValue, LogBoundsValue,
+};
 use crate::clients::record_check::{RECORD_CHECK, RecordCheckValue};
 use crate::clients::sequence::{SEQUENCE_REFUSED, SequenceRefusedValue};
 use crate::clients::transactions::{
@@ -185,6 +187,7 @@ observer_events! {
     EarlierPowerLoss(String) = "earlier-power-loss", "a node's name";
     Discovery(DiscoveryValue) = "discovery", "a description of the brokers";
     TrailingBytes(TrailingBytesValue) = "trailing-bytes", "the excess bytes of a response";
+    LibraryClosing(LibraryClosingValue) = "library-closing", "a client library's final result";
 }
 
 impl ObserverKind {

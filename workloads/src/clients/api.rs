@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use history::internal::ClientRole;
 use history::internal::lane::AckType;
 use history::{Draft, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, Value};
 use wire::TopicPartition;
@@ -39,6 +40,14 @@ pub(crate) trait Driver: Send + Sync {
     fn is_external(&self) -> bool {
         false
     }
+
+    /// Returns the name of the library that has `role`, or `None` for the rig's wire client.
+    fn library(&self, _role: ClientRole) -> Option<String> {
+        None
+    }
+
+    /// Declares that later operations do not belong to the workload.
+    fn end_workload(&self) {}
 
     /// Returns false if the clients cannot set timestamps, keep headers in order, or return whole
     /// records.

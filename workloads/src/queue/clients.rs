@@ -86,8 +86,8 @@ impl QueueClients {
         })
     }
 
-    /// Runs the workload's producers and consumers in `driver`. Closing writes and final reads
-    /// still use librdkafka. If the driver breaks, [`run`](Self::run) signals its `stop`.
+    /// Runs the workload's producers and consumers in `driver`. The evidence of closing writes and
+    /// final reads still comes from librdkafka. If the driver breaks, [`run`](Self::run) signals its `stop`.
     pub fn set_client_driver(&self, driver: Arc<ClientDriver>) {
         let mut context = self.context.write().unwrap_or_else(PoisonError::into_inner);
         context.driver = driver;

@@ -58,10 +58,32 @@ impl QueueClients {
     ) -> Result<ClosingWrites, ClientError> {
         let context = self.context().with_own_client();
         let (keys, stop) = (keys.to_vec(), stop.clone());
-        on_thread("closing-writes", move || write(&context, &keys, limit, &stop))?
+        let writing = move || {
+            let plan = safe(&context.plan.producer);
+            let (results, outcome) = write(&context, plan, &keys, limit, &stop)?;
+            context.journal.observe(ObserverEvent::Closing(outcome));
+            Ok::<_, DriverError>(results)
+        };
+        on_thread("closing-writes", writing)?
             .joined()
             .await?
             .map_err(|reason| ClientError::Settings { client: "producer", reason: reason.into() })
+    }
+}
+
+/// Writes with the workload's library, and returns the last error of each partition without success.
+pub(super) fn write_with_library(
+    context: &Context,
+    keys: &[Key],
+    limit: Duration,
+    stop: &Stop,
+) -> BTreeMap<String, String> {
+    // The library or the brokers may lack idempotence if the workload did without it.
+    let own = &context.plan.producer;
+    let plan = ProducerPlan { idempotence: Some(own.is_idempotent()), ..safe(own) };
+    match write(context, plan, keys, limit, stop) {
+        Ok((_, outcome)) => outcome.errors,
+        Err(error) => keys.iter().map(|key| (key.to_string(), error.code.clone())).collect(),
     }
 }
 
@@ -107,12 +129,12 @@ struct Closer<'a> {
 
 fn write(
     context: &Context,
+    plan: ProducerPlan,
     keys: &[Key],
     limit: Duration,
     stop: &Stop,
-) -> Result<ClosingWrites, DriverError> {
+) -> Result<(ClosingWrites, ClosingValue), DriverError> {
     let deadline = Deadline::after(limit);
-    let plan = safe(&context.plan.producer);
     let (report, reports) = mpsc::channel();
     let mut closer = Closer {
         context,
@@ -148,8 +170,7 @@ fn write(
     });
     let outcome =
         ClosingValue { errors: errors.collect(), expiry, waited_ms: millis(deadline.elapsed()) };
-    context.journal.observe(ObserverEvent::Closing(outcome));
-    Ok(closer.finish())
+    Ok((closer.finish(), outcome))
 }
 
 impl Closer<'_> {

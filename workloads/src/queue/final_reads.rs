@@ -29,6 +29,9 @@ const UNAVAILABLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Partitions that were not read to the end, with the reason.
 pub type UnreadKeys = BTreeMap<Key, String>;
 
+/// The highest offset of each partition that was read to its end, or else the reason why it was not.
+pub type Reads = BTreeMap<Key, Result<Option<i64>, String>>;
+
 /// The record that a read must reach.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Target {
@@ -36,6 +39,8 @@ enum Target {
     HighWatermark(i64),
     /// The closing write with this value.
     ClosingWrite(i64),
+    /// The record at this offset, which another client has read. Client drivers report no EOF.
+    Offset(i64),
     /// There is nothing to read, because the leader reported an empty log.
     Empty,
     /// Neither the leader's offsets nor a closing write are available.
@@ -75,7 +80,24 @@ impl Progress {
     const fn is_over(&self) -> bool {
         let is_reached = self.target_seen
             || matches!(self.target, Target::Empty | Target::Unknown | Target::Unavailable);
-        self.unreadable || (self.at_end && is_reached)
+        self.unreadable || (is_reached && (self.at_end || matches!(self.target, Target::Offset(_))))
+    }
+
+    /// Returns an entry of [`Reads`]. `reason` is the client's last error.
+    fn result(&self, reason: &str) -> Result<Option<i64>, String> {
+        Err(match self.target {
+            _ if self.unreadable => "it has a record that is not an integer".to_owned(),
+            Target::Unknown | Target::Unavailable => {
+                "no high watermark or closing write marks its end".to_owned()
+            }
+            _ if self.is_over() => return Ok(self.highest_offset),
+            Target::HighWatermark(end) => format!("offset {end} was not reached: {reason}"),
+            Target::Offset(last) => match self.highest_offset {
+                Some(highest) => format!("it stopped at offset {highest} of {last}: {reason}"),
+                None => format!("it returned no record: {reason}"),
+            },
+            Target::ClosingWrite(_) | Target::Empty => format!("its end was not reached: {reason}"),
+        })
     }
 }
 
@@ -106,54 +128,95 @@ impl QueueClients {
         limit: Duration,
         stop: &Stop,
     ) -> Result<UnreadKeys, ClientError> {
-        let has_transactions = self.context().has_transactional_sends();
-        let mut unread = UnreadKeys::new();
-        let mut topics: BTreeMap<String, BTreeMap<i32, Progress>> = BTreeMap::new();
-        for key in keys {
-            let Some((topic, partition)) = key.split() else {
-                unread.insert(key.clone(), "it is not of the form topic-partition".to_owned());
-                continue;
-            };
+        let reads = self.read_to_ends(keys, closing, bounds, limit, stop).await?;
+        Ok(errors(reads))
+    }
+
+    /// Like [`read_back`](Self::read_back), but returns the result of every partition.
+    #[doc(hidden)]
+    pub async fn read_to_ends(
+        &self,
+        keys: &[Key],
+        closing: &ClosingWrites,
+        bounds: &BTreeMap<Key, LogBoundsValue>,
+        limit: Duration,
+        stop: &Stop,
+    ) -> Result<Reads, ClientError> {
+        let context = self.context().with_own_client();
+        let targets = keys.iter().map(|key| {
             let closing = closing.get(key);
             // The last offset may hold a transaction marker, which consumers do not return.
-            let bounds =
-                bounds.get(key).filter(|_| closing.is_none_or(Result::is_err) || !has_transactions);
-            topics.entry(topic.to_owned()).or_default().insert(
-                partition,
-                Progress {
-                    target: Target::new(bounds, closing),
-                    target_seen: false,
-                    highest_offset: None,
-                    at_end: false,
-                    unreadable: false,
-                },
-            );
-        }
-        // Use one client per topic, because a partition EOF event does not name its topic.
-        let mut shares: Vec<Vec<(String, BTreeMap<i32, Progress>)>> = Vec::new();
-        shares.resize_with(PARALLEL.min(topics.len()), Vec::new);
-        let parallel = shares.len();
-        for (place, topic) in topics.into_iter().enumerate() {
-            shares[place % parallel].push(topic);
-        }
-        let mut readers = Vec::new();
-        for (number, share) in shares.into_iter().enumerate() {
-            let (context, stop) = (self.context().with_own_client(), stop.clone());
-            readers.push(on_thread(&format!("final-reads-{number}"), move || {
-                let mut unread = UnreadKeys::new();
-                let deadline = Deadline::after(limit);
-                for (topic, keys) in share {
-                    let reader = TopicReader::new(&context, topic, keys);
-                    unread.extend(reader.read(&deadline, &stop));
-                }
-                unread
-            })?);
-        }
-        for reader in readers {
-            unread.extend(reader.joined().await?);
-        }
-        Ok(unread)
+            let ends_with_record =
+                closing.is_none_or(Result::is_err) || !context.has_transactional_sends();
+            (key, Target::new(bounds.get(key).filter(|_| ends_with_record), closing))
+        });
+        read(&context, targets.collect(), limit, stop).await
     }
+}
+
+/// Reads each partition with the client of `context`, up to its offset in `last`.
+pub(super) async fn read_up_to(
+    context: &Context,
+    last: &BTreeMap<Key, i64>,
+    limit: Duration,
+    stop: &Stop,
+) -> Result<UnreadKeys, ClientError> {
+    let targets = last.iter().map(|(key, offset)| (key, Target::Offset(*offset)));
+    read(context, targets.collect(), limit, stop).await.map(errors)
+}
+
+fn errors(reads: Reads) -> UnreadKeys {
+    reads.into_iter().filter_map(|(key, result)| Some((key, result.err()?))).collect()
+}
+
+async fn read(
+    context: &Context,
+    targets: Vec<(&Key, Target)>,
+    limit: Duration,
+    stop: &Stop,
+) -> Result<Reads, ClientError> {
+    let mut reads = Reads::new();
+    let mut topics: BTreeMap<String, BTreeMap<i32, Progress>> = BTreeMap::new();
+    for (key, target) in targets {
+        let Some((topic, partition)) = key.split() else {
+            reads.insert(key.clone(), Err("it is not of the form topic-partition".to_owned()));
+            continue;
+        };
+        topics.entry(topic.to_owned()).or_default().insert(
+            partition,
+            Progress {
+                target,
+                target_seen: false,
+                highest_offset: None,
+                at_end: false,
+                unreadable: false,
+            },
+        );
+    }
+    // Use one client per topic, because a partition EOF event does not name its topic.
+    let mut shares: Vec<Vec<(String, BTreeMap<i32, Progress>)>> = Vec::new();
+    shares.resize_with(PARALLEL.min(topics.len()), Vec::new);
+    let parallel = shares.len();
+    for (place, topic) in topics.into_iter().enumerate() {
+        shares[place % parallel].push(topic);
+    }
+    let mut readers = Vec::new();
+    for (number, share) in shares.into_iter().enumerate() {
+        let (context, stop) = (context.clone(), stop.clone());
+        readers.push(on_thread(&format!("final-reads-{number}"), move || {
+            let mut reads = Reads::new();
+            let deadline = Deadline::after(limit);
+            for (topic, keys) in share {
+                let reader = TopicReader::new(&context, topic, keys);
+                reads.extend(reader.read(&deadline, &stop));
+            }
+            reads
+        })?);
+    }
+    for reader in readers {
+        reads.extend(reader.joined().await?);
+    }
+    Ok(reads)
 }
 
 /// Reads one topic to its end.
@@ -189,7 +252,7 @@ impl<'a> TopicReader<'a> {
             .all(|it| it.is_over() || (has_expired && it.target == Target::Unavailable))
     }
 
-    fn read(mut self, deadline: &Deadline, stop: &Stop) -> UnreadKeys {
+    fn read(mut self, deadline: &Deadline, stop: &Stop) -> Reads {
         while !self.is_over() && deadline.expiry().is_none() && !stop.is_stopped() {
             if (self.client.is_some() || self.assign()) && self.poll(deadline) {
                 continue;
@@ -201,22 +264,10 @@ impl<'a> TopicReader<'a> {
         }
         self.retire();
         let reason = self.last_error.unwrap_or_else(|| "timed out".to_owned());
-        let mut unread = UnreadKeys::new();
-        for (partition, progress) in &self.keys {
-            let why = match progress.target {
-                _ if progress.unreadable => "it has a record that is not an integer".to_owned(),
-                Target::Unknown | Target::Unavailable => {
-                    "no high watermark or closing write marks its end".to_owned()
-                }
-                _ if progress.is_over() => continue,
-                Target::HighWatermark(end) => format!("offset {end} was not reached: {reason}"),
-                Target::ClosingWrite(_) | Target::Empty => {
-                    format!("its end was not reached: {reason}")
-                }
-            };
-            unread.insert(self.context.partitions.key(&self.topic, *partition), why);
-        }
-        unread
+        let results = self.keys.iter().map(|(partition, progress)| {
+            (self.context.partitions.key(&self.topic, *partition), progress.result(&reason))
+        });
+        results.collect()
     }
 
     fn event(&self, kind: Kind, function: Function, value: Value) -> Draft {
@@ -287,7 +338,13 @@ impl<'a> TopicReader<'a> {
         };
         let invocation = Value::Ops(vec![MicroOp::Poll]);
         self.context.journal.invoke(self.process, Function::Poll, invocation, None);
-        let batch = client.poll(POLL_WAIT, POLL_RECORDS);
+        // The plan limits the size of a client driver's responses.
+        let max_records = if self.context.driver.is_external() {
+            self.context.plan.consumer.max_poll_records as usize
+        } else {
+            POLL_RECORDS
+        };
+        let batch = client.poll(POLL_WAIT, max_records);
         self.note(&batch, deadline);
         self.context.journal.record(batch.completion(self.process));
         let Some(fault) = batch.fault else {
@@ -317,6 +374,7 @@ impl<'a> TopicReader<'a> {
             }
             progress.target_seen |= pairs.iter().any(|(offset, value)| match progress.target {
                 Target::HighWatermark(end) => *offset >= end - 1,
+                Target::Offset(last) => *offset >= last,
                 Target::ClosingWrite(closing) => *value == closing,
                 Target::Empty | Target::Unknown | Target::Unavailable => false,
             });

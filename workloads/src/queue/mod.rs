@@ -6,6 +6,7 @@ pub(crate) mod committed;
 pub(crate) mod consumer;
 pub(crate) mod final_reads;
 pub(crate) mod in_flight;
+mod library;
 pub(crate) mod pace;
 pub(crate) mod pipelined;
 pub(crate) mod producer;

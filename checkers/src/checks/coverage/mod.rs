@@ -5,6 +5,7 @@ pub(crate) mod evidence;
 pub(crate) mod exposure;
 pub(crate) mod final_offsets;
 pub(crate) mod idle_groups;
+pub(crate) mod libraries;
 pub(crate) mod shortage;
 pub(crate) mod tiered_storage;
 pub(crate) mod unconfirmed_faults;

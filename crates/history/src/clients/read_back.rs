@@ -1,4 +1,4 @@
-//! Observer events of the last phase of a run: `closing` and `log-bounds`.
+//! Observer events of the last phase of a run: `closing`, `library-closing` and `log-bounds`.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +20,27 @@ pub struct ClosingValue {
     /// How the deadline expired. `None` if the client finished or was stopped before that.
     pub expiry: Option<Expiry>,
     /// Total time spent on the closing writes.
+    pub waited_ms: u64,
+}
+
+/// The part of a client library that an event describes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum ClientRole {
+    Producer,
+    Consumer,
+}
+
+/// The outcome of repeating the closing writes or the final reads with the workload's client library,
+/// on the partitions where the rig's own client has succeeded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LibraryClosingValue {
+    pub library: String,
+    pub role: ClientRole,
+    /// The number of those partitions.
+    pub partitions: usize,
+    /// The last error of each partition on which the library did not succeed.
+    pub errors: BTreeMap<String, String>,
     pub waited_ms: u64,
 }
 

@@ -14,7 +14,7 @@ use crate::clients::commits::{At, CommitValue, CommittedUnreadValue, CommittedVa
 use crate::clients::conformance::AttemptValue;
 use crate::clients::keyed_records::KeyedRecordsValue;
 use crate::clients::producer::ProducerValue;
-use crate::clients::read_back::{ClosingValue, LogBoundsValue};
+use crate::clients::read_back::{ClosingValue, LibraryClosingValue, LogBoundsValue};
 use crate::clients::record_check::RecordCheckValue;
 use crate::clients::sequence::SequenceRefusedValue;
 use crate::clients::transactions::{
@@ -382,6 +382,9 @@ pub struct History {
     pub cleanup_configs: Vec<At<CleanupValue>>,
     /// Outcomes of the closing writes. The final reads follow the last one.
     pub closing: Vec<At<ClosingValue>>,
+    /// `library-closing` events.
+    #[doc(hidden)]
+    pub library_closings: Vec<At<LibraryClosingValue>>,
     /// The offsets that leaders reported around the final reads.
     pub log_bounds: Vec<At<LogBoundsValue>>,
     pub transactions: Transactions,

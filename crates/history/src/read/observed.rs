@@ -108,6 +108,7 @@ pub(super) fn store(
         Event::Commit(value) => push(&mut history.commits, at, value),
         Event::Cleanup(value) => push(&mut history.cleanup_configs, at, value),
         Event::Closing(value) => push(&mut history.closing, at, value),
+        Event::LibraryClosing(value) => push(&mut history.library_closings, at, value),
         Event::LogBounds(value) => push(&mut history.log_bounds, at, value),
         Event::Committed(value) => push(&mut history.committed, at, value),
         Event::CommittedUnread(value) => push(&mut history.committed_unread, at, value),

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use checkers::internal::LIBRDKAFKA_FEATURE;
 use cluster::NodeSpec;
 use cluster::external::internal::{Feature, SupportedApis};
 use cluster::security::Security;
@@ -17,8 +18,6 @@ use crate::plan::client::ClientChoice;
 use crate::process::exit::Failure;
 
 pub(super) const TOO_OLD: &str = "Highwater cannot test this cluster";
-/// The name under which a run reports that the rig's own client replaces librdkafka.
-const LIBRDKAFKA: &str = "librdkafka and consumer groups";
 
 /// Fails if the brokers of an existing cluster lack an API that `plan` needs.
 pub(super) fn check_plan(apis: &SupportedApis, plan: &Plan) -> Result<(), Failure> {
@@ -47,8 +46,11 @@ pub(super) fn adapt(apis: &SupportedApis, plan: &mut Plan) -> Result<Adaptation,
         reason.map(|reason| turned_off.insert(name.to_owned(), reason)).is_some()
     };
     let is_replaceable = plan.client.is_built_in() && (is_drawn || has_default_clients(plan));
-    let is_replaced =
-        turns_off(LIBRDKAFKA, Feature::Librdkafka, is_replaceable && !plan.has_transactions());
+    let is_replaced = turns_off(
+        LIBRDKAFKA_FEATURE,
+        Feature::Librdkafka,
+        is_replaceable && !plan.has_transactions(),
+    );
     if is_replaced {
         turns_off("the randomized client options", Feature::Librdkafka, !has_default_clients(plan));
         (plan.queue.producer, plan.queue.consumer) = own_clients(&Plan::default());

@@ -9,7 +9,7 @@
 //!    recovery is [audited](super::hidden_losses). Wait for the application to finish.
 //! 5. Let the workloads finish, restart nodes and resolve their pending writes.
 //! 6. Wait for open transactions to end, and send the closing transactions and writes.
-//! 7. Do the final reads.
+//! 7. Do the final reads. A client library other than the rig's own repeats the writes and the reads.
 //! 8. Stop the nodes and read their disks.
 //! 9. Destroy the cluster. Perform an application's [reference runs](super::reference).
 //! 10. Run the checkers on the stored history.

@@ -1,5 +1,6 @@
 //! Collects the evidence that the checkers need to account for each acknowledged write: a closing
-//! write to each partition, the leaders' log bounds, and the final reads.
+//! write to each partition, the leaders' log bounds, and the final reads. If the workload has another
+//! client library, that repeats the writes and the reads.
 
 use std::collections::BTreeMap;
 use std::future::pending;
@@ -29,6 +30,9 @@ const BRIEF_PHASE: Duration = Duration::from_secs(6);
 const MAX_SCANS: usize = 16;
 /// Time without a new record after which a read gives up, if a transaction is known to block it.
 const BLOCKED_READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// Time without progress after which the workload's library gives up. It need not allow for recovery,
+/// because the rig's own client has just succeeded.
+const LIBRARY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The last phase of a run, on a healed cluster without pending writes.
 #[derive(Clone, Copy)]
@@ -79,17 +83,24 @@ impl ReadBack<'_> {
         };
         tokio::select! {
             biased;
-            result = self.run_until(&stops[0], &stops[1]) => result,
+            result = self.run_until(&stops[0], &stops[1], None) => result,
             never = stopping => never,
         }
     }
 
     /// Like [`Self::run`], but `stop_writes` ends the closing writes early.
     pub async fn run_with(self, stop_writes: &Stop) -> Result<(), Failure> {
-        self.run_until(stop_writes, &Stop::new()).await
+        let library_timeout = self.write_timeout.min(LIBRARY_TIMEOUT);
+        self.run_until(stop_writes, &Stop::new(), Some(library_timeout)).await
     }
 
-    async fn run_until(self, stop_writes: &Stop, stop: &Stop) -> Result<(), Failure> {
+    /// Omits the workload's library if it has no timeout.
+    async fn run_until(
+        self,
+        stop_writes: &Stop,
+        stop: &Stop,
+        library_timeout: Option<Duration>,
+    ) -> Result<(), Failure> {
         let (clients, keys) = (self.clients, self.cluster.keys());
         let closing = clients.closing_writes(keys, self.write_timeout, stop_writes).await?;
         for (key, result) in &closing {
@@ -97,13 +108,22 @@ impl ReadBack<'_> {
                 warn!("{key}: no closing write was acknowledged: {reason}");
             }
         }
+        if let Some(timeout) = library_timeout {
+            clients.write_with_library(&closing, timeout).await?;
+        }
         let bounds = self.query_bounds().await;
         self.record(&bounds);
-        let unread = clients.read_back(keys, &closing, &bounds, self.read_timeout, stop).await?;
-        for (key, reason) in &unread {
-            warn!("{key}: not read to its end: {reason}");
+        let reads = clients.read_to_ends(keys, &closing, &bounds, self.read_timeout, stop).await?;
+        for (key, result) in &reads {
+            if let Err(reason) = result {
+                warn!("{key}: not read to its end: {reason}");
+            }
         }
-        info!("read {} of {} partitions to their end", keys.len() - unread.len(), keys.len());
+        info!(
+            "read {} of {} partitions to their end",
+            reads.values().flatten().count(),
+            keys.len()
+        );
         // Record the bounds again, because retention may have advanced the log start offsets during
         // the reads.
         let mut bounds = self.query_bounds().await;
@@ -119,6 +139,15 @@ impl ReadBack<'_> {
             &clients.committed_with(self.other_groups.to_vec(), self.write_timeout, stop).await?
         {
             warn!("cannot fetch the committed offsets of group {group}: {reason}");
+        }
+        let mut last: BTreeMap<Key, i64> =
+            reads.into_iter().filter_map(|(key, result)| Some((key, result.ok()??))).collect();
+        last.retain(|key, offset| bounds.get(key).is_none_or(|it| it.log_start <= *offset));
+        if let Some(timeout) = library_timeout
+            && !clients.read_with_library(&last, timeout).await?
+        {
+            // Retention may have removed what the library was waiting for.
+            self.record(&self.query_bounds().await);
         }
         Ok(())
     }

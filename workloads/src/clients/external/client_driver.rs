@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use history::Record;
 use history::client::ClientValue;
+use history::internal::ClientRole;
 
 use super::process::{excerpt, hide_secrets};
 use super::protocol::{Config, Feature, Handshake, Request, VERSION};
@@ -200,6 +201,18 @@ impl Driver for ClientDriver {
 
     fn is_external(&self) -> bool {
         true
+    }
+
+    fn library(&self, role: ClientRole) -> Option<String> {
+        let feature = match role {
+            ClientRole::Producer => Feature::Producer,
+            ClientRole::Consumer => Feature::Consumer,
+        };
+        if self.supports(&feature) { Some(self.name()) } else { Librdkafka.library(role) }
+    }
+
+    fn end_workload(&self) {
+        self.session.stop_counting();
     }
 
     fn has_whole_records(&self) -> bool {

@@ -64,6 +64,8 @@ struct State {
     /// Signalled on failure.
     workload: Option<Stop>,
     counts: ClientCounts,
+    /// The workload has ended. Later operations must not make up for one that achieved nothing.
+    are_counts_final: bool,
 }
 
 pub(super) struct Session {
@@ -163,7 +165,14 @@ impl Session {
     }
 
     pub(super) fn count(&self, update: impl FnOnce(&mut ClientCounts)) {
-        update(&mut self.state().counts);
+        let mut state = self.state();
+        if !state.are_counts_final {
+            update(&mut state.counts);
+        }
+    }
+
+    pub(super) fn stop_counting(&self) {
+        self.state().are_counts_final = true;
     }
 
     pub(super) fn record(&self, value: &ClientValue) {

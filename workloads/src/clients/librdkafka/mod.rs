@@ -10,6 +10,7 @@ mod producer;
 
 use std::sync::Arc;
 
+use history::internal::ClientRole;
 use rdkafka::error::KafkaError;
 
 use super::api::{
@@ -19,6 +20,10 @@ use super::api::{
 pub(crate) struct Librdkafka;
 
 impl Driver for Librdkafka {
+    fn library(&self, _: ClientRole) -> Option<String> {
+        Some("librdkafka".to_owned())
+    }
+
     fn producer(
         &self,
         spec: &ProducerSpec,

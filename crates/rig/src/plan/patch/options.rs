@@ -194,7 +194,7 @@ options! {
         ///
         /// The java client is Apache Kafka's kafka-clients. COMMAND starts a client driver, which
         /// uses JSON lines on stdin and stdout. It is split at unquoted spaces and run without a
-        /// shell. Closing writes and final reads always use librdkafka.
+        /// shell. The rig's own client verifies the writes.
         #[arg(long, value_name = "CLIENT")]
         client: ClientChoice,
         /// Test the application that this file describes.
