@@ -66,6 +66,14 @@ fn results_keep_the_fields_of_8f52f42c() {
 }
 
 #[test]
+fn results_and_events_keep_the_additions_of_877d77e4() {
+    let _ = |it: Durability| -> u64 { it.excused };
+    let _ = |it: Ledger| -> u64 { it.excused };
+    let _ = |it: SituationReport| -> Option<Vec<String>> { it.operations };
+    let _ = BrokerChange::SegmentDamage { offset: None, damage: Damage::NoSegment };
+}
+
+#[test]
 fn broker_events_keep_the_variants_of_8f52f42c() {
     let name = String::new;
     let damages = [

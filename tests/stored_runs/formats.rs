@@ -1,24 +1,30 @@
-//! Reads every file of `tests/stored/8f52f42c.tar.gz` completely. Never edit that archive.
+//! Reads every file of `8f52f42c.tar.gz` and `877d77e4.tar.gz` in `tests/stored/` completely. Never
+//! edit those archives. The second has only the formats that were added after the first.
 //!
 //! | directory | origin |
 //! |---|---|
-//! | `making/` | the script that ran 8f52f42c, and its inputs |
+//! | `making/` | the script that ran that commit, and its inputs |
 //! | `results/`, `state/` | what it stored, without logs, reports and most campaigns' runs |
 //! | `imports/` | the output of `import` and `check` for Kafka's logs, data files and tools |
 //! | `plans/` | the output of `test --print-plan` |
 //! | `inputs/` | that commit's scenarios and examples, and the TOML files that it prints |
-//! | `values/` | values that no short run writes, serialized by that commit's types |
+//! | `values/` | values that no short run writes, or parts of runs that are too large |
 //!
 //! `values/` has placeholders for every field and variant of the events, verdicts, lanes, nights
-//! and proofs, and for faults on pods. Its events do not form a history.
+//! and proofs, and for faults on pods. That commit's types serialize them so. Its events do not
+//! form a history.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io, thread};
 
+use campaign::internal::bisect::Bisection;
+use campaign::internal::comparison::behavior::Deliberate;
+use campaign::internal::findings::Ledger;
 use campaign::internal::known;
 use campaign::internal::night::{Entry, Manifest, Suite};
 use campaign::internal::prove::Proof;
+use campaign::internal::reporting::Report;
 use checkers::internal::Verdict;
 use highwater::Plan;
 use history::internal::ObserverKind;
@@ -26,6 +32,7 @@ use history::internal::fault::{Evidence, FaultEvent};
 use history::{Draft, Event, Process};
 use nemesis::hooks::Journal;
 use regex_lite::Regex;
+use rig::internal::run::build::Build;
 use rig::internal::run::hooks::HookSource;
 use rig::internal::run::leftovers::Leftovers;
 use rig::internal::run::store::{RunDir, TestFile};
@@ -55,6 +62,11 @@ const READERS: &[(&str, Reader)] = &[
     (r"/(night|superseded)\.json", round_trip::<Manifest>),
     (r"/entry(-\d+)?\.json", round_trip::<Entry>),
     (r"/proof\.json", round_trip::<Proof>),
+    (r"/findings\.json", round_trip::<Ledger>),
+    (r"/report\.json", round_trip::<Report>),
+    (r"/bisect\.json", round_trip::<Bisection>),
+    (r"/build\.json", round_trip::<Build>),
+    (r"/inputs/accept\.toml", accepted_differences),
     (r"/bench\.json", bench),
     (r"/inputs/suite\.toml", suite),
     (r"/known(-issues)?\.toml", known_issues),
@@ -77,11 +89,12 @@ const UNREAD: &str = concat!(
 );
 
 #[test]
-fn every_file_stored_by_8f52f42c_is_read_completely() {
-    let directory = stored_by("8f52f42c");
-    let files = files_in(directory.path());
+fn every_archived_file_is_read_completely() {
+    let directories = ["8f52f42c", "877d77e4"].map(stored_by);
+    let files: Vec<_> = directories.iter().flat_map(|it| files_in(it.path())).collect();
     let name = |path: &Path| {
-        format!("/{}", path.strip_prefix(directory.path()).expect("a file in it").display())
+        let relative = directories.iter().find_map(|it| path.strip_prefix(it.path()).ok());
+        format!("/{}", relative.expect("a file in an archive").display())
     };
     let mut unmatched: BTreeSet<&PathBuf> = files.iter().collect();
     let mut matching = |pattern: &str| {
@@ -213,6 +226,10 @@ fn suite(path: &Path) {
 
 fn known_issues(path: &Path) {
     known::load(&[path.display().to_string()], &[]).expect("known issues");
+}
+
+fn accepted_differences(path: &Path) {
+    Deliberate::load(&[path.to_owned()]).expect("accepted differences");
 }
 
 fn hooks(path: &Path) {

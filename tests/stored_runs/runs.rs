@@ -102,6 +102,17 @@ fn night_stored_by_8f52f42c_is_listed_and_shown() {
 }
 
 #[test]
+fn finding_accepted_by_877d77e4_stays_accepted() {
+    let directory = stored_by("877d77e4");
+    let results = directory.path().join("results");
+    let shown = stdout_of(&["findings", "show", "e120cc3a", "--results"], &results, 0);
+    assert!(shown.contains("disk.replaced-or-corrupted"), "{shown}");
+    assert!(shown.contains("accepted until 2099-01-01"), "{shown}");
+    let night = stdout_of(&["show"], &results.join("nightly/latest/summary.json"), 0);
+    assert!(night.contains("PASSED: 1 accepted finding, 1 known issue"), "{night}");
+}
+
+#[test]
 fn fault_left_by_8f52f42c_would_be_healed() {
     let directory = stored_by("8f52f42c");
     let text = stdout_of(&["heal", "--dry-run", "--results"], &directory.path().join("results"), 0);

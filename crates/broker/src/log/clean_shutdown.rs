@@ -148,6 +148,16 @@ mod tests {
     }
 
     #[test]
+    fn marker_of_877d77e4_keeps_its_fields() {
+        let stored = concat!(
+            r#"{"version":0,"brokerEpoch":7,"#,
+            r#""incarnationSeed":"0105765d-1118-4fde-b704-5137d87652e7","logBytes":{"t-0":85}}"#
+        );
+        let marker: CleanShutdown = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&marker).unwrap(), stored);
+    }
+
+    #[test]
     fn marker_without_sizes_requires_the_checkpointed_logs() {
         for (is_removed, expected) in [(false, Some(BrokerEpoch(7))), (true, None)] {
             let disk = stopped();

@@ -161,3 +161,15 @@ impl Voter {
         self.raft.vote(request).await.is_ok_and(|response| response.vote.leader_id.term >= term)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn marker_keeps_the_name_that_877d77e4_stored() {
+        let dir = tempfile::tempdir().unwrap();
+        Rejoin::open(dir.path(), true).unwrap();
+        assert!(dir.path().join("catching-up").exists());
+    }
+}
