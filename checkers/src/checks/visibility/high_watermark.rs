@@ -9,6 +9,9 @@
 //!   `ListOffsets` until it has caught up (KIP-207), so this excuses only probes, and fetches
 //!   that follow no such request.
 //!
+//! Another broker does not show where its epochs start. It has not inherited a record that was sent
+//! after it was seen to lead, unless a fault has replaced it without a new epoch (`fail-over`).
+//!
 //! The first sample that confirms a claim is a claim itself, so one comparison suffices. A claim
 //! counts as checked only if its very next sample decides it: after a lower sample, a later one cannot
 //! show that the offset was already committed when the claim was made.
@@ -18,6 +21,7 @@ use std::collections::BTreeSet;
 use super::{Partition, describe};
 use crate::checks::findings::Findings;
 use crate::model::permissions::{Act, Subject};
+use crate::model::replicas::leadership::Term;
 use crate::model::replicas::{Response, Sample};
 use crate::model::timeline::{Claim, LaneSource, Source, Timeline, requested_from};
 use crate::verdict::Validity;
@@ -144,12 +148,18 @@ fn compare(
         Some(Comparison::ReportedElsewhere)
     } else if is_missing || matches!(sample.response, Response::Bounds(_)) {
         Some(Comparison::Contradicted(HwRegression))
-    } else if is_new {
+    } else if is_new || (epoch == sample.epoch && is_sent_to(term, claim)) {
         Some(Comparison::Contradicted(HwViolation))
     } else {
         matches!(sample.response, Response::LatestOffset | Response::FetchAfterLookup)
             .then_some(Comparison::Contradicted(HwRegression))
     }
+}
+
+/// Returns true if the record of a client's `claim` was sent after `term` was seen to have a leader.
+fn is_sent_to(term: &Term<'_>, claim: &Claim<'_>) -> bool {
+    matches!(claim.source, Source::Acknowledgement { .. } | Source::Poll { .. })
+        && term.led_ns.is_some_and(|led_ns| led_ns <= claim.since_ns)
 }
 
 /// Reports one contradicted claim for each epoch and high watermark, unless it is permitted.
@@ -175,6 +185,14 @@ fn report(
                 since_ns..=received_ns,
             );
             restart.filter(|_| sample.log_end().is_none_or(|log_end| claim.end <= log_end))
+        })
+        .or_else(|| {
+            let term = timeline.log.leadership.terms.get(&epoch)?;
+            let failover =
+                permissions.find(Act::FailOver, partition.subject(), since_ns..=received_ns);
+            failover.filter(|_| {
+                matches!(sample.response, Response::Fetch(_)) && is_sent_to(term, claim)
+            })
         });
     if !reported.insert((epoch, high_watermark, permission.is_some())) {
         return;

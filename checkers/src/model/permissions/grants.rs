@@ -49,7 +49,7 @@ pub(super) fn all<'a>(
         damages.extend(grant.damages());
         fault.effects.iter().for_each(|effect| grant.of_effect(*effect, &mut permissions));
         permissions.push(grant.permit(Act::Reorder, Scope::All).until(grant.after_end(SETTLE_NS)));
-        if !history.lanes.is_empty() {
+        if !history.lanes.is_empty() || history.discovery.is_some() {
             permissions.extend(lanes::permissions(fault));
         }
     }

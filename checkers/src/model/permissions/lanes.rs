@@ -1,4 +1,5 @@
-//! Derives the permissions that only the rules of lanes use.
+//! Derives the permissions that the rules of lanes use. `fail-over` also applies to the high watermark
+//! of a discovered system.
 //!
 //! | permission | granted by | scope | until |
 //! |---|---|---|---|

@@ -45,6 +45,8 @@ pub(crate) struct Term<'a> {
     candidates: Vec<(&'a str, u64)>,
     /// An upper bound for the leader's log end offset at its election, with the evidence.
     pub(crate) start: Option<(i64, Sample<'a>)>,
+    /// When it was first seen to have a leader, on a system that does not show where epochs start.
+    pub(crate) led_ns: Option<u64>,
 }
 
 impl Term<'_> {
@@ -101,7 +103,12 @@ impl<'a> Leadership<'a> {
     ) -> Self {
         let mut leadership = Self::default();
         for sample in log.samples.iter().filter(|sample| sample.epoch >= 0) {
-            leadership.add(sample, !lacks(history, Capability::ReplicaProbes));
+            let has_probes = !lacks(history, Capability::ReplicaProbes);
+            leadership.add(sample, has_probes);
+            if sample.leads && !has_probes && history.discovery.is_some() {
+                let term = leadership.seen(sample.epoch, sample.received_ns);
+                term.led_ns.get_or_insert(sample.received_ns);
+            }
         }
         for At { time_ns, value, .. } in metadata {
             leadership.seen(value.leader_epoch, *time_ns).leaders.insert(&value.leader);
