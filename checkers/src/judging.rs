@@ -42,6 +42,13 @@ pub fn judge_exhaustively(history: &History) -> Verdict {
     exhaustive::run(|| judge(history))
 }
 
+/// Like [`judge`], without the statistics and situations, which take most of a small history's time.
+pub fn judge_without_stats(history: &History) -> Verdict {
+    let (suite, orders) = (built_in(history), Orders::new(history));
+    let findings = orders.map(|order| suite.check_partition(order));
+    suite.verdict(suite.check_history(&orders, history, findings), &[], history, &[])
+}
+
 /// Checks a parsed history with the built-in checkers and with `custom`.
 pub fn check_with(history: &History, custom: &[&dyn CustomChecker]) -> Verdict {
     check_with_allowing(history, custom, &[])

@@ -96,8 +96,8 @@ pub use windows::Windowing;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::checks::coverage::libraries::LIBRDKAFKA_FEATURE;
-    pub use crate::judging::judge_exhaustively;
     pub use crate::judging::{check, check_with, check_with_allowing, judge, judge_allowing};
+    pub use crate::judging::{judge_exhaustively, judge_without_stats};
     pub use crate::lanes::{LaneSignature, with_lane_checker};
     pub use crate::model::replicas::COORDINATOR_TOPICS;
     pub use crate::registry::reader_of;

@@ -12,6 +12,7 @@
 //! `record.sh` records the runs in `recorded/` again.
 
 mod lanes;
+mod queue;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -35,8 +36,10 @@ const MAX_EXAMPLES: usize = 2;
 type Workload = fn(&str, &mut Tally) -> Result<(), Failed>;
 
 /// Each workload, with the recordings that have it.
-const WORKLOADS: &[(&str, Workload, &[&str])] =
-    &[("lanes", lanes::mutate, &["highwater", "kafka", "round"])];
+const WORKLOADS: &[(&str, Workload, &[&str])] = &[
+    ("lanes", lanes::mutate, &["highwater", "kafka", "round"]),
+    ("queue", queue::mutate, &["highwater", "kafka", "kfake", "round", "txn"]),
+];
 
 fn main() -> ExitCode {
     let trials = WORKLOADS.iter().flat_map(|&(workload, mutate, recordings)| {
