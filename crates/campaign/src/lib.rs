@@ -1,87 +1,42 @@
-//! The runner and the result record shared by the commands that start many runs: `hunt`,
-//! `nightly`, `compare`, `prove`, `track-record`, `replay`, `shrink` and `bisect`.
+//! The commands that start many runs, and what they share. A module imports only those below it.
 //!
-//! | file | purpose | pure |
-//! |---|---|---|
-//! | `job.rs` | the description of one run, and defaults per system | yes |
-//! | `record.rs` | the result of one run, and how a rerun confirms it | yes |
-//! | `lanes.rs` | which failures and gaps of a run's lanes count | yes |
-//! | `confirmation.rs` | which findings other runs have confirmed | yes |
-//! | `scheduler.rs` | which run starts next | yes |
-//! | `throttle.rs` | the concurrency limit for a given CPU pressure | yes |
-//! | `shard.rs` | splits seeds between machines | yes |
-//! | `situations.rs` | counts the runs that reached each situation | yes |
-//! | `record_counts.rs` | sums the writes and the visibility evidence | yes |
-//! | `rate.rs` | how many runs rule out a defect | yes |
-//! | `pressure.rs` | measures CPU pressure | no |
-//! | `optional_clients.rs` | sets up the client drivers that seeds may choose | no |
-//! | `plan_job.rs` | stores a plan for a child process | no |
-//! | `process.rs` | executes one run in a child process | no |
-//! | `assess.rs` | reads and diagnoses the results of a job | no |
-//! | `inconclusive.rs` | which unknown results are findings; checks unfinished runs | no |
-//! | `crash.rs` | identifies a crash by its stack trace | no |
-//! | `notify.rs` | posts new findings to a webhook | no |
-//! | `runner.rs` | executes runs concurrently | no |
-//! | `repeat.rs` | runs jobs and counts their results | no |
-//! | `artifacts.rs` | compresses or strips a run directory | no |
-//! | `archive.rs` | keeps failed runs within a disk quota | no |
+//! | module | purpose |
+//! |---|---|
+//! | `bisect/`, `night/`, `prove/`, `hunt/`, `comparison/`, `replay/`, `track_record/` | the commands |
+//! | `rounds/` | sessions of rounds on one cluster |
+//! | `runner/` | executes jobs in child processes |
+//! | `reporting/`, `notify.rs` | the report of a night or a hunt, and its webhook |
+//! | `findings/` | the ledger, which follows each defect from night to night |
+//! | `known/` | known issues |
+//! | `diagnosis/` | the findings of a stored run |
+//! | `result/` | findings, and the result of one job |
+//! | `directories.rs` | lists directories |
 
-mod archive;
-mod artifacts;
-mod assess;
 mod bisect;
 mod comparison;
-mod confirmation;
-mod crash;
+mod diagnosis;
+mod directories;
 mod findings;
 mod hunt;
-mod inconclusive;
-mod job;
 mod known;
-mod lanes;
 mod night;
 mod notify;
-mod optional_clients;
-mod plan_job;
-mod pressure;
-mod process;
 mod prove;
-mod rate;
-mod record;
-mod record_counts;
-mod repeat;
 mod replay;
 mod reporting;
+mod result;
 mod rounds;
 mod runner;
-mod scheduler;
-mod shard;
-mod situations;
-mod throttle;
 mod track_record;
-
-use archive::{Archive, Priority};
-use artifacts::{copy_tree, strip};
-use job::{Job, Timeout, command_line, default_jobs, run_flags};
-use plan_job::{JobTemplate, plan_job};
-#[cfg(test)]
-use record::fixtures;
-use record::{Assessment, Finding, Outcome, Release, RunRecord, labels};
-use repeat::repeat;
-use runner::Runner;
-use shard::{Seeds, Shard};
 
 /// Items that only Highwater's own crates use.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::archive::Archive;
-    pub use crate::job::{Job, Timeout, command_line, cpus, default_jobs, run_flags};
-    pub use crate::optional_clients::OptionalClients;
-    pub use crate::plan_job::{plan_job, write_file};
-    pub use crate::record::{Outcome, Release};
-    pub use crate::repeat::repeat;
-    pub use crate::runner::run_one;
-    pub use crate::shard::Shard;
+    pub use crate::result::{Outcome, Release, command_line};
+    pub use crate::runner::{
+        Archive, Job, OptionalClients, Shard, Timeout, cpus, default_jobs, plan_job, repeat,
+        run_flags, run_one, write_file,
+    };
 
     pub mod bisect {
         pub use crate::bisect::{Bisection, Conclusion, Options, Subject, bisect};
@@ -107,10 +62,11 @@ pub mod internal {
         pub use crate::known::{KnownIssues, built_in, candidates, defect_of, load};
     }
     pub mod night {
+        pub use crate::directories::subdirectories;
         pub use crate::night::{
             BUILT_IN, Cell, Entry, Frame, Manifest, Night, SUMMARY_FILE, Store, Suite, Summary,
             cells_of_shard, conclude, entries, fetch, junit, merge, point, prepare_cells, progress,
-            run, stored_report, subdirectories, summary, trend,
+            run, stored_report, summary, trend,
         };
     }
     pub mod notify {

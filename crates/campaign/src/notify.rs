@@ -14,7 +14,7 @@ use rig::internal::process::exit::Failure;
 use serde_json::{Value, json};
 use tracing::{error, info};
 
-use super::known::{NewFinding, NewFindings};
+use crate::findings::{NewFinding, NewFindings};
 
 /// The environment variable that holds the URL.
 pub const URL_VARIABLE: &str = "HIGHWATER_NOTIFY_URL";
@@ -168,8 +168,8 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::fixtures::record;
-    use crate::known::Sighting;
+    use crate::findings::Sighting;
+    use crate::result::fixtures::record;
 
     fn findings() -> NewFindings {
         let mut findings = NewFindings::default();

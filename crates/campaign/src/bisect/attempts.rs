@@ -11,11 +11,10 @@ use tracing::info;
 use super::result::Bisection;
 use super::search::{Search, Step, Trial};
 use super::subject::{Subject, Target};
+use crate::directories::subdirectories;
 use crate::known::KnownIssues;
-use crate::night::subdirectories;
-use crate::rate::Rate;
-use crate::repeat::repeat_on;
-use crate::{Finding, Outcome, RunRecord, Runner, default_jobs, job, plan_job, strip};
+use crate::result::{Finding, Outcome, Rate, RunRecord};
+use crate::runner::{Runner, cpus, default_jobs, plan_job, repeat_on, strip};
 
 const FILE: &str = "bisect.json";
 
@@ -86,7 +85,7 @@ async fn attempt(
             return Ok(());
         }
     };
-    let jobs = options.jobs.unwrap_or_else(|| default_jobs(plan.cluster.system).min(job::cpus()));
+    let jobs = options.jobs.unwrap_or_else(|| default_jobs(plan.cluster.system).min(cpus()));
     let numbers = (trial.attempts() + 1..=options.max_attempts).take(jobs);
     let batch = numbers.map(|number| Ok((number, plan_job(&plan, dir.join(number.to_string()))?)));
     // The runner diagnoses findings only if it has known issues, of which there may be none.
@@ -128,13 +127,13 @@ mod tests {
     use checkers::GapOrigin;
 
     use super::*;
-    use crate::fixtures::{record, undecided};
+    use crate::result::fixtures::{record, undecided};
 
     #[test]
     fn rate_is_taken_from_stored_bisections_of_the_same_subject() {
         let results = tempfile::tempdir().unwrap();
         let (earlier, stored) = (results.path().join("1"), include_str!("bisect-1.json"));
-        plan_job::write_file(&earlier.join(FILE), stored).unwrap();
+        crate::runner::write_file(&earlier.join(FILE), stored).unwrap();
         let key = serde_json::from_str::<Bisection>(stored).unwrap().key;
         let rate = |key| earlier_rate(&results.path().join("2"), key);
         assert_eq!([rate(&key), rate("other")], [Rate { hits: 4, runs: 4 }, Rate::default()]);

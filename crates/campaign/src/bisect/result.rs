@@ -6,7 +6,7 @@ use report::internal::table::{Format, Table};
 use serde::{Deserialize, Serialize};
 
 use super::search::{Conclusion, Search, Standing, Step};
-use crate::rate::Rate;
+use crate::result::Rate;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Bisection {

@@ -17,7 +17,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::rate::Rate;
+use crate::result::Rate;
 
 const MIN_HITS: u32 = 4;
 /// A build is skipped after this many attempts without a result, if most of its attempts had none.

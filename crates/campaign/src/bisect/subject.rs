@@ -15,9 +15,10 @@ use rig::internal::run::store::{self, RunDir};
 use rig::internal::scenario::{self, Scenario};
 
 use super::releases;
-use crate::assess::all_findings;
-use crate::findings::{LOST_WRITE, Ledger, Tracked, digest, is_digest};
-use crate::{Finding, track_record};
+use crate::diagnosis::all_findings;
+use crate::findings::{Ledger, Tracked, digest, is_digest};
+use crate::result::{Finding, LOST_WRITE};
+use crate::track_record;
 
 /// The findings that count as a reproduction. An empty set does not restrict them.
 #[derive(Clone, Debug, Default)]
@@ -219,7 +220,7 @@ fn primary_defect(run: &RunDir) -> Result<Target, Failure> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{caused_by, record};
+    use crate::result::fixtures::{caused_by, record};
 
     #[test]
     fn unknown_id_is_not_taken_for_a_scenario() {

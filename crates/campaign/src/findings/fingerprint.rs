@@ -17,8 +17,7 @@ use std::path::PathBuf;
 use checkers::Class;
 use serde::{Deserialize, Serialize};
 
-use super::defect::LOST_WRITE;
-use crate::record::{Assessment, Finding, Outcome};
+use crate::result::{Assessment, Finding, LOST_WRITE, Outcome};
 
 /// A finished run of a night.
 pub(crate) struct Run<'a> {

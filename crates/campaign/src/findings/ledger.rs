@@ -14,12 +14,10 @@ use rig::internal::process::exit::Failure;
 use serde::{Deserialize, Serialize};
 use workloads::rng::stream;
 
-use super::defect::LOST_WRITE;
 use super::fingerprint::{Fingerprint, Run};
 use super::life::{Acceptance, Example, Stamp, State, Tracked};
 use crate::known::Issue;
-use crate::rate::Rate;
-use crate::record::{Finding, Outcome, Release};
+use crate::result::{Finding, LOST_WRITE, Outcome, Rate, Release};
 
 /// Returns eight hexadecimal digits that are the same on every host and in every release.
 pub(crate) fn digest(text: &str) -> String {

@@ -20,8 +20,7 @@ use checkers::Class;
 use serde::{Deserialize, Serialize};
 
 use super::fingerprint::Fingerprint;
-use crate::rate::{Rate, is_within};
-use crate::record::Release;
+use crate::result::{Rate, Release, is_within};
 
 const FIXED_RISK: f64 = 0.05;
 

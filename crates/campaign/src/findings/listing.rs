@@ -12,8 +12,7 @@ use serde_json::{Value, json};
 use super::ledger::Ledger;
 use super::life::{Stamp, State, Tracked};
 use crate::known::to_toml;
-use crate::rate::Rate;
-use crate::record::plan_command;
+use crate::result::{Rate, plan_command};
 
 /// Shortens a time in RFC 3339 format to its date, hour and minute.
 pub(crate) fn minute(time: &str) -> String {

@@ -10,11 +10,11 @@ use history::History;
 use rig::internal::run::build::Build;
 use serde::Serialize;
 
-use crate::known::{Defects, IssueStatus, Sighting};
-use crate::record_counts::RecordCounts;
+use crate::findings::{Defects, Sighting};
+use crate::known::IssueStatus;
+use crate::result::{Finding, Outcome, RecordCounts, RunRecord, SituationCounts, labels};
 use crate::rounds::Coverage;
-use crate::situations::SituationCounts;
-use crate::{Finding, Outcome, RunRecord, Shard, labels};
+use crate::runner::Shard;
 
 /// The identity of a run within its hunt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -241,10 +241,10 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::fixtures::{caused_by, kafka, record, rerun};
     use crate::known::statuses;
     use crate::known::tests::{ENTRY, known};
     use crate::reporting::Extent;
+    use crate::result::fixtures::{caused_by, kafka, record, rerun};
 
     fn text(findings: &Findings, extent: Extent) -> String {
         findings.report(Path::new("hunt"), "").text(Path::new("hunt"), extent)

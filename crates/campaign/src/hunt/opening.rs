@@ -10,7 +10,7 @@ use rig::internal::plan::Plan;
 use rig::internal::plan::flag::GivenFlag;
 use rig::internal::plan::patch::{PlanPatch, resolve};
 
-use crate::Timeout;
+use crate::runner::Timeout;
 
 /// The part of a budget in which a run's workload must end, so that it is read back and checked.
 const WORKLOAD_SHARE: f64 = 0.75;

@@ -8,9 +8,9 @@ use checkers::Validity;
 use checkers::internal::counted;
 
 use super::findings::Findings;
-use crate::known::section_of;
-use crate::reporting::{Item, Report, Reported, RunCounts, Section, Status};
-use crate::situations::missing_pairs;
+use crate::reporting::{
+    Item, Report, Reported, RunCounts, Section, Status, missing_pairs, section_of,
+};
 
 /// The length at which the report truncates a list. `hunt.json` is complete.
 const MAX_LISTED: usize = 8;

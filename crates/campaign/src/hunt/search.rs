@@ -19,11 +19,9 @@ use super::findings::{Findings, Origin, crashes};
 use super::opening::Opening;
 use super::share::Share;
 use crate::known::{KnownIssues, statuses};
+use crate::result::{Outcome, Release, RunRecord, command_line};
 use crate::rounds::{Coverage, Goal, Search, last_round, session_duration};
-use crate::{
-    Archive, Job, Outcome, Priority, Release, RunRecord, Runner, Seeds, Shard, Timeout,
-    command_line,
-};
+use crate::runner::{Archive, Job, Priority, Runner, Seeds, Shard, Timeout};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The minimum free disk space required to start a run.

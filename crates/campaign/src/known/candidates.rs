@@ -12,9 +12,8 @@ use rig::internal::scenario::{Scenario, find, track_record};
 
 use super::file::{built_in, parse};
 use super::issue::{Issue, numeric_version};
-use crate::assess::all_findings;
-use crate::crash::is_crash_id;
-use crate::record::Finding;
+use crate::diagnosis::all_findings;
+use crate::result::{Finding, is_crash_id};
 
 fn kafka_issues() -> Result<Vec<Issue>, Failure> {
     let mut issues = parse(&built_in()?, &[])?;
@@ -104,7 +103,7 @@ pub(crate) fn scenario_of(cause: &str, release: Option<&str>) -> Option<Scenario
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::fixtures::caused_by;
+    use crate::result::fixtures::caused_by;
 
     #[test]
     fn undiagnosed_loss_is_not_taken_for_another_loss_of_its_run() {

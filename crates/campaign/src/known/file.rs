@@ -3,8 +3,8 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use checkers::ANOMALIES;
 use checkers::internal::LaneSignature;
-use checkers::{ANOMALIES, Class};
 use cluster::{nearest, no_such};
 use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Failure;
@@ -16,7 +16,7 @@ use toml::Spanned;
 use workloads::internal::lane_configs;
 
 use super::issue::{Issue, numeric_version};
-use crate::record::Release;
+use crate::result::{Release, is_specific};
 
 /// The defects of Apache Kafka that have a signature.
 const WITH_SIGNATURES: &str = include_str!("known-issues.toml");
@@ -150,13 +150,4 @@ fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
         return Some(no_such("anomaly", anomaly, ANOMALIES.iter().copied()));
     }
     link.trim().is_empty().then(|| "`link` is empty; say where the issue is tracked".to_owned())
-}
-
-/// Returns false for patterns, and for names that describe only a symptom.
-pub(crate) fn is_specific(signature: &str) -> bool {
-    let is_symptom = ANOMALIES.contains(&signature)
-        || Class::ALL.iter().any(|class| class.name() == signature)
-        || signature.rsplit('.').next() == Some("unexplained")
-        || signature == "failover.offsets-reused";
-    !is_symptom && !signature.is_empty() && !signature.contains(['*', ' '])
 }

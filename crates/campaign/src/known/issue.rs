@@ -18,9 +18,7 @@ use semver::{Version, VersionReq};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::crash::is_crash_id;
-use crate::rate::Rate;
-use crate::record::{Finding, Release};
+use crate::result::{Finding, Rate, Release, is_crash_id};
 
 /// A cause that existing files name by its check id, `conformance.restart.scram-users`.
 const FORMERLY_UNDIAGNOSED: &str = "scram.user-lost-after-restart";

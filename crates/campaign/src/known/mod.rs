@@ -6,12 +6,10 @@
 //! | `file.rs` | loads and validates known-issues files | reads files |
 //! | `candidates.rs` | the known bugs that fit imported broker files, or a run | reads the run |
 //! | `status.rs` | which issues reproduced | yes |
-//! | `new_finding.rs` | groups the findings that no issue matches | yes |
 
 mod candidates;
 mod file;
 mod issue;
-mod new_finding;
 #[cfg(test)]
 mod planted_loss_tests;
 mod status;
@@ -20,9 +18,8 @@ pub(crate) mod tests;
 
 pub(crate) use candidates::scenario_of;
 pub use candidates::{candidates, defect_of};
-pub(crate) use file::{BUILT_IN_NAME, is_specific, to_toml};
+pub(crate) use file::{BUILT_IN_NAME, to_toml};
 pub use file::{built_in, load};
 pub use issue::KnownIssues;
 pub(crate) use issue::{Issue, numeric_version};
-pub(crate) use new_finding::{Defects, NewFinding, NewFindings, Sighting};
-pub(crate) use status::{IssueStatus, section_of, statuses};
+pub(crate) use status::{IssueStatus, statuses};

@@ -20,9 +20,9 @@ use tempfile::TempDir;
 
 use super::tests::known;
 use super::{Issue, KnownIssues, built_in};
-use crate::assess::assess;
-use crate::fixtures::record;
-use crate::record::{Outcome, RunRecord};
+use crate::result::fixtures::record;
+use crate::result::{Outcome, RunRecord};
+use crate::runner::assess;
 
 const EXTENSION: &str = ".tar.zst";
 

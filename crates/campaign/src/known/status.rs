@@ -3,8 +3,7 @@
 use serde::Serialize;
 
 use super::issue::{Issue, KnownIssues};
-use crate::record::{Assessment, Finding, Release};
-use crate::reporting::{Item, Section};
+use crate::result::{Assessment, Finding, Release};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
@@ -74,14 +73,4 @@ pub(crate) fn statuses(
     let mut statuses: Vec<_> = matchable.filter_map(status_of).collect();
     statuses.sort_by_key(|it| it.status);
     statuses
-}
-
-/// Lists `statuses` in the details of a report.
-pub(crate) fn section_of(statuses: &[IssueStatus]) -> Section {
-    let item = |status: &IssueStatus| {
-        let Issue { system, signature, link, fixed, .. } = &status.issue;
-        let fixed = fixed.as_ref().map(|it| format!("; fixed in {it}")).unwrap_or_default();
-        Item::new(format!("{system} {signature}: {}{fixed}", status.describe())).detail(link)
-    };
-    Section::new("known issues", statuses.iter().map(item))
 }

@@ -6,8 +6,9 @@ use rig::internal::scenario::{Expectation, find};
 
 use super::file::parse;
 use super::*;
-use crate::fixtures::{caused_by, kafka, record};
-use crate::record::{Outcome, Release, RunRecord, Signature};
+use crate::findings::{NewFinding, NewFindings, Sighting};
+use crate::result::fixtures::{caused_by, kafka, record};
+use crate::result::{Outcome, Release, RunRecord, Signature};
 
 pub(crate) const ENTRY: &str =
     "[[issue]]\nsystem = 'kafka'\nversions = '4.4'\nsignature = 'a.b'\nlink = 'BUG-1'\n";
@@ -179,7 +180,8 @@ fn built_in_issues_cover_the_documented_defects() {
         };
         assert!(causes.iter().all(|cause| *cause == issue.signature), "{name}");
     }
-    let has_cause = |it: &&Issue| it.anomaly.is_none() && !crate::crash::is_crash_id(&it.signature);
+    let has_cause =
+        |it: &&Issue| it.anomaly.is_none() && !crate::result::is_crash_id(&it.signature);
     for Issue { signature, .. } in issues.iter().filter(has_cause) {
         assert!(Cause::from_id(signature).is_some(), "{signature}");
     }

@@ -6,8 +6,9 @@ use rig::internal::plan::durations::as_millis;
 
 use super::cell::{Cell, Kind};
 use super::entry::{Entry, Why};
+use crate::result::{Outcome, labels};
 use crate::rounds::session_duration;
-use crate::{Outcome, Seeds, labels};
+use crate::runner::Seeds;
 
 /// Maximum number of failed seeds that are rerun per cell.
 const FAILED_SEEDS: usize = 2;
@@ -231,7 +232,7 @@ fn expected_ms(cell: &Cell, nights: &[Vec<Entry>]) -> u64 {
 mod tests {
     use super::super::suite::cells;
     use super::*;
-    use crate::Shard;
+    use crate::runner::Shard;
 
     fn suite() -> Vec<Cell> {
         let text = "systems = [\"highwater\"]\nscenarios = [\"calm\"]\n[faults]\na = \"\"\nb = \"\"\nc = \"\"";

@@ -8,7 +8,8 @@ use rig::internal::systems::SystemFlag;
 use serde::{Deserialize, Serialize};
 
 use super::software::Software;
-use crate::{JobTemplate, Release, Shard, Timeout, command_line};
+use crate::result::{Release, command_line};
+use crate::runner::{JobTemplate, Shard, Timeout};
 
 /// The kind of run that a cell executes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

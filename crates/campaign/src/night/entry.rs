@@ -11,8 +11,9 @@ use report::internal::figures::Figures;
 use rig::internal::run::store::{read_json, write_json};
 use serde::{Deserialize, Serialize};
 
+use crate::result::{Assessment, Finding, Outcome};
 use crate::rounds::Coverage;
-use crate::{Assessment, Finding, Outcome, Priority};
+use crate::runner::Priority;
 
 const FILE: &str = "entry.json";
 /// The key in [`Assessment::reasons`] of a cell that was not started.
@@ -222,7 +223,7 @@ impl Entry {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::rerun;
+    use crate::result::fixtures::rerun;
 
     /// An entry in the first storage format, which must stay readable for comparisons.
     const FORMAT_1: &str = r#"{

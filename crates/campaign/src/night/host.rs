@@ -12,8 +12,7 @@ use rig::internal::run::{client_driver, download, prepare};
 
 use super::cell::{Cell, Kind};
 use super::store::Manifest;
-use crate::JobTemplate;
-use crate::optional_clients::OptionalClients;
+use crate::runner::{JobTemplate, OptionalClients};
 
 /// Like `blocked_cells`. Except in a dry run, also records in `manifest` the builds of the other
 /// cells, and the optional parts that they run without.

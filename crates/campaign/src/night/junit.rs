@@ -9,8 +9,8 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use super::summary::{CellLine, Summary};
-use crate::Outcome;
 use crate::reporting::{Extent, Report, Reported, Standing, Status};
+use crate::result::Outcome;
 
 /// The element that marks a test case as not passed.
 #[derive(Clone, Copy, PartialEq, Eq)]

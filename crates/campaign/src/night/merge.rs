@@ -10,8 +10,9 @@ use rig::internal::run::store::{near, read_json};
 
 use super::entry::{Entry, entries};
 use super::shards::{Attempt, ShardReport, select};
-use super::store::{MANIFEST_FILE, Manifest, SUMMARY_FILE, Store, subdirectories};
-use crate::{Shard, copy_tree};
+use super::store::{MANIFEST_FILE, Manifest, SUMMARY_FILE, Store};
+use crate::directories::subdirectories;
+use crate::runner::{Shard, copy_tree};
 
 /// The search depth, which suffices for `DIR/ARTIFACT/results/nightly-shard-I-of-N/TIMESTAMP`.
 const MAX_DEPTH: usize = 4;
@@ -139,7 +140,7 @@ fn copy_run(attempt: &Attempt, entry: &Entry, night: &Path) -> anyhow::Result<()
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Outcome::{self, Failed, Passed};
+    use crate::result::Outcome::{self, Failed, Passed};
 
     /// A shard's `night.json` in the first format.
     const MANIFEST: &str = r#"{

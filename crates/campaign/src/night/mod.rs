@@ -57,7 +57,7 @@ pub use junit::junit;
 pub use merge::merge;
 pub use outline::progress;
 pub use run::{Night, run};
-pub use store::{Manifest, SUMMARY_FILE, Store, subdirectories};
+pub use store::{Manifest, SUMMARY_FILE, Store};
 pub use stored::{point, stored_report, trend};
 pub use suite::{BUILT_IN, Suite};
 pub use summary::{Frame, Summary, summary};

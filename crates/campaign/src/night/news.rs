@@ -7,7 +7,7 @@ use report::internal::statistics::{Experiment, Samples, Shift, permutation_test,
 use serde::Serialize;
 
 use super::entry::{Entry, Why};
-use crate::Outcome;
+use crate::result::Outcome;
 
 /// Minimum number of earlier nightlies with a metric before a regression is reported.
 const MIN_NIGHTS: usize = 3;

@@ -10,12 +10,11 @@ use super::entry::Entry;
 use super::news::Change;
 use super::summary::{Summary, status_of};
 use super::untested::Untested;
-use crate::Outcome;
 use crate::findings::State;
-use crate::known::section_of;
-use crate::record_counts::RecordCounts;
-use crate::reporting::{Item, Report, Reported, RunCounts, Section, Standing, duration_text};
-use crate::situations::missing_pairs;
+use crate::reporting::{
+    Item, Report, Reported, RunCounts, Section, Standing, duration_text, missing_pairs, section_of,
+};
+use crate::result::{Outcome, RecordCounts};
 
 /// The most untested cells that the report names for one reason. Its details have all.
 const MAX_NAMED_CELLS: usize = 5;

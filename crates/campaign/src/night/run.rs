@@ -19,15 +19,14 @@ use super::agenda::{Agenda, Planned};
 use super::cell::{Cell, Kind};
 use super::entry::{Entry, SKIPPED, Why};
 use super::scratch::{Scratch, move_run};
-use super::store::{Manifest, subdirectories};
+use super::store::Manifest;
 use super::triage::Triage;
 use crate::comparison::sample;
+use crate::directories::subdirectories;
 use crate::findings::Ledger;
+use crate::result::{Assessment, Finding, Outcome, RunRecord, command_line, labels};
 use crate::rounds::{Goal, Search, last_round};
-use crate::{
-    Archive, Assessment, Finding, Job, Outcome, RunRecord, Runner, Shard, Timeout, command_line,
-    default_jobs, labels, strip,
-};
+use crate::runner::{Archive, Job, Runner, Shard, Timeout, default_jobs, strip};
 
 /// The minimum free disk space required to start a run. A run can use several hundred MB.
 const MIN_FREE_BYTES: u64 = 2 << 30;

@@ -10,10 +10,8 @@ use anyhow::{Context as _, Result};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use crate::archive::free_bytes;
-use crate::artifacts::{compress, copy_tree, strip};
-use crate::process::OUTPUT_FILE;
-use crate::{Outcome, RunRecord};
+use crate::result::{Outcome, RunRecord};
+use crate::runner::{OUTPUT_FILE, compress, copy_tree, free_bytes, strip};
 
 /// A night's own directory under `--scratch`, which is removed on drop.
 #[derive(Debug)]
@@ -85,7 +83,7 @@ fn move_files(source: &Path, target: &Path, has_passed: bool) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::artifacts::tests::stored_run;
+    use crate::runner::artifacts::tests::stored_run;
 
     #[test]
     fn data_is_moved_only_for_a_failed_run_and_only_compressed() {

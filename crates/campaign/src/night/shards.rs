@@ -11,7 +11,8 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use super::entry::Entry;
-use crate::{Outcome, Shard};
+use crate::result::Outcome;
+use crate::runner::Shard;
 
 /// One stored execution of a shard. A retry on another disk is another attempt.
 #[derive(Clone, Debug)]

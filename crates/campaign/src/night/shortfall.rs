@@ -9,7 +9,7 @@ use serde::Serialize;
 
 use super::cell::CellInfo;
 use super::entry::Entry;
-use crate::situations::SituationCounts;
+use crate::result::SituationCounts;
 
 /// A system whose steered runs have missed most situations.
 #[derive(Clone, Debug, Serialize)]

@@ -14,7 +14,7 @@ use rig::internal::process::exit::Failure;
 use rig::internal::run::build::Build;
 use serde::{Deserialize, Serialize};
 
-use crate::JobTemplate;
+use crate::runner::JobTemplate;
 
 /// The options that select the nodes' software, how it is launched, and the client library.
 pub(super) const OPTIONS: [&str; 8] = [

@@ -13,8 +13,10 @@ use serde::{Deserialize, Serialize};
 use super::cell::CellInfo;
 use super::entry::{Entry, entries};
 use super::software::Builds;
+use crate::directories::subdirectories;
 use crate::known::{Issue, KnownIssues};
-use crate::{Archive, Outcome, Shard};
+use crate::result::Outcome;
+use crate::runner::{Archive, Shard};
 
 pub(super) const MANIFEST_FILE: &str = "night.json";
 /// The file that marks a night as finished.
@@ -176,15 +178,6 @@ impl<'a> Store<'a> {
         }
         archive
     }
-}
-
-/// Returns the sorted subdirectories of `dir`, without symbolic links such as `latest`.
-pub fn subdirectories(dir: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    let dirs = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
-    let mut dirs: Vec<PathBuf> = dirs.map(|entry| entry.path()).collect();
-    dirs.sort();
-    dirs
 }
 
 #[cfg(test)]

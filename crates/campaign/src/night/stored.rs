@@ -6,10 +6,11 @@ use rig::internal::run::store::read_json;
 use serde::Deserialize;
 
 use super::entry::entries;
-use super::store::{Manifest, SUMMARY_FILE, subdirectories};
+use super::store::{Manifest, SUMMARY_FILE};
 use super::summary::{Frame, status_of, summary};
-use crate::Outcome;
+use crate::directories::subdirectories;
 use crate::reporting::{Point, Report};
+use crate::result::Outcome;
 
 /// The most nights in a trend.
 const MAX_POINTS: usize = 14;

@@ -21,7 +21,8 @@ use super::cell::{Cell, CellInfo, Kind};
 use super::selector::{Axis, Labelled, Selector};
 use super::software::{self, Software};
 use crate::prove::catalog;
-use crate::{JobTemplate, Release, Timeout, run_flags};
+use crate::result::Release;
+use crate::runner::{JobTemplate, Timeout, run_flags};
 
 /// The default suite, which is also the commented template for `nightly init`.
 pub const BUILT_IN: &str = include_str!("suite.toml");

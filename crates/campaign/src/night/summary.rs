@@ -16,12 +16,12 @@ use super::shortfall::{Shortfall, shortfalls};
 use super::software::Builds;
 use super::store::Manifest;
 use super::untested::{Untested, untested, verdict};
-use crate::findings::{LOST_WRITE, Ledger};
-use crate::known::{Defects, IssueStatus, KnownIssues, NewFindings, Sighting, statuses};
+use crate::findings::{Defects, Ledger, NewFindings, Sighting};
+use crate::known::{IssueStatus, KnownIssues, statuses};
 use crate::reporting::Status;
+use crate::result::{Assessment, Finding, LOST_WRITE, Outcome, SituationCounts};
 use crate::rounds::Coverage;
-use crate::situations::SituationCounts;
-use crate::{Assessment, Finding, Outcome, Shard};
+use crate::runner::Shard;
 
 /// The results of a nightly, as stored in `summary.json`.
 #[derive(Clone, Debug, Serialize)]

@@ -2,10 +2,11 @@ use checkers::{Class, GapOrigin, Validity};
 
 use super::cell::CellInfo;
 use super::*;
-use crate::fixtures::{caused_by, record, rerun, undecided};
 use crate::known::tests::{ENTRY, known, triaged};
 use crate::reporting::Extent;
-use crate::{Outcome, RunRecord, Shard};
+use crate::result::fixtures::{caused_by, record, rerun, undecided};
+use crate::result::{Outcome, RunRecord};
+use crate::runner::Shard;
 
 fn text(summary: &Summary<'_>) -> String {
     summary.report().text(&summary.dir, Extent::WithDetails)

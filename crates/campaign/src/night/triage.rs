@@ -17,8 +17,7 @@ use super::entry::Entry;
 use super::store::Manifest;
 use crate::findings::{Ledger, Run, Stamp, digest};
 use crate::known::{Issue, KnownIssues};
-use crate::rate::Rate;
-use crate::{Finding, Outcome, Release, labels};
+use crate::result::{Finding, Outcome, Rate, Release, labels};
 
 /// The most runs of one scenario that a night spends on showing that a defect is gone.
 const MAX_REPETITIONS: u32 = 5;

@@ -7,10 +7,10 @@ use serde_json::json;
 use super::triage::Triage;
 use super::*;
 use crate::findings::Ledger;
-use crate::fixtures::{caused_by, record, rerun};
 use crate::known::tests::{ENTRY, known, triaged};
 use crate::reporting::{Extent, Report, Standing, Status};
-use crate::{Outcome, RunRecord};
+use crate::result::fixtures::{caused_by, record, rerun};
+use crate::result::{Outcome, RunRecord};
 
 const SUITE: &str = "systems='kafka'\nscenarios='calm'\nfaults={a='',b=''}\n[[optional]]";
 const SCENARIO: &str = "kafka scenario calm";

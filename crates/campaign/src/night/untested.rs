@@ -4,7 +4,7 @@ use serde::Serialize;
 
 use super::cell::CellInfo;
 use super::entry::Entry;
-use crate::Outcome;
+use crate::result::Outcome;
 
 /// A cell without a judged run.
 #[derive(Clone, Debug, Serialize)]

@@ -15,11 +15,10 @@ use rig::internal::scenario::find;
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;
-use crate::assess::assess;
 use crate::known::{BUILT_IN_NAME, KnownIssues, load};
-use crate::record::Finding;
+use crate::result::{Finding, Outcome, RunRecord};
 use crate::rounds::{Goal, Search, Session};
-use crate::{Job, JobTemplate, Outcome, RunRecord, Timeout};
+use crate::runner::{Job, JobTemplate, Timeout, assess};
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(100);
 const RECOVERY_LIMIT: Duration = Duration::from_secs(10);
@@ -195,7 +194,7 @@ fn slug(course: &TestKind) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::fixtures::{caused_by, record, rerun};
+    use crate::result::fixtures::{caused_by, record, rerun};
 
     #[test]
     fn catch_is_known_only_if_every_finding_is() {

@@ -26,7 +26,7 @@ mod tests {
     use super::super::attempt::TestKind;
     use super::super::case::HUNT_FLAGS;
     use super::*;
-    use crate::{JobTemplate, run_flags};
+    use crate::runner::{JobTemplate, run_flags};
 
     #[test]
     fn every_scenario_exists_and_all_flags_are_valid() {

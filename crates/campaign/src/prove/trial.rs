@@ -26,10 +26,9 @@ use super::case::{Case, HUNT_FLAGS};
 use super::table::{Attempt, BugResult, Control, Detection, Proof};
 use crate::hunt::Opening;
 use crate::known::KnownIssues;
-use crate::process::execute;
-use crate::repeat::repeat_on;
+use crate::result::Outcome;
 use crate::rounds::SessionReport;
-use crate::{Outcome, Runner, Timeout};
+use crate::runner::{Runner, Timeout, execute, repeat_on};
 
 /// Timeout for a control run, to which the budget does not apply.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(180);

@@ -20,8 +20,8 @@ use tracing::info;
 
 use super::observed::shows;
 use super::target::Target;
-use crate::job::Timeout;
-use crate::{Outcome, RunRecord, labels, plan_job, repeat};
+use crate::result::{Outcome, RunRecord, labels};
+use crate::runner::{Timeout, plan_job, repeat};
 
 /// Reproduction counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

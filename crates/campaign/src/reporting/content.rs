@@ -5,7 +5,7 @@ use report::internal::table::Table;
 use serde::{Deserialize, Serialize};
 
 use super::finding::{Reported, Standing};
-use crate::record_counts::RecordCounts;
+use crate::result::RecordCounts;
 
 /// The result of a campaign.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,8 +7,7 @@ use checkers::internal::counted;
 use report::internal::plain_text::shell_path;
 use serde::{Deserialize, Serialize};
 
-use crate::findings::{State, Tracked};
-use crate::known::{Defects, NewFinding};
+use crate::findings::{Defects, NewFinding, State, Tracked};
 
 /// The most anomalies that an entry names beside the most severe one.
 const MAX_OTHER_ANOMALIES: usize = 3;

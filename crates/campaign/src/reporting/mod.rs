@@ -6,11 +6,13 @@
 //! |---|---|---|
 //! | `content.rs` | the parts of a report, as stored in `report.json` | yes |
 //! | `finding.rs` | the entry of one finding, and its commands | yes |
+//! | `details.rs` | situations and known issues | yes |
 //! | `text.rs` | a terminal and Markdown | yes |
 //! | `page.rs` | HTML, with the trend over nights | yes |
 //! | `files.rs` | finds the runs of the findings, and stores the report | no |
 
 mod content;
+mod details;
 mod files;
 mod finding;
 mod page;
@@ -18,6 +20,7 @@ mod text;
 
 pub(crate) use content::{Item, RunCounts, Section, duration_text};
 pub use content::{Report, Status};
+pub(crate) use details::{missing_pairs, section_of};
 pub(crate) use finding::{Reported, Standing};
 pub use page::{Links, Point, STYLE, page_body, status_label};
 pub use text::Extent;

@@ -37,9 +37,9 @@ mod tests {
     use workloads::internal::generate_lanes;
 
     use super::*;
-    use crate::fixtures::kafka;
     use crate::known::built_in;
     use crate::known::tests::known;
+    use crate::result::fixtures::kafka;
 
     #[test]
     fn lanes_on_kafka_omit_only_the_trigger_and_in_most_clusters() {

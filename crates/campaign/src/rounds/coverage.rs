@@ -10,9 +10,9 @@ use checkers::internal::counted;
 use report::internal::plain_text::shell_path;
 use serde::{Deserialize, Serialize};
 
-use crate::Shard;
-use crate::lanes::JudgedLanes;
 use crate::reporting::{Item, Section};
+use crate::result::JudgedLanes;
+use crate::runner::Shard;
 
 /// The length at which a summary truncates the leads. Its JSON is complete.
 const MAX_LISTED_LEADS: usize = 10;

@@ -34,10 +34,7 @@ use super::coverage::{LaneCounts, Lead, Tally};
 use super::leads;
 use super::report::{LaneFinding, SessionReport};
 use super::session::{Goal, Session};
-use crate::lanes::JudgedLanes;
-use crate::record::{LANES, Signature};
-use crate::record_counts::RecordCounts;
-use crate::{Finding, Release};
+use crate::result::{Finding, JudgedLanes, LANES, RecordCounts, Release, Signature};
 
 const LANES_PER_ROUND: usize = 40;
 /// How many of them are aimed at the moments of an aimed round, and at those of any other.

@@ -12,10 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::aims::Aims;
 use super::coverage::{Coverage, Tally};
-use crate::record::LANES;
-use crate::record_counts::RecordCounts;
-use crate::situations::SituationCounts;
-use crate::{Assessment, Finding, Outcome, RunRecord};
+use crate::result::{
+    Assessment, Finding, LANES, Outcome, RecordCounts, RunRecord, SituationCounts,
+};
 
 const FILE: &str = "rounds.json";
 

@@ -22,7 +22,8 @@ use super::report::SessionReport;
 use super::session::{Goal, Session};
 use super::store::{self, Store};
 use crate::known::KnownIssues;
-use crate::{Job, Release, RunRecord, Shard, command_line, run_flags};
+use crate::result::{Release, RunRecord, command_line};
+use crate::runner::{Job, Shard, run_flags};
 
 /// The options that rounds can take from their campaign. All others choose a workload, faults or a
 /// cluster shape, which the seed does.

@@ -14,8 +14,8 @@ use super::aims::Aims;
 use super::avoid::avoids_triggers;
 use super::claims::Claims;
 use crate::known::KnownIssues;
-use crate::plan_job::store_plan;
-use crate::{Job, Release, Timeout};
+use crate::result::Release;
+use crate::runner::{Job, Timeout, store_plan};
 
 /// The longest that the last round and its reductions may take, in recovery limits.
 const MAX_OVERTIME: u32 = 12;

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::aims::Aims;
 use super::coverage::Tally;
-use crate::Shard;
+use crate::runner::Shard;
 
 const FORMAT: u64 = 1;
 

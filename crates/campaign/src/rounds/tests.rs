@@ -13,11 +13,9 @@ use super::report::LaneFinding;
 use super::shrink::shrink;
 use super::store::Store;
 use super::*;
-use crate::fixtures::{record, undecided};
 use crate::known::KnownIssues;
-use crate::lanes::JudgedLanes;
-use crate::record::{LANES, RERUN_DIR};
-use crate::{Outcome, RunRecord};
+use crate::result::fixtures::{record, undecided};
+use crate::result::{JudgedLanes, LANES, Outcome, RERUN_DIR, RunRecord};
 
 /// Returns the report of one judged round with a failed lane.
 fn report(anomaly: &str, is_known: bool, has_recurred: bool) -> SessionReport {

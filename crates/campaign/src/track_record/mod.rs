@@ -16,7 +16,7 @@ use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::scenario::{Bug, Expectation, Scenario};
 
-use super::{plan_job, repeat};
+use crate::runner::{plan_job, repeat};
 
 /// Half the default, because a run on an affected release often waits for all of it.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(30);

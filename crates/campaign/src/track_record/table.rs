@@ -9,7 +9,7 @@ use report::internal::table::{Format, Table, Text};
 use rig::internal::scenario::{Bug, Scenario};
 use serde::Serialize;
 
-use crate::{Outcome, RunRecord};
+use crate::result::{Outcome, RunRecord};
 
 const COLUMNS: [&str; 8] = [
     "bug",
@@ -164,8 +164,8 @@ mod tests {
     use checkers::GapOrigin;
 
     use super::*;
-    use crate::fixtures::{record, undecided};
-    use crate::inconclusive::UNAVAILABLE;
+    use crate::result::fixtures::{record, undecided};
+    use crate::runner::UNAVAILABLE;
 
     fn row(name: &str, affected: &[&str], fixed: Outcome) -> Row {
         let (affected_version, anomaly) = ("1".to_owned(), "lost-write".to_owned());

@@ -12,7 +12,7 @@ use super::deliberate::Deliberate;
 use super::outcome::Outcome;
 use super::runs::{compare, unsupported};
 use super::side::Side;
-use crate::{plan_job, repeat};
+use crate::runner::{plan_job, repeat};
 
 /// Plays runs, unless the comparison is of stored runs or was interrupted.
 pub(super) struct Player {
@@ -107,7 +107,7 @@ impl Player {
             let (side, plan) = &runs[index];
             finished += 1;
             let run = format!("{} on {}", plan.name, side.name);
-            if record.outcome == crate::Outcome::Unavailable {
+            if record.outcome == crate::result::Outcome::Unavailable {
                 let message = format!("{run}: {}", record.last_line);
                 info!("{finished}/{}: {message}", runs.len());
                 unavailable.get_or_insert(Failure::unavailable(message));

@@ -23,7 +23,7 @@ use super::rerun::{Rerun, decide};
 use super::settling::{MIN_TIMER, timer_of};
 use super::side::{Side, names, read_timeline};
 use super::timeline::Timeline;
-use crate::record::findings_of;
+use crate::result::findings_of;
 
 fn expected(plan: &Plan) -> Option<&Expectation> {
     Some(&plan.scenario.as_ref()?.expected)

@@ -14,7 +14,7 @@ use rig::internal::run::store::{self, RunDir, TestFile, read_json};
 use serde_json::json;
 
 use super::timeline::Timeline;
-use crate::plan_job::write_file;
+use crate::runner::write_file;
 
 /// The file with the build that a side played last.
 const BUILD_FILE: &str = "build.json";

@@ -127,7 +127,7 @@ fn scenario_cell_passes_its_options_only_in_the_plan() {
     let text = "systems=['highwater']\nscenarios=['calm']";
     let cell = cells(text, &["num.io.threads=3".to_owned()]).unwrap().pop().unwrap();
     let job = cell.flags.unwrap().job(7, "run".into(), Timeout::expecting(0));
-    let plans = crate::plan_job::resolve_plans(&job.patch.unwrap(), &job.scenarios).unwrap();
+    let plans = crate::runner::resolve_plans(&job.patch.unwrap(), &job.scenarios).unwrap();
     assert_eq!(job.args, ["scenario", "run"]);
     assert_eq!((&plans[0]["name"], &plans[0]["plan"]["seed"]), (&"calm".into(), &7.into()));
     assert_eq!(plans[0]["plan"]["cluster"]["system_config"]["num.io.threads"], "3");

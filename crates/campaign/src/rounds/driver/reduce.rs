@@ -18,9 +18,8 @@ use tracing::info;
 use super::super::coverage::Reduced;
 use super::super::shrink::shrink;
 use super::{Driver, Played, Stop, faults_of};
-use crate::artifacts::SCENARIO_FILE;
-use crate::plan_job::write_file;
-use crate::record::ALONE;
+use crate::result::ALONE;
+use crate::runner::{SCENARIO_FILE, write_file};
 
 const COPIES: usize = 6;
 

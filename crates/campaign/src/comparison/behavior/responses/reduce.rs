@@ -20,8 +20,8 @@ use super::groups::{Group, Responses, Shrunk};
 use super::lane::Key;
 use super::rounds::LANES_PER_ROUND;
 use super::stored::compare_lanes;
-use crate::plan_job::write_file;
 use crate::rounds::Shrinker;
+use crate::runner::write_file;
 
 type Phases = Vec<Vec<Step>>;
 

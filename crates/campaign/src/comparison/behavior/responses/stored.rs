@@ -15,7 +15,7 @@ use super::super::deliberate::Deliberate;
 use super::super::side::{Side, names};
 use super::groups::Responses;
 use super::lane::{LaneComparison, Recorded, compare_lane};
-use crate::lanes::JudgedLanes;
+use crate::result::JudgedLanes;
 
 /// Compares the lanes of all scenarios. Returns `None` if no compared lane ran on both systems.
 pub(in super::super) fn compare_responses(

@@ -41,7 +41,7 @@ impl Timeout {
 
     /// Returns the wall-clock limit. A starved run extends each wait up to its hard limit, and
     /// only the run itself can measure that starvation, so a hang timeout assumes the worst case.
-    pub(super) const fn wall_time(self) -> Duration {
+    pub(crate) const fn wall_time(self) -> Duration {
         match self {
             Self::Hang(idle) => hard_limit(idle),
             Self::Budget(budget) => budget,
@@ -91,19 +91,6 @@ impl Job {
         patch.run.seed = Some(seed);
         Self { patch: Some(patch), ..Self::new(vec!["test".to_owned()], dir, timeout) }
     }
-}
-
-/// Formats `args` as a command that can be pasted into a shell.
-pub fn command_line(args: &[String]) -> String {
-    let is_plain = |c: char| c.is_alphanumeric() || "-_=.,:/@%+".contains(c);
-    let quoted = args.iter().map(|arg| {
-        if !arg.is_empty() && arg.chars().all(is_plain) {
-            arg.clone()
-        } else {
-            format!("'{}'", arg.replace('\'', r"'\''"))
-        }
-    });
-    format!("highwater {}", quoted.collect::<Vec<_>>().join(" "))
 }
 
 /// Returns the default flags of a campaign's short runs. The low recovery limit keeps one stuck

@@ -24,7 +24,7 @@ pub fn plan_job(plan: &Plan, dir: PathBuf) -> Result<Job, Failure> {
 }
 
 /// Returns the plans of `scenarios` with `patch`, or without any, the plan of `patch`.
-pub(super) fn resolve_plans(patch: &PlanPatch, scenarios: &[Scenario]) -> Result<Json, Failure> {
+pub(crate) fn resolve_plans(patch: &PlanPatch, scenarios: &[Scenario]) -> Result<Json, Failure> {
     Ok(if scenarios.is_empty() {
         json!(resolve(&[patch])?)
     } else {
@@ -33,7 +33,7 @@ pub(super) fn resolve_plans(patch: &PlanPatch, scenarios: &[Scenario]) -> Result
 }
 
 /// Stores `plan` in `dir`, and returns the flag that runs it.
-pub(super) fn store_plan(plan: &Json, dir: &Path) -> Result<String, Failure> {
+pub(crate) fn store_plan(plan: &Json, dir: &Path) -> Result<String, Failure> {
     let file = dir.join("plan.json");
     write_file(&file, &plan.to_string())?;
     Ok(format!("--plan={}", file.display()))

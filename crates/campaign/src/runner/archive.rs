@@ -124,8 +124,8 @@ impl Archive {
 
 #[cfg(test)]
 mod tests {
-    use super::super::artifacts::tests::stored_run;
     use super::*;
+    use crate::runner::artifacts::tests::stored_run;
 
     #[test]
     fn runs_are_evicted_by_priority_then_age_and_keep_their_verdict() {

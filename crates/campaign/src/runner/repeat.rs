@@ -5,7 +5,9 @@ use std::ops::ControlFlow;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
 
-use super::{Job, RunRecord, Runner};
+use super::job::Job;
+use super::pool::Runner;
+use crate::result::RunRecord;
 
 /// Runs `concurrency` of `jobs` at a time, and passes each result with its job's tag to `count`.
 /// Takes a job only when it can start. If `count` breaks or fails, kills the runs in progress.

@@ -15,9 +15,9 @@ use std::{fmt, fs};
 use checkers::Example;
 use history::{History, NodeEvent};
 
-use crate::night::subdirectories;
+use crate::directories::subdirectories;
+use crate::result::CRASH_PREFIX;
 
-const PREFIX: &str = "crash:";
 const MAX_FRAMES: usize = 3;
 const RUNTIME_PACKAGES: [&str; 5] = ["java.", "javax.", "jdk.", "sun.", "scala."];
 /// The packages of the exceptions that a defect throws. A healthy broker reports faults with those of
@@ -31,24 +31,20 @@ const FATAL_MESSAGES: [&str; 3] =
 /// when it prints its configs.
 const MAX_LINES_BEFORE_EXIT: usize = 200;
 
-pub(crate) fn is_crash_id(signature: &str) -> bool {
-    signature.starts_with(PREFIX)
-}
-
 /// The logs of one run's nodes, each read on first use.
-pub(super) struct Crashes<'a> {
+pub(crate) struct Crashes<'a> {
     history: &'a History,
     run_dir: &'a Path,
     logs: RefCell<BTreeMap<String, Vec<String>>>,
 }
 
 impl<'a> Crashes<'a> {
-    pub(super) fn new(history: &'a History, run_dir: &'a Path) -> Self {
+    pub(crate) fn new(history: &'a History, run_dir: &'a Path) -> Self {
         Self { history, run_dir, logs: RefCell::default() }
     }
 
     /// Returns the id of an occurrence of `anomaly`, if that is a crash with a stack trace.
-    pub(super) fn identify(&self, anomaly: &str, example: &Example) -> Option<String> {
+    pub(crate) fn identify(&self, anomaly: &str, example: &Example) -> Option<String> {
         let History { node_logs, waits, .. } = self.history;
         let index = *example.ops.first()?;
         let earlier = &node_logs[..node_logs.partition_point(|it| it.index <= index)];
@@ -81,7 +77,7 @@ fn read_log(node_dir: &Path) -> Vec<String> {
 }
 
 /// Identifies the earliest error of any node whose root cause suggests a defect. Blocks the thread.
-pub(super) fn first_root_exception(run_dir: &Path) -> Option<String> {
+pub(crate) fn first_root_exception(run_dir: &Path) -> Option<String> {
     let of_node = |dir: PathBuf| {
         let log = read_log(&dir);
         let errors = log.iter().enumerate().filter(|(_, line)| line.contains("] ERROR "));
@@ -109,9 +105,9 @@ fn of_message(log: &[String]) -> Option<String> {
     if let Some((_, location)) = message.split_once(PANIC) {
         let mut parts = location.split(':');
         let (file, line) = (parts.next()?, parts.next()?.parse::<u32>().ok()?);
-        return Some(format!("{PREFIX}panic:{}:{line}", file.rsplit("src/").next()?));
+        return Some(format!("{CRASH_PREFIX}panic:{}:{line}", file.rsplit("src/").next()?));
     }
-    Trace::parse(trace).map(|trace| format!("{PREFIX}{trace}"))
+    Trace::parse(trace).map(|trace| format!("{CRASH_PREFIX}{trace}"))
 }
 
 /// The root cause of a Java exception, and the top frames of the system.

@@ -49,7 +49,7 @@ pub(crate) fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Returns the disk space that [`strip`] would free. Counts blocks, as disk images are sparse.
-pub(super) fn artifact_bytes(dir: &Path) -> u64 {
+pub(crate) fn artifact_bytes(dir: &Path) -> u64 {
     // The kept rounds of a cluster share its logs through hard links.
     let (mut blocks_by_inode, mut pending) = (BTreeMap::new(), vec![dir.to_owned()]);
     while let Some(dir) = pending.pop() {
@@ -71,7 +71,7 @@ pub(super) fn artifact_bytes(dir: &Path) -> u64 {
 ///
 /// # Errors
 /// A file could not be compressed before `deadline`. It is left unchanged.
-pub(super) fn compress(dir: &Path, deadline: Option<Instant>) -> io::Result<()> {
+pub(crate) fn compress(dir: &Path, deadline: Option<Instant>) -> io::Result<()> {
     let mut subdirs = entries(dir).filter(is_dir).map(|entry| entry.path());
     if !dir.join("test.json").exists() {
         return subdirs.try_for_each(|subdir| compress(&subdir, deadline));
@@ -167,7 +167,7 @@ fn is_artifact(entry: &DirEntry) -> bool {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use std::path::PathBuf;
 
     use super::*;

@@ -12,12 +12,12 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 
 use super::job::Job;
-use super::known::KnownIssues;
 use super::pressure;
 use super::process::execute;
-use super::record::RunRecord;
 use super::scheduler::{Scheduler, Task};
 use super::throttle::Throttle;
+use crate::known::KnownIssues;
+use crate::result::RunRecord;
 
 /// The time for which CPU pressure is measured before the first run starts.
 const INITIAL_PRESSURE_WINDOW: Duration = Duration::from_millis(250);
@@ -188,10 +188,10 @@ pub async fn run_one(job: &Job, interrupts: &Interrupts) -> Result<RunRecord, Fa
 
 #[cfg(test)]
 mod tests {
-    use super::super::job::Timeout;
-    use super::super::record::Outcome;
-    use super::super::record::fixtures::record;
     use super::*;
+    use crate::result::Outcome;
+    use crate::result::fixtures::record;
+    use crate::runner::job::Timeout;
 
     #[tokio::test]
     async fn shutdown_deletes_only_the_runs_without_a_result() {

@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 
 use checkers::SituationReport;
-use checkers::internal::Pairs;
 use serde::{Deserialize, Serialize};
-
-use crate::reporting::Item;
 
 /// The number of runs by situation. It is 0 if a run could have shown the situation, but none did.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct SituationCounts(BTreeMap<String, u64>);
+pub(crate) struct SituationCounts(pub(crate) BTreeMap<String, u64>);
 
 impl SituationCounts {
     /// Adds a verdict of one job. Summaries count a job as one run, even if it has several verdicts.
@@ -47,26 +44,6 @@ impl SituationCounts {
     pub(crate) fn missed(&self) -> Vec<String> {
         self.0.iter().filter(|(_, runs)| **runs == 0).map(|(name, _)| name.clone()).collect()
     }
-
-    /// Describes the situations of `subject`, unless no run had probes.
-    pub(crate) fn item(&self, subject: &str) -> Option<Item> {
-        let (reached, missed) = (self.reached().0, self.missed());
-        let mut item =
-            Item::new(format!("{subject}: {} of {} reached", reached.len(), self.total()));
-        let reached: Vec<_> =
-            reached.iter().map(|(name, runs)| format!("{name} ({runs})")).collect();
-        for (label, names) in [("not reached", missed), ("reached (runs)", reached)] {
-            if !names.is_empty() {
-                item = item.detail(format!("{label}: {}", names.join(", ")));
-            }
-        }
-        (!self.is_empty()).then_some(item)
-    }
-}
-
-/// Lists the operations that each situation lacks.
-pub(crate) fn missing_pairs(pairs: &Pairs) -> impl Iterator<Item = Item> {
-    pairs.describe_missing().into_iter().map(|it| Item::new(it.join(", ")))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use super::confirmation::{Confirmations, Tick};
 use super::job::Job;
-use super::record::{Finding, RERUN_DIR, RunRecord};
+use crate::result::{Finding, RERUN_DIR, RunRecord};
 
 /// A job with the caller's tag.
 #[derive(Debug)]
@@ -135,9 +135,9 @@ mod tests {
 
     use checkers::GapOrigin::{Host, Unexplained};
 
-    use super::super::job::Timeout;
-    use super::super::record::fixtures::{caused_by, record, undecided};
     use super::*;
+    use crate::result::fixtures::{caused_by, record, undecided};
+    use crate::runner::job::Timeout;
 
     fn job() -> Job {
         Job::new(Vec::new(), "run".into(), Timeout::Hang(Duration::ZERO))

@@ -8,10 +8,9 @@ use checkers::Class;
 use report::internal::plain_text::{sanitized, shell_path};
 use serde::Serialize;
 
-use super::file::is_specific;
-use super::issue::numeric_version;
-use crate::findings::{LOST_WRITE, State, is_recovery_check};
-use crate::record::Finding;
+use super::life::State;
+use crate::known::numeric_version;
+use crate::result::{Finding, LOST_WRITE, is_recovery_check, is_specific};
 
 /// A failed run.
 #[derive(Clone, Copy)]

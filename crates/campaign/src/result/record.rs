@@ -2,34 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use checkers::internal::diagnosis::history_lines::by_line;
-use checkers::internal::{LaneSignature, Pairs, Verdict};
+use checkers::internal::{Pairs, Verdict};
 use checkers::{CheckReport, CheckStatus, Class, GapOrigin, Validity};
-use rig::internal::plan::ClusterPlan;
 use serde::{Deserialize, Serialize};
 
-use super::crash::is_crash_id;
-use super::job::command_line;
+use super::finding::{Finding, LANES, RERUN_DIR, labels};
 use super::record_counts::RecordCounts;
 use super::situations::SituationCounts;
 
-/// The name of a finding that consists in missing evidence. Its check is the source of the gap.
-pub(super) const INCONCLUSIVE: &str = "inconclusive";
-
-/// The subdirectory of a job's directory that holds its rerun.
-pub(super) const RERUN_DIR: &str = "rerun";
-
-/// The checker of lanes, and the subdirectory of a job's directory that holds their failed rounds.
-pub(super) const LANES: &str = "lanes";
-
-/// The name of the run of a lane that was rerun without the others.
-pub(super) const ALONE: &str = "alone";
-
 /// Returns true if neither the host nor the test explains a gap of `origin`.
-pub(super) const fn is_open(origin: GapOrigin) -> bool {
+pub(crate) const fn is_open(origin: GapOrigin) -> bool {
     !matches!(origin, GapOrigin::Host | GapOrigin::Test)
 }
 
@@ -64,165 +50,6 @@ impl Outcome {
             Self::Unavailable => "unavailable",
         }
     }
-}
-
-/// The version of a system under test, or both versions of an upgrade.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Release {
-    pub system: String,
-    pub version: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) upgraded_to: Option<String>,
-}
-
-impl Release {
-    pub fn of(cluster: &ClusterPlan) -> Self {
-        Self {
-            system: cluster.system.portable_name(),
-            version: cluster.version.clone(),
-            upgraded_to: cluster.upgrade.as_ref().map(|upgrade| upgrade.version.clone()),
-        }
-    }
-
-    pub(crate) fn versions(&self) -> impl Iterator<Item = &str> {
-        std::iter::once(self.version.as_str()).chain(self.upgraded_to.as_deref())
-    }
-}
-
-/// The properties of a finding that a known issue must match.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Signature {
-    /// The diagnosed cause, or else the id of a crash, or else the check id.
-    pub id: String,
-    #[serde(flatten)]
-    pub release: Release,
-}
-
-/// A violation, identified by its anomaly, the check that reported it and its signature.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Finding {
-    pub anomaly: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub check: Option<String>,
-    /// `None` if the finding was not diagnosed, or has neither a cause nor a check id.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) signature: Option<Signature>,
-    pub(crate) class: Class,
-    /// The text of the first example.
-    pub example: String,
-    /// True if the evidence is in the rerun rather than in the original run.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) in_rerun: bool,
-    /// The run that shows the failure of a lane, relative to the job's directory.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) lane_run: Option<PathBuf>,
-    /// Descriptions of the known issues that resemble the finding, but do not match it.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) similar: Vec<String>,
-    /// The defect under which the finding is listed, if it does not lead one itself.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) symptom_of: Option<String>,
-}
-
-impl Finding {
-    /// Creates a finding without a signature.
-    pub(crate) fn new(anomaly: &str, check: Option<String>, class: Class, example: String) -> Self {
-        Self {
-            anomaly: anomaly.to_owned(),
-            check,
-            signature: None,
-            class,
-            example,
-            in_rerun: false,
-            lane_run: None,
-            similar: Vec::new(),
-            symptom_of: None,
-        }
-    }
-
-    /// Returns the finding's identity: `anomaly`, `anomaly (check)` or `anomaly (crash id)`.
-    pub(crate) fn label(&self) -> String {
-        match self.cause().filter(|id| is_crash_id(id)).or(self.check.as_deref()) {
-            Some(check) => format!("{} ({check})", self.anomaly),
-            None => self.anomaly.clone(),
-        }
-    }
-
-    /// Returns the id of the diagnosed cause or of the crash.
-    pub(crate) fn cause(&self) -> Option<&str> {
-        let id = self.signature.as_ref()?.id.as_str();
-        (self.check.as_deref() != Some(id)).then_some(id)
-    }
-
-    /// Returns true if the finding needs no rerun, because its proof does not rest on a timeout.
-    /// The checkers report a node's exit only if CPU starvation does not explain it. A lane's model
-    /// allows for any delay, so a response that contradicts it is wrong on a busy host too.
-    pub(super) fn is_conclusive(&self) -> bool {
-        (self.class == Class::Safety && !self.is_gap())
-            || (self.class == Class::Conformance && self.is_of_lane())
-            || self.anomaly == "node-crash"
-    }
-
-    /// Returns true if the finding is missing evidence, which leaves its class unknown.
-    pub(crate) fn is_gap(&self) -> bool {
-        self.anomaly == INCONCLUSIVE
-    }
-
-    /// Returns the directory that holds the evidence, given the job's directory.
-    pub(crate) fn evidence(&self, dir: &Path) -> PathBuf {
-        match &self.lane_run {
-            Some(run) => dir.join(run),
-            None if self.in_rerun => dir.join(RERUN_DIR),
-            None => dir.to_owned(),
-        }
-    }
-
-    /// Returns the command that repeats the finding, given the job's directory and command.
-    pub(crate) fn command(&self, dir: &Path, of_job: &str) -> String {
-        self.lane_run.as_ref().map_or_else(|| of_job.to_owned(), |run| plan_command(&dir.join(run)))
-    }
-
-    pub(crate) fn is_of_lane(&self) -> bool {
-        self.check.as_ref().is_some_and(|check| check.starts_with(LaneSignature::PREFIX))
-    }
-
-    pub(crate) fn is_of_reduced_lane(&self) -> bool {
-        self.lane_run.as_ref().is_some_and(|run| run.starts_with(Path::new(LANES).join(ALONE)))
-    }
-
-    fn is_in(&self, findings: &[Self]) -> bool {
-        findings.iter().any(|other| other.label() == self.label())
-    }
-}
-
-/// Returns the command that repeats the stored run in `dir`.
-pub(crate) fn plan_command(dir: &Path) -> String {
-    command_line(&["test".to_owned(), format!("--plan={}", dir.join("test.json").display())])
-}
-
-/// Returns one finding, without a signature, for each anomaly and check that fails `verdict`.
-pub(super) fn findings_of(verdict: &Verdict) -> Vec<Finding> {
-    let mut findings = Vec::new();
-    for name in verdict.broken() {
-        let anomaly = &verdict.anomalies[name];
-        let mut examples = BTreeMap::new();
-        for example in &anomaly.examples {
-            examples.entry(example.check.clone()).or_insert_with(|| by_line(&example.text));
-        }
-        if examples.is_empty() {
-            examples.insert(None, String::new());
-        }
-        let class = anomaly.class.unwrap_or_else(|| Class::of(name));
-        let examples = examples.into_iter();
-        findings.extend(examples.map(|(check, text)| Finding::new(name, check, class, text)));
-    }
-    findings
-}
-
-/// Joins the distinct labels of `findings` in alphabetical order.
-pub(crate) fn labels<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
-    let labels: BTreeSet<String> = findings.into_iter().map(Finding::label).collect();
-    Vec::from_iter(labels).join(", ")
 }
 
 /// The checkers' results for a run, adjusted by its rerun if it had one.
@@ -274,7 +101,7 @@ pub(crate) struct Assessment {
 
 impl Assessment {
     /// Merges `verdict` and its `findings` into the assessment.
-    pub(super) fn add(&mut self, verdict: &Verdict, findings: Vec<Finding>) {
+    pub(crate) fn add(&mut self, verdict: &Verdict, findings: Vec<Finding>) {
         for (class, valid) in &verdict.classes {
             self.worsen(*class, *valid);
         }
@@ -375,7 +202,7 @@ impl Assessment {
         self.reasons.values().map(String::as_str).collect::<Vec<_>>().join("; ")
     }
 
-    pub(super) fn worsen(&mut self, class: Class, valid: Validity) {
+    pub(crate) fn worsen(&mut self, class: Class, valid: Validity) {
         let known = self.classes.entry(class).or_default();
         *known = known.merge(valid);
     }
@@ -426,7 +253,7 @@ impl RunRecord {
     /// Removes the failures of lanes, which their session has reported, and their gaps unless one
     /// is open. The session has not seen a stopped round or a rerun, whose conclusive findings
     /// therefore stay.
-    pub(super) fn discard_lanes(&mut self) {
+    pub(crate) fn discard_lanes(&mut self) {
         let is_unseen = self.interrupted || self.dir.ends_with(RERUN_DIR);
         let assessment = &mut self.assessment;
         assessment.findings.retain(|it| !it.is_of_lane() || (is_unseen && it.is_conclusive()));
@@ -442,7 +269,7 @@ impl RunRecord {
     }
 
     /// Applies known issues, which accept the findings for which `is_known` returns true.
-    pub(super) fn accept_known(&mut self, is_known: impl Fn(&Finding) -> bool) {
+    pub(crate) fn accept_known(&mut self, is_known: impl Fn(&Finding) -> bool) {
         self.assessment.set_aside(&mut self.outcome, &is_known);
         self.assessment.detach_symptoms(is_known);
     }
@@ -451,7 +278,7 @@ impl RunRecord {
     ///
     /// A finding of either run is confirmed if `is_trusted` accepts it or if both runs have it. All
     /// others become unconfirmed, so the result is never [`Outcome::Passed`].
-    pub(super) fn confirm(&mut self, rerun: Option<Self>, is_trusted: impl Fn(&Finding) -> bool) {
+    pub(crate) fn confirm(&mut self, rerun: Option<Self>, is_trusted: impl Fn(&Finding) -> bool) {
         // A scenario also fails if an expected anomaly is missing, which leaves no finding.
         let failed_again = rerun
             .as_ref()
@@ -497,70 +324,11 @@ impl fmt::Display for RunRecord {
 }
 
 #[cfg(test)]
-pub(crate) mod fixtures {
-    use checkers::{Anomaly, Example};
-
-    use super::*;
-
-    /// Builds the record of a run that found these violations, each `anomaly` or `anomaly/check`.
-    pub(crate) fn record(violations: &[&str]) -> RunRecord {
-        let classes = Class::ALL.map(|class| (class, Validity::True)).into();
-        let mut verdict = Verdict { classes, ..Verdict::default() };
-        for violation in violations {
-            let mut parts = violation.split('/').map(str::to_owned);
-            let (name, check) = (parts.next().unwrap(), parts.next());
-            verdict.classes.insert(Class::of(&name), Validity::False);
-            let text = format!("example of {name} (index 1)");
-            let invalid = Anomaly { valid: Validity::False, ..Anomaly::default() };
-            let anomaly = verdict.anomalies.entry(name).or_insert(invalid);
-            anomaly.examples.push(Example { check, text, ..Example::default() });
-        }
-        let mut assessment = Assessment::default();
-        assessment.add(&verdict, findings_of(&verdict));
-        RunRecord {
-            outcome: if violations.is_empty() { Outcome::Passed } else { Outcome::Failed },
-            assessment,
-            last_line: String::new(),
-            interrupted: false,
-            dir: "run".into(),
-            took: Duration::ZERO,
-        }
-    }
-
-    /// Builds the record of a run whose records were not read back.
-    pub(crate) fn undecided(origin: GapOrigin) -> RunRecord {
-        let mut record = RunRecord { outcome: Outcome::Unknown, ..record(&[]) };
-        record.assessment.classes.insert(Class::Safety, Validity::Unknown);
-        record.assessment.gaps.insert(("ledger".into(), Class::Safety, origin));
-        record.assessment.reasons.insert("ledger".into(), "unread".into());
-        record
-    }
-
-    /// Builds the record of a run on Kafka 4.4.0 whose violations all have the signature `id`.
-    pub(crate) fn caused_by(id: &str, violations: &[&str]) -> RunRecord {
-        let mut record = record(violations);
-        for finding in &mut record.assessment.findings {
-            finding.signature = Some(Signature { id: id.into(), release: kafka("4.4.0") });
-        }
-        record
-    }
-
-    pub(crate) fn kafka(version: &str) -> Release {
-        Release { system: "kafka".into(), version: version.into(), upgraded_to: None }
-    }
-
-    /// Builds the record of a run that found `first`, and whose rerun found `second`.
-    pub(crate) fn rerun(first: &[&str], second: &[&str]) -> RunRecord {
-        let mut first = record(first);
-        first.confirm(Some(record(second)), |finding| finding.class == Class::Safety);
-        first
-    }
-}
-
-#[cfg(test)]
 mod tests {
-    use super::fixtures::{record, rerun};
     use super::*;
+    use crate::result::finding::findings_of;
+    use crate::result::fixtures::{record, rerun};
+    use std::path::Path;
 
     #[test]
     fn examples_are_grouped_by_check() {

@@ -26,12 +26,12 @@ use tokio::task::spawn_blocking;
 use super::assess::assess;
 use super::inconclusive::{NO_VERDICT, TIMEOUT, UNAVAILABLE, check_unfinished};
 use super::job::Job;
-use super::known::KnownIssues;
-use super::notify::URL_VARIABLE;
 use super::plan_job::{resolve_plans, store_plan, write_file};
-use super::record::{Assessment, Outcome, RunRecord};
+use crate::known::KnownIssues;
+use crate::notify::URL_VARIABLE;
+use crate::result::{Assessment, Outcome, RunRecord};
 
-pub(super) const OUTPUT_FILE: &str = "output.log";
+pub(crate) const OUTPUT_FILE: &str = "output.log";
 /// The time in which an aborted run must remove its cluster before it is killed.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 const ABORT_INTERVAL: Duration = Duration::from_millis(200);
@@ -42,7 +42,7 @@ const KILL: i32 = Signal::SIGKILL as i32;
 ///
 /// # Errors
 /// The job could not be started, or its verdict could not be read.
-pub(super) async fn execute(
+pub(crate) async fn execute(
     job: &Job,
     known: Option<Arc<KnownIssues>>,
     interrupts: &Interrupts,
@@ -262,8 +262,8 @@ fn with_status(
 
 #[cfg(test)]
 mod tests {
-    use super::super::record::fixtures::record;
     use super::*;
+    use crate::result::fixtures::record;
 
     #[test]
     fn exit_code_determines_the_outcome_of_a_run_without_findings() {

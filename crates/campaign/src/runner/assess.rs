@@ -1,40 +1,33 @@
 //! Builds the assessment of a job from the runs that it stored.
 
-use std::fs::File;
-
 use checkers::Validity;
-use checkers::internal::diagnosis::{Violation, violations};
-use checkers::internal::{Pairs, Verdict};
-use history::History;
-use report::internal::explain::config_citation;
+use checkers::internal::Pairs;
 use rig::internal::plan::ScenarioPlan;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
 use rig::internal::scenario::{self, Expectation};
-use tracing::warn;
 
-use super::crash::{Crashes, first_root_exception};
-use super::findings::{Located, attribute};
-use super::known::KnownIssues;
-use super::lanes::JudgedLanes;
-use super::record::{Assessment, Finding, LANES, Release, Signature, findings_of, is_open};
-use super::record_counts::RecordCounts;
+use crate::diagnosis::{diagnose, diagnosed_findings, finding, first_root_exception, locate};
+use crate::known::KnownIssues;
+use crate::result::{
+    Assessment, Finding, JudgedLanes, LANES, RecordCounts, Release, attribute, findings_of, is_open,
+};
 
 /// The combined result of a job's runs. A scenario with variants has several.
 #[derive(Debug, Default)]
-pub(super) struct Assessed {
-    pub(super) assessment: Assessment,
+pub(crate) struct Assessed {
+    pub(crate) assessment: Assessment,
     /// True if a scenario lacked an expected anomaly, which no known issue excuses.
-    pub(super) missed_expectation: bool,
+    pub(crate) missed_expectation: bool,
     /// True if the scenario of a known issue was valid.
-    pub(super) not_reproduced: bool,
+    pub(crate) not_reproduced: bool,
     /// True if a run ended without a verdict.
-    pub(super) lacks_verdict: bool,
+    pub(crate) lacks_verdict: bool,
 }
 
 /// Reads the verdicts of `runs`. With `known`, also reads the history of each invalid run to give
 /// its findings signatures. Blocks the thread.
-pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Assessed, Failure> {
+pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Assessed, Failure> {
     let mut result = Assessed::default();
     for run in runs {
         // A killed run cannot clean up after itself.
@@ -58,7 +51,9 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
         let plan = run.read_test().ok().map(|test| test.plan);
         let findings = || match plan.as_ref().zip(known) {
             Some((plan, known)) if verdict.valid == Validity::False => {
-                diagnosed_findings(run, &verdict, &Release::of(&plan.cluster), Some(known))
+                let release = Release::of(&plan.cluster);
+                let found = diagnosed_findings(run, &verdict, &release).into_iter();
+                found.map(|it| with_similar(it, &release, Some(known))).collect()
             }
             _ => findings_of(&verdict),
         };
@@ -78,7 +73,7 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
                 let (all, release) = (diagnose(run, &verdict), Release::of(&plan.cluster));
                 let mut unexpected = Vec::new();
                 for violation in &all {
-                    let finding = finding(violation, &release, known);
+                    let finding = with_similar(finding(violation, &release), &release, known);
                     let is_foreign =
                         known.is_some_and(|it| it.is_foreign_to(name, &release, &finding));
                     if is_foreign || !expected.accepts(violation, &all) {
@@ -110,57 +105,7 @@ pub(super) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
     Ok(result)
 }
 
-/// Returns the diagnosed findings of `run`, whatever its scenario expects. Blocks the thread.
-pub(super) fn all_findings(run: &RunDir) -> Result<Vec<Finding>, Failure> {
-    let (release, verdict) = (Release::of(&run.read_test()?.plan.cluster), run.read_verdict()?);
-    Ok(verdict.map(|it| diagnosed_findings(run, &it, &release, None)).unwrap_or_default())
-}
-
-fn diagnosed_findings(
-    run: &RunDir,
-    verdict: &Verdict,
-    release: &Release,
-    known: Option<&KnownIssues>,
-) -> Vec<Finding> {
-    let all = diagnose(run, verdict);
-    attribute(all.iter().map(|it| locate(finding(it, release, known), it, verdict)).collect())
-}
-
-/// Returns an empty history if the file is unreadable, so that nothing is explained.
-fn read_history(run: &RunDir) -> History {
-    let path = run.history();
-    let history = File::open(&path).map_err(Into::into).and_then(History::read);
-    history.unwrap_or_else(|error| {
-        warn!("cannot read {} to diagnose the run: {error}", path.display());
-        History::default()
-    })
-}
-
-fn diagnose(run: &RunDir, verdict: &Verdict) -> Vec<Violation> {
-    let history = read_history(run);
-    let crashes = Crashes::new(&history, run.path());
-    let mut found =
-        violations(&history, verdict, |anomaly, example| crashes.identify(anomaly, example));
-    if let Ok(test) = run.read_test() {
-        for violation in found.iter_mut().filter(|violation| violation.cause.is_some()) {
-            violation.example.extend(config_citation(violation.cause.as_deref(), &test.plan));
-        }
-    }
-    found
-}
-
-fn locate(finding: Finding, violation: &Violation, verdict: &Verdict) -> Located {
-    let examples =
-        verdict.anomalies.get(&violation.anomaly).into_iter().flat_map(|it| &it.examples);
-    let own = examples.filter(|it| it.check == violation.check && violation.keys.contains(&it.key));
-    let index = own.filter_map(|example| example.ops.iter().max().copied()).min();
-    Located { finding, keys: violation.keys.clone(), index }
-}
-
-fn finding(violation: &Violation, release: &Release, known: Option<&KnownIssues>) -> Finding {
-    let Violation { anomaly, class, check, signature, example, .. } = violation.clone();
-    let signature = signature.map(|id| Signature { id, release: release.clone() });
-    let finding = Finding { signature, ..Finding::new(&anomaly, check, class, example) };
+fn with_similar(finding: Finding, release: &Release, known: Option<&KnownIssues>) -> Finding {
     let similar = known.map(|issues| issues.similar(&finding, release)).unwrap_or_default();
     Finding { similar, ..finding }
 }
@@ -170,6 +115,7 @@ mod tests {
     use std::collections::BTreeMap;
 
     use checkers::Anomaly;
+    use checkers::internal::Verdict;
     use rig::internal::plan::Plan;
     use rig::internal::run::store::TestFile;
     use serde_json::{from_value, json};

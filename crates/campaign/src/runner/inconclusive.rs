@@ -13,10 +13,10 @@ use rig::internal::run::store::RunDir;
 use rig::internal::scenario::Expectation;
 use tracing::warn;
 
-use super::record::{Assessment, Finding, INCONCLUSIVE, LANES, Outcome, RunRecord, is_open};
+use crate::result::{Assessment, Finding, INCONCLUSIVE, LANES, Outcome, RunRecord, is_open};
 
 /// The sources of the gaps of a run without a verdict, and their keys in [`Assessment::reasons`].
-pub(super) const UNAVAILABLE: &str = "unavailable";
+pub(crate) const UNAVAILABLE: &str = "unavailable";
 pub(super) const TIMEOUT: &str = "timeout";
 pub(super) const NO_VERDICT: &str = "no-verdict";
 
@@ -36,7 +36,7 @@ pub(super) fn check_unfinished(run: &RunDir) {
 
 impl Assessment {
     /// Removes what only the early end of a run may have caused.
-    pub(super) fn discount_early_end(&mut self) {
+    pub(crate) fn discount_early_end(&mut self) {
         self.gaps.retain(|(_, _, origin)| *origin != GapOrigin::Unexplained);
         // A percentile of a part of the samples says nothing about the whole.
         self.findings.retain(|finding| finding.class != Class::Performance);
@@ -44,7 +44,7 @@ impl Assessment {
     }
 
     /// Records why the run has no verdict of its own.
-    pub(super) fn add_gap(&mut self, source: &str, origin: GapOrigin, reason: String) {
+    pub(crate) fn add_gap(&mut self, source: &str, origin: GapOrigin, reason: String) {
         self.gaps.insert((source.to_owned(), Class::Liveness, origin));
         self.reasons.insert(source.to_owned(), reason);
     }
@@ -64,7 +64,7 @@ impl Assessment {
 
 impl RunRecord {
     /// Turns the gaps of an undecided run into findings, unless something else explains them.
-    pub(super) fn report_gaps(&mut self) {
+    pub(crate) fn report_gaps(&mut self) {
         let Assessment { gaps, known, reasons, findings, .. } = &mut self.assessment;
         // A known loss or outage can keep evidence from being collected. A wrong response cannot,
         // and a lane's failure affects only that lane.
@@ -107,8 +107,8 @@ mod tests {
     use rig::internal::run::store::TestFile;
 
     use super::*;
-    use crate::assess::assess;
-    use crate::fixtures::{record, undecided};
+    use crate::result::fixtures::{record, undecided};
+    use crate::runner::assess::assess;
 
     #[test]
     fn gap_is_a_finding_unless_the_host_the_test_or_an_early_end_explains_it() {

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::record::Finding;
+use crate::result::Finding;
 
 /// A logical time: the number of runs that had ended.
 pub(super) type Tick = u64;

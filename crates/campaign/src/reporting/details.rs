@@ -1,0 +1,39 @@
+//! Describes situations and known issues for the details of a report.
+
+use checkers::internal::Pairs;
+
+use super::content::{Item, Section};
+use crate::known::{Issue, IssueStatus};
+use crate::result::SituationCounts;
+
+impl SituationCounts {
+    /// Describes the situations of `subject`, unless no run had probes.
+    pub(crate) fn item(&self, subject: &str) -> Option<Item> {
+        let (reached, missed) = (self.reached().0, self.missed());
+        let mut item =
+            Item::new(format!("{subject}: {} of {} reached", reached.len(), self.total()));
+        let reached: Vec<_> =
+            reached.iter().map(|(name, runs)| format!("{name} ({runs})")).collect();
+        for (label, names) in [("not reached", missed), ("reached (runs)", reached)] {
+            if !names.is_empty() {
+                item = item.detail(format!("{label}: {}", names.join(", ")));
+            }
+        }
+        (!self.is_empty()).then_some(item)
+    }
+}
+
+/// Lists the operations that each situation lacks.
+pub(crate) fn missing_pairs(pairs: &Pairs) -> impl Iterator<Item = Item> {
+    pairs.describe_missing().into_iter().map(|it| Item::new(it.join(", ")))
+}
+
+/// Lists `statuses` in the details of a report.
+pub(crate) fn section_of(statuses: &[IssueStatus]) -> Section {
+    let item = |status: &IssueStatus| {
+        let Issue { system, signature, link, fixed, .. } = &status.issue;
+        let fixed = fixed.as_ref().map(|it| format!("; fixed in {it}")).unwrap_or_default();
+        Item::new(format!("{system} {signature}: {}{fixed}", status.describe())).detail(link)
+    };
+    Section::new("known issues", statuses.iter().map(item))
+}

@@ -1,0 +1,55 @@
+//! Executes jobs in child processes, and keeps their files.
+//!
+//! | file | purpose | pure |
+//! |---|---|---|
+//! | `job.rs` | the description of one run, and defaults per system | yes |
+//! | `confirmation.rs` | which findings other runs have confirmed | yes |
+//! | `scheduler.rs` | which run starts next | yes |
+//! | `throttle.rs` | the concurrency limit for a given CPU pressure | yes |
+//! | `shard.rs` | splits seeds between machines | yes |
+//! | `pressure.rs` | measures CPU pressure | no |
+//! | `optional_clients.rs` | sets up the client drivers that seeds may choose | no |
+//! | `plan_job.rs` | stores a plan for a child process | no |
+//! | `process.rs` | executes one run in a child process | no |
+//! | `assess.rs` | reads and diagnoses the results of a job | no |
+//! | `inconclusive.rs` | which unknown results are findings; checks unfinished runs | no |
+//! | `pool.rs` | executes runs concurrently | no |
+//! | `repeat.rs` | runs jobs and counts their results | no |
+//! | `artifacts.rs` | compresses or strips a run directory | no |
+//! | `archive.rs` | keeps failed runs within a disk quota | no |
+
+mod archive;
+pub(crate) mod artifacts;
+mod assess;
+mod confirmation;
+mod inconclusive;
+mod job;
+mod optional_clients;
+mod plan_job;
+mod pool;
+mod pressure;
+mod process;
+mod repeat;
+mod scheduler;
+mod shard;
+mod throttle;
+
+pub use archive::Archive;
+pub(crate) use archive::{Priority, free_bytes};
+pub(crate) use artifacts::{SCENARIO_FILE, compress, copy_tree, strip};
+pub(crate) use assess::assess;
+#[cfg(test)]
+pub(crate) use inconclusive::UNAVAILABLE;
+pub use job::{Job, Timeout, cpus, default_jobs, run_flags};
+pub use optional_clients::OptionalClients;
+#[cfg(test)]
+pub(crate) use plan_job::resolve_plans;
+pub(crate) use plan_job::{JobTemplate, store_plan};
+pub use plan_job::{plan_job, write_file};
+pub(crate) use pool::Runner;
+pub use pool::run_one;
+pub(crate) use process::{OUTPUT_FILE, execute};
+pub use repeat::repeat;
+pub(crate) use repeat::repeat_on;
+pub(crate) use shard::Seeds;
+pub use shard::Shard;
