@@ -4,7 +4,7 @@
 //!
 //! | module | subject |
 //! |---|---|
-//! | `args` | the command line |
+//! | `args`, `record_size` | the command line |
 //! | `plan` | the benchmark plan, built from the command line |
 //! | `metric` | measurements, metrics and their units |
 //! | `schedule` | the order of trials, and the steps of a trial |
@@ -13,7 +13,7 @@
 //! | `warm_up`, `cpu` | warm-up, and the CPU time of the nodes and their JIT compilers |
 //! | `start`, `memory`, `failover` | cold start, memory and failover measurements |
 //! | `sendfile` | the bound for Fetch throughput |
-//! | `record` | the format of `bench.json` |
+//! | `record`, `file` | the results of a trial, and the format of `bench.json` |
 //! | `stats`, `summary`, `table` | medians, ranges and ratios, and the text report |
 //! | `machine` | host properties |
 //! | `baseline`, `stored` | loading an earlier benchmark |
@@ -29,11 +29,13 @@ mod compare;
 mod conditions;
 mod cpu;
 mod failover;
+mod file;
 mod machine;
 mod memory;
 mod metric;
 mod plan;
 mod record;
+mod record_size;
 mod rounds;
 mod schedule;
 mod sendfile;
@@ -46,7 +48,7 @@ mod turn;
 mod warm_up;
 
 pub(crate) use metric::Measure;
-pub(crate) use plan::RecordSize;
+pub(crate) use record_size::RecordSize;
 pub(crate) use warm_up::WarmUp;
 
 /// Items that only Highwater's own crates use.
@@ -57,8 +59,8 @@ pub mod internal {
     pub use crate::change_table::{changes, regressions};
     pub use crate::compare::{Comparison, compare};
     pub use crate::conditions::differences;
+    pub use crate::file::BenchFile;
     pub use crate::plan::BenchPlan;
-    pub use crate::record::BenchFile;
     pub use crate::rounds::{BenchDir, run};
     pub use crate::stored::StoredBench;
     pub use crate::table::report;

@@ -14,9 +14,10 @@ use rig::internal::run::Prepared;
 use rig::internal::run::store::{RunDir, now_text, write_json};
 use tracing::{info, warn};
 
+use super::file::BenchFile;
 use super::machine::{Machine, load_1min};
 use super::plan::BenchPlan;
-use super::record::{BenchFile, Taken, TurnRecord};
+use super::record::{Taken, TurnRecord};
 use super::schedule::turns;
 use super::summary::summarise;
 use super::turn::TurnOf;

@@ -3,7 +3,8 @@
 use client::bench::RECORDS_PER_TRANSACTION;
 
 use super::metric::Measure;
-use super::plan::{BenchPlan, RecordSize};
+use super::plan::BenchPlan;
+use super::record_size::RecordSize;
 
 /// A trial: one system in one round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

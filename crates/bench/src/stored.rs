@@ -8,7 +8,7 @@ use rig::internal::process::exit::Failure;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::record::BenchFile;
+use super::file::BenchFile;
 
 /// The parts of a `bench.json` that comparisons use. Only `turns` is required and unknown fields
 /// are ignored, so that files from other versions can be read.

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use super::record::BenchFile;
+use super::file::BenchFile;
 use super::summary::{Cell, Row, failures};
 
 /// Marks ratios that are uncertain because the ranges overlap.

@@ -24,8 +24,9 @@ use super::metric::{
     END_TO_END_P50_MS, END_TO_END_P99_MS, MB_PER_S, METRICS, RECORDS_PER_S, SENDFILE_PERCENT,
     TRANSACTION_P50_MS, TRANSACTIONS_PER_S,
 };
-use super::plan::{BenchPlan, RecordSize, SystemPlan};
+use super::plan::{BenchPlan, SystemPlan};
 use super::record::{Measurement, Numbers, SystemFacts, Taken};
+use super::record_size::RecordSize;
 use super::schedule::{Moment, Step, TRANSACTIONAL_RECORD_BYTES, Work, steps};
 use super::warm_up::{LOOK, until_steady};
 use super::{cpu, memory, sendfile, start};
