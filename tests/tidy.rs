@@ -3,6 +3,8 @@
 
 #[path = "tidy/excuses.rs"]
 mod excuses;
+#[path = "tidy/modules.rs"]
+mod modules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -195,109 +197,6 @@ fn dependencies_come_from_registry_with_allowed_licences() {
     }
 }
 
-/// Accepted import cycles between closely related files.
-const KNOWN_CYCLES: &[&str] = &[
-    "crates/broker/src/replica/housekeeping.rs crates/broker/src/replica/replicas.rs",
-    "crates/cluster/src/probe/quorum.rs crates/cluster/src/probe/view.rs",
-    "crates/history/src/read/chunk.rs crates/history/src/read/fast.rs",
-    "crates/bench/src/record.rs crates/bench/src/summary.rs",
-    "crates/campaign/src/prove/table.rs crates/campaign/src/prove/trial.rs",
-    "crates/rig/src/scenario/file.rs crates/rig/src/scenario/validate.rs",
-];
-
-/// A file in an import cycle cannot be understood on its own.
-#[test]
-fn sources_have_no_new_import_cycles() {
-    // Exclude compat.rs, which forms a cycle with each module that re-exports old names from it.
-    let files: BTreeSet<PathBuf> =
-        sources().into_iter().filter(|file| !file.ends_with("compat.rs")).collect();
-    let imports: BTreeMap<&PathBuf, BTreeSet<&PathBuf>> =
-        files.iter().map(|file| (file, imported_by(file, &files))).collect();
-    let reached: BTreeMap<&PathBuf, BTreeSet<&PathBuf>> =
-        files.iter().map(|file| (file, reached_from(file, &imports))).collect();
-    let cycle_of = |file: &PathBuf| {
-        let others = reached[file].iter().filter(|other| reached[**other].contains(file));
-        let names = others.map(|other| other.strip_prefix(root()).unwrap_or(other).display());
-        names.map(|name| name.to_string()).collect::<Vec<_>>().join(" ")
-    };
-    let cycles: BTreeSet<String> = files.iter().map(cycle_of).filter(|c| !c.is_empty()).collect();
-    let known: BTreeSet<String> = KNOWN_CYCLES.iter().map(ToString::to_string).collect();
-    let new: Vec<_> = cycles.difference(&known).collect();
-    assert!(new.is_empty(), "files that import each other:\n{new:#?}");
-    assert!(known.is_subset(&cycles), "remove resolved cycles from KNOWN_CYCLES");
-}
-
-/// Modules that import each other cannot become separate crates.
-#[test]
-fn modules_of_the_program_do_not_import_each_other() {
-    for crates in [&["highwater", "rig"][..], &["checkers"]] {
-        let imports = module_imports(crates);
-        let is_mutual =
-            |(a, b): &&(String, String)| a < b && imports.contains(&(b.clone(), a.clone()));
-        let pairs: Vec<_> = imports.iter().filter(is_mutual).collect();
-        assert!(pairs.is_empty(), "modules that import each other: {pairs:?}");
-    }
-}
-
-/// The table at the top of that crate lists its modules from top to bottom.
-#[test]
-fn workload_modules_import_only_from_those_below_them() {
-    let text =
-        fs::read_to_string(crate_dir("workloads").join("src/lib.rs")).expect("a source file");
-    let cells = text.lines().filter_map(|line| line.strip_prefix("//! | `")?.split(" | ").next());
-    let names = cells.flat_map(|cell| cell.split(", "));
-    let order: Vec<_> =
-        names.map(|it| it.trim_matches(['`', '/']).trim_end_matches(".rs")).collect();
-    let position = |name: &str| {
-        order.iter().position(|it| *it == name).unwrap_or_else(|| panic!("{name} is not listed"))
-    };
-    for (module, imported) in module_imports(&["workloads"]).iter().filter(|it| it.0 != "lib") {
-        assert!(position(module) <= position(imported), "{module} imports {imported}");
-    }
-}
-
-#[test]
-fn verdict_schema_imports_nothing_and_only_the_registry_imports_legacy_checks() {
-    for (module, imported) in module_imports(&["checkers"]).iter().filter(|(a, b)| a != b) {
-        assert_ne!(module, "verdict", "the schema imports {imported}");
-        assert!(imported != "legacy" || module == "registry", "{module} imports legacy");
-    }
-}
-
-/// Returns each top-level module of these crates with each name that it imports from their roots.
-fn module_imports(crates: &[&str]) -> BTreeSet<(String, String)> {
-    let parents: Vec<PathBuf> = crates.iter().map(|it| crate_dir(it).join("src")).collect();
-    let mut imports = BTreeSet::new();
-    let is_test = |file: &Path| file.to_string_lossy().ends_with("tests.rs");
-    let is_current = |file: &&PathBuf| !is_test(file) && !file.ends_with("compat.rs");
-    for file in sources().iter().filter(is_current) {
-        let Some(module) = parents.iter().find_map(|it| file.strip_prefix(it).ok()?.iter().next())
-        else {
-            continue;
-        };
-        let module = module.to_string_lossy().trim_end_matches(".rs").to_owned();
-        let text = fs::read_to_string(file).expect("a source file");
-        // A test module ends its file. Other items for tests, such as `mod tests;`, do not.
-        let mut tests = text.match_indices("#[cfg(test)]\n").map(|(at, _)| at);
-        let is_module = |line: &str| line.contains("mod ") && line.ends_with('{');
-        let end = tests.find(|at| text[*at..].lines().nth(1).is_some_and(is_module));
-        let code = text[..end.unwrap_or(text.len())].lines();
-        for line in code.filter(|line| !line.trim_start().starts_with("//")) {
-            assert!(
-                !line.contains("crate::{"),
-                "{}: import each module separately",
-                file.display()
-            );
-            // An exported macro names the public paths that its callers need.
-            for path in line.replace("$crate::", "").split("crate::").skip(1) {
-                let name = path.split(|c: char| !c.is_alphanumeric() && c != '_').next();
-                imports.insert((module.clone(), name.unwrap_or_default().to_owned()));
-            }
-        }
-    }
-    imports
-}
-
 /// `compat.rs` converts released items to current ones, never the other way round. Other files may
 /// only re-export its items, and their own crate must not use those re-exports.
 #[test]
@@ -420,48 +319,6 @@ fn absolute_path(module: &str, path: &str) -> String {
         }
     }
     parts.join("::")
-}
-
-/// Returns the transitive imports of `file`.
-fn reached_from<'a>(
-    file: &'a PathBuf,
-    imports: &BTreeMap<&'a PathBuf, BTreeSet<&'a PathBuf>>,
-) -> BTreeSet<&'a PathBuf> {
-    let (mut seen, mut next) = (BTreeSet::new(), vec![file]);
-    while let Some(file) = next.pop() {
-        next.extend(imports[file].iter().filter(|to| seen.insert(**to)));
-    }
-    seen
-}
-
-/// Returns the files that `file` imports from its own crate, ignoring `mod.rs` files, which only
-/// re-export.
-fn imported_by<'a>(file: &Path, files: &'a BTreeSet<PathBuf>) -> BTreeSet<&'a PathBuf> {
-    let text = fs::read_to_string(file).expect("a source file");
-    let code = text.split("#[cfg(test)]").next().unwrap_or_default();
-    let code = code.lines().filter(|line| !line.trim_start().starts_with("//"));
-    let code = code.collect::<Vec<_>>().join("\n");
-    let source =
-        file.ancestors().find(|directory| directory.ends_with("src")).expect("it lies in a crate");
-    let here = file.parent().expect("a folder");
-    // `super` is `a` in `a/b.rs`, and the parent of `a` in `a/mod.rs`.
-    let above = if file.ends_with("mod.rs") { here.parent().unwrap_or(here) } else { here };
-    let mut found = BTreeSet::new();
-    for (start, directory) in [("crate::", source), ("super::", above)] {
-        for path in code.split(start).skip(1) {
-            let mut place = directory.to_owned();
-            for name in path.split("::") {
-                let end =
-                    name.find(|c: char| !c.is_ascii_lowercase() && c != '_' && !c.is_ascii_digit());
-                place.push(&name[..end.unwrap_or(name.len())]);
-                found.extend(files.get(&place.with_extension("rs")).filter(|to| *to != file));
-                if end.is_some() || !place.is_dir() {
-                    break;
-                }
-            }
-        }
-    }
-    found
 }
 
 /// Libraries set `doctest = false` to avoid empty test binaries, so doc examples would never be
