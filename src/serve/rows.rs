@@ -278,7 +278,7 @@ fn in_night(cell: &str, entries: &[Entry], night: &str) -> Option<CellInNight> {
         runs: runs.len(),
         anomalies: failed.collect::<BTreeSet<String>>().into_iter().collect(),
         findings: runs.iter().flat_map(|entry| entry.defects()).collect(),
-        run: format!("nightly/{night}/{}", worst.evidence().display()),
+        run: format!("nightly/{night}/{}", worst.worst_run().display()),
         has_report: false,
         is_new: false,
     })

@@ -117,7 +117,7 @@ fn count(trial: &mut Trial, target: &Target, record: &RunRecord) -> bool {
     if !record.interrupted {
         trial.inconclusive += 1;
         trial.problem = Some(record.to_string());
-        trial.is_unusable |= record.assessment.lacks_prerequisite() && trial.rate().runs == 0;
+        trial.is_unusable |= record.lacks_prerequisite() && trial.rate().runs == 0;
     }
     trial.inconclusive == 1
 }

@@ -20,9 +20,8 @@ use tempfile::TempDir;
 
 use super::tests::known;
 use super::{Issue, KnownIssues, built_in};
-use crate::result::fixtures::record;
-use crate::result::{Outcome, RunRecord};
-use crate::runner::assess;
+use crate::result::{Ending, Outcome, RunRecord};
+use crate::runner::{Assessed, assess};
 
 const EXTENSION: &str = ".tar.zst";
 
@@ -76,7 +75,8 @@ fn failures(name: &str, issues: &KnownIssues) -> Vec<String> {
         let results = &record.assessment.issue_scenarios;
         let lacks_result =
             *mode == "as a scenario" && !own.is_empty() && !results.values().any(|it| *it);
-        if record.outcome != Outcome::Known || !own.iter().all(shows) || lacks_result {
+        let is_known = record.outcome <= Outcome::Known && !record.assessment.known.is_empty();
+        if !is_known || !own.iter().all(shows) || lacks_result {
             failures.push(format!("{name}, unchanged, {mode}: {record}"));
         }
     }
@@ -140,18 +140,11 @@ impl Recording {
             let mut plan = self.plan.clone();
             plan.scenario.take_if(|_| !is_scenario);
             run[0].write_test(&TestFile::begin(plan, [].into())).unwrap();
-            let assessed = assess(&run, Some(issues)).unwrap();
-            let mut record = RunRecord { assessment: assessed.assessment, ..record(&[]) };
-            let assessment = &record.assessment;
-            if record.has_findings() || assessed.missed_expectation {
-                record.outcome = Outcome::Failed;
-            } else if !assessment.known.is_empty() {
-                record.outcome = Outcome::Known;
+            let Assessed { mut run, assessment, .. } = assess(&run, Some(issues)).unwrap();
+            if run.reasons.is_empty() {
+                run.ending = Ending::Complete;
             }
-            if !assessed.missed_expectation {
-                record.accept_known(|finding| issues.matches(finding));
-            }
-            (mode, record)
+            (mode, RunRecord::new(run, assessment, &|finding| issues.matches(finding)))
         })
     }
 }

@@ -1,13 +1,13 @@
 use std::path::Path;
 
 use checkers::internal::diagnosis::Cause;
-use checkers::{Class, Validity};
+use checkers::{Class, GapOrigin, Validity};
 use rig::internal::scenario::{Expectation, find};
 
 use super::file::parse;
 use super::*;
 use crate::findings::{NewFinding, NewFindings, Sighting};
-use crate::result::fixtures::{caused_by, kafka, record};
+use crate::result::fixtures::{caused_by, execution, kafka, record, record_of, signed, with_gap};
 use crate::result::{Outcome, Release, RunRecord, Signature};
 
 pub(crate) const ENTRY: &str =
@@ -19,14 +19,9 @@ pub(crate) fn known(text: &str) -> KnownIssues {
 
 /// Builds a run on Kafka 4.4.0 from (violation, signature) pairs, and applies `issues`.
 pub(crate) fn triaged(violations: &[(&str, Option<&str>)], issues: &str) -> RunRecord {
-    let mut run = record(&violations.iter().map(|it| it.0).collect::<Vec<_>>());
-    run.assessment.findings.clear();
-    for (violation, id) in violations {
-        let mut finding = record(&[violation]).assessment.findings.remove(0);
-        finding.signature = id.map(|id| Signature { id: id.into(), release: kafka("4.4.0") });
-        run.assessment.findings.push(finding);
-    }
-    run.accept_known(|finding| known(issues).matches(finding));
+    let mut run = record_of(execution(violations.iter().map(|it| signed(it.0, it.1)).collect()));
+    let issues = known(issues);
+    run.decide(&|finding| issues.matches(finding));
     run
 }
 
@@ -83,9 +78,8 @@ fn known_loss_does_not_hide_a_loss_with_another_or_no_cause() {
 
 #[test]
 fn known_finding_does_not_hide_missing_evidence() {
-    let mut run = triaged(&[LOSS], "");
-    run.assessment.reasons.insert("ledger".into(), "3 records are unverified".into());
-    run.accept_known(|_| true);
+    let mut run = record_of(with_gap(triaged(&[LOSS], "").evidence.run, "ledger", GapOrigin::Test));
+    run.decide(&|_| true);
     assert_eq!(run.outcome, Outcome::Unknown);
     assert_eq!(run.assessment.classes[&Class::Safety], Validity::Unknown);
 }
@@ -93,7 +87,8 @@ fn known_finding_does_not_hide_missing_evidence() {
 #[test]
 fn known_finding_in_a_rerun_does_not_confirm_a_new_one() {
     let mut run = triaged(&[("stuck-replica", None)], ENTRY);
-    run.confirm(Some(triaged(&[("stuck-replica", Some("a.b"))], ENTRY)), |_| false);
+    let rerun = triaged(&[("stuck-replica", Some("a.b"))], ENTRY);
+    run.confirm(Some(rerun), &|_| false, &|finding| known(ENTRY).matches(finding));
     assert_eq!(run.to_string(), "unconfirmed: stuck-replica");
     assert!(run.assessment.known[0].in_rerun);
 }

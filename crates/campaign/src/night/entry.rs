@@ -11,7 +11,9 @@ use report::internal::figures::Figures;
 use rig::internal::run::store::{read_json, write_json};
 use serde::{Deserialize, Serialize};
 
-use crate::result::{Assessment, Finding, Outcome};
+use crate::result::{
+    Assessment, Ending, Evidence, Execution, Finding, Outcome, Policy, decide, labels,
+};
 use crate::rounds::Coverage;
 use crate::runner::Priority;
 
@@ -91,21 +93,61 @@ pub struct Entry {
     /// The results of a session of rounds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) experiments: Option<Coverage>,
+    /// What the run showed, unless it passed. Earlier releases did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) evidence: Option<Evidence>,
     /// Classes, findings and checks. Empty in entries stored by earlier releases.
     #[serde(flatten)]
     pub(crate) assessment: Assessment,
 }
 
 impl Entry {
-    /// Adds the results of a session, which is inconclusive if it judged no round.
-    pub(super) fn with_rounds(mut self, experiments: Option<Coverage>) -> Self {
-        let is_untested = experiments.as_ref().is_some_and(|it| !it.has_verdicts());
-        if is_untested && self.outcome == Outcome::Passed {
-            self.outcome = Outcome::Unknown;
-            "no round was judged".clone_into(&mut self.detail);
-            self.assessment.classes.clear();
+    /// Returns the entry as `policy` decides it.
+    pub(super) fn decided(&self, policy: Policy<'_>) -> Self {
+        let mut entry = self.clone();
+        let evidence = self.evidence.clone().unwrap_or_else(|| self.legacy_evidence());
+        entry.outcome = entry.assessment.adopt(decide(&evidence, policy));
+        let assessment = &entry.assessment;
+        if entry.outcome != self.outcome || assessment.findings != self.failures() {
+            entry.anomalies = assessment.anomalies();
+            entry.detail =
+                match (assessment.worst().or(assessment.unconfirmed.first()), entry.outcome) {
+                    (Some(finding), _) => finding.example.clone(),
+                    (None, Outcome::Known) => labels(&assessment.known),
+                    (None, _) => assessment.reason(),
+                };
         }
-        Self { experiments, ..self }
+        entry
+    }
+
+    /// Derives the evidence of an entry that an earlier release stored. That has the gaps that were
+    /// findings among its violations, and no others.
+    fn legacy_evidence(&self) -> Evidence {
+        let Assessment { classes, findings, unconfirmed, reasons, .. } = &self.assessment;
+        let all = self.assessment.violations().cloned();
+        let (mut mismatches, violations): (Vec<_>, _) =
+            all.partition(|it| it.check.as_ref() == Some(&self.cell));
+        let has_failed = self.outcome == Outcome::Failed;
+        let run = Execution {
+            ending: match self.outcome {
+                Outcome::Unavailable => Ending::Unavailable,
+                Outcome::Unknown if unconfirmed.is_empty() => Ending::Incomplete,
+                _ if reasons.is_empty() => Ending::Complete,
+                _ => Ending::Incomplete,
+            },
+            missed_expectation: !mismatches.is_empty()
+                || (has_failed && (self.assessment.missed_expectation || findings.is_empty())),
+            violations,
+            classes: classes.clone(),
+            reasons: reasons.clone(),
+            ..Execution::default()
+        };
+        Evidence {
+            run,
+            corroborated: Some(findings.iter().map(Finding::identity).collect()),
+            mismatch: mismatches.pop().or_else(|| Some(self.mismatch())),
+            ..Evidence::default()
+        }
     }
 
     /// Returns the findings that fail the run. A scenario or a seeded bug also fails without a
@@ -119,7 +161,7 @@ impl Entry {
     }
 
     /// Returns the finding that the cell did not give its expected result.
-    pub(super) fn mismatch(&self) -> Finding {
+    fn mismatch(&self) -> Finding {
         let (anomaly, check) = (self.anomalies.join(", "), Some(self.cell.clone()));
         Finding::new(&anomaly, check, Class::Conformance, self.detail.clone())
     }
@@ -174,7 +216,7 @@ impl Entry {
     }
 
     /// Returns the directory that shows the most severe finding, relative to the night's.
-    pub fn evidence(&self) -> PathBuf {
+    pub fn worst_run(&self) -> PathBuf {
         self.assessment.worst().map_or_else(|| self.run.clone(), |worst| worst.evidence(&self.run))
     }
 
@@ -196,6 +238,12 @@ pub fn entries(night: &Path) -> Vec<Entry> {
 
 #[cfg(test)]
 impl Entry {
+    pub(crate) fn of_record(cell: &str, record: crate::result::RunRecord) -> Self {
+        let mismatch = Some(Self::example(cell, Outcome::Failed).mismatch());
+        let evidence = Some(Evidence { mismatch, ..record.evidence });
+        Self { assessment: record.assessment, evidence, ..Self::example(cell, record.outcome) }
+    }
+
     /// Builds a minimal entry for tests.
     pub(crate) fn example(cell: &str, outcome: Outcome) -> Self {
         Self {
@@ -215,6 +263,7 @@ impl Entry {
             build: None,
             configs: None,
             experiments: None,
+            evidence: None,
             assessment: Assessment::default(),
         }
     }
@@ -235,8 +284,7 @@ mod tests {
 
     #[test]
     fn assessment_round_trips_through_stored_entry() {
-        let assessment = rerun(&["wrong-answer/a"], &["lost-write"]).assessment;
-        let entry = Entry { assessment, ..Entry::example("a", Outcome::Failed) };
+        let entry = Entry::of_record("a", rerun(&["wrong-answer/a"], &["lost-write"]));
         let json = serde_json::to_string(&entry).unwrap();
         assert_eq!(serde_json::from_str::<Entry>(&json).unwrap(), entry);
     }

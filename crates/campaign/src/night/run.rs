@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
+use checkers::Class;
 use report::internal::figures::Figures;
 use rig::internal::plan::durations::as_millis;
 use rig::internal::plan::system::SystemKind;
@@ -24,7 +25,7 @@ use super::triage::Triage;
 use crate::comparison::sample;
 use crate::directories::subdirectories;
 use crate::findings::Ledger;
-use crate::result::{Assessment, Finding, Outcome, RunRecord, command_line, labels};
+use crate::result::{Assessment, Evidence, Finding, Outcome, RunRecord, command_line, labels};
 use crate::rounds::{Goal, Search, last_round};
 use crate::runner::{Archive, Job, Runner, Shard, Timeout, default_jobs, strip};
 
@@ -158,15 +159,20 @@ pub async fn run(
             move_run(&mut record, &dir).await?;
         }
         let (build, configs) = (night.manifest.build_of(cell.name()), night.manifest.configs());
-        let entry =
-            Entry { ended_ms: spent_ms(), figures, build, configs, ..entry(cell, planned, record) };
+        let entry = Entry {
+            ended_ms: spent_ms(),
+            figures,
+            build,
+            configs,
+            experiments,
+            ..entry(cell, planned, record)
+        };
         let entry = Triage::new(&night.manifest, &done, &night.nights).apply(&night.ledger, &entry);
         if entry.outcome == Outcome::Passed {
             strip(&dir);
         } else {
             archive.keep(&dir, entry.priority()).await;
         }
-        let entry = entry.with_rounds(experiments);
         entry.write(&dir)?;
         agenda.record(planned.cell, entry.outcome);
         done.push(entry);
@@ -239,6 +245,7 @@ fn skip(cell: &Cell, reason: &str, night_dir: &Path) -> anyhow::Result<Entry> {
         build: None,
         configs: None,
         experiments: None,
+        evidence: None,
         assessment: Assessment { reasons, ..Assessment::default() },
     };
     let dir = night_dir.join(&entry.run);
@@ -280,14 +287,14 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
     let assessment = &record.assessment;
     // Otherwise the last line of the run is not its result.
     let is_decided = !record.interrupted && !assessment.worst().is_some_and(Finding::is_gap);
+    let name = if cell.kind == Kind::Bug { "not-caught" } else { "not-as-expected" };
+    let check = Some(cell.name().to_owned());
+    let mismatch = Finding::new(name, check, Class::Conformance, record.last_line.clone());
     let (anomalies, message) = match (record.outcome, cell.kind) {
         (Outcome::Passed, _) => (Vec::new(), String::new()),
         (Outcome::Known, _) => (Vec::new(), labels(&assessment.known)),
-        (Outcome::Failed, Kind::Scenario) if is_decided => {
-            (vec!["not-as-expected".to_owned()], record.last_line)
-        }
-        (Outcome::Failed, Kind::Bug) if is_decided => {
-            (vec!["not-caught".to_owned()], record.last_line)
+        (Outcome::Failed, Kind::Scenario | Kind::Bug) if is_decided => {
+            (vec![mismatch.anomaly.clone()], mismatch.example.clone())
         }
         (Outcome::Failed, _) => {
             let example = assessment.worst().map(|finding| finding.example.clone());
@@ -319,6 +326,8 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
         build: None,
         configs: None,
         experiments: None,
+        evidence: (record.outcome != Outcome::Passed)
+            .then_some(Evidence { mismatch: Some(mismatch), ..record.evidence }),
         assessment: record.assessment,
     }
 }

@@ -5,7 +5,8 @@ use super::*;
 use crate::known::tests::{ENTRY, known, triaged};
 use crate::reporting::Extent;
 use crate::result::fixtures::{caused_by, record, rerun, undecided};
-use crate::result::{Outcome, RunRecord};
+use crate::result::{Outcome, Rounds};
+use crate::rounds::Coverage;
 use crate::runner::Shard;
 
 fn text(summary: &Summary<'_>) -> String {
@@ -26,10 +27,6 @@ fn cells(text: &str) -> Vec<CellInfo> {
 
 fn entry(cell: &str, outcome: Outcome, detail: &str) -> Entry {
     Entry { detail: detail.to_owned(), ..Entry::example(cell, outcome) }
-}
-
-fn entry_of(cell: &str, record: RunRecord) -> Entry {
-    Entry { assessment: record.assessment, ..Entry::example(cell, record.outcome) }
 }
 
 fn frame() -> Frame {
@@ -113,9 +110,9 @@ fn junit_report_conforms_to_the_schema() {
 fn unconfirmed_finding_makes_the_night_unknown_despite_passed_runs() {
     let cells = cells("systems = [\"highwater\", \"kafka\"]");
     let tonight = [
-        entry_of("highwater", record(&[])),
-        entry_of("kafka", record(&[])),
-        entry_of("kafka", rerun(&["stuck-hw"], &[])),
+        Entry::of_record("highwater", record(&[])),
+        Entry::of_record("kafka", record(&[])),
+        Entry::of_record("kafka", rerun(&["stuck-hw"], &[])),
     ];
     let summary = summary(&cells, &tonight, &[], frame());
     assert_eq!(summary.outcome, Outcome::Unknown);
@@ -145,10 +142,10 @@ fn junit_counts_a_defect_once_however_many_cells_and_anomalies_it_has() {
     let cells = cells("systems = ['kafka:4.1.1']\nfaults = { a = '', b = '', c = '' }");
     let loss = || caused_by("a.b", &["hw-violation", "lost-write"]);
     let tonight = [
-        entry_of("kafka:4.1.1 a", loss()),
-        entry_of("kafka:4.1.1 b", loss()),
-        entry_of("kafka:4.1.1 b", rerun(&["stuck-hw"], &[])),
-        entry_of("kafka:4.1.1 c", record(&[])),
+        Entry::of_record("kafka:4.1.1 a", loss()),
+        Entry::of_record("kafka:4.1.1 b", loss()),
+        Entry::of_record("kafka:4.1.1 b", rerun(&["stuck-hw"], &[])),
+        Entry::of_record("kafka:4.1.1 c", record(&[])),
     ];
     let xml = junit(&summary(&cells, &tonight, &[], frame()));
     let expected = [
@@ -166,7 +163,8 @@ fn junit_counts_a_defect_once_however_many_cells_and_anomalies_it_has() {
 #[test]
 fn run_without_a_verdict_is_a_junit_error_only_if_its_cell_has_no_other() {
     let cells = cells("systems = [\"kafka\"]");
-    let tonight = [entry("kafka", Outcome::Unknown, "timed out"), entry_of("kafka", record(&[]))];
+    let tonight =
+        [entry("kafka", Outcome::Unknown, "timed out"), Entry::of_record("kafka", record(&[]))];
     for (runs, element) in [(&tonight[..1], "error"), (&tonight[..], "ok")] {
         let summary = summary(&cells, runs, &[], frame());
         assert_eq!(junit_cases(&junit(&summary)), [format!("kafka/kafka:{element}")]);
@@ -228,8 +226,19 @@ fn cell_without_a_verdict_makes_the_night_unknown_unless_it_is_optional() {
 fn rounds_cell_passes_only_if_an_experiment_was_judged() {
     let cells = cells("systems = [\"highwater\"]\nexperiments = true");
     let series = |tally: &str, findings: &[&str]| {
-        let coverage = serde_json::from_str(tally).unwrap();
-        entry_of("highwater experiments", record(findings)).with_rounds(Some(coverage))
+        let coverage: Coverage = serde_json::from_str(tally).unwrap();
+        let mut run = record(findings);
+        // The process of a session stores a verdict only if it ends at an anomaly.
+        run.evidence.run.classes.clear();
+        run.evidence.rounds =
+            Some(Rounds { is_judged: coverage.has_verdicts(), ..Rounds::default() });
+        run.decide(&|_| false);
+        let detail = run.assessment.reason();
+        Entry {
+            experiments: Some(coverage),
+            detail,
+            ..Entry::of_record("highwater experiments", run)
+        }
     };
     for (last, expected) in [
         (series("{}", &[]), Outcome::Unknown),
@@ -237,7 +246,7 @@ fn rounds_cell_passes_only_if_an_experiment_was_judged() {
         (series(r#"{"unreached": 2, "judged": 1}"#, &[]), Outcome::Passed),
         (series("{}", &["lost-write"]), Outcome::Failed),
     ] {
-        let tonight = [entry_of("highwater", record(&[])), series("{}", &[]), last];
+        let tonight = [Entry::of_record("highwater", record(&[])), series("{}", &[]), last];
         let summary = summary(&cells, &tonight, &[], frame());
         assert_eq!(summary.outcome, expected);
         let brief = summary.report().text(&summary.dir, Extent::Brief);
@@ -269,8 +278,9 @@ fn missing_shard_makes_the_night_unknown_although_every_cell_passed() {
 #[test]
 fn known_finding_passes_and_a_new_cause_of_the_same_anomaly_is_listed_first() {
     let cells = cells("systems=['kafka']");
-    let tonight = [("lost-write", "a.b"), ("stuck-hw", "e.f"), ("lost-write", "c.d")]
-        .map(|(anomaly, cause)| entry_of("kafka", triaged(&[(anomaly, Some(cause))], ENTRY)));
+    let tonight = [("lost-write", "a.b"), ("stuck-hw", "e.f"), ("lost-write", "c.d")].map(
+        |(anomaly, cause)| Entry::of_record("kafka", triaged(&[(anomaly, Some(cause))], ENTRY)),
+    );
     let green = summary(&cells, &tonight[..1], &[], frame());
     assert_eq!(green.outcome, Outcome::Known);
     assert!(junit(&green).contains(r#"failures="0" errors="0" skipped="2""#));
@@ -302,9 +312,8 @@ fn passed_run_outvotes_only_an_unknown_run_that_the_host_caused() {
         (GapOrigin::Unexplained, true, (Outcome::Failed, Validity::Unknown)),
     ] {
         let mut run = undecided(origin);
-        run.report_gaps();
-        run.confirm(None, |_| is_confirmed);
-        let tonight = [record(&[]), run].map(|run| entry_of("highwater", run));
+        run.confirm(None, &|_| is_confirmed, &|_| false);
+        let tonight = [record(&[]), run].map(|run| Entry::of_record("highwater", run));
         let summary = summary(&cells, &tonight, &[], frame());
         assert_eq!((summary.outcome, summary.classes[&Class::Safety]), expected);
     }

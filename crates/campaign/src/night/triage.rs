@@ -10,14 +10,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use checkers::{Class, Validity};
+use checkers::Class;
 
 use super::cell::CellInfo;
 use super::entry::Entry;
 use super::store::Manifest;
 use crate::findings::{Ledger, Run, Stamp, digest};
 use crate::known::{Issue, KnownIssues};
-use crate::result::{Finding, Outcome, Rate, Release, labels};
+use crate::result::{Outcome, Policy, Rate, Release};
 
 /// The most runs of one scenario that a night spends on showing that a defect is gone.
 const MAX_REPETITIONS: u32 = 5;
@@ -58,43 +58,16 @@ impl<'a> Triage<'a> {
 
     /// Returns `entry` with exactly those findings known that the invariant allows.
     pub(super) fn apply(&self, ledger: &Ledger, before: &Entry) -> Entry {
-        let mut entry = before.clone();
         let Some((name, system)) =
             self.system_of(before).filter(|_| before.outcome != Outcome::Passed)
         else {
-            return entry;
+            return before.clone();
         };
         let run = system.run(before, Path::new(""));
-        let is_issue = |finding: &Finding| system.issues.matches(finding);
-        let is_known = |finding: &Finding| {
-            is_issue(finding) || ledger.accepts(name, &system.stamp, &run, finding)
-        };
-        entry.assessment.findings = before.failures();
-        reopen(&mut entry, is_known);
-        entry.assessment.set_aside(&mut entry.outcome, is_known);
-        entry.assessment.detach_symptoms(is_issue);
-        // A symptom that now stands alone may have been accepted as such.
-        entry.assessment.set_aside(&mut entry.outcome, is_known);
-        let mismatch = before.mismatch();
-        if before.outcome == Outcome::Failed
-            && entry.outcome != Outcome::Failed
-            && entry.assessment.missed_expectation
-            && entry.assessment.known.iter().all(|it| it.label() != mismatch.label())
-        {
-            entry.outcome = Outcome::Failed;
-            entry.assessment.findings.push(mismatch);
-            entry.assessment.set_aside(&mut entry.outcome, is_known);
-        }
-        if entry.outcome != before.outcome {
-            let assessment = &entry.assessment;
-            entry.anomalies = assessment.anomalies();
-            entry.detail = match (assessment.open_findings().next(), entry.outcome) {
-                (Some(finding), _) => finding.example.clone(),
-                (None, Outcome::Known) => labels(&assessment.known),
-                (None, _) => assessment.reason(),
-            };
-        }
-        entry
+        before.decided(Policy {
+            is_issue: &|finding| system.issues.matches(finding),
+            is_accepted: &|finding| ledger.accepts(name, &system.stamp, &run, finding),
+        })
     }
 
     /// Records the night in `ledger`. `dir` is its directory, relative to the results directory.
@@ -207,26 +180,6 @@ impl<'a> System<'a> {
             command: &entry.command,
             took_ms: entry.took_ms,
             has_regressed: self.regressed.contains(entry.cell.as_str()),
-        }
-    }
-}
-
-/// Takes back the known findings that `is_known` does not accept. They have had no rerun, so those
-/// that rest on a timeout are unconfirmed.
-fn reopen(Entry { assessment, outcome, .. }: &mut Entry, is_known: impl Fn(&Finding) -> bool) {
-    let leads: Vec<Finding> = assessment.known.iter().filter(|it| is_known(it)).cloned().collect();
-    let is_open = |it: &mut Finding| !is_known(it) && !it.follows_break_in(&leads);
-    for finding in assessment.known.extract_if(.., is_open).collect::<Vec<_>>() {
-        if finding.is_conclusive() {
-            *outcome = Outcome::Failed;
-            assessment.worsen(finding.class, Validity::False);
-            assessment.findings.push(finding);
-        } else {
-            if *outcome != Outcome::Failed {
-                *outcome = Outcome::Unknown;
-            }
-            assessment.worsen(finding.class, Validity::Unknown);
-            assessment.unconfirmed.push(finding);
         }
     }
 }

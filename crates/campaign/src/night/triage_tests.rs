@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use checkers::GapOrigin;
 use serde_json::json;
 
 use super::triage::Triage;
@@ -9,8 +10,10 @@ use super::*;
 use crate::findings::Ledger;
 use crate::known::tests::{ENTRY, known, triaged};
 use crate::reporting::{Extent, Report, Standing, Status};
-use crate::result::fixtures::{caused_by, record, rerun};
-use crate::result::{Outcome, RunRecord};
+use crate::result::fixtures::{
+    caused_by, execution, record, record_of, rerun, signed, violations, with_gap,
+};
+use crate::result::{Execution, Finding, Outcome, RunRecord};
 
 const SUITE: &str = "systems='kafka'\nscenarios='calm'\nfaults={a='',b=''}\n[[optional]]";
 const SCENARIO: &str = "kafka scenario calm";
@@ -81,8 +84,7 @@ impl Nights {
 }
 
 fn entry(cell: &str, record: RunRecord) -> Entry {
-    let example = Entry::example(cell, record.outcome);
-    Entry { assessment: record.assessment, is_scenario: cell == SCENARIO, ..example }
+    Entry { is_scenario: cell == SCENARIO, ..Entry::of_record(cell, record) }
 }
 
 fn passed(count: usize) -> Vec<Entry> {
@@ -184,15 +186,13 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
         run.assessment.root_exception = Some(exception.to_owned());
         run
     };
-    let with_symptom = |anomaly| {
-        let (mut run, mut symptom) =
-            (loss("kafka a", "a.b"), record(&[anomaly]).assessment.findings);
-        symptom[0].symptom_of = Some("a.b".to_owned());
-        run.assessment.findings.extend(symptom);
-        run
+    let beside_loss = |other: Finding| {
+        entry("kafka a", record_of(execution(vec![signed("lost-write", Some("a.b")), other])))
     };
-    let mut second_loss = loss("kafka a", "a.b");
-    second_loss.assessment.findings.extend(record(&["lost-write"]).assessment.findings);
+    let with_symptom = |anomaly| {
+        beside_loss(Finding { symptom_of: Some("a.b".to_owned()), ..signed(anomaly, None) })
+    };
+    let second_loss = beside_loss(signed("lost-write", None));
     for (case, (accepted, later, is_covered)) in vec![
         (loss("kafka a", "a.b"), loss("kafka b", "a.b"), true),
         (loss("kafka a", "a.b"), loss("kafka a", "c.d"), false),
@@ -228,12 +228,15 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
     .into_iter()
     .enumerate()
     {
-        let mut nights = Nights::new("");
-        let first = nights.run("1", vec![accepted]);
-        nights.accept(first.findings[0].id.as_ref().unwrap(), "2026-12-31");
-        let expected = if is_covered { Status::Passed } else { Status::Failed };
-        assert_eq!(nights.run("1", vec![later]).status, expected, "case {case}");
-        assert_eq!(nights.posted[1], usize::from(!is_covered), "case {case}");
+        // Earlier releases stored no evidence.
+        for later in [Entry { evidence: None, ..later.clone() }, later] {
+            let mut nights = Nights::new("");
+            let first = nights.run("1", vec![accepted.clone()]);
+            nights.accept(first.findings[0].id.as_ref().unwrap(), "2026-12-31");
+            let expected = if is_covered { Status::Passed } else { Status::Failed };
+            assert_eq!(nights.run("1", vec![later]).status, expected, "case {case}");
+            assert_eq!(nights.posted[1], usize::from(!is_covered), "case {case}");
+        }
     }
 }
 
@@ -259,15 +262,34 @@ fn acceptance_ends_with_its_last_day_a_fix_or_a_withdrawal() {
 
 #[test]
 fn accepted_violation_does_not_excuse_a_missing_anomaly_or_missing_evidence() {
-    let (mut missed, mut unread) = (loss(SCENARIO, "a.b"), loss(SCENARIO, "a.b"));
-    missed.assessment.missed_expectation = true;
-    unread.assessment.reasons.insert("ledger".into(), "unread".into());
+    let lost = || execution(vec![signed("lost-write", Some("a.b"))]);
+    let missed = Execution { missed_expectation: true, ..lost() };
+    let unread = with_gap(lost(), "ledger", GapOrigin::Host);
     for (run, expected) in [(missed, Status::Failed), (unread, Status::Incomplete)] {
-        let mut nights = Nights::new("");
-        nights.run("1", vec![loss(SCENARIO, "a.b")]);
-        nights.accept("a.b", "2026-12-31");
-        assert_eq!(nights.run("1", vec![run]).status, expected);
+        let run = entry(SCENARIO, record_of(run));
+        for run in [Entry { evidence: None, ..run.clone() }, run] {
+            let mut nights = Nights::new("");
+            nights.run("1", vec![loss(SCENARIO, "a.b")]);
+            nights.accept("a.b", "2026-12-31");
+            assert_eq!(nights.run("1", vec![run]).status, expected);
+        }
     }
+}
+
+#[test]
+fn gap_beside_an_accepted_wrong_response_is_not_outvoted() {
+    let wrong = || execution(violations(&["wrong-answer/a"]));
+    let mut unread = record_of(with_gap(wrong(), "ledger", GapOrigin::Unexplained));
+    unread.confirm(Some(unread.clone()), &|_| false, &|_| false);
+    let (mut nights, complete) = (Nights::new(""), entry("kafka a", record_of(wrong())));
+    nights.run("1", vec![complete.clone()]);
+    nights.accept("wrong-answer (a)", "2026-12-31");
+    let report = nights.run("2", vec![complete, entry("kafka a", unread)]);
+    assert_eq!(
+        (report.status, &*report.findings[0].name),
+        (Status::Failed, "inconclusive (ledger)")
+    );
+    assert_eq!(nights.earlier[0][1].detail, "unread");
 }
 
 #[test]
@@ -312,11 +334,9 @@ fn split_defect_is_new_although_its_finding_was_accepted() {
 
 #[test]
 fn failed_lane_is_repeated_from_its_plan_in_the_results_directory() {
-    let (mut nights, mut run) = (Nights::new(""), loss("kafka a", "a.b"));
-    for finding in &mut run.assessment.findings {
-        finding.lane_run = Some("lanes/1".into());
-    }
-    nights.run("1", vec![run]);
+    let lane = Finding { lane_run: Some("lanes/1".into()), ..signed("lost-write", Some("a.b")) };
+    let mut nights = Nights::new("");
+    nights.run("1", vec![entry("kafka a", record_of(execution(vec![lane])))]);
     let ledger = Ledger::read(nights.results.path()).unwrap();
     let text = ledger.find("a.b").unwrap().text("/results".as_ref());
     assert!(

@@ -175,8 +175,7 @@ pub(super) fn accepting_issues(
     known: &KnownIssues,
 ) -> Result<BTreeSet<String>, Failure> {
     let assessed = assess(&store::list(dir)?, Some(known))?;
-    let findings =
-        if assessed.missed_expectation { &[][..] } else { &assessed.assessment.findings };
+    let findings = if assessed.run.missed_expectation { &[][..] } else { &assessed.run.violations };
     Ok(signatures_if_known(findings, known))
 }
 

@@ -149,7 +149,7 @@ async fn trial(
     });
     repeat_on(runner, jobs, |(seed, course), mut record| {
         if course == TestKind::Rounds {
-            SessionReport::read(&record.dir).add_to(&mut record);
+            SessionReport::read(&record.dir).add_to(&mut record, &context.known);
         }
         let found = describe(&record, context.black_box_only);
         let anomalies = anomalies(&record, context.black_box_only);
@@ -200,7 +200,7 @@ async fn control(
     };
     let mut record = execute(&job, known, &context.interrupts, pending()).await?;
     if job.is_session {
-        SessionReport::read(&record.dir).add_to(&mut record);
+        SessionReport::read(&record.dir).add_to(&mut record, &context.known);
     }
     let found = describe(&record, context.black_box_only);
     info!("{}: control, {} with seed {seed}: {found}", case.bug, course.words());

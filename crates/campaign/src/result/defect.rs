@@ -125,17 +125,16 @@ impl Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::result::fixtures::{caused_by, record};
-    use crate::result::{Outcome, RunRecord};
+    use crate::result::Outcome;
+    use crate::result::fixtures::{execution, record_of, signed};
 
     /// Attributes violations of the form `ANOMALY[/CHECK] KEY INDEX [CAUSE]`.
     fn attributed(violations: &[&str]) -> Vec<Finding> {
         let locate = |text: &&str| {
             let words: Vec<&str> = text.split(' ').collect();
-            let mut run =
-                words.get(3).map_or_else(|| record(&words[..1]), |id| caused_by(id, &words[..1]));
+            let finding = signed(words[0], words.get(3).copied());
             let (keys, index) = ([Some(words[1].to_owned())].into(), words[2].parse().ok());
-            Located { finding: run.assessment.findings.remove(0), keys, index }
+            Located { finding, keys, index }
         };
         attribute(violations.iter().map(locate).collect())
     }
@@ -175,9 +174,8 @@ mod tests {
             (LOSS, "hw-violation t-0 9", Some("hw-violation")),
             (LOSS, "stuck-hw t-0 9", Some("stuck-hw")),
         ] {
-            let mut run = RunRecord { outcome: Outcome::Failed, ..record(&[]) };
-            run.assessment.findings = attributed(&[lead, other]);
-            run.accept_known(|finding| finding.cause().is_some());
+            let mut run = record_of(execution(attributed(&[lead, other])));
+            run.decide(&|finding| finding.cause().is_some());
             let open = run.assessment.findings.first().map(Finding::defect);
             assert_eq!(open.as_deref(), expected, "{lead}, {other}");
             assert_eq!(run.outcome == Outcome::Known, expected.is_none());

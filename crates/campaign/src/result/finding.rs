@@ -113,6 +113,11 @@ impl Finding {
         (self.check.as_deref() != Some(id)).then_some(id)
     }
 
+    /// Returns what a second sighting must share to confirm the finding.
+    pub(crate) fn identity(&self) -> String {
+        self.cause().map_or_else(|| self.label(), str::to_owned)
+    }
+
     /// Returns true if the finding needs no rerun, because its proof does not rest on a timeout.
     /// The checkers report a node's exit only if CPU starvation does not explain it. A lane's model
     /// allows for any delay, so a response that contradicts it is wrong on a busy host too.

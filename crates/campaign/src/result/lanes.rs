@@ -7,8 +7,8 @@
 use checkers::internal::{FailedLaneCheck, LaneReport, Verdict};
 use checkers::{Class, GapOrigin, Validity};
 
+use super::evidence::is_open;
 use super::finding::LANES;
-use super::record::is_open;
 
 /// The number of lanes that the reason for a gap names.
 const MAX_NAMED: usize = 3;

@@ -5,14 +5,18 @@
 //! | `finding.rs` | one violation, and its names |
 //! | `defect.rs` | attributes the violations of one run to defects |
 //! | `lanes.rs` | which failures and gaps of a run's lanes count |
-//! | `record.rs` | the result of one run, and how a rerun confirms it |
+//! | `evidence.rs` | what was observed of a job |
+//! | `decision.rs` | derives the outcome from the evidence |
+//! | `record.rs` | the result, as commands read it |
 //! | `situations.rs` | counts the runs that reached each situation |
 //! | `record_counts.rs` | sums the writes and the visibility evidence |
 //! | `rate.rs` | how many runs rule out a defect |
 //! | `command.rs` | the command that repeats a run |
 
 mod command;
+mod decision;
 mod defect;
+mod evidence;
 mod finding;
 #[cfg(test)]
 pub(crate) mod fixtures;
@@ -24,15 +28,17 @@ mod situations;
 
 pub use command::command_line;
 pub(crate) use command::plan_command;
+pub use decision::Outcome;
+pub(crate) use decision::{Policy, decide, suspects};
 pub(crate) use defect::{LOST_WRITE, Located, attribute, is_recovery_check};
+pub(crate) use evidence::{Ending, Evidence, Execution, Rounds, is_open};
 pub use finding::Release;
 pub(crate) use finding::{
-    ALONE, CRASH_PREFIX, Finding, INCONCLUSIVE, LANES, RERUN_DIR, Signature, findings_of,
-    is_crash_id, is_specific, labels,
+    ALONE, CRASH_PREFIX, Finding, LANES, RERUN_DIR, Signature, findings_of, is_crash_id,
+    is_specific, labels,
 };
 pub(crate) use lanes::JudgedLanes;
 pub(crate) use rate::{Rate, is_within};
-pub use record::Outcome;
-pub(crate) use record::{Assessment, RunRecord, is_open};
+pub(crate) use record::{Assessment, RunRecord, UNAVAILABLE};
 pub(crate) use record_counts::RecordCounts;
 pub(crate) use situations::SituationCounts;

@@ -6,14 +6,14 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::time::Duration;
 
-use checkers::{Class, Validity};
 use rig::internal::run::store::{list, read_json, write_json};
 use serde::{Deserialize, Serialize};
 
 use super::aims::Aims;
 use super::coverage::{Coverage, Tally};
+use crate::known::KnownIssues;
 use crate::result::{
-    Assessment, Finding, LANES, Outcome, RecordCounts, RunRecord, SituationCounts,
+    Assessment, Finding, Outcome, RecordCounts, Rounds, RunRecord, SituationCounts,
 };
 
 const FILE: &str = "rounds.json";
@@ -62,23 +62,15 @@ impl SessionReport {
     }
 
     /// Adds the lanes' results to `record`, which so far describes only the cluster.
-    pub(crate) fn add_to(&self, record: &mut RunRecord) {
-        // The rounds before the stopped one stand.
-        if record.is_stopped() && self.coverage.has_verdicts() {
-            let known = std::mem::take(&mut record.assessment.known);
-            record.outcome = if known.is_empty() { Outcome::Passed } else { Outcome::Known };
-            (record.assessment, record.interrupted) =
-                (Assessment { known, ..Assessment::default() }, false);
+    pub(crate) fn add_to(&self, record: &mut RunRecord, known: &KnownIssues) {
+        let is_judged = self.coverage.has_verdicts();
+        let mut is_cluster_intact = record.outcome == Outcome::Passed;
+        // Only the rounds before the stopped one count.
+        if record.is_stopped() && is_judged {
+            is_cluster_intact = record.assessment.known.is_empty();
+            (record.assessment, record.interrupted) = (Assessment::default(), false);
         }
-        let is_cluster_intact = record.outcome == Outcome::Passed;
         let assessment = &mut record.assessment;
-        if is_cluster_intact && !self.coverage.has_verdicts() {
-            record.outcome = Outcome::Unknown;
-            assessment.reasons.insert(LANES.to_owned(), "no round was judged".to_owned());
-        } else if is_cluster_intact {
-            let judged = [Class::Safety, Class::Liveness, Class::Conformance];
-            assessment.classes.extend(judged.map(|class| (class, Validity::True)));
-        }
         assessment.situations = SituationCounts::sum([&assessment.situations, &self.situations]);
         assessment.pairs.add(&self.aims.pairs);
         if !self.records.is_empty() {
@@ -86,28 +78,13 @@ impl SessionReport {
             let lost = self.records.lost.max(assessment.records.lost);
             assessment.records = RecordCounts { lost, ..self.records };
         }
-        for failure in self.failures.values() {
-            let finding = failure.finding.clone();
-            // A stopped round or a rerun may have repeated this lane.
-            assessment.findings.retain(|it| it.check != finding.check);
-            if failure.is_known {
-                assessment.known.push(finding);
-            } else if failure.is_confirmed() {
-                assessment.worsen(finding.class, Validity::False);
-                assessment.findings.push(finding);
-            } else {
-                assessment.worsen(finding.class, Validity::Unknown);
-                assessment.unconfirmed.push(finding);
-            }
-        }
-        record.outcome = match record.outcome {
-            _ if !assessment.findings.is_empty() => Outcome::Failed,
-            Outcome::Passed | Outcome::Known if !assessment.unconfirmed.is_empty() => {
-                Outcome::Unknown
-            }
-            Outcome::Passed if !assessment.known.is_empty() => Outcome::Known,
-            outcome => outcome,
-        };
+        let recurred = self.failures.values().filter(|it| it.has_recurred);
+        record.evidence.rounds = Some(Rounds {
+            is_judged,
+            failures: self.failures.values().map(|it| it.finding.clone()).collect(),
+            recurred: recurred.map(|it| it.finding.identity()).collect(),
+        });
+        record.decide(&|finding| known.matches(finding));
         if is_cluster_intact {
             keep_only_lanes(record);
         }

@@ -219,7 +219,7 @@ impl Search {
             failure.has_recurred |= *is_confirmed || earlier.contains(signature);
             *is_confirmed = failure.has_recurred;
         }
-        report.add_to(record);
+        report.add_to(record, &self.known);
         self.reduction_budget =
             self.reduction_budget.map(|it| it.saturating_sub(report.reduction_time));
         self.store.add(&report.classes, &report.aims);

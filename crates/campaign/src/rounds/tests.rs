@@ -1,7 +1,7 @@
 use std::fs;
 use std::time::Duration;
 
-use checkers::{Class, GapOrigin};
+use checkers::GapOrigin;
 use futures_util::FutureExt as _;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::rounds::aims;
@@ -14,30 +14,35 @@ use super::shrink::shrink;
 use super::store::Store;
 use super::*;
 use crate::known::KnownIssues;
-use crate::result::fixtures::{record, undecided};
-use crate::result::{JudgedLanes, LANES, Outcome, RERUN_DIR, RunRecord};
+use crate::known::tests::{ENTRY, known};
+use crate::result::fixtures::{record, record_of, signed, undecided};
+use crate::result::{Execution, JudgedLanes, Outcome, RunRecord};
 
 /// Returns the report of one judged round with a failed lane.
-fn report(anomaly: &str, is_known: bool, has_recurred: bool) -> SessionReport {
+fn report(anomaly: &str, has_recurred: bool) -> SessionReport {
     let mut report = SessionReport::default();
     report.coverage.tally.judged = 1;
-    let finding = record(&[&format!("{anomaly}/lane.a")]).assessment.findings.remove(0);
-    report.failures.insert("lane.a".into(), LaneFinding { finding, is_known, has_recurred });
+    let finding = signed(&format!("{anomaly}/lane.a"), Some("lane.a"));
+    report.failures.insert("lane.a".into(), LaneFinding { finding, is_known: false, has_recurred });
     report
+}
+
+fn lane_issue(is_known: bool) -> KnownIssues {
+    known(&ENTRY.replace("a.b", if is_known { "lane.a" } else { "lane.b" }))
 }
 
 #[test]
 fn failed_lane_decides_the_outcome_even_if_a_later_round_was_stopped() {
-    for (report, expected) in [
-        (report("lost-write", false, false), "lost-write (lane.a)"),
-        (report("lost-write", true, false), "known: lost-write (lane.a)"),
-        (report("wrong-topic", false, false), "wrong-topic (lane.a)"),
-        (report("stuck-hw", false, false), "unconfirmed: stuck-hw (lane.a)"),
-        (report("stuck-hw", false, true), "stuck-hw (lane.a)"),
+    for (report, is_known, expected) in [
+        (report("lost-write", false), false, "lost-write (lane.a)"),
+        (report("lost-write", false), true, "known: lost-write (lane.a)"),
+        (report("wrong-topic", false), false, "wrong-topic (lane.a)"),
+        (report("stuck-hw", false), false, "unconfirmed: stuck-hw (lane.a)"),
+        (report("stuck-hw", true), false, "stuck-hw (lane.a)"),
     ] {
-        for mut run in [record(&[]), RunRecord { interrupted: true, ..undecided(GapOrigin::Test) }]
-        {
-            report.add_to(&mut run);
+        let stopped = Execution { is_interrupted: true, ..undecided(GapOrigin::Test).evidence.run };
+        for mut run in [record(&[]), record_of(stopped)] {
+            report.add_to(&mut run, &lane_issue(is_known));
             assert_eq!(run.to_string(), expected);
         }
     }
@@ -53,64 +58,16 @@ fn wrong_response_needs_confirmation_unless_a_lane_got_it() {
 #[test]
 fn session_without_a_judged_round_does_not_pass() {
     let mut run = record(&[]);
-    SessionReport::default().add_to(&mut run);
+    SessionReport::default().add_to(&mut run, &KnownIssues::default());
     assert_eq!(run.to_string(), "unknown: no round was judged");
 }
 
 #[test]
 fn known_issue_in_a_lane_does_not_excuse_a_gap_of_the_cluster() {
-    let mut run = RunRecord { outcome: Outcome::Failed, ..undecided(GapOrigin::Unexplained) };
-    run.assessment.findings = record(&["lost-write/lane.a"]).assessment.findings;
-    run.discard_lanes();
-    run.report_gaps();
-    report("lost-write", true, false).add_to(&mut run);
+    let mut run = undecided(GapOrigin::Unexplained);
+    run.confirm(None, &|_| true, &|_| false);
+    report("lost-write", false).add_to(&mut run, &lane_issue(true));
     assert_eq!(run.to_string(), "inconclusive (ledger)");
-}
-
-/// Returns the record of a session whose last round has `violations` and a gap of its lanes.
-fn with_gap(violations: &[&str], origin: GapOrigin) -> RunRecord {
-    let mut run = RunRecord { outcome: Outcome::Failed, ..record(violations) };
-    run.assessment.gaps.insert((LANES.into(), Class::Safety, origin));
-    run.assessment.reasons.insert(LANES.into(), "unread".into());
-    run
-}
-
-#[test]
-fn gap_of_a_lane_is_not_outvoted_unless_the_host_the_test_or_an_early_end_explains_it() {
-    for (origin, interrupted, expected) in [
-        (GapOrigin::Cluster, false, true),
-        (GapOrigin::Cluster, true, true),
-        (GapOrigin::Unexplained, false, true),
-        (GapOrigin::Unexplained, true, false),
-        (GapOrigin::Host, false, false),
-        (GapOrigin::Test, false, false),
-    ] {
-        let mut run = RunRecord { interrupted, ..with_gap(&["stuck-group/lane.a"], origin) };
-        run.discard_lanes();
-        run.report_gaps();
-        report("stuck-group", true, false).add_to(&mut run);
-        assert_eq!(run.to_string() == "inconclusive (lanes)", expected, "{origin:?}: {run}");
-        assert_eq!(run.has_findings(), expected, "{origin:?}: {run}");
-    }
-}
-
-#[test]
-fn known_outage_of_the_cluster_explains_the_gaps_of_its_lanes() {
-    for (known, expected) in [("node-crash", Outcome::Unknown), ("wrong-answer", Outcome::Failed)] {
-        let mut run = with_gap(&[known, "unavailable/lane.a"], GapOrigin::Cluster);
-        run.discard_lanes();
-        run.accept_known(|it| it.anomaly == known);
-        run.report_gaps();
-        assert_eq!(run.outcome, expected, "{known}");
-    }
-}
-
-#[test]
-fn rerun_of_a_round_keeps_only_the_conclusive_failures_of_its_lanes() {
-    let mut run = record(&["lost-write/lane.a", "stuck-group/lane.b"]);
-    run.dir.push(RERUN_DIR);
-    run.discard_lanes();
-    assert_eq!(run.to_string(), "lost-write (lane.a)");
 }
 
 #[test]
@@ -146,7 +103,7 @@ fn only_a_session_that_starts_later_confirms_a_missed_deadline() {
             assert_eq!(Session::read(&dir(seed).join("plan.json")).unwrap().base.seed, seed);
         }
         for seed in concurrent {
-            report("stuck-hw", false, false).write(&dir(seed)).unwrap();
+            report("stuck-hw", false).write(&dir(seed)).unwrap();
             let mut run = RunRecord { dir: dir(seed), ..record(&[]) };
             search.finish(seed, &mut run).unwrap();
             outcomes.push(run.outcome);

@@ -1,7 +1,7 @@
-//! Builds the assessment of a job from the runs that it stored.
+//! Reads what a child process showed from the runs that it stored.
 
-use checkers::Validity;
-use checkers::internal::Pairs;
+use checkers::internal::{Pairs, Verdict};
+use checkers::{CheckStatus, Validity};
 use rig::internal::plan::ScenarioPlan;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
@@ -10,19 +10,29 @@ use rig::internal::scenario::{self, Expectation};
 use crate::diagnosis::{diagnose, diagnosed_findings, finding, first_root_exception, locate};
 use crate::known::KnownIssues;
 use crate::result::{
-    Assessment, Finding, JudgedLanes, LANES, RecordCounts, Release, attribute, findings_of, is_open,
+    Assessment, Execution, Finding, JudgedLanes, LANES, RecordCounts, Release, attribute,
+    findings_of, is_open,
 };
 
 /// The combined result of a job's runs. A scenario with variants has several.
 #[derive(Debug, Default)]
 pub(crate) struct Assessed {
+    /// The execution, whose ending only its exit status decides.
+    pub(crate) run: Execution,
+    /// The statistics.
     pub(crate) assessment: Assessment,
-    /// True if a scenario lacked an expected anomaly, which no known issue excuses.
-    pub(crate) missed_expectation: bool,
     /// True if the scenario of a known issue was valid.
     pub(crate) not_reproduced: bool,
     /// True if a run ended without a verdict.
     pub(crate) lacks_verdict: bool,
+}
+
+impl Assessed {
+    fn add(&mut self, verdict: &Verdict, violations: Vec<Finding>) {
+        self.run.add(verdict, violations);
+        let checks = verdict.checks.iter().filter(|(_, it)| it.status == CheckStatus::Inconclusive);
+        self.assessment.inconclusive.extend(checks.map(|(id, it)| (id.clone(), it.clone())));
+    }
 }
 
 /// Reads the verdicts of `runs`. With `known`, also reads the history of each invalid run to give
@@ -63,7 +73,7 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
             ScenarioPlan { name, expected: expected @ Expectation::Invalid { .. }, .. },
         )) = scenario
         else {
-            result.assessment.add(&verdict, findings());
+            result.add(&verdict, findings());
             continue;
         };
         let shows_known_issue =
@@ -77,29 +87,29 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
                     let is_foreign =
                         known.is_some_and(|it| it.is_foreign_to(name, &release, &finding));
                     if is_foreign || !expected.accepts(violation, &all) {
-                        result.assessment.classes.insert(finding.class, Validity::False);
+                        result.run.classes.insert(finding.class, Validity::False);
                         unexpected.push(locate(finding, violation, &verdict));
                     } else if known.is_some_and(|issues| issues.is_shown(name, &finding)) {
                         result.assessment.issue_scenarios.insert(name.clone(), true);
-                        result.assessment.known.push(finding);
+                        result.run.expected.push(finding);
                     } else if known.is_some_and(|issues| issues.matches(&finding)) {
-                        result.assessment.known.push(finding);
+                        result.run.expected.push(finding);
                     }
                 }
-                result.assessment.findings.extend(attribute(unexpected));
+                result.run.violations.extend(attribute(unexpected));
             }
             scenario::Outcome::Otherwise(_)
                 if verdict.valid == Validity::True && shows_known_issue() =>
             {
                 result.not_reproduced = true;
                 result.assessment.issue_scenarios.insert(name.clone(), false);
-                result.assessment.add(&verdict, Vec::new());
+                result.add(&verdict, Vec::new());
             }
             scenario::Outcome::Otherwise(_) => {
-                result.missed_expectation = true;
-                result.assessment.add(&verdict, findings());
+                result.run.missed_expectation = true;
+                result.add(&verdict, findings());
             }
-            _ => result.assessment.add(&verdict, findings()),
+            _ => result.add(&verdict, findings()),
         }
     }
     Ok(result)
@@ -115,13 +125,13 @@ mod tests {
     use std::collections::BTreeMap;
 
     use checkers::Anomaly;
-    use checkers::internal::Verdict;
     use rig::internal::plan::Plan;
     use rig::internal::run::store::TestFile;
     use serde_json::{from_value, json};
 
     use super::*;
     use crate::known::tests::{ENTRY, known};
+    use crate::result::labels;
 
     /// Assesses a run of the scenario `s` whose history is missing.
     fn assess_run(expected: Expectation, found: &[&str], known: &KnownIssues) -> Assessed {
@@ -146,9 +156,9 @@ mod tests {
         let findings = |expected: &str| {
             let found = ["lost-write", "realtime-order", "stuck-hw", "stuck-replica"];
             let expected = Expectation::anomalies(vec![expected.into()]);
-            assess_run(expected, &found, &KnownIssues::default()).assessment.anomalies()
+            labels(&assess_run(expected, &found, &KnownIssues::default()).run.violations)
         };
-        assert_eq!(findings("stuck-replica"), ["lost-write", "realtime-order"]);
+        assert_eq!(findings("stuck-replica"), "lost-write, realtime-order");
         assert!(findings("lost-write").is_empty());
     }
 
@@ -156,7 +166,7 @@ mod tests {
     fn expected_anomaly_without_the_expected_cause_is_a_finding() {
         let (anomalies, causes) = (vec!["lost-write".into()], vec!["acks-1".into()]);
         let result = assess_loss(Expectation::Invalid { anomalies, causes });
-        assert_eq!(result.assessment.anomalies(), ["lost-write"]);
+        assert_eq!(labels(&result.run.violations), "lost-write");
     }
 
     #[test]
@@ -173,7 +183,7 @@ mod tests {
                 found,
                 &known(&issue),
             );
-            assert_eq!((result.not_reproduced, result.missed_expectation), (excused, !excused));
+            assert_eq!((result.not_reproduced, result.run.missed_expectation), (excused, !excused));
         }
     }
 
@@ -200,14 +210,14 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let run = RunDir::open(dir.path().to_owned());
             run.write_verdict(&verdict).unwrap();
-            let gaps = assess(&[run], None).unwrap().assessment.gaps;
+            let gaps = assess(&[run], None).unwrap().run.gaps;
             assert_eq!(gaps.is_empty(), is_explained, "{gaps:?}");
         }
     }
 
     #[test]
     fn finding_that_cannot_be_diagnosed_is_kept_without_a_signature() {
-        let findings = assess_loss(Expectation::Valid).assessment.findings;
+        let findings = assess_loss(Expectation::Valid).run.violations;
         assert_eq!((findings[0].anomaly.as_str(), &findings[0].signature), ("lost-write", &None));
     }
 
@@ -215,8 +225,8 @@ mod tests {
     fn scenario_misses_its_expectation_only_without_the_expected_anomaly() {
         for (expected, missed) in [("lost-write", false), ("duplicate", true)] {
             let result = assess_loss(Expectation::anomalies(vec![expected.into()]));
-            assert_eq!(result.missed_expectation, missed);
-            assert_eq!(result.assessment.findings.len(), usize::from(missed));
+            assert_eq!(result.run.missed_expectation, missed);
+            assert_eq!(result.run.violations.len(), usize::from(missed));
         }
     }
 }

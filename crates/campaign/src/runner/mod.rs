@@ -12,7 +12,7 @@
 //! | `plan_job.rs` | stores a plan for a child process | no |
 //! | `process.rs` | executes one run in a child process | no |
 //! | `assess.rs` | reads and diagnoses the results of a job | no |
-//! | `inconclusive.rs` | which unknown results are findings; checks unfinished runs | no |
+//! | `ending.rs` | what the end of a process adds to its evidence; checks unfinished runs | no |
 //! | `pool.rs` | executes runs concurrently | no |
 //! | `repeat.rs` | runs jobs and counts their results | no |
 //! | `artifacts.rs` | compresses or strips a run directory | no |
@@ -22,7 +22,7 @@ mod archive;
 pub(crate) mod artifacts;
 mod assess;
 mod confirmation;
-mod inconclusive;
+mod ending;
 mod job;
 mod optional_clients;
 mod plan_job;
@@ -37,9 +37,9 @@ mod throttle;
 pub use archive::Archive;
 pub(crate) use archive::{Priority, free_bytes};
 pub(crate) use artifacts::{SCENARIO_FILE, compress, copy_tree, strip};
-pub(crate) use assess::assess;
 #[cfg(test)]
-pub(crate) use inconclusive::UNAVAILABLE;
+pub(crate) use assess::Assessed;
+pub(crate) use assess::assess;
 pub use job::{Job, Timeout, cpus, default_jobs, run_flags};
 pub use optional_clients::OptionalClients;
 #[cfg(test)]

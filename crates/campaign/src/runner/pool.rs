@@ -17,7 +17,7 @@ use super::process::execute;
 use super::scheduler::{Scheduler, Task};
 use super::throttle::Throttle;
 use crate::known::KnownIssues;
-use crate::result::RunRecord;
+use crate::result::{RunRecord, labels};
 
 /// The time for which CPU pressure is measured before the first run starts.
 const INITIAL_PRESSURE_WINDOW: Duration = Duration::from_millis(250);
@@ -36,8 +36,6 @@ pub(crate) struct Runner<T> {
     running: JoinSet<(Task<T>, Result<RunRecord, Failure>)>,
     /// The pressure measurement in progress. Empty if the concurrency is fixed.
     pressure: JoinSet<Option<f64>>,
-    /// `None` if findings are not diagnosed.
-    known: Option<Arc<KnownIssues>>,
     /// The time at which the runs in progress are stopped.
     deadline: Option<Instant>,
     interrupts: Interrupts,
@@ -53,7 +51,6 @@ impl<T: Send + 'static> Runner<T> {
             throttle: Throttle::new(jobs),
             running: JoinSet::new(),
             pressure: JoinSet::new(),
-            known: None,
             deadline: None,
             interrupts: interrupts.clone(),
             cancel: CancellationToken::new(),
@@ -71,8 +68,9 @@ impl<T: Send + 'static> Runner<T> {
     }
 
     /// Diagnoses findings, and sets aside those that match `known`.
-    pub(crate) fn with_known_issues(self, known: impl Into<Arc<KnownIssues>>) -> Self {
-        Self { known: Some(known.into()), ..self }
+    pub(crate) fn with_known_issues(mut self, known: impl Into<Arc<KnownIssues>>) -> Self {
+        self.scheduler.known = Some(known.into());
+        self
     }
 
     /// Ends all runs and reruns within `budget` from now. See [`RunRecord::is_stopped`].
@@ -138,10 +136,13 @@ impl<T: Send + 'static> Runner<T> {
     fn spawn(&mut self, task: Task<T>) {
         if let Some(original) = &task.original {
             let name = original.dir.file_name().unwrap_or_default().to_string_lossy();
-            info!("rerunning {name} alone to confirm {original}");
+            info!(
+                "rerunning {name} alone to confirm {}",
+                labels(&self.scheduler.suspects(original))
+            );
         }
         let (interrupts, cancel) = (self.interrupts.clone(), self.cancel.clone());
-        let (known, deadline) = (self.known.clone(), self.deadline);
+        let (known, deadline) = (self.scheduler.known.clone(), self.deadline);
         // The task watches the deadline itself, because the caller may be busy with another result.
         let stop = async move {
             let budget_spent = async {
@@ -153,13 +154,12 @@ impl<T: Send + 'static> Runner<T> {
             cancel.run_until_cancelled(budget_spent).await;
         };
         self.running.spawn(async move {
-            let mut record = execute(&task.job, known, &interrupts, stop).await;
-            if let (Some(_), Ok(rerun)) = (&task.original, &mut record) {
-                // A gap may become a finding, whose evidence must stay.
-                rerun.report_gaps();
-                if rerun.is_stopped() {
-                    let _ = fs::remove_dir_all(&task.job.dir);
-                }
+            let record = execute(&task.job, known, &interrupts, stop).await;
+            // A gap may become a finding, whose files must stay.
+            let is_empty =
+                |it: &RunRecord| it.is_stopped() && it.evidence.run.unexplained_gaps().is_empty();
+            if task.original.is_some() && record.as_ref().is_ok_and(is_empty) {
+                let _ = fs::remove_dir_all(&task.job.dir);
             }
             (task, record)
         });

@@ -6,13 +6,11 @@
 use std::convert::Infallible;
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use checkers::{Class, GapOrigin};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use rig::internal::plan::secrets;
@@ -24,18 +22,17 @@ use tokio::process::{Child, Command};
 use tokio::task::spawn_blocking;
 
 use super::assess::assess;
-use super::inconclusive::{NO_VERDICT, TIMEOUT, UNAVAILABLE, check_unfinished};
+use super::ending::{NO_VERDICT, Termination, check_unfinished};
 use super::job::Job;
 use super::plan_job::{resolve_plans, store_plan, write_file};
 use crate::known::KnownIssues;
 use crate::notify::URL_VARIABLE;
-use crate::result::{Assessment, Outcome, RunRecord};
+use crate::result::{Assessment, Execution, Finding, RERUN_DIR, RunRecord};
 
 pub(crate) const OUTPUT_FILE: &str = "output.log";
 /// The time in which an aborted run must remove its cluster before it is killed.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(5);
 const ABORT_INTERVAL: Duration = Duration::from_millis(200);
-const KILL: i32 = Signal::SIGKILL as i32;
 
 /// Runs `job` until it exits, times out or `stop` resolves. With `known`, diagnoses its findings and
 /// sets the known ones aside.
@@ -99,36 +96,18 @@ pub(crate) async fn execute(
     };
     let assessed =
         spawn_blocking(assessing).await.map_err(|error| Failure::internal(error.to_string()))??;
-    let record = RunRecord {
-        outcome: Outcome::Unknown,
-        assessment: Assessment {
-            missed_expectation: assessed.missed_expectation,
-            ..assessed.assessment
-        },
+    let termination = Termination {
+        status,
+        is_interrupted: interrupted,
+        startup_failure,
         last_line: last_message(&output, status),
-        interrupted,
-        dir: job.dir.clone(),
         took,
+        is_session: job.is_session,
+        is_rerun: job.dir.ends_with(RERUN_DIR),
     };
-    let mut record = with_status(record, status, startup_failure);
-    if job.is_session {
-        record.discard_lanes();
-    }
-    let may_be_known = record.has_findings() || assessed.not_reproduced;
-    if let Some(known) = known.filter(|_| may_be_known && !assessed.missed_expectation) {
-        if assessed.lacks_verdict {
-            let reason = "a variant of the scenario ended without a verdict".to_owned();
-            record.assessment.reasons.insert(NO_VERDICT.to_owned(), reason);
-        }
-        if record.has_findings() {
-            record.accept_known(|finding| known.matches(finding));
-        } else if record.assessment.reasons.is_empty() {
-            record.outcome = Outcome::Passed;
-        } else {
-            record.outcome = Outcome::Unknown;
-        }
-    }
-    Ok(record)
+    let is_issue = |finding: &Finding| known.as_ref().is_some_and(|it| it.matches(finding));
+    let record = RunRecord::new(termination.complete(&assessed), assessed.assessment, &is_issue);
+    Ok(RunRecord { last_line: termination.last_line, dir: job.dir.clone(), took, ..record })
 }
 
 /// Returns the last line of `output`, or the first line of the error that ended the run. An error
@@ -149,14 +128,9 @@ fn last_message(output: &str, status: Option<ExitStatus>) -> String {
 /// with the given ones.
 fn without_plan(job: &Job, failure: Failure) -> RunRecord {
     let reasons = [(NO_VERDICT.to_owned(), failure.message.clone())].into();
-    RunRecord {
-        outcome: Outcome::Unknown,
-        assessment: Assessment { reasons, ..Assessment::default() },
-        last_line: failure.message,
-        interrupted: false,
-        dir: job.dir.clone(),
-        took: Duration::ZERO,
-    }
+    let run = Execution { reasons, ..Execution::default() };
+    let record = RunRecord::new(run, Assessment::default(), &|_| false);
+    RunRecord { last_line: failure.message, dir: job.dir.clone(), ..record }
 }
 
 fn spawn(args: &[String], dir: &Path) -> io::Result<Child> {
@@ -213,71 +187,11 @@ async fn abort(child: &mut Child, pid: Option<Pid>) -> Option<ExitStatus> {
     None
 }
 
-/// Sets the outcome from the child's exit status, which is `None` if the runner killed it.
-fn with_status(
-    mut record: RunRecord,
-    status: Option<ExitStatus>,
-    startup_failure: Option<GapOrigin>,
-) -> RunRecord {
-    let exited_with = |exit: Exit| status.and_then(|status| status.code()) == Some(exit as i32);
-    if (record.interrupted || status.is_none()) && !exited_with(Exit::Invalid) {
-        record.assessment.discount_early_end();
-    }
-    record.outcome = Outcome::Unknown;
-    if exited_with(Exit::Invalid) || record.has_findings() {
-        record.outcome = Outcome::Failed;
-    } else if exited_with(Exit::Valid) {
-        record.outcome = Outcome::Passed;
-    } else if exited_with(Exit::Unavailable) && !record.interrupted {
-        record.outcome = Outcome::Unavailable;
-        // Any failure before the nodes exist is a missing prerequisite.
-        let origin = startup_failure.unwrap_or(GapOrigin::Host);
-        record.assessment.add_gap(UNAVAILABLE, origin, record.last_line.clone());
-    } else if status.is_none() || record.assessment.reasons.is_empty() {
-        let (source, reason) = match status {
-            Some(status) => (NO_VERDICT, format!("{} ({status})", record.last_line)),
-            None => (TIMEOUT, format!("killed after {} s", record.took.as_secs())),
-        };
-        // The kernel's OOM killer sends SIGKILL.
-        let by_host = status
-            .is_some_and(|it| it.signal() == Some(KILL) || it.code() == Some(128 + KILL))
-            || record
-                .assessment
-                .gaps
-                .iter()
-                .any(|it| (it.1, it.2) == (Class::Safety, GapOrigin::Host));
-        let origin = if by_host {
-            GapOrigin::Host
-        } else if record.interrupted
-            || [Exit::Unknown, Exit::Usage, Exit::BadData].into_iter().any(exited_with)
-        {
-            GapOrigin::Test
-        } else {
-            GapOrigin::Unexplained
-        };
-        record.assessment.add_gap(source, origin, reason);
-    }
-    record
-}
-
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::result::fixtures::record;
+    use std::os::unix::process::ExitStatusExt as _;
 
-    #[test]
-    fn exit_code_determines_the_outcome_of_a_run_without_findings() {
-        for (exit, expected) in [
-            (Exit::Valid, Outcome::Passed),
-            (Exit::Invalid, Outcome::Failed),
-            (Exit::Unknown, Outcome::Unknown),
-            (Exit::Internal, Outcome::Unknown),
-            (Exit::Unavailable, Outcome::Unavailable),
-        ] {
-            let status = ExitStatus::from_raw((exit as i32) << 8);
-            assert_eq!(with_status(record(&[]), Some(status), None).outcome, expected, "{exit:?}");
-        }
-    }
+    use super::*;
 
     #[test]
     fn startup_failure_is_described_by_its_error_instead_of_the_log_excerpt() {
@@ -294,31 +208,5 @@ mod tests {
         let status = ExitStatus::from_raw((Exit::Usage as i32) << 8);
         let expected = "n1: invalid configuration: unknown config `x`";
         assert_eq!(last_message(output, Some(status)), expected);
-    }
-
-    #[test]
-    fn killed_run_is_unknown_unless_it_stored_a_finding() {
-        assert_eq!(with_status(record(&[]), None, None).to_string(), "unknown: killed after 0 s");
-        assert_eq!(with_status(record(&["lost-write"]), None, None).outcome, Outcome::Failed);
-    }
-
-    #[test]
-    fn hang_crash_and_failed_startup_are_findings_unless_the_host_caused_them() {
-        let exit = |exit: Exit| Some(ExitStatus::from_raw((exit as i32) << 8));
-        for (status, startup_failure, interrupted, expected) in [
-            (None, None, false, true),
-            (None, None, true, false),
-            (exit(Exit::Internal), None, false, true),
-            (Some(ExitStatus::from_raw(KILL)), None, false, false),
-            (exit(Exit::Usage), None, false, false),
-            (exit(Exit::Unavailable), Some(GapOrigin::Cluster), false, true),
-            (exit(Exit::Unavailable), Some(GapOrigin::Host), false, false),
-            (exit(Exit::Unavailable), None, false, false),
-        ] {
-            let mut run =
-                with_status(RunRecord { interrupted, ..record(&[]) }, status, startup_failure);
-            run.report_gaps();
-            assert_eq!(run.has_findings(), expected, "{status:?}, {startup_failure:?}");
-        }
     }
 }

@@ -2,10 +2,12 @@
 //! other job in progress.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use super::confirmation::{Confirmations, Tick};
 use super::job::Job;
-use crate::result::{Finding, RERUN_DIR, RunRecord};
+use crate::known::KnownIssues;
+use crate::result::{Finding, RERUN_DIR, RunRecord, suspects};
 
 /// A job with the caller's tag.
 #[derive(Debug)]
@@ -22,6 +24,8 @@ pub(super) struct Task<T> {
 pub(super) struct Scheduler<T> {
     /// Whether findings that are not conclusive need a rerun.
     confirms: bool,
+    /// `None` if findings are not diagnosed.
+    pub(super) known: Option<Arc<KnownIssues>>,
     slots_in_use: usize,
     rerun_in_progress: bool,
     /// A job that was taken from the source and is waiting for enough free slots.
@@ -37,6 +41,7 @@ impl<T> Scheduler<T> {
     pub(super) fn new(confirms: bool) -> Self {
         Self {
             confirms,
+            known: None,
             slots_in_use: 0,
             rerun_in_progress: false,
             waiting: None,
@@ -77,22 +82,20 @@ impl<T> Scheduler<T> {
     }
 
     /// Records the result of an admitted task.
-    pub(super) fn complete(&mut self, mut task: Task<T>, mut record: RunRecord) {
-        if self.confirms {
-            record.report_gaps();
-        }
+    pub(super) fn complete(&mut self, mut task: Task<T>, record: RunRecord) {
         self.slots_in_use -= task.job.weight;
         self.rerun_in_progress = false;
-        self.confirmations.observe(&task.job.group, task.started, &record.assessment.findings);
+        let suspects = self.suspects(&record);
+        self.confirmations.observe(&task.job.group, task.started, &suspects);
         if task.original.is_some() {
             self.finish(task, Some(record));
-        } else if self.confirms && !record.assessment.findings.is_empty() {
+        } else if self.confirms {
             task.job.dir.push(RERUN_DIR);
             self.reruns.push_back(Task { original: Some(record), ..task });
         } else {
             self.finished.push_back((task.tag, record));
         }
-        // This run may have confirmed the findings of those that wait for a rerun.
+        // This run may need no rerun, or have confirmed the findings of those that wait for one.
         for task in std::mem::take(&mut self.reruns) {
             if self.needs_rerun(&task) {
                 self.reruns.push_back(task);
@@ -116,15 +119,24 @@ impl<T> Scheduler<T> {
 
     fn finish(&mut self, task: Task<T>, rerun: Option<RunRecord>) {
         let Task { tag, job, original: Some(mut record), .. } = task else { return };
-        record.confirm(rerun, |finding| self.confirmations.is_trusted(&job.group, finding));
+        let is_trusted = |finding: &Finding| self.confirmations.is_trusted(&job.group, finding);
+        record.confirm(rerun, &is_trusted, &|finding| self.is_issue(finding));
         self.finished.push_back((tag, record));
     }
 
     /// A run with a conclusive finding has failed whatever a rerun would show.
     fn needs_rerun(&self, task: &Task<T>) -> bool {
-        let mut findings = task.original.iter().flat_map(|record| &record.assessment.findings);
-        !findings.clone().any(Finding::is_conclusive)
-            && findings.any(|finding| !self.confirmations.is_trusted(&task.job.group, finding))
+        let suspects = task.original.as_ref().map(|it| self.suspects(it)).unwrap_or_default();
+        !suspects.iter().any(Finding::is_conclusive)
+            && suspects.iter().any(|it| !self.confirmations.is_trusted(&task.job.group, it))
+    }
+
+    pub(super) fn suspects(&self, record: &RunRecord) -> Vec<Finding> {
+        suspects(&record.evidence.run, &|finding| self.is_issue(finding))
+    }
+
+    fn is_issue(&self, finding: &Finding) -> bool {
+        self.known.as_ref().is_some_and(|known| known.matches(finding))
     }
 }
 
@@ -136,7 +148,9 @@ mod tests {
     use checkers::GapOrigin::{Host, Unexplained};
 
     use super::*;
-    use crate::result::fixtures::{caused_by, record, undecided};
+    use crate::result::fixtures::{
+        caused_by, execution, record, record_of, undecided, violations, with_gap,
+    };
     use crate::runner::job::Timeout;
 
     fn job() -> Job {
@@ -267,5 +281,22 @@ mod tests {
             }
             assert_eq!(results(scheduler), [expected]);
         }
+    }
+
+    #[test]
+    fn gap_is_rerun_although_a_confirmed_violation_masks_it() {
+        let scheduler = &mut Scheduler::new(true);
+        run(scheduler, &["wrong-answer"]);
+        run(scheduler, &["wrong-answer"]);
+        assert_eq!(results(scheduler), ["wrong-answer"]);
+        for _ in 0..2 {
+            let task = admit(scheduler, job()).unwrap();
+            let run = with_gap(execution(violations(&["wrong-answer"])), "ledger", Unexplained);
+            scheduler.complete(task, record_of(run));
+        }
+        let ((), mut record) = scheduler.pop_finished().unwrap();
+        assert_eq!(record.to_string(), "wrong-answer");
+        record.decide(&|finding| finding.anomaly == "wrong-answer");
+        assert_eq!(record.to_string(), "inconclusive (ledger)");
     }
 }

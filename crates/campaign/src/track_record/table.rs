@@ -74,7 +74,7 @@ impl Row {
         runs.runs.push(record.dir.clone());
         runs.as_expected += usize::from(is_expected);
         runs.unknown += usize::from(!record.outcome.is_judged());
-        runs.missing_prerequisite += usize::from(record.assessment.lacks_prerequisite());
+        runs.missing_prerequisite += usize::from(record.lacks_prerequisite());
     }
 
     /// Returns valid if the bug was reproduced and the fixed release was only ever valid.
@@ -164,8 +164,8 @@ mod tests {
     use checkers::GapOrigin;
 
     use super::*;
+    use crate::result::UNAVAILABLE;
     use crate::result::fixtures::{record, undecided};
-    use crate::runner::UNAVAILABLE;
 
     fn row(name: &str, affected: &[&str], fixed: Outcome) -> Row {
         let (affected_version, anomaly) = ("1".to_owned(), "lost-write".to_owned());
@@ -193,7 +193,7 @@ mod tests {
     fn prerequisite_is_missing_only_if_the_host_kept_the_cluster_from_starting() {
         let unavailable = |origin| {
             let mut run = RunRecord { outcome: Outcome::Unavailable, ..record(&[]) };
-            run.assessment.add_gap(UNAVAILABLE, origin, String::new());
+            run.evidence.run.add_gap(UNAVAILABLE, origin, String::new());
             run
         };
         for (run, expected) in [
