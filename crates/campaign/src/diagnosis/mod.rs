@@ -4,8 +4,9 @@ mod crash;
 
 use std::fs::File;
 
-use checkers::internal::Verdict;
 use checkers::internal::diagnosis::{Violation, violations};
+use checkers::internal::{Verdict, judge_exhaustively};
+use checkers::{Anomaly, MAX_EXAMPLES, Validity};
 use history::History;
 use report::internal::explain::config_citation;
 use rig::internal::process::exit::Failure;
@@ -65,5 +66,27 @@ pub(crate) fn locate(finding: Finding, violation: &Violation, verdict: &Verdict)
 pub(crate) fn finding(violation: &Violation, release: &Release) -> Finding {
     let Violation { anomaly, class, check, signature, example, .. } = violation.clone();
     let signature = signature.map(|id| Signature { id, release: release.clone() });
-    Finding { signature, ..Finding::new(&anomaly, check, class, example) }
+    let partitions =
+        violation.keys.iter().map(|key| key.clone().filter(|it| is_client_partition(it)));
+    let partitions = partitions.collect::<Option<_>>().unwrap_or_default();
+    Finding { signature, partitions, ..Finding::new(&anomaly, check, class, example) }
+}
+
+/// Returns false for a node and for a partition of an internal topic, on which all others may depend.
+fn is_client_partition(key: &str) -> bool {
+    let is_client =
+        |(topic, index): (&str, &str)| !topic.starts_with("__") && index.parse::<u32>().is_ok();
+    key.rsplit_once('-').is_some_and(is_client)
+}
+
+/// Gives the undecided anomalies of `verdict` all their occurrences, of which it stores only a few.
+pub(crate) fn complete_undecided(run: &RunDir, verdict: &mut Verdict) {
+    let is_partial =
+        |it: &Anomaly| it.valid == Validity::Unknown && it.examples.len() >= MAX_EXAMPLES;
+    if verdict.anomalies.values().any(is_partial) {
+        let mut all = judge_exhaustively(&read_history(run)).anomalies;
+        for (name, anomaly) in verdict.anomalies.iter_mut().filter(|(_, it)| is_partial(it)) {
+            anomaly.examples.extend(all.remove(name).into_iter().flat_map(|it| it.examples));
+        }
+    }
 }

@@ -290,6 +290,16 @@ mod tests {
     }
 
     #[test]
+    fn stored_evidence_is_read_completely_and_gives_the_stored_decision() {
+        let stored: serde_json::Value = include_str!("entry-with-evidence.json").parse().unwrap();
+        let entry: Entry = serde_json::from_value(stored.clone()).unwrap();
+        assert_eq!(serde_json::json!(entry)["evidence"], stored["evidence"]);
+        let is_accepted = &|finding: &Finding| finding.anomaly == "unchecked-fetch";
+        assert_eq!(entry.decided(Policy { is_issue: &|_| false, is_accepted }), entry);
+        assert_eq!(entry.decided(Policy::of_issues(&|_| false)).outcome, Outcome::Failed);
+    }
+
+    #[test]
     fn entry_with_a_known_finding_is_read() {
         let known = r#""known", "known": [{"anomaly": "lost-write", "class": "safety",
             "example": "", "signature": {"id": "a.b", "system": "kafka", "version": "4.4.0"}}]"#;

@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::Verdict;
 use checkers::internal::diagnosis::history_lines::by_line;
+use checkers::internal::{LaneReport, Verdict};
 use checkers::{Class, GapOrigin, Validity};
 use serde::{Deserialize, Serialize};
 
-use super::finding::{Finding, INCONCLUSIVE};
+use super::finding::{Finding, INCONCLUSIVE, LANES};
 
 /// Returns true if neither the host nor the test explains a gap of `origin`.
 pub(crate) const fn is_open(origin: GapOrigin) -> bool {
@@ -62,6 +62,9 @@ pub(crate) struct Gap {
     pub(crate) source: String,
     pub(crate) class: Class,
     pub(crate) origin: GapOrigin,
+    /// The partitions or lanes that lack it. Empty if the verdict names none.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) places: BTreeSet<String>,
 }
 
 /// What one child process showed. A scenario with variants has several verdicts.
@@ -92,11 +95,8 @@ impl Execution {
         }
         self.violations.extend(violations);
         for gap in &verdict.gaps {
-            self.gaps.insert(Gap {
-                source: gap.checker.clone(),
-                class: gap.class,
-                origin: gap.origin,
-            });
+            let (source, places) = (gap.checker.clone(), places(verdict, gap));
+            self.gaps.insert(Gap { source, class: gap.class, origin: gap.origin, places });
         }
         let is_undecided = |name: &String| {
             verdict.anomalies.get(name).is_some_and(|anomaly| anomaly.valid == Validity::Unknown)
@@ -115,25 +115,27 @@ impl Execution {
 
     /// Records why the execution has no verdict of its own.
     pub(crate) fn add_gap(&mut self, source: &str, origin: GapOrigin, reason: String) {
-        self.gaps.insert(Gap { source: source.to_owned(), class: Class::Liveness, origin });
+        let places = BTreeSet::new();
+        self.gaps.insert(Gap { source: source.to_owned(), class: Class::Liveness, origin, places });
         self.reasons.insert(source.to_owned(), reason);
     }
 
     /// Returns a finding for each source of gaps that neither the host, the test nor a violation
     /// explains.
     pub(crate) fn unexplained_gaps(&self) -> Vec<Finding> {
-        // A loss or an outage can keep evidence from being collected. A wrong response cannot, and a
-        // lane's failure affects only that lane.
-        let is_outage = |it: &Finding| it.class <= Class::Liveness && !it.is_of_lane();
-        if self.ending == Ending::Complete || self.violations.iter().any(is_outage) {
+        if self.ending == Ending::Complete {
             return Vec::new();
         }
         let finding = |Gap { source, class, .. }: &Gap| {
             let reason = self.reasons.get(source).cloned().unwrap_or_default();
             Finding::new(INCONCLUSIVE, Some(source.clone()), *class, reason)
         };
-        let mut found =
-            Vec::from_iter(self.gaps.iter().filter(|it| is_open(it.origin)).map(finding));
+        let mut found = self
+            .gaps
+            .iter()
+            .filter(|it| is_open(it.origin) && !self.explains(it))
+            .map(finding)
+            .collect::<Vec<_>>();
         found.dedup_by_key(|finding| finding.label());
         // A cluster that did not recover leaves every later check without its evidence.
         let is_recovery = |it: &Finding| it.check.as_deref() == Some(history::RECOVERY);
@@ -143,4 +145,34 @@ impl Execution {
         }
         found
     }
+
+    /// Returns true if a loss or an outage has reached each place of `gap`. A wrong response keeps no
+    /// evidence from being collected, and a lane's failure affects only that lane.
+    fn explains(&self, gap: &Gap) -> bool {
+        let outages =
+            || self.violations.iter().filter(|it| it.class <= Class::Liveness && !it.is_of_lane());
+        let is_reached =
+            |place| outages().any(|it| it.partitions.is_empty() || it.partitions.contains(place));
+        outages().next().is_some() && gap.places.iter().all(is_reached)
+    }
+}
+
+/// Returns the lanes that have `gap`, or the partitions on which its checker left an anomaly undecided.
+fn places(verdict: &Verdict, gap: &checkers::Gap) -> BTreeSet<String> {
+    if gap.checker == LANES {
+        let has_gap = |lane: &&LaneReport| {
+            lane.gap.iter().any(|it| it.origin == gap.origin && !it.is_explained)
+        };
+        return verdict
+            .lanes
+            .iter()
+            .filter(has_gap)
+            .map(|lane| format!("lane {}", lane.name))
+            .collect();
+    }
+    let names = verdict.checkers.get(&gap.checker).into_iter().flat_map(|it| &it.anomalies);
+    let undecided = names
+        .filter_map(|name| verdict.anomalies.get(name))
+        .filter(|it| it.valid == Validity::Unknown);
+    undecided.flat_map(|it| &it.examples).filter_map(|it| it.key.clone()).collect()
 }

@@ -81,6 +81,9 @@ pub(crate) struct Finding {
     /// The defect under which the finding is listed, if it does not lead one itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) symptom_of: Option<String>,
+    /// The partitions to which it is confined. Empty if it can have affected any.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) partitions: BTreeSet<String>,
 }
 
 impl Finding {
@@ -96,6 +99,7 @@ impl Finding {
             lane_run: None,
             similar: Vec::new(),
             symptom_of: None,
+            partitions: BTreeSet::new(),
         }
     }
 

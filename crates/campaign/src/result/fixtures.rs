@@ -27,7 +27,7 @@ pub(crate) fn execution(violations: Vec<Finding>) -> Execution {
 /// Makes `run` lack the evidence of `source`.
 pub(crate) fn with_gap(mut run: Execution, source: &str, origin: GapOrigin) -> Execution {
     run.classes.entry(Class::Safety).and_modify(|it| *it = it.merge(Validity::Unknown));
-    run.gaps.insert(Gap { source: source.into(), class: Class::Safety, origin });
+    run.gaps.insert(Gap { source: source.into(), class: Class::Safety, origin, places: [].into() });
     run.reasons.insert(source.into(), "unread".into());
     Execution { ending: Ending::Incomplete, ..run }
 }

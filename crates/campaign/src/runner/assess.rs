@@ -7,7 +7,9 @@ use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
 use rig::internal::scenario::{self, Expectation};
 
-use crate::diagnosis::{diagnose, diagnosed_findings, finding, first_root_exception, locate};
+use crate::diagnosis::{
+    complete_undecided, diagnose, diagnosed_findings, finding, first_root_exception, locate,
+};
 use crate::known::KnownIssues;
 use crate::result::{
     Assessment, Execution, Finding, JudgedLanes, LANES, RecordCounts, Release, attribute,
@@ -48,6 +50,9 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
         };
         if verdict.gaps.iter().any(|it| it.checker == LANES && is_open(it.origin)) {
             JudgedLanes::new(&verdict).narrow_gaps(&mut verdict);
+        }
+        if known.is_some() && verdict.valid == Validity::False {
+            complete_undecided(run, &mut verdict);
         }
         result.assessment.situations.include(&verdict.situations);
         result.assessment.pairs.add(&Pairs::of(&verdict.situations));
@@ -211,7 +216,37 @@ mod tests {
             let run = RunDir::open(dir.path().to_owned());
             run.write_verdict(&verdict).unwrap();
             let gaps = assess(&[run], None).unwrap().run.gaps;
+            assert!(gaps.iter().all(|it| it.places.iter().eq(["lane a"])), "{gaps:?}");
             assert_eq!(gaps.is_empty(), is_explained, "{gaps:?}");
+        }
+    }
+
+    #[test]
+    fn outage_explains_only_the_gaps_on_its_own_partitions() {
+        for (outage, unread, is_explained) in [
+            ("t-0", ["t-0"].as_slice(), true),
+            ("t-0", &["t-0", "t-1"], false),
+            ("t-0", &[], true),
+            ("n1", &["t-1"], true),
+            ("__consumer_offsets-0", &["t-1"], true),
+        ] {
+            let anomaly = |valid: serde_json::Value, keys: &[&str]| {
+                let examples = keys.iter().map(|key| json!({"key": key, "ops": [], "text": ""}));
+                json!({"count": 1, "valid": valid, "examples": examples.collect::<Vec<_>>()})
+            };
+            let verdict = json!({
+                "valid": false,
+                "anomalies": {"leaderless": anomaly(json!(false), &[outage]), "unseen": anomaly(json!("unknown"), unread)},
+                "checkers": {"lost-write": {"valid": "unknown", "anomalies": ["unseen"]}},
+                "gaps": [{"checker": "lost-write", "class": "safety", "origin": "unexplained"}],
+            });
+            let dir = tempfile::tempdir().unwrap();
+            let run = RunDir::open(dir.path().to_owned());
+            run.write_test(&TestFile::begin(Plan::default(), BTreeMap::new())).unwrap();
+            run.write_verdict(&from_value(verdict).unwrap()).unwrap();
+            let gaps =
+                assess(&[run], Some(&KnownIssues::default())).unwrap().run.unexplained_gaps();
+            assert_eq!(gaps.is_empty(), is_explained, "{outage}, {unread:?}");
         }
     }
 
