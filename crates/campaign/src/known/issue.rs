@@ -18,7 +18,7 @@ use semver::{Version, VersionReq};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::result::{Finding, Rate, Release, is_crash_id};
+use crate::result::{Finding, Rate, Release, Signature, is_crash_id};
 
 /// A cause that existing files name by its check id, `conformance.restart.scram-users`.
 const FORMERLY_UNDIAGNOSED: &str = "scram.user-lost-after-restart";
@@ -123,22 +123,28 @@ impl Issue {
         fixed.zip(numeric_version(&release.version)).is_some_and(|(fixed, tested)| fixed <= tested)
     }
 
+    /// Returns the issue's own signature, and the others with which it makes a lane fail.
+    pub(super) fn signatures(&self) -> impl Iterator<Item = &str> {
+        let of_cause = Cause::from_id(&self.signature).map_or(&[][..], |it| it.spec().lanes);
+        let listed = self.lanes.iter().chain([&self.signature]).map(String::as_str);
+        listed.chain(of_cause.iter().copied())
+    }
+
     /// A crash has no diagnosed cause, so its check id identifies it too.
     fn has_signature_of(&self, finding: &Finding) -> bool {
         finding.signature.as_ref().is_some_and(|it| {
-            let cause = Cause::from_id(&self.signature);
             let keeps_check_id = is_crash_id(&it.id) || it.id == FORMERLY_UNDIAGNOSED;
-            it.id == self.signature
-                || self.lanes.contains(&it.id)
-                || cause.is_some_and(|cause| cause.spec().lanes.contains(&it.id.as_str()))
+            self.signatures().any(|id| id == it.id)
                 || LaneSignature::replaces(&it.id, &self.signature)
                 || (keeps_check_id && finding.check.as_ref() == Some(&self.signature))
         })
     }
 
+    /// A former check id stands for several rules of lanes, among which `anomaly` still chooses.
     fn has_anomaly_of(&self, finding: &Finding) -> bool {
+        let names_rule = |it: &Signature| self.signatures().any(|id| id == it.id);
         self.anomaly.as_ref().is_none_or(|anomaly| *anomaly == finding.anomaly)
-            || (finding.is_of_lane() && self.has_signature_of(finding))
+            || (finding.is_of_lane() && finding.signature.as_ref().is_some_and(names_rule))
     }
 
     /// Returns true if the entry could not recognize `finding` even if it were this issue.

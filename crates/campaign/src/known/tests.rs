@@ -41,6 +41,20 @@ fn cause_or_former_check_id_matches_the_lanes_that_replaced_its_workload() {
 }
 
 #[test]
+fn former_check_id_matches_only_the_rule_with_its_anomaly() {
+    let entry = ENTRY.replace("a.b", "producer.resent-batch") + "anomaly = 'sequence-refused'";
+    for (anomaly, lane, expected) in [
+        ("sequence-refused", "lane.rejected-sequence", Outcome::Known),
+        ("duplicate", "lane.duplicate-record", Outcome::Failed),
+    ] {
+        assert_eq!(
+            triaged(&[(&format!("{anomaly}/{lane}"), Some(lane))], &entry).outcome,
+            expected
+        );
+    }
+}
+
+#[test]
 fn issue_matches_only_its_system_versions_signature_anomaly_and_period() {
     for (from, to, matches) in [
         ("4.4", "4.4.0", true),
