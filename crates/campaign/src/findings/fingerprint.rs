@@ -3,12 +3,16 @@
 //!
 //! | finding | covers |
 //! |---|---|
-//! | a diagnosed cause or a crash id | that cause |
-//! | a symptom of such a cause | that anomaly and check, as a symptom of that cause |
-//! | a failed lane, or a check of conformance | that anomaly and signature |
-//! | another safety anomaly, or a lane's lost write without a context | the same scenario, or the same cell and seed |
+//! | a crash id, or a cause that [names a mechanism](names_mechanism) | that cause |
+//! | any other cause | that cause in the same cell |
+//! | a symptom of a cause | that anomaly and check, as a symptom wherever the cause is covered |
+//! | a lane's lost write without a context, or a safety anomaly outside of lanes | the same scenario, or the same cell and seed |
+//! | a lane's other safety anomaly, unless its context names a mechanism | that anomaly and signature in the same cell |
+//! | another failed lane, or a check of conformance | that anomaly and signature |
 //! | another liveness anomaly, or missing evidence | that anomaly and check, in a run with all the same kinds of fault and the same first root exception |
 //! | anything else | that anomaly in the same cell |
+//!
+//! A cell is the same only with the same broker configs.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -17,11 +21,14 @@ use std::path::PathBuf;
 use checkers::Class;
 use serde::{Deserialize, Serialize};
 
+use crate::known::names_mechanism;
 use crate::result::{Assessment, Finding, LOST_WRITE, Outcome};
 
 /// A finished run of a night.
 pub(crate) struct Run<'a> {
     pub(crate) cell: &'a str,
+    /// A digest of the night's `--system-config` values, which is empty if it has none.
+    pub(crate) configs: &'a str,
     /// `None` for a scenario, whose steps do not depend on the seed.
     pub(crate) seed: Option<u64>,
     pub(crate) outcome: Outcome,
@@ -30,7 +37,9 @@ pub(crate) struct Run<'a> {
     pub(crate) dir: PathBuf,
     pub(crate) command: &'a str,
     pub(crate) took_ms: u64,
-    /// True if the cell passed on the previous build, and has violated safety in every run of this one.
+    /// True if the cell passed on the previous build or configs.
+    pub(crate) passed_before: bool,
+    /// True if it has also violated safety in every run since.
     pub(crate) has_regressed: bool,
 }
 
@@ -42,7 +51,7 @@ pub(super) struct Fingerprint {
     /// The anomaly and its check. `None` for any anomaly that has the defect as its cause.
     #[serde(skip_serializing_if = "Option::is_none")]
     label: Option<String>,
-    /// The signature of a known issue that covers the same occurrences, if one can.
+    /// The signature of a known issue that covers these occurrences, if one can.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) signature: Option<String>,
     /// The anomaly to which that issue must be restricted.
@@ -54,7 +63,10 @@ pub(super) struct Fingerprint {
     #[serde(skip_serializing_if = "Option::is_none")]
     exception: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    cell: Option<String>,
+    pub(super) cell: Option<String>,
+    /// Applies together with `cell`. Earlier releases did not store it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    configs: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     seed: Option<u64>,
 }
@@ -62,8 +74,14 @@ pub(super) struct Fingerprint {
 impl Fingerprint {
     pub(super) fn of(finding: &Finding, run: &Run<'_>) -> Self {
         let defect = finding.defect();
+        let in_cell = |it: Self| Self {
+            cell: Some(run.cell.into()),
+            configs: Some(run.configs.into()),
+            ..it
+        };
+        let of_cause = |it: Self| if names_mechanism(&it.defect) { it } else { in_cell(it) };
         if let Some(cause) = finding.diagnosis() {
-            return Self { defect, signature: Some(cause.to_owned()), ..Self::default() };
+            return of_cause(Self { defect, signature: Some(cause.to_owned()), ..Self::default() });
         }
         let has_cause = run.assessment.violations().any(|it| it.diagnosis() == Some(&defect));
         let general = Self { defect, label: Some(finding.label()), ..Self::default() };
@@ -71,12 +89,18 @@ impl Fingerprint {
         let by_check =
             Self { signature, anomaly: Some(finding.anomaly.clone()), ..general.clone() };
         // A lane's signature is `lane.RULE`, and then its context if it has one.
-        let has_context = finding.check.as_ref().is_some_and(|it| it.split('.').count() > 2);
-        let cell = Some(run.cell.to_owned());
+        let with_context = finding.check.as_deref().filter(|it| it.split('.').count() > 2);
         match finding.class {
-            _ if has_cause => general,
-            _ if finding.is_of_lane() && (has_context || finding.anomaly != LOST_WRITE) => by_check,
-            Class::Safety if !finding.is_gap() => Self { cell, seed: run.seed, ..general },
+            _ if has_cause => of_cause(general),
+            Class::Safety if finding.is_of_lane() => match with_context {
+                Some(signature) if names_mechanism(signature) => by_check,
+                None if finding.anomaly == LOST_WRITE => {
+                    in_cell(Self { seed: run.seed, ..general })
+                }
+                _ => in_cell(by_check),
+            },
+            _ if finding.is_of_lane() => by_check,
+            Class::Safety if !finding.is_gap() => in_cell(Self { seed: run.seed, ..general }),
             Class::Conformance if finding.check.is_some() && !finding.is_gap() => by_check,
             class if class == Class::Liveness || finding.is_gap() => {
                 let Assessment { fault_kinds, root_exception, .. } = run.assessment;
@@ -86,7 +110,7 @@ impl Fingerprint {
                     ..general
                 }
             }
-            _ => Self { cell, ..general },
+            _ => in_cell(general),
         }
     }
 
@@ -99,8 +123,11 @@ impl Fingerprint {
         };
         has_faults
             && self.exception == other.exception
-            && (&self.defect, &self.label) == (&other.defect, &other.label)
-            && (&self.cell, self.seed) == (&other.cell, other.seed)
+            && (&self.defect, &self.label, &self.anomaly)
+                == (&other.defect, &other.label, &other.anomaly)
+            && (self.cell.is_none() || self.cell == other.cell)
+            && (self.configs.is_none() || self.configs == other.configs)
+            && self.seed == other.seed
     }
 }
 
@@ -118,6 +145,9 @@ impl fmt::Display for Fingerprint {
         }
         self.exception.iter().try_for_each(|id| write!(f, ", after {id}"))?;
         self.cell.iter().try_for_each(|cell| write!(f, ", only in `{cell}`"))?;
+        if self.configs.as_ref().is_some_and(|it| !it.is_empty()) {
+            f.write_str(" with the same --system-config")?;
+        }
         self.seed.iter().try_for_each(|seed| write!(f, " with seed {seed}"))
     }
 }

@@ -80,6 +80,9 @@ impl Ledger {
     }
 
     /// Returns true if an acceptance covers `finding` of `run` in the night `tonight`.
+    ///
+    /// None covers a violation of safety in a cell that passed on the previous build, until it has
+    /// been accepted there. A random cell can pass by chance, so it needs that only once.
     pub(crate) fn accepts(
         &self,
         system: &str,
@@ -87,7 +90,10 @@ impl Ledger {
         run: &Run<'_>,
         finding: &Finding,
     ) -> bool {
+        let is_regression = run.passed_before && finding.violates_safety();
+        let build = run.seed.is_none().then_some(tonight.build.as_str());
         let tracked = self.of(system, &finding.defect());
+        let tracked = tracked.filter(|it| !is_regression || it.was_accepted_in(run.cell, build));
         tracked.and_then(|it| it.acceptance_on(tonight.day())).is_some_and(|acceptance| {
             let occurrence = Fingerprint::of(finding, run);
             acceptance.fingerprints.iter().any(|accepted| accepted.covers(&occurrence))
@@ -273,19 +279,20 @@ impl Ledger {
         Ok(tracked)
     }
 
-    /// Returns the accepted failures of lanes on `system`, so that no session spends time on
-    /// reducing them. The issues apply to every version.
-    pub(crate) fn lane_issues(&self, system: &str) -> Vec<Issue> {
-        let issues =
-            self.findings.iter().filter(|it| it.system == system).flat_map(Tracked::issues);
+    /// Returns the failures of lanes that are accepted in `cell` of `system`, so that no session spends
+    /// time on reducing them. The issues apply to every version.
+    pub(crate) fn lane_issues(&self, system: &str, cell: &str) -> Vec<Issue> {
+        let own = self.findings.iter().filter(|it| it.system == system);
+        let issues = own.flat_map(|it| it.issues(Some(cell)));
         let of_lanes = issues.filter(|issue| issue.signature.starts_with(LaneSignature::PREFIX));
         of_lanes.map(Issue::for_any_version).collect()
     }
 }
 
 impl Tracked {
-    /// Returns the known issues that cover the accepted occurrences, as far as any can.
-    pub(super) fn issues(&self) -> Vec<Issue> {
+    /// Returns the known issues that cover the accepted occurrences, as far as any can. With `cell`,
+    /// omits those that are accepted only in others.
+    pub(super) fn issues(&self, cell: Option<&str>) -> Vec<Issue> {
         let Some(Acceptance { fingerprints, reason, until }) = &self.acceptance else {
             return Vec::new();
         };
@@ -296,6 +303,9 @@ impl Tracked {
             issue.expires = Some(until.clone());
             Some(issue)
         };
-        fingerprints.iter().filter_map(issue).collect()
+        let applies = |it: &&Fingerprint| cell.zip(it.cell.as_deref()).is_none_or(|(a, b)| a == b);
+        let mut issues = fingerprints.iter().filter(applies).filter_map(issue).collect::<Vec<_>>();
+        issues.dedup();
+        issues
     }
 }

@@ -164,6 +164,15 @@ impl Tracked {
         self.acceptance.as_ref().filter(|acceptance| acceptance.until.as_str() >= day)
     }
 
+    /// Returns true if an accepted night had the finding in `cell`, on `build` if that is given.
+    pub(super) fn was_accepted_in(&self, cell: &str, build: Option<&str>) -> bool {
+        self.nights.iter().any(|night| {
+            night.state == State::Accepted
+                && night.cells.get(cell).is_some_and(|rate| rate.hits > 0)
+                && build.is_none_or(|it| it == night.stamp.build)
+        })
+    }
+
     /// Returns, by cell, the rate on the builds that had the defect and the runs that have passed
     /// since on other builds.
     pub(super) fn evidence(&self) -> BTreeMap<&str, (Rate, u32)> {

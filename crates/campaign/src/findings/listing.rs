@@ -10,7 +10,7 @@ use rig::internal::process::exit::Failure;
 use serde_json::{Value, json};
 
 use super::ledger::Ledger;
-use super::life::{Stamp, State, Tracked};
+use super::life::{Acceptance, Stamp, State, Tracked};
 use crate::known::to_toml;
 use crate::result::{Rate, plan_command};
 
@@ -49,13 +49,18 @@ impl Ledger {
     /// Returns a known-issues file with the accepted findings.
     pub fn export(&self) -> Result<String, Failure> {
         let mut parts = Vec::new();
-        for it in self.findings().into_iter().filter(|it| it.acceptance.is_some()) {
-            let issues = it.issues();
+        for it in self.findings() {
+            let Some(Acceptance { fingerprints, .. }) = &it.acceptance else { continue };
             let mut part = format!("# {}: {}\n", it.id, sanitized(&it.name));
-            if issues.len() < it.acceptance.as_ref().map_or(0, |it| it.fingerprints.len()) {
+            if fingerprints.iter().any(|it| it.signature.is_none()) {
                 part.push_str("# Its occurrences without a signature cannot be known issues.\n");
             }
-            parts.push(part + &to_toml(&issues)?);
+            if fingerprints.iter().any(|it| it.signature.is_some() && it.cell.is_some()) {
+                part.push_str(
+                    "# It is accepted only in some cells, but a known issue covers all.\n",
+                );
+            }
+            parts.push(part + &to_toml(&it.issues(None))?);
         }
         Ok(parts.join("\n"))
     }

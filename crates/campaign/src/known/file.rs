@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use checkers::ANOMALIES;
 use checkers::internal::LaneSignature;
@@ -16,7 +17,7 @@ use toml::Spanned;
 use workloads::internal::lane_configs;
 
 use super::issue::{Issue, numeric_version};
-use crate::result::{Release, is_specific};
+use crate::result::{Release, is_crash_id, is_specific};
 
 /// The defects of Apache Kafka that have a signature.
 const WITH_SIGNATURES: &str = include_str!("known-issues.toml");
@@ -54,6 +55,14 @@ pub fn built_in() -> Result<String, Failure> {
         }
     }
     Ok(text)
+}
+
+/// Returns true if `signature` identifies the mechanism of a defect, and not just a kind of failure.
+/// A crash id does, and so does a signature that a built-in issue may name.
+pub(crate) fn names_mechanism(signature: &str) -> bool {
+    static ISSUES: LazyLock<Vec<Issue>> =
+        LazyLock::new(|| parse(WITH_SIGNATURES, &[]).unwrap_or_default());
+    is_crash_id(signature) || ISSUES.iter().flat_map(Issue::signatures).any(|it| it == signature)
 }
 
 /// Loads the distinct issues of `sources`, each a path or `builtin`. `tested` holds the campaign's

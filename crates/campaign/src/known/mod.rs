@@ -18,7 +18,7 @@ pub(crate) mod tests;
 
 pub(crate) use candidates::scenario_of;
 pub use candidates::{candidates, defect_of};
-pub(crate) use file::{BUILT_IN_NAME, to_toml};
+pub(crate) use file::{BUILT_IN_NAME, names_mechanism, to_toml};
 pub use file::{built_in, load};
 pub use issue::KnownIssues;
 pub(crate) use issue::{Issue, numeric_version};

@@ -215,7 +215,8 @@ fn open_searches(
     for (index, cell) in night.cells.iter().enumerate() {
         let is_wanted = cell.kind == Kind::Rounds && !blocked.contains_key(&index);
         let Some(flags) = cell.flags.as_ref().filter(|_| is_wanted) else { continue };
-        let known = night.manifest.known().with(night.ledger.lane_issues(&cell.info.system));
+        let known =
+            night.manifest.known().with(night.ledger.lane_issues(&cell.info.system, cell.name()));
         match Search::open(&flags.patch, known, results, night.manifest.shard)? {
             Ok(search) => drop(searches.insert(index, search)),
             Err(reason) => drop(blocked.insert(index, reason)),

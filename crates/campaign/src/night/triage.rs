@@ -10,14 +10,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use checkers::Class;
-
 use super::cell::CellInfo;
 use super::entry::Entry;
 use super::store::Manifest;
 use crate::findings::{Ledger, Run, Stamp, digest};
 use crate::known::{Issue, KnownIssues};
-use crate::result::{Outcome, Policy, Rate, Release};
+use crate::result::{Finding, Outcome, Policy, Rate, Release};
 
 /// The most runs of one scenario that a night spends on showing that a defect is gone.
 const MAX_REPETITIONS: u32 = 5;
@@ -30,7 +28,9 @@ struct System<'a> {
     scenarios: BTreeMap<String, Rate>,
     /// The issues that apply to this build.
     issues: KnownIssues,
-    /// The cells that passed on the previous build or configs, and have violated safety in every run since.
+    /// The cells that passed on the previous build or configs.
+    passed_before: BTreeSet<&'a str>,
+    /// Those of them that have violated safety in every run since.
     regressed: BTreeSet<&'a str>,
 }
 
@@ -140,20 +140,22 @@ impl<'a> System<'a> {
         let runs = nights.iter().flatten().filter(has_build).chain(tonight);
         let configs = manifest.configs();
         let is_same = |entry: &&Entry| has_build(entry) && entry.configs == configs;
-        let has_regressed = |cell: &&str| {
-            let is_own = |entry: &&Entry| entry.cell == **cell && entry.outcome.is_judged();
-            let previous = nights.iter().find_map(|night| {
-                let is_older = |entry: &&Entry| entry.build.is_some() && !is_same(entry);
-                let mut runs = night.iter().filter(is_own).filter(is_older).peekable();
-                runs.peek().is_some().then(|| runs.all(|entry| entry.outcome == Outcome::Passed))
-            });
-            let is_unsafe = |it: &Entry| {
-                it.assessment.findings.iter().any(|it| it.class == Class::Safety && !it.is_gap())
-            };
-            previous == Some(true)
-                && runs.clone().filter(|it| it.configs == configs).filter(is_own).all(is_unsafe)
+        let is_of = |cell: &str, entry: &Entry| entry.cell == cell && entry.outcome.is_judged();
+        let has_passed = |entry: &Entry| match entry.outcome {
+            Outcome::Known => !entry.assessment.violations().any(Finding::violates_safety),
+            outcome => outcome == Outcome::Passed,
         };
-        let regressed = cells.iter().copied().filter(has_regressed).collect();
+        let passed_before = |cell: &&str| {
+            let is_older = |it: &&Entry| is_of(cell, it) && it.build.is_some() && !is_same(it);
+            let previous = nights.iter().find(|night| night.iter().any(|it| is_older(&it)));
+            previous.is_some_and(|night| night.iter().filter(is_older).all(has_passed))
+        };
+        let passed_before: BTreeSet<&str> = cells.iter().copied().filter(passed_before).collect();
+        let has_regressed = |cell: &&str| {
+            let mut own = runs.clone().filter(|it| it.configs == configs && is_of(cell, it));
+            own.all(|it| it.assessment.findings.iter().any(Finding::violates_safety))
+        };
+        let regressed = passed_before.iter().copied().filter(has_regressed).collect();
         let mut scenarios: BTreeMap<String, Rate> = BTreeMap::new();
         for entry in runs.filter(|entry| cells.contains(entry.cell.as_str())) {
             for (scenario, has_reproduced) in &entry.assessment.issue_scenarios {
@@ -167,18 +169,27 @@ impl<'a> System<'a> {
             build: Vec::from_iter(builds).join("; "),
             setup: digest(&format!("{}\n{}", manifest.suite, manifest.system_config.join("\n"))),
         };
-        Self { release, stamp, issues: known.on_build(&scenarios), scenarios, regressed }
+        Self {
+            release,
+            stamp,
+            issues: known.on_build(&scenarios),
+            scenarios,
+            passed_before,
+            regressed,
+        }
     }
 
     fn run<'e>(&self, entry: &'e Entry, night: &Path) -> Run<'e> {
         Run {
             cell: &entry.cell,
+            configs: entry.configs.as_deref().unwrap_or_default(),
             seed: (!entry.is_scenario).then_some(entry.seed),
             outcome: entry.outcome,
             assessment: &entry.assessment,
             dir: night.join(&entry.run),
             command: &entry.command,
             took_ms: entry.took_ms,
+            passed_before: self.passed_before.contains(entry.cell.as_str()),
             has_regressed: self.regressed.contains(entry.cell.as_str()),
         }
     }

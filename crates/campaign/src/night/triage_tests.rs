@@ -17,6 +17,8 @@ use crate::result::{Execution, Finding, Outcome, RunRecord};
 
 const SUITE: &str = "systems='kafka'\nscenarios='calm'\nfaults={a='',b=''}\n[[optional]]";
 const SCENARIO: &str = "kafka scenario calm";
+/// A cause that names a mechanism, which `a.b` does not.
+const MECHANISM: &str = "elr.interrupted-start";
 
 struct Nights {
     results: tempfile::TempDir,
@@ -171,11 +173,15 @@ fn causes_in_the_cells_that_one_build_broke_are_one_finding_until_it_is_accepted
 
 #[test]
 fn acceptance_covers_only_occurrences_like_the_accepted_one() {
+    const TIERED: &str = "lane.deleted-early.tiered-again";
     let undiagnosed = |cell, seed| Entry { seed, ..entry(cell, record(&["lost-write"])) };
     let lane = |seed, check: &str| Entry {
         seed,
         ..entry("kafka a", caused_by(check, &[&format!("lost-write/{check}")]))
     };
+    let elsewhere = |run| Entry { cell: "kafka b".to_owned(), ..run };
+    let hidden =
+        entry("kafka a", caused_by("lane.hidden-record", &["torn-txn/lane.hidden-record"]));
     let outage = |faults: &[&str]| {
         let mut run = entry("kafka a", record(&["stuck-hw/recovery.after-heal"]));
         run.assessment.fault_kinds = faults.iter().map(ToString::to_string).collect();
@@ -194,7 +200,9 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
     };
     let second_loss = beside_loss(signed("lost-write", None));
     for (case, (accepted, later, is_covered)) in vec![
-        (loss("kafka a", "a.b"), loss("kafka b", "a.b"), true),
+        (loss("kafka a", MECHANISM), loss("kafka b", MECHANISM), true),
+        (loss("kafka a", "a.b"), Entry { seed: 8, ..loss("kafka a", "a.b") }, true),
+        (loss("kafka a", "a.b"), loss("kafka b", "a.b"), false),
         (loss("kafka a", "a.b"), loss("kafka a", "c.d"), false),
         (loss("kafka a", "a.b"), second_loss, false),
         (loss("kafka a", "a.unexplained"), loss("kafka b", "a.unexplained"), false),
@@ -205,6 +213,10 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
         (undiagnosed(SCENARIO, 1), loss(SCENARIO, "a.b"), false),
         (lane(1, "lane.a.b"), lane(2, "lane.a.b"), true),
         (lane(1, "lane.a"), lane(2, "lane.a"), false),
+        (lane(1, "lane.a.b"), elsewhere(lane(1, "lane.a.b")), false),
+        (lane(1, TIERED), elsewhere(lane(1, TIERED)), true),
+        (hidden.clone(), elsewhere(hidden), false),
+        (with_symptom("duplicate"), elsewhere(with_symptom("duplicate")), false),
         (outage(&["kill"]), outage(&["kill", "pause"]), true),
         (outage(&["kill"]), outage(&["pause"]), false),
         (outage(&[]), outage(&["pause"]), false),
@@ -237,6 +249,48 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
             assert_eq!(nights.run("1", vec![later]).status, expected, "case {case}");
             assert_eq!(nights.posted[1], usize::from(!is_covered), "case {case}");
         }
+    }
+}
+
+#[test]
+fn kind_of_loss_is_accepted_only_with_its_configs_unless_an_earlier_release_accepted_it() {
+    for (is_earlier, expected) in [(false, Status::Failed), (true, Status::Passed)] {
+        let mut nights = Nights::new("");
+        nights.run("1", vec![loss("kafka a", "a.b")]);
+        nights.accept("a.b", "2026-12-31");
+        nights.change(|ledger| {
+            let mut stored = json!(ledger);
+            let accepted = &mut stored["findings"][0]["acceptance"]["fingerprints"][0];
+            assert_eq!(
+                *accepted,
+                json!({"defect": "a.b", "signature": "a.b", "cell": "kafka a", "configs": ""})
+            );
+            if is_earlier {
+                *accepted = json!({"defect": "a.b", "signature": "a.b"});
+            }
+            *ledger = serde_json::from_value(stored).unwrap();
+        });
+        nights.manifest.system_config = vec!["min.insync.replicas=3".to_owned()];
+        assert_eq!(nights.run("1", vec![loss("kafka a", "a.b")]).status, expected);
+    }
+}
+
+#[test]
+fn accepted_loss_is_back_in_a_cell_that_passed_on_the_previous_build() {
+    let (lost, good) = (|cell| loss(cell, MECHANISM), |cell| entry(cell, record(&[])));
+    for (cell, is_covered_after_a_pass) in [("kafka b", true), (SCENARIO, false)] {
+        let mut nights = Nights::new("");
+        nights.run("1", vec![lost("kafka a"), good(cell)]);
+        nights.accept(MECHANISM, "2026-12-31");
+        let report = nights.run("2", vec![lost("kafka a"), lost(cell), good(cell)]);
+        assert_eq!(result(&report), (Status::Failed, vec![Standing::Back]), "{cell}");
+        assert_eq!(nights.run("2", vec![lost("kafka a")]).status, Status::Passed, "{cell}");
+        assert_eq!(nights.run("2", vec![lost(cell)]).status, Status::Failed, "{cell}");
+        nights.accept(MECHANISM, "2026-12-31");
+        assert_eq!(nights.run("2", vec![lost(cell)]).status, Status::Passed, "{cell}");
+        nights.run("3", vec![lost("kafka a"), good(cell)]);
+        let status = nights.run("4", vec![lost(cell)]).status;
+        assert_eq!(status == Status::Passed, is_covered_after_a_pass, "{cell}");
     }
 }
 

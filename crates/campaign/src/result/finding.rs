@@ -126,9 +126,13 @@ impl Finding {
     /// The checkers report a node's exit only if CPU starvation does not explain it. A lane's model
     /// allows for any delay, so a response that contradicts it is wrong on a busy host too.
     pub(crate) fn is_conclusive(&self) -> bool {
-        (self.class == Class::Safety && !self.is_gap())
+        self.violates_safety()
             || (self.class == Class::Conformance && self.is_of_lane())
             || self.anomaly == "node-crash"
+    }
+
+    pub(crate) fn violates_safety(&self) -> bool {
+        self.class == Class::Safety && !self.is_gap()
     }
 
     /// Returns true if the finding is missing evidence, which leaves its class unknown.
