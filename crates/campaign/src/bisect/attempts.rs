@@ -13,7 +13,7 @@ use super::search::{Search, Step, Trial};
 use super::subject::{Subject, Target};
 use crate::directories::subdirectories;
 use crate::known::KnownIssues;
-use crate::result::{Finding, Outcome, Rate, RunRecord};
+use crate::result::{Attempt, Finding, Rate, RunRecord};
 use crate::runner::{Runner, cpus, default_jobs, plan_job, repeat_on, strip};
 
 const FILE: &str = "bisect.json";
@@ -105,19 +105,23 @@ async fn attempt(
 /// inconclusive attempt, whose files explain the result.
 fn count(trial: &mut Trial, target: &Target, record: &RunRecord) -> bool {
     let mut matches = record.assessment.findings.iter().filter(|it| target.matches(it)).peekable();
-    if matches.peek().is_some() {
-        trial.reproduced += 1;
-        trial.is_proven |= matches.any(Finding::is_conclusive);
-        return trial.reproduced == 1;
-    }
-    if record.outcome == Outcome::Passed {
-        trial.passed += 1;
-        return false;
-    }
-    if !record.interrupted {
-        trial.inconclusive += 1;
-        trial.problem = Some(record.to_string());
-        trial.is_unusable |= record.lacks_prerequisite() && trial.rate().runs == 0;
+    match Attempt::of(record, matches.peek().is_some()) {
+        Attempt::Reproduced => {
+            trial.reproduced += 1;
+            trial.is_proven |= matches.any(Finding::is_conclusive);
+            return trial.reproduced == 1;
+        }
+        Attempt::Passed => {
+            trial.passed += 1;
+            return false;
+        }
+        _ if record.interrupted => {}
+        // Another violation may be the same defect under another name, so the build is not good.
+        Attempt::OtherViolation | Attempt::Inconclusive => {
+            trial.inconclusive += 1;
+            trial.problem = Some(record.to_string());
+            trial.is_unusable |= record.lacks_prerequisite() && trial.rate().runs == 0;
+        }
     }
     trial.inconclusive == 1
 }

@@ -20,7 +20,7 @@ use tracing::info;
 
 use super::observed::shows;
 use super::target::Target;
-use crate::result::{Outcome, RunRecord, labels};
+use crate::result::{Attempt, Outcome, RunRecord, labels};
 use crate::runner::{Timeout, plan_job, repeat};
 
 /// Reproduction counts.
@@ -154,19 +154,27 @@ impl Attempts<'_> {
             (cause, is_match)
         };
         let tally = &mut results.tally;
-        if is_reproduced {
-            tally.reproduced += 1;
-            results.slowest = results.slowest.max(Some(record.took));
-            results.reproductions.push(found);
-            if let Some(cause) = &cause {
-                *results.causes.entry(cause.clone()).or_default() += 1;
+        match Attempt::of(record, is_reproduced) {
+            Attempt::Reproduced => {
+                tally.reproduced += 1;
+                results.slowest = results.slowest.max(Some(record.took));
+                results.reproductions.push(found);
+                if let Some(cause) = &cause {
+                    *results.causes.entry(cause.clone()).or_default() += 1;
+                }
             }
-        } else if record.outcome == Outcome::Unknown || record.interrupted {
-            // Count the run as inconclusive, because it does not show that the anomaly is absent.
-            tally.inconclusive += 1;
-            return cause;
-        } else if record.has_findings() {
-            *results.other_findings.entry(labels(&record.assessment.findings)).or_default() += 1;
+            attempt => {
+                if record.has_findings() {
+                    *results
+                        .other_findings
+                        .entry(labels(&record.assessment.findings))
+                        .or_default() += 1;
+                }
+                if attempt == Attempt::Inconclusive {
+                    tally.inconclusive += 1;
+                    return cause;
+                }
+            }
         }
         tally.conclusive += 1;
         cause
@@ -175,7 +183,27 @@ impl Attempts<'_> {
 
 #[cfg(test)]
 mod tests {
+    use checkers::GapOrigin;
+
     use super::*;
+    use crate::result::fixtures::{execution, record_of, violations, with_gap};
+
+    #[tokio::test]
+    async fn attempt_with_another_violation_is_conclusive_only_with_all_its_evidence() {
+        let target = &Target { anomalies: vec!["lost-write".into()], cause: None };
+        let attempts = Attempts { target, jobs: 1, interrupts: &Interrupts::watch().unwrap() };
+        let crashed = execution(violations(&["node-crash"]));
+        let unread = with_gap(crashed.clone(), "lost-write", GapOrigin::Unexplained);
+        for (run, conclusive) in [(crashed, 1), (unread, 0)] {
+            let mut results = Results::default();
+            attempts.count(&record_of(run), &mut results);
+            assert_eq!(
+                results.tally,
+                Tally { reproduced: 0, conclusive, inconclusive: 1 - conclusive }
+            );
+            assert_eq!(results.other_findings["node-crash"], 1);
+        }
+    }
 
     #[test]
     fn wilson_interval_is_wide_for_few_attempts() {

@@ -8,11 +8,13 @@
 //! | `evidence.rs` | what was observed of a job |
 //! | `decision.rs` | derives the outcome from the evidence |
 //! | `record.rs` | the result, as commands read it |
+//! | `attempt.rs` | what a job says about a defect that it should reproduce |
 //! | `situations.rs` | counts the runs that reached each situation |
 //! | `record_counts.rs` | sums the writes and the visibility evidence |
 //! | `rate.rs` | how many runs rule out a defect |
 //! | `command.rs` | the command that repeats a run |
 
+mod attempt;
 mod command;
 mod decision;
 mod defect;
@@ -26,6 +28,7 @@ mod record;
 mod record_counts;
 mod situations;
 
+pub(crate) use attempt::Attempt;
 pub use command::command_line;
 pub(crate) use command::plan_command;
 pub use decision::Outcome;

@@ -9,7 +9,7 @@ use report::internal::table::{Format, Table, Text};
 use rig::internal::scenario::{Bug, Scenario};
 use serde::Serialize;
 
-use crate::result::{Outcome, RunRecord};
+use crate::result::{Attempt, Outcome, RunRecord};
 
 const COLUMNS: [&str; 8] = [
     "bug",
@@ -41,7 +41,7 @@ pub(super) struct Tally {
     runs: Vec<PathBuf>,
     /// The number of runs with the anomaly on the affected release, or of valid runs on the other.
     as_expected: usize,
-    /// The number of runs without a definite verdict.
+    /// The number of runs that lack the evidence to show or rule out the bug.
     unknown: usize,
     /// The number of unknown runs whose cluster this host could not start.
     missing_prerequisite: usize,
@@ -63,17 +63,21 @@ impl Row {
     pub(super) fn add(&mut self, is_affected: bool, record: &RunRecord) {
         let findings = record.assessment.findings.iter();
         let mut found = findings.filter(|finding| is_affected && finding.anomaly == self.anomaly);
-        let is_expected = if is_affected {
+        // Any failure counts against the fixed release.
+        let shows_defect = if is_affected {
             found.clone().next().is_some()
         } else {
-            record.outcome == Outcome::Passed
+            record.outcome == Outcome::Failed
         };
+        let attempt = Attempt::of(record, shows_defect);
+        let is_expected =
+            attempt == if is_affected { Attempt::Reproduced } else { Attempt::Passed };
         self.by_general_checker |=
             found.any(|it| !it.check.as_ref().is_some_and(|check| check.starts_with("scenario.")));
         let runs = if is_affected { &mut self.affected } else { &mut self.fixed };
         runs.runs.push(record.dir.clone());
         runs.as_expected += usize::from(is_expected);
-        runs.unknown += usize::from(!record.outcome.is_judged());
+        runs.unknown += usize::from(attempt == Attempt::Inconclusive);
         runs.missing_prerequisite += usize::from(record.lacks_prerequisite());
     }
 
@@ -165,7 +169,7 @@ mod tests {
 
     use super::*;
     use crate::result::UNAVAILABLE;
-    use crate::result::fixtures::{record, undecided};
+    use crate::result::fixtures::{record, record_of, undecided, with_gap};
 
     fn row(name: &str, affected: &[&str], fixed: Outcome) -> Row {
         let (affected_version, anomaly) = ("1".to_owned(), "lost-write".to_owned());
@@ -173,7 +177,8 @@ mod tests {
             Bug { affected: affected_version, fixed: "2".into(), anomaly, upgrade_from: None };
         let mut row = Row::new(&Scenario { name: name.into(), ..Scenario::default() }, &bug);
         row.add(true, &record(affected));
-        row.add(false, &RunRecord { outcome: fixed, ..record(&[]) });
+        let run = if fixed == Outcome::Unknown { undecided(GapOrigin::Host) } else { record(&[]) };
+        row.add(false, &RunRecord { outcome: fixed, ..run });
         row
     }
 
@@ -190,9 +195,17 @@ mod tests {
     }
 
     #[test]
+    fn run_that_another_violation_cut_short_does_not_miss_the_bug() {
+        let mut row = row("a", &["duplicate"], Outcome::Passed);
+        let crashed = record(&["node-crash"]).evidence.run;
+        row.add(true, &record_of(with_gap(crashed, "lost-write", GapOrigin::Unexplained)));
+        assert_eq!(row.validity(), Validity::Unknown);
+    }
+
+    #[test]
     fn prerequisite_is_missing_only_if_the_host_kept_the_cluster_from_starting() {
         let unavailable = |origin| {
-            let mut run = RunRecord { outcome: Outcome::Unavailable, ..record(&[]) };
+            let mut run = RunRecord { outcome: Outcome::Unavailable, ..undecided(origin) };
             run.evidence.run.add_gap(UNAVAILABLE, origin, String::new());
             run
         };
