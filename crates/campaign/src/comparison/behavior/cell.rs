@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Field {
     Leader,
@@ -14,6 +14,10 @@ pub(super) enum Field {
     /// The step's error code, or whether its condition held.
     Result,
     Verdict,
+    /// This and the following fields tell two invalid runs with the same anomalies apart.
+    Expectation,
+    Cause,
+    Ledger,
 }
 
 impl Field {
@@ -25,6 +29,9 @@ impl Field {
             Self::LastStableOffset => "last stable offset",
             Self::Result => "result",
             Self::Verdict => "verdict",
+            Self::Expectation => "expectation",
+            Self::Cause => "cause",
+            Self::Ledger => "ledger",
         }
     }
 }

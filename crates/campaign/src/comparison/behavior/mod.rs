@@ -7,6 +7,7 @@
 //! | `cell.rs` | the compared values and their statuses | yes |
 //! | `settling.rs` | a value at a checkpoint, and whether it has settled | yes |
 //! | `align.rs` | aligns two timelines and classifies each value | yes |
+//! | `failure.rs` | compares two runs with the same anomalies | yes |
 //! | `rerun.rs` | plans the reruns for undecided values, and decides by them | yes |
 //! | `deliberate.rs` | the accepted differences | reads files |
 //! | `outcome.rs`, `report.rs`, `page.rs` | the outcome, and text, Markdown, JSON and HTML output | yes |
@@ -18,6 +19,7 @@
 mod align;
 mod cell;
 mod deliberate;
+mod failure;
 mod outcome;
 mod page;
 mod play;

@@ -68,7 +68,7 @@ fn state(step: &AlignedStep, side: usize, total_ms: u64) -> Markup {
         let is_last = column == Field::Result;
         step.cells
             .iter()
-            .filter(move |it| it.field == column || is_last && it.field == Field::Verdict)
+            .filter(move |it| it.field == column || is_last && it.field >= Field::Verdict)
     };
     let has_several_partitions = cells(Field::Leader).count() > 1;
     html! {

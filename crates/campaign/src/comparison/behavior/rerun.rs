@@ -90,7 +90,7 @@ fn leads_to(first: &Cell, settled: &Cell) -> bool {
         Field::HighWatermark | Field::LastStableOffset => {
             values.all(|offset| seen.contains(offset) || precedes(offset, last))
         }
-        Field::Result | Field::Verdict => {
+        Field::Result | Field::Verdict | Field::Expectation | Field::Cause | Field::Ledger => {
             let is_common = |code: &String| settled.seen.iter().all(|seen| seen.contains(code));
             (last == "ok" || values.all(|result| result != "ok"))
                 && first.hidden_errors.iter().all(is_common)

@@ -8,7 +8,7 @@ use checkers::Validity;
 use checkers::internal::Verdict;
 use checkers::internal::diagnosis::history_lines::by_line;
 use history::internal::lane::LanePlan;
-use nemesis::internal::{Step, parse_steps};
+use nemesis::internal::{Action, Step, parse_steps};
 use rig::internal::plan::Plan;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
@@ -17,13 +17,17 @@ use rig::internal::scenario::{self, Expectation, compare_run};
 use super::align::{align, extend_differences};
 use super::cell::{Cell, Status};
 use super::deliberate::{Deliberate, Runs};
+use super::failure::{self, Failed};
 use super::outcome::Outcome;
 use super::report::Compared;
 use super::rerun::{Rerun, decide};
 use super::settling::{MIN_TIMER, timer_of};
 use super::side::{Side, names, read_timeline};
 use super::timeline::Timeline;
-use crate::result::findings_of;
+use crate::diagnosis::all_findings;
+use crate::result::{RecordCounts, findings_of};
+
+const VALID: &str = "valid";
 
 fn expected(plan: &Plan) -> Option<&Expectation> {
     Some(&plan.scenario.as_ref()?.expected)
@@ -94,11 +98,26 @@ pub(super) fn compare(
     if runs.iter().all(Option::is_some) {
         compared.steps = align(&steps, timelines.each_ref(), timer);
     }
+    let as_expected =
+        [0, 1].map(|side| is_as_expected(plans[side], runs[side].as_ref(), &verdicts[side]));
+    let expect_the_same = expected(plans[0]) == expected(plans[1]);
+    let [one, other] =
+        timelines.each_ref().map(|it| it.verdict.as_deref().filter(|it| *it != VALID));
+    if let (Some(end), true) = (compared.steps.last_mut(), one.is_some() && one == other) {
+        let [one, other] = [0, 1].map(|side| -> Result<_, Failure> {
+            Ok(Failed {
+                is_as_expected: as_expected[side],
+                findings: runs[side].as_ref().map_or(Ok(Vec::new()), all_findings)?,
+                records: verdicts[side].as_ref().map(RecordCounts::of).unwrap_or_default(),
+            })
+        });
+        let has_load = steps.iter().any(|step| step.action == Action::Load(true));
+        end.cells.extend(failure::cells(&[one?, other?], expect_the_same, has_load));
+    }
     let pair = Runs {
         scenario: &scenario.name,
         systems: names(sides, index),
-        differ_as_expected: expected(plans[0]) != expected(plans[1])
-            && plans.iter().zip(stored()).all(|(plan, (run, it))| is_as_expected(plan, run, it)),
+        differ_as_expected: !expect_the_same && as_expected == [true; 2],
     };
     let reason = |cell: &Cell| deliberate.reason(&pair, cell);
     let is_open = |cell: &Cell| cell.status == Status::Undecided && reason(cell).is_none();
@@ -153,7 +172,7 @@ fn load(
         bail!("`{step}` saw no such message");
     }
     let anomalies = anomalies(verdict, lanes);
-    timeline.verdict = Some(if anomalies.is_empty() { "valid".to_owned() } else { anomalies });
+    timeline.verdict = Some(if anomalies.is_empty() { VALID.to_owned() } else { anomalies });
     ensure!(!timeline.partitions.is_empty(), "no broker reported a partition state");
     ensure!(
         !timeline.checkpoints.is_empty(),

@@ -1,0 +1,86 @@
+//! Compares two invalid runs that have the same anomalies.
+//!
+//! Systems log different evidence, so one defect can get another cause on each. Causes are therefore
+//! compared only if a run did not meet its scenario's expectation, which lists those that it allows.
+
+use std::collections::BTreeSet;
+
+use checkers::internal::diagnosis::causes::family_of;
+
+use super::cell::{Cell, Field};
+use crate::result::{Finding, LOST_WRITE, RecordCounts};
+
+/// How one run failed.
+pub(super) struct Failed {
+    pub(super) is_as_expected: bool,
+    pub(super) findings: Vec<Finding>,
+    pub(super) records: RecordCounts,
+}
+
+impl Failed {
+    fn causes(&self) -> String {
+        let causes = self.findings.iter().filter_map(|it| {
+            it.diagnosis()
+                .map(family_of)
+                .or_else(|| (it.anomaly == LOST_WRITE).then_some("unknown"))
+        });
+        let causes = Vec::from_iter(causes.collect::<BTreeSet<_>>());
+        if causes.is_empty() { "unknown".to_owned() } else { causes.join(", ") }
+    }
+}
+
+/// Returns the compared values. With `has_load`, the numbers of records depend on timing.
+pub(super) fn cells(runs: &[Failed; 2], expect_the_same: bool, has_load: bool) -> Vec<Cell> {
+    let cell = |field, value: fn(&Failed) -> String| {
+        Cell::new(None, field, runs.each_ref().map(|it| Some(value(it))))
+    };
+    let expectation = |it: &Failed| if it.is_as_expected { "met" } else { "not met" }.to_owned();
+    let ledger =
+        |it: &Failed| format!("{} lost, {} unverified", it.records.lost, it.records.unverified);
+    let cells = [
+        expect_the_same.then(|| cell(Field::Expectation, expectation)),
+        runs.iter().any(|it| !it.is_as_expected).then(|| cell(Field::Cause, Failed::causes)),
+        (!has_load).then(|| cell(Field::Ledger, ledger)),
+    ];
+    cells.into_iter().flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::cell::Status;
+    use super::*;
+    use crate::result::fixtures::signed;
+
+    #[test]
+    fn fields_have_their_stored_names() {
+        let stored: [Field; 3] =
+            serde_json::from_str(r#"["expectation", "cause", "ledger"]"#).unwrap();
+        assert_eq!(stored, [Field::Expectation, Field::Cause, Field::Ledger]);
+    }
+
+    #[test]
+    fn runs_with_the_same_anomalies_differ_by_expectation_cause_and_ledger() {
+        let failed = |is_as_expected, causes: &[Option<&str>], lost| Failed {
+            is_as_expected,
+            findings: causes.iter().map(|cause| signed(LOST_WRITE, *cause)).collect(),
+            records: RecordCounts { lost, ..RecordCounts::default() },
+        };
+        let [isolated, race] = ["acks-1.isolated-leader", "acks-1.failover-race"].map(Some);
+        for (is_first_expected, other, has_load, expected) in [
+            (true, failed(false, &[isolated, None], 20), false, "expectation, cause, ledger"),
+            (true, failed(true, &[Some("a.b")], 10), false, ""),
+            (true, failed(true, &[isolated], 20), false, "ledger"),
+            (true, failed(true, &[isolated], 20), true, ""),
+            (false, failed(false, &[race], 10), false, ""),
+            (false, failed(false, &[Some("a.b")], 10), false, "cause"),
+        ] {
+            let mut cells =
+                cells(&[failed(is_first_expected, &[isolated], 10), other], true, has_load);
+            cells.retain(|it| it.status == Status::Different);
+            assert_eq!(
+                cells.iter().map(|it| it.field.label()).collect::<Vec<_>>().join(", "),
+                expected
+            );
+        }
+    }
+}
