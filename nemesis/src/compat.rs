@@ -20,9 +20,9 @@ use tokio::sync::watch;
 
 use crate::generators::rhythm::{Rhythm, Rotation, rotation_track};
 use crate::generators::timed::with_trigger;
+use crate::interpreter::scope::Scope;
+use crate::interpreter::{Interpreter, Mode, StepOutput, Workload};
 use crate::outcome::millis;
-use crate::program::interpreter::{Interpreter, Mode, StepOutput, Workload};
-use crate::program::scope::Scope;
 use crate::program::step::{self, Action, Injection, Program, Trigger};
 use crate::program::step_error::StepError;
 use crate::script::{ScriptError, script_track};

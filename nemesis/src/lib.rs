@@ -12,7 +12,8 @@
 //! | node, client and partition selectors in steps | `selector.rs` | yes |
 //! | how a schedule chooses its target nodes | `target.rs` | yes |
 //! | network partition shapes | `partition.rs` | yes |
-//! | programs: their steps, syntax and interpreter | `program/` | partly |
+//! | programs: their steps and syntax | `program/` | yes |
+//! | running a program | `interpreter/` | partly |
 //! | programs from rhythms, episodes, rounds and upgrades | `generators/` | yes |
 //! | descriptions of targets, shapes and steps for users | `reference.rs`, `program/reference.rs` | yes |
 //! | scripted schedules | `script.rs` | yes |
@@ -31,6 +32,7 @@ pub mod faults;
 mod form;
 mod generators;
 pub mod hooks;
+mod interpreter;
 mod outcome;
 mod partition;
 mod pods;
@@ -88,19 +90,19 @@ pub mod internal {
     pub use crate::generators::timed::{pause_track, under_load, with_trigger};
     pub use crate::generators::upgrade::upgrade_track;
     pub use crate::hooks::limits::Limits;
+    pub use crate::interpreter::scope::Scope;
+    pub use crate::interpreter::upgrade::RemainingUpgrade;
+    pub use crate::interpreter::{Interpreter, Logged, Mode, StepOutput, Workload};
     pub use crate::pods::faults::PodFaults;
     pub use crate::pods::recovery::{READY_TIMEOUT, await_restored, unrestored};
     pub use crate::program::condition::{Condition, OffsetKind};
-    pub use crate::program::interpreter::{Interpreter, Logged, Mode, StepOutput, Workload};
     pub use crate::program::parse::{numbered_steps, parse_steps};
     pub use crate::program::reference::step_reference;
-    pub use crate::program::scope::Scope;
     pub use crate::program::step::{
         Acks, Action, ApplicationStep, DEFAULT_TIMEOUT, Injection, LOGGER, Program, RecordKey,
         Start, Step, TransactionStep, Trigger, UpgradeStep,
     };
     pub use crate::program::step_error::StepError;
-    pub use crate::program::upgrade::RemainingUpgrade;
     pub use crate::progress::describe_traffic;
     pub use crate::reference::{TARGETS, shape_meaning, step_syntax};
     pub use crate::supervisor::supervise;

@@ -9,12 +9,13 @@ use crate::broker::{self, FileKind};
 use crate::container::cells::find_object;
 use crate::container::document;
 use crate::error::ImportError;
-use crate::logs::field::Field;
 use crate::logs::reader::Layout;
-use crate::logs::{configs, console, table};
+use crate::logs::{console, table};
 use crate::options::{Format, Options};
 use crate::source::{HEAD_BYTES, Source, head_lines, read_prefix};
 use crate::text::{normalize, utf_16};
+use crate::vocabulary::configs;
+use crate::vocabulary::field::Field;
 
 /// The magic numbers of bzip2, xz, 7-Zip and LZ4.
 const OTHER_COMPRESSIONS: [&[u8]; 4] = [b"BZh", b"\xfd7zXZ", b"7z\xbc\xaf", b"\x04\x22\x4d\x18"];

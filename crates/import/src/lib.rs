@@ -5,7 +5,7 @@
 //! | decompression, text encodings and format detection | `source.rs`, `text.rs`, `detect.rs` |
 //! | archives, exports of log platforms, and line prefixes | `container/` |
 //! | Jepsen EDN import and export | `jepsen/` |
-//! | client logs to operations | `logs/` |
+//! | client logs to operations | `logs/`, `vocabulary/` |
 //! | broker logs and log segments | `broker/`, `node_logs.rs` |
 //! | merging files into one history | `incident.rs`, `conversion.rs` |
 //!
@@ -32,6 +32,7 @@ mod source;
 mod tests;
 mod text;
 mod times;
+mod vocabulary;
 
 use history::Event;
 

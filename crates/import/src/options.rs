@@ -7,10 +7,10 @@ use std::str::FromStr;
 use history::Key;
 
 use crate::error::{ImportError, ParseError, Parsed};
-use crate::logs::configs;
-use crate::logs::event_names::EventName;
-use crate::logs::field::Field;
 use crate::text::normalize;
+use crate::vocabulary::configs;
+use crate::vocabulary::event_names::EventName;
+use crate::vocabulary::field::Field;
 
 /// The format of the input files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! The fault program: the one description of what happens in a run.
 //!
 //! Rhythms, episodes, scripts, upgrades, scenarios and replays all produce a [`Program`], and one
-//! [interpreter](interpreter) runs it. A program is a list of steps. `track` starts a sequence that
+//! [interpreter](crate::interpreter) runs it. A program is a list of steps. `track` starts a sequence that
 //! runs beside the neighboring tracks, and `join` waits for all of them:
 //!
 //! ```text
@@ -25,14 +25,9 @@
 
 pub(crate) mod condition;
 mod display;
-pub(crate) mod interpreter;
 pub(crate) mod parse;
-mod queue;
 pub(crate) mod reference;
-pub(crate) mod scope;
-mod steering;
 pub(crate) mod step;
 pub(crate) mod step_error;
 #[cfg(test)]
 mod tests;
-pub(crate) mod upgrade;

@@ -30,7 +30,7 @@ pub struct Program {
 }
 
 /// The steps of one track, each with its number.
-pub(super) type Track<'a> = Vec<(u64, &'a Step)>;
+pub(crate) type Track<'a> = Vec<(u64, &'a Step)>;
 
 impl Program {
     /// Appends `steps` as a track, unless there are none.
@@ -100,7 +100,7 @@ impl Program {
     }
 
     /// Splits the steps into consecutive stages, each a set of concurrent tracks.
-    pub(super) fn stages(&self) -> Vec<Vec<Track<'_>>> {
+    pub(crate) fn stages(&self) -> Vec<Vec<Track<'_>>> {
         let (mut stages, mut tracks, mut track) = (Vec::new(), Vec::new(), Vec::new());
         let mut is_forked = false;
         for (number, step) in (1..).zip(&self.steps) {
@@ -164,7 +164,7 @@ impl Action {
     }
 
     /// Returns the action as the history records it.
-    pub(super) fn kind(&self) -> StepKind {
+    pub(crate) fn kind(&self) -> StepKind {
         match self {
             Self::Boot(_) => StepKind::Boot,
             Self::Configure(key, name, _) => {
@@ -435,7 +435,7 @@ impl UpgradeStep {
     }
 
     /// Returns the fault step that begins one attempt.
-    pub(super) fn fault_step(self) -> FaultStep {
+    pub(crate) fn fault_step(self) -> FaultStep {
         match self {
             Self::Upgrade(node) => NodeFault::BeginUpgrade.on(vec![Selector::Node(node)]),
             Self::Downgrade(node) => NodeFault::BeginDowngrade.on(vec![Selector::Node(node)]),

@@ -10,7 +10,6 @@ use rustc_hash::FxHashMap;
 use super::attempts::{Attempt, MAX_UNPLACED, Matcher, Read};
 use super::daylight_saving::may_repeat;
 use super::dumps::Dumps;
-use super::event_names::is_definite;
 use super::parser::skip;
 use super::row::{ABSENT, Row, RowKind, Rows};
 use super::runs::Runs;
@@ -18,6 +17,7 @@ use super::timeline::{Action, Step, Timeline};
 use super::window::empty_windows;
 use crate::error::{ImportError, ParseError};
 use crate::options::Options;
+use crate::vocabulary::event_names::is_definite;
 
 /// A situation that the user is told about once, with a count and an example.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -12,7 +12,6 @@ use history::internal::PartitionName;
 use history::source::SourceFile;
 use rustc_hash::FxHashSet;
 
-use super::configs::LoggedConfigs;
 use super::parser::RowParser;
 use super::row::{RowKind, Rows};
 use crate::broker::dump_lines::{self, Payload};
@@ -21,6 +20,7 @@ use crate::container::cells::Cells;
 use crate::error::{ImportError, Parsed};
 use crate::options::Options;
 use crate::source::{Lines, Source};
+use crate::vocabulary::configs::LoggedConfigs;
 
 const FORMAT: &str = "kafka-dump-log payloads";
 

@@ -6,10 +6,10 @@
 
 use history::source::printable;
 
-use super::field::Field;
 use crate::error::{ParseError, Parsed};
 use crate::options::FieldRule;
 use crate::text::normalize;
+use crate::vocabulary::field::Field;
 
 /// Objects in which log platforms wrap an entry. Outside them, only time and client are used.
 const ENVELOPES: &str = "result source attributes log message content raw line jsonpayload";

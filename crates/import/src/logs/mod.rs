@@ -22,13 +22,10 @@
 mod assemble;
 mod attempts;
 mod clocks;
-pub(crate) mod configs;
 pub(crate) mod console;
 mod daylight_saving;
 mod dumped_records;
 mod dumps;
-pub(crate) mod event_names;
-pub(crate) mod field;
 pub(crate) mod json;
 mod mapping;
 mod numbers;

@@ -2,8 +2,8 @@
 
 use history::source::printable;
 
-use super::field::Field;
 use crate::error::{ParseError, Parsed};
+use crate::vocabulary::field::Field;
 
 /// Parses an offset or partition. Returns -1 if it is missing, or is a value that clients print for
 /// "none": -1 in Java, -1001 or `unset` in librdkafka.

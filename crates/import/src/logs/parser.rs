@@ -8,9 +8,6 @@ use history::Names;
 use history::source::{Origin, SourceFile, printable};
 use rustc_hash::FxHashMap;
 
-use super::configs::LoggedConfigs;
-use super::event_names::{EventName, is_no_error};
-use super::field::Field;
 use super::mapping::{Mapping, ambiguous, is_named};
 use super::numbers::{position, reject_rounded};
 use super::row::{ABSENT, Row, RowKind, Rows};
@@ -19,6 +16,9 @@ use crate::error::{ImportError, ParseError, Parsed};
 use crate::options::{FieldRule, Options};
 use crate::text::normalize;
 use crate::times::{Timestamp, is_time_of_day, timestamp};
+use crate::vocabulary::configs::LoggedConfigs;
+use crate::vocabulary::event_names::{EventName, is_no_error};
+use crate::vocabulary::field::Field;
 
 pub(crate) const RECORDS: &str = "records";
 pub(crate) const CONSOLE: &str = "console-consumer";

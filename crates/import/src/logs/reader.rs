@@ -3,7 +3,6 @@
 use history::source::{Provenance, SourceFile};
 
 use super::assemble::assemble;
-use super::configs::LoggedConfigs;
 use super::mapping::is_named;
 use super::parser::RowParser;
 use super::row::{ABSENT, Row, RowKind, Rows};
@@ -14,6 +13,7 @@ use crate::container::document;
 use crate::error::ImportError;
 use crate::options::Options;
 use crate::source::{Lines, Source, file_error};
+use crate::vocabulary::configs::LoggedConfigs;
 
 /// The syntax of a client log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

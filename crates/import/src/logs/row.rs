@@ -5,21 +5,7 @@ use std::collections::BTreeMap;
 use history::source::Origin;
 use history::{NameId, Names};
 
-/// The kind of event that a row records. Rows with equal timestamps are sorted in variant order.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum RowKind {
-    Send,
-    /// The send definitely failed. Until the configs are known, this includes `Retried`.
-    Failed,
-    /// The last attempt of the send was rejected, but an earlier one may have been appended.
-    Retried,
-    Indeterminate,
-    Acknowledged,
-    /// The record's transaction was aborted.
-    Aborted,
-    Committed,
-    Read,
-}
+pub(crate) use crate::vocabulary::event_names::RowKind;
 
 /// The sentinel name id for a field that the row lacks.
 pub(crate) const ABSENT: NameId = NameId::MAX;

@@ -1,6 +1,5 @@
 //! Reads tables of sends and reads.
 
-use super::field::Field;
 use super::mapping::is_named;
 use super::parser::{RowParser, skip};
 use crate::container::cells::Cells;
@@ -9,6 +8,7 @@ use crate::error::ImportError;
 use crate::options::Options;
 use crate::source::Lines;
 use crate::text::normalize;
+use crate::vocabulary::field::Field;
 
 /// Returns the line with the most recognized column names. Titles and notes may precede it.
 pub(crate) fn find_header(lines: &[String], options: &Options) -> Option<Header> {

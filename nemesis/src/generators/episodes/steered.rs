@@ -2,7 +2,7 @@
 //!
 //! Each episode builds a dangerous state, probes it, and then injects the fault that would turn a
 //! broken rule into a loss. It starts with an `aim` step, by which the interpreter chooses the next
-//! episode during the run (`program/steering.rs`). A cycle has every episode once.
+//! episode during the run (`interpreter/steering.rs`). A cycle has every episode once.
 //!
 //! The roles come from one busy partition: `L` leads it, `F` is next in the replica order, and `G`
 //! holds the other replicas. Faults affect whole nodes and links, so the other partitions meet the

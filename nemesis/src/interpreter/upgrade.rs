@@ -7,8 +7,8 @@ use history::internal::fault::FaultEvent;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::step::UpgradeStep;
 use crate::outcome::Status;
+use crate::program::step::UpgradeStep;
 use crate::runner::NemesisRunner;
 
 const RETRY_BACKOFF: Duration = Duration::from_millis(500);

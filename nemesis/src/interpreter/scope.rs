@@ -9,8 +9,8 @@ use cluster::deadline::Deadline;
 use cluster::probe::{CoordinatorKind, View, coordinator};
 use serde_json::{Value, json};
 
-use super::step::DEFAULT_TIMEOUT;
-use super::step_error::StepError;
+use crate::program::step::DEFAULT_TIMEOUT;
+use crate::program::step_error::StepError;
 use crate::runner::NemesisRunner;
 use crate::selector::{Names, Selector};
 use crate::situation::Situation;

@@ -17,7 +17,7 @@ use std::ops::Range;
 
 use history::internal::situation::Situation;
 
-use super::step::Step;
+use crate::program::step::Step;
 
 /// The number of blocks among which the next is chosen, which keeps a long run's cost linear.
 const MAX_CANDIDATES: usize = 64;

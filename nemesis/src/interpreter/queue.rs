@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::step::{Action, Step};
+use crate::program::step::{Action, Step};
 
 /// Backoff before repeating an injection that had no effect.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);

@@ -3,8 +3,23 @@
 use history::Kind;
 use history::internal::client_error::{Attempts, ErrorCode, send_outcome};
 
-use super::row::RowKind;
 use crate::text::normalize;
+
+/// The kind of event that a row records. Rows with equal timestamps are sorted in variant order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RowKind {
+    Send,
+    /// The send definitely failed. Until the configs are known, this includes `Retried`.
+    Failed,
+    /// The last attempt of the send was rejected, but an earlier one may have been appended.
+    Retried,
+    Indeterminate,
+    Acknowledged,
+    /// The record's transaction was aborted.
+    Aborted,
+    Committed,
+    Read,
+}
 
 /// An event name, before the row's offset and error are taken into account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

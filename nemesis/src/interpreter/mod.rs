@@ -18,6 +18,11 @@
 //! - Only an interrupt cancels a running step, and never a timed one. A cancelled injection could
 //!   leave a fault that the runner cannot heal. The end also cancels an episode's `try await`.
 
+mod queue;
+pub(crate) mod scope;
+mod steering;
+pub(crate) mod upgrade;
+
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::future::pending;
@@ -41,17 +46,17 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
-use super::queue::{Queued, postpone_heal, retry};
-use super::scope::Scope;
-use super::steering::Steering;
-use super::step::{
-    Action, ApplicationStep, DEFAULT_TIMEOUT, LOGGER, Program, Start, Step, Track, UpgradeStep,
-};
-use super::step_error::StepError;
-use super::upgrade::{RemainingUpgrade, ensure};
+use self::queue::{Queued, postpone_heal, retry};
+use self::scope::Scope;
+use self::steering::Steering;
+use self::upgrade::{RemainingUpgrade, ensure};
 use crate::episode::Episode;
 use crate::fault_step::{FaultStep, HealStep, HealTarget};
 use crate::outcome::{Outcome, Status};
+use crate::program::step::{
+    Action, ApplicationStep, DEFAULT_TIMEOUT, LOGGER, Program, Start, Step, Track, UpgradeStep,
+};
+use crate::program::step_error::StepError;
 use crate::runner::NemesisRunner;
 use crate::selector::Selector;
 
