@@ -11,7 +11,7 @@ use std::sync::LazyLock;
 use super::{EDGES, absolute_path, crate_dir, sources, use_leaves};
 
 /// The crates whose top-level modules still form a cycle.
-const WITHOUT_LAYERS: &[&str] = &["broker", "cluster", "history"];
+const WITHOUT_LAYERS: &[&str] = &["broker", "history"];
 
 /// Accepted cycles between closely related files.
 const KNOWN_CYCLES: &[&str] = &[

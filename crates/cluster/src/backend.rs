@@ -8,13 +8,14 @@ use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use tokio::net::TcpSocket;
 
-use crate::auxiliary::launch::AuxiliaryLaunch;
+use crate::auxiliary_launch::AuxiliaryLaunch;
 pub use crate::backend_error::BackendError;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CallSeen};
-use crate::host::local_nodes::LocalNodes;
 use crate::host::packets::{Dropped, Packets};
+use crate::impairer::{Impairer, Impairment};
+use crate::link::Endpoint;
+use crate::local_nodes::LocalNodes;
 use crate::netlink;
-use crate::network::{Endpoint, Impairer, Impairment};
 use crate::node::{Launch, NodeName, NodeSpec};
 
 /// Interval at which SIGTERM is resent to a node that has not exited.

@@ -3,7 +3,10 @@
 mod auxiliary;
 mod disks;
 mod health;
+mod log_dirs;
 mod proxies;
+pub(crate) mod replace_disk;
+pub(crate) mod shortages;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;

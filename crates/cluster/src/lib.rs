@@ -2,9 +2,12 @@
 //! namespaces or Docker).
 
 mod admin;
+mod advertised;
 mod auxiliary;
+mod auxiliary_launch;
 pub mod backend;
 mod backend_error;
+mod batches;
 mod clocks;
 mod cluster;
 mod compat;
@@ -13,18 +16,23 @@ pub mod deadline;
 pub mod docker;
 pub mod external;
 mod faulty_clients;
+mod file_call;
 mod file_calls;
 pub mod highwater;
 mod host;
+mod impairer;
 pub mod kafka;
 mod kubernetes;
 mod lifecycle;
+mod link;
+mod local_nodes;
 pub mod namespaces;
 mod netlink;
 pub mod network;
 pub mod node;
 mod node_logs;
 mod node_name;
+mod not_done;
 mod operator;
 pub mod probe;
 pub mod relay;
@@ -34,10 +42,7 @@ mod text;
 #[doc(hidden)]
 pub mod trace;
 
-pub use admin::not_done::NotDone;
-pub use admin::operations::{
-    Operation, add_partitions, elect_preferred_leaders, set_broker_config,
-};
+pub use admin::{Operation, add_partitions, elect_preferred_leaders, set_broker_config};
 pub use backend::{Backend, BackendError, Output, Signal, Status};
 pub use cluster::{Cluster, KILL_TIMEOUT};
 #[doc(hidden)]
@@ -61,6 +66,7 @@ pub use node::{Launch, NodeName, NodeSpec, Role};
 pub use node_logs::log_patterns;
 pub use node_logs::log_tail::LogTail;
 pub use node_logs::shortage::scan_log_for_exhaustion;
+pub use not_done::NotDone;
 #[doc(hidden)]
 pub use probe::compat::crate_root::*;
 pub use storage::corruption::Corruption;
@@ -75,7 +81,7 @@ pub use wire::security;
 /// Items that only Highwater's own crates use.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::admin::operations::{elect_preferred_leaders_of, unregister_broker};
+    pub use crate::admin::{elect_preferred_leaders_of, unregister_broker};
     pub use crate::auxiliary::definition::{
         AuxiliaryPlan, CommandLine, MAX_INSTANCES, NodeDefinition, OneOrMany, Protocol, Ready,
     };
@@ -84,6 +90,8 @@ pub mod internal {
         SERVICE_PREFIX,
     };
     pub use crate::auxiliary::order::start_order;
+    pub use crate::cluster::replace_disk::reformat_controller;
+    pub use crate::cluster::shortages::external_kills;
     pub use crate::docker::run_launcher_if_requested;
     pub use crate::external::groups::list_groups;
     pub use crate::external::health::{check_health, intolerance};
@@ -94,13 +102,11 @@ pub mod internal {
     pub use crate::host::proc_stat::{cpu_time, pids_in_namespace_of};
     pub use crate::namespaces::isolation::PARENT;
     pub use crate::node_logs::log_tail::{take_final_shortages, take_shortages};
-    pub use crate::node_logs::shortage::external_kills;
     pub use crate::operator::brokers::Evacuation;
     pub use crate::operator::handle::Operator;
     pub use crate::relay::produce_errors::{ProduceErrors, ProduceFilter};
     pub use crate::storage::corruption::Damage;
     pub use crate::storage::disk::isolate_mounts;
-    pub use crate::storage::replace_disk::reformat_controller;
     pub use crate::text::placeholders::{Part, Syntax};
 
     /// The pods of an existing cluster.

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::network::advertised;
+use crate::advertised;
 pub use crate::node_name::NodeName;
 
 /// A node's `process.roles`.
@@ -40,6 +40,8 @@ pub const CONTROLLER_PORT: u16 = 9093;
 pub(crate) const RELAY_DISTANCE: u16 = 100;
 /// Listener port for the rig's probes. No fault blocks the rig's access to it.
 pub const OBSERVER_PORT: u16 = 9094;
+/// Port of the HTTP admin endpoint of the in-repo broker.
+pub(crate) const ADMIN_PORT: u16 = 9644;
 
 /// One node of the cluster. Paths are the same on the host and as the node sees them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

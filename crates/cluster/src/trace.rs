@@ -8,10 +8,9 @@ use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use crate::file_calls::FileCall;
-use crate::network::Endpoint;
+use crate::file_call::FileCall;
+use crate::link::{Endpoint, Side};
 use crate::node::NodeName;
-use crate::relay::Side;
 
 type Entries = Vec<(Instant, Traced)>;
 

@@ -13,7 +13,6 @@
 //! - `nodes.rs`: starting, signalling and supervising the nodes
 
 pub(crate) mod definition;
-pub(crate) mod launch;
 pub(crate) mod node;
 pub(crate) mod nodes;
 mod one_off;

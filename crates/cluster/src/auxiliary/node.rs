@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::{env, fmt};
 
 use super::definition::{CommandLine, NodeDefinition};
-use super::launch::AuxiliaryLaunch;
+use crate::auxiliary_launch::AuxiliaryLaunch;
 use crate::config::node_secrets;
 use crate::node::NodeName;
 use crate::node_logs::log_excerpt::excerpt;

@@ -16,8 +16,20 @@ use crate::backend::{BackendError, Status};
 use crate::deadline::hard_limit;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::node::{NodeName, NodeSpec};
-use crate::storage::corruption::Corruption;
+use crate::storage::corruption::{Corruption, Damage};
 use crate::storage::disk::{DiskFault, Disks};
+
+impl Damage {
+    /// Like [`Cluster::corrupt_replica`].
+    pub async fn apply(
+        self,
+        cluster: &Cluster,
+        node: NodeName,
+        key: &Key,
+    ) -> Result<Value, BackendError> {
+        cluster.corrupt_files(node, |spec| self.apply_to(spec, key)).await
+    }
+}
 
 impl Cluster {
     /// Gives every node a dedicated disk for power loss faults. If `slowed` is set, the disks also

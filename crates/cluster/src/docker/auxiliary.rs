@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::container::{ContainerTemplate, bind};
 use super::engine::Engine;
-use crate::auxiliary::launch::AuxiliaryLaunch;
+use crate::auxiliary_launch::AuxiliaryLaunch;
 use crate::backend::BackendError;
 use crate::node::NodeName;
 

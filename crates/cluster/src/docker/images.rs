@@ -15,8 +15,8 @@ use super::engine::Engine;
 use super::image_build::{ImageInfo, Progress, build, built, inspect_image, pull};
 use super::labels::RECIPE;
 use crate::backend::BackendError;
-use crate::host::local_nodes::blocking;
 use crate::kafka::Distribution;
+use crate::local_nodes::blocking;
 
 const KAFKA_DOCKERFILE: &str = include_str!("../../docker/kafka/Dockerfile");
 const BROKER_DOCKERFILE: &str = include_str!("../../docker/broker/Dockerfile");

@@ -11,9 +11,9 @@ use wire::versions::Versions;
 use wire::{Connection, Timeout, WireError, requests, security};
 
 use super::features::SupportedApis;
-use crate::admin::not_done::NotDone;
-use crate::network::advertised;
+use crate::advertised;
 use crate::node::{NodeName, NodeSpec};
+use crate::not_done::NotDone;
 use crate::probe::versions;
 
 /// The live brokers of a cluster.

@@ -11,8 +11,8 @@ use wire::requests::Member;
 use wire::versions::{DELETE_GROUPS, FIND_COORDINATOR, LEAVE_GROUP};
 use wire::{WireError, check_code, error_name, requests};
 
-use crate::admin::not_done::NotDone;
 use crate::node::NodeSpec;
+use crate::not_done::NotDone;
 use crate::probe::client::send;
 use crate::probe::retries::Retries;
 use crate::probe::versions;

@@ -10,8 +10,8 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use wire::versions::DESCRIBE_CONFIGS;
 use wire::{WireError, error_name, requests};
 
-use crate::admin::not_done::NotDone;
 use crate::node::NodeSpec;
+use crate::not_done::NotDone;
 use crate::probe::client::send;
 use crate::probe::retries::Retries;
 use crate::probe::{LogOffset, cluster_view, offsets, versions};

@@ -1,7 +1,6 @@
 //! The host's processes, programs and kernel facilities, which both backends use.
 
 pub(crate) mod cpu_times;
-pub(crate) mod local_nodes;
 pub(crate) mod netns;
 pub mod packets;
 pub(crate) mod proc_stat;

@@ -21,7 +21,7 @@ use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 use nix::unistd::{Gid, Uid, getegid, geteuid, setgid, setgroups, setuid, write};
 
-use crate::auxiliary::launch::AuxiliaryLaunch;
+use crate::auxiliary_launch::AuxiliaryLaunch;
 
 /// The environment variable that passes a campaign's pid to its runs. A `highwater` that inherited it
 /// from a run would find that its parent is another process, and exit.

@@ -12,11 +12,11 @@ use futures_util::future::BoxFuture;
 
 use super::process::{NodeProcess, run_to_end};
 use super::processes::{Processes, run_auxiliary};
-use crate::auxiliary::launch::AuxiliaryLaunch;
+use crate::auxiliary_launch::AuxiliaryLaunch;
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
-use crate::host::local_nodes::{LocalNodes, NODE_LINK, blocking};
 use crate::host::netns::NetworkNamespace;
 use crate::host::packets::Dropped;
+use crate::local_nodes::{LocalNodes, NODE_LINK, blocking};
 use crate::netlink;
 use crate::node::{Launch, NodeName, NodeSpec};
 use crate::node_name::as_members;

@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use tokio::sync::watch;
 
 use super::isolation;
-use crate::auxiliary::launch::AuxiliaryLaunch;
+use crate::auxiliary_launch::AuxiliaryLaunch;
 use crate::backend::Output;
 use crate::file_calls::{FileCallWatcher, Watched, install_seccomp_filter};
 use crate::host::netns::NetworkNamespace;

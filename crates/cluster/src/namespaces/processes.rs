@@ -11,10 +11,10 @@ use nix::sys::signal;
 use tokio::time::{sleep, timeout};
 
 use super::process::NodeProcess;
-use crate::auxiliary::launch::AuxiliaryLaunch;
+use crate::auxiliary_launch::AuxiliaryLaunch;
 use crate::backend::{BackendError, Signal, Status};
-use crate::host::local_nodes::{LocalNodes, blocking};
 use crate::host::proc_stat::is_stopped;
+use crate::local_nodes::{LocalNodes, blocking};
 use crate::node::NodeName;
 
 /// Timeout for SIGSTOP or SIGCONT, which take effect at the next return to user space.

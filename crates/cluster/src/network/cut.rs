@@ -8,26 +8,8 @@ use history::internal::fault::{Link, LinkEnd};
 use serde::{Deserialize, Serialize};
 
 use crate::host::packets::{Dropped, Packets, Port, Protocol};
+pub use crate::link::Endpoint;
 use crate::node::{BROKER_PORT, CLIENT_PORT, CONTROLLER_PORT, NodeName, RELAY_DISTANCE, Role};
-
-/// An end of a link.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Endpoint {
-    /// A node of the cluster.
-    Node(NodeName),
-    /// All workload clients, identified by the port that they connect to.
-    Clients,
-}
-
-impl fmt::Display for Endpoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Node(node) => node.fmt(f),
-            Self::Clients => f.write_str("clients"),
-        }
-    }
-}
 
 /// A class of traffic between nodes, identified by its listener.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -11,11 +11,12 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
 
 use super::cut::{Cut, Endpoint, dropped_at};
-use super::impair::{self, Done, Impairer, Impairment, Measured};
+use super::impair::{self, Measured};
 use super::link_probe::{Seen, measure};
 use super::speed;
 use crate::backend::{Backend, BackendError};
 use crate::host::packets::Dropped;
+use crate::impairer::{Done, Impairer, Impairment};
 use crate::node::NodeName;
 
 /// Timeout for an open link to pass verification on a busy host.

@@ -4,13 +4,12 @@
 //! cluster. The evidence comes from node logs and from externally killed processes.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 use std::path::Path;
 
 use history::{LogMeaning, LogPattern, Resource, ShortageValue};
 
-use crate::cluster::Cluster;
 use crate::node::NodeName;
 use crate::node_logs::log_patterns;
 
@@ -43,7 +42,7 @@ pub fn scan_log_for_exhaustion(path: &Path) -> io::Result<BTreeMap<Resource, Str
     scan(path, &log_patterns::all())
 }
 
-fn scan(path: &Path, patterns: &[LogPattern]) -> io::Result<BTreeMap<Resource, String>> {
+pub(crate) fn scan(path: &Path, patterns: &[LogPattern]) -> io::Result<BTreeMap<Resource, String>> {
     let mut excerpts = BTreeMap::new();
     for line in BufReader::new(File::open(path)?).split(b'\n') {
         note_exhaustion(&String::from_utf8_lossy(&line?), patterns, &mut excerpts);
@@ -52,7 +51,7 @@ fn scan(path: &Path, patterns: &[LogPattern]) -> io::Result<BTreeMap<Resource, S
 }
 
 /// Converts a node's excerpts to events. An external `kill` counts as a lack of memory.
-pub(super) fn shortage_values(
+pub(crate) fn shortage_values(
     node: NodeName,
     mut excerpts: BTreeMap<Resource, String>,
     kill: Option<String>,
@@ -62,45 +61,6 @@ pub(super) fn shortage_values(
     }
     let value = |(of, told_by)| ShortageValue { node: node.to_string(), of, told_by };
     excerpts.into_iter().map(value).collect()
-}
-
-/// Returns a description for each node of which a process was killed externally.
-pub async fn external_kills(cluster: &Cluster) -> BTreeMap<NodeName, String> {
-    for node in cluster.nodes() {
-        cluster.note_killed_by_others(node.name).await;
-    }
-    cluster.killed_by_others().clone()
-}
-
-/// Returns the number of OOM kills since boot.
-fn oom_kills() -> Option<u64> {
-    let counters = fs::read_to_string("/proc/vmstat").ok()?;
-    counters.lines().find_map(|line| line.strip_prefix("oom_kill ")?.trim().parse().ok())
-}
-
-impl Cluster {
-    /// Records whether the node's last process was killed externally. The backend loses that
-    /// information at the next start.
-    pub(crate) async fn note_killed_by_others(&self, node: NodeName) {
-        if let Ok(true) = self.backend().was_killed_by_others(node).await {
-            let victims = oom_kills().map_or(String::new(), |killed| {
-                format!("; the OOM killer has killed {killed} processes since boot")
-            });
-            self.killed_by_others().insert(node, format!("killed by an external SIGKILL{victims}"));
-        }
-    }
-
-    /// Returns the resource exhaustion that the nodes have encountered so far.
-    pub async fn shortages(&self) -> Vec<ShortageValue> {
-        let mut kills = external_kills(self).await;
-        let patterns = self.system().log_patterns();
-        let found = self.nodes().iter().flat_map(|node| {
-            // Treat an unreadable log as empty: a node that was never started has none.
-            let excerpts = scan(&node.stdout_log(), &patterns).unwrap_or_default();
-            shortage_values(node.name, excerpts, kills.remove(&node.name))
-        });
-        found.collect()
-    }
 }
 
 #[cfg(test)]
@@ -118,7 +78,7 @@ mod tests {
             "ERROR broker::fatal: fatal error reason=\"t-0: Too many open files (os error 24)\"",
             "java.lang.OutOfMemoryError: unable to create native thread: possibly out of memory",
         ];
-        fs::write(&log, lines.join("\n")).unwrap();
+        std::fs::write(&log, lines.join("\n")).unwrap();
         let excerpts = scan_log_for_exhaustion(&log).unwrap();
         let threads = "java.lang.OutOfMemoryError: unable to create native thread";
         let expected = [(Resource::OpenFiles, lines[2]), (Resource::Threads, threads)];

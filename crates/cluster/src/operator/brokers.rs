@@ -11,7 +11,7 @@ use kafka_protocol::ResponseError;
 use wire::{requests, versions};
 
 use super::handle::{Operator, REQUEST_TIMEOUT, TIMEOUT_MS};
-use crate::admin::operations::{reassign_all, unregister_broker};
+use crate::admin::{reassign_all, unregister_broker};
 use crate::backend::Signal;
 use crate::deadline::Deadline;
 use crate::node::{NodeName, Role};

@@ -8,7 +8,7 @@ use reqwest::{Client, redirect};
 use serde::de::DeserializeOwned;
 use wire::WireError;
 
-use crate::highwater::ADMIN_PORT;
+use crate::node::ADMIN_PORT;
 use crate::node::NodeSpec;
 
 /// The HTTP client shared by all probes. It ignores HTTP proxies, which cannot reach the nodes'

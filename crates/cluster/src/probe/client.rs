@@ -11,8 +11,8 @@ use wire::requests::Target;
 use wire::versions::Versions;
 use wire::{Api, Call, Connection, Pool, Timeout, WireError};
 
+use crate::advertised::latency_allowance;
 use crate::deadline::Deadline;
-use crate::network::advertised::latency_allowance;
 use crate::node::{NodeSpec, OBSERVER_PORT};
 
 /// Returns a request timeout that is extended while the run is starved of CPU.

@@ -15,8 +15,8 @@ use super::identities::id_of;
 use super::retries::{Retries, should_retry_write};
 use super::versions;
 use super::view::REQUEST_TIMEOUT;
-use crate::admin::not_done::NotDone;
 use crate::node::NodeSpec;
+use crate::not_done::NotDone;
 
 /// Broker-side request timeout.
 const TIMEOUT_MS: i32 = 8_000;

@@ -8,8 +8,8 @@ use super::client::send;
 use super::log_scan::scan_log;
 use super::offsets::{LogOffset, read, request};
 use super::view::{REQUEST_TIMEOUT, View, partition_view};
+use crate::batches::read_transactional;
 use crate::node::NodeSpec;
-use crate::storage::batches::read_transactional;
 
 /// From version 5 on, a new leader returns an error instead of a stale offset (KIP-207).
 const LIST_OFFSETS: Versions = 5..=7;

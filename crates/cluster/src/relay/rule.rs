@@ -10,24 +10,9 @@ use kafka_protocol::ResponseError;
 use wire::error_name;
 
 use super::api::{Api, find_named};
+pub use crate::link::Side;
 use crate::network::Endpoint;
 use crate::node::NodeName;
-
-/// A selector for requests or responses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Side {
-    Requests,
-    Answers,
-}
-
-impl fmt::Display for Side {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Requests => "requests",
-            Self::Answers => "answers",
-        })
-    }
-}
 
 /// A Kafka error code other than `NONE`, or the HTTP status of a failed request to a service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

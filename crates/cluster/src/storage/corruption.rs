@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 
 use crate::node::NodeSpec;
 use crate::storage::on_disk::{EPOCHS, HIGH_WATERMARKS, segments};
-use crate::{BackendError, Cluster, NodeName};
 
 /// A way to corrupt a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -86,19 +85,12 @@ pub enum Damage {
 }
 
 impl Damage {
-    /// Like [`Cluster::corrupt_replica`].
-    pub async fn apply(
-        self,
-        cluster: &Cluster,
-        node: NodeName,
-        key: &Key,
-    ) -> Result<Value, BackendError> {
-        let corrupt = |spec: &NodeSpec| match self {
+    pub(crate) fn apply_to(self, spec: &NodeSpec, key: &Key) -> io::Result<Value> {
+        match self {
             Self::Corruption(corruption) => corruption.apply(spec, key),
             Self::EmptySegment => empty_segment(&spec.log_dir_of(key).join(key.as_str())),
             Self::MissingDirectory => remove_directory(&spec.log_dir_of(key).join(key.as_str())),
-        };
-        cluster.corrupt_files(node, corrupt).await
+        }
     }
 }
 

@@ -1,9 +1,7 @@
 //! The nodes' disks and data files: reading them, and injecting faults into them.
 
-pub(crate) mod batches;
 pub(crate) mod corruption;
 pub(crate) mod disk;
 pub(crate) mod log_dirs;
 pub(crate) mod on_disk;
-pub(crate) mod replace_disk;
 pub(crate) mod slow_image;

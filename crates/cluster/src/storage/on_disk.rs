@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 
 use history::{BatchMark, DiskValue, Key};
 
+use crate::batches::{HEADER_BYTES, Numbers, read_header, read_numbers};
 use crate::node::NodeSpec;
-use crate::storage::batches::{HEADER_BYTES, Numbers, read_header, read_numbers};
 
 pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
@@ -191,7 +191,7 @@ fn offset_of(path: &Path, key: &Key) -> io::Result<Option<i64>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::batches::tests::{batch, mark};
+    use crate::batches::tests::{batch, mark};
 
     /// Creates a batch with a valid CRC.
     fn intact(first: i64, last: i64, epoch: i32) -> (BatchMark, Vec<u8>) {

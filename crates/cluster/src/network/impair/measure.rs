@@ -9,7 +9,7 @@ use serde::Serialize;
 use tokio::net::UdpSocket;
 use tokio::time::{sleep, timeout_at};
 
-use super::impairment::Impairment;
+use crate::impairer::Impairment;
 
 /// Minimum and maximum number of datagrams per measurement.
 const MIN_PROBES: u32 = 40;

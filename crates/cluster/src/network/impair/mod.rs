@@ -3,22 +3,18 @@
 //! Not every kernel has netem, so the rig always implements these effects in user space with
 //! `NFQUEUE`.
 
-mod impairer;
-mod impairment;
 mod measure;
-mod nfqueue;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
-pub use impairer::{Done, Impairer};
-pub use impairment::Impairment;
 pub use measure::Measured;
 
 use super::cut::{Cut, Endpoint, of_clients};
 use super::link_probe::{self, ProbeSocket};
 use crate::backend::{Backend, BackendError};
 use crate::host::packets::{Packets, Port};
+use crate::impairer::Impairment;
 use crate::node::{CLIENT_PORT, NodeName};
 
 const MAX_MEASUREMENTS: usize = 3;

@@ -89,7 +89,7 @@ impl FromStr for Impairment {
 
 impl Impairment {
     /// Combines two impairments by taking the maximum of each field.
-    pub(in crate::network) fn with(self, other: &Self) -> Self {
+    pub(crate) fn with(self, other: &Self) -> Self {
         Self {
             delay_ms: self.delay_ms.max(other.delay_ms),
             jitter_ms: self.jitter_ms.max(other.jitter_ms),
@@ -102,17 +102,17 @@ impl Impairment {
     }
 
     /// Returns true if loss, corruption or a rate limit can drop packets.
-    pub(super) fn is_lossy(&self) -> bool {
+    pub(crate) fn is_lossy(&self) -> bool {
         self.loss > 0.0 || self.corrupt > 0.0 || self.rate_kbit_per_s > 0
     }
 
     /// Returns true if delay, jitter or a rate limit is configured.
-    pub(super) const fn is_late(&self) -> bool {
+    pub(crate) const fn is_late(&self) -> bool {
         self.delay_ms > 0 || self.jitter_ms > 0 || self.rate_kbit_per_s > 0
     }
 
     /// Returns the probabilities with their names.
-    pub(super) const fn shares(&self) -> [(&'static str, f64); 4] {
+    pub(crate) const fn shares(&self) -> [(&'static str, f64); 4] {
         [
             ("loss", self.loss),
             ("duplicate", self.duplicate),
@@ -122,7 +122,7 @@ impl Impairment {
     }
 
     /// Returns the smallest non-zero probability.
-    pub(super) fn least_share(&self) -> Option<f64> {
+    pub(crate) fn least_share(&self) -> Option<f64> {
         self.shares().iter().map(|(_, share)| *share).filter(|share| *share > 0.0).reduce(f64::min)
     }
 }

@@ -23,12 +23,12 @@ use tokio::task::spawn_blocking;
 use crate::backend_error::BackendError;
 use crate::deadline::Deadline;
 use crate::file_calls::{AtCall, AwaitedCalls, CallMet, FileCallWatcher};
-use crate::highwater::ADMIN_PORT;
 use crate::host::netns::NetworkNamespace;
 use crate::host::packets::Packets;
+use crate::impairer::{Impairer, Impairment};
+use crate::link::Endpoint;
 use crate::netlink::{self, Direction};
-use crate::network::{Endpoint, Impairer, Impairment};
-use crate::node::{NodeName, OBSERVER_PORT};
+use crate::node::{ADMIN_PORT, NodeName, OBSERVER_PORT};
 
 /// Name of a node's only non-loopback interface.
 pub(crate) const NODE_LINK: &str = "eth0";

@@ -1,5 +1,8 @@
 //! Worker threads that apply an impairment to packets from netfilter queues.
 
+mod impairment;
+mod nfqueue;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -17,8 +20,9 @@ use nix::sys::socket::{
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
 
-use super::impairment::{Decision, Impairment, LinkModel};
-use super::nfqueue::{Packet, Queue};
+pub use self::impairment::Impairment;
+use self::impairment::{Decision, LinkModel};
+use self::nfqueue::{Packet, Queue};
 use crate::host::netns::NetworkNamespace;
 use crate::host::packets::Packets;
 use crate::netlink::{Direction, queue_packets, remove_queueing};

@@ -14,8 +14,8 @@ use kafka_protocol::messages::{
 };
 use wire::{TopicPartition, WireError, requests, versions};
 
-use crate::admin::not_done::NotDone;
 use crate::node::{NodeName, NodeSpec};
+use crate::not_done::NotDone;
 use crate::probe::client::send;
 use crate::probe::identities::id_of;
 use crate::probe::retries::{Retries, should_retry_write};
