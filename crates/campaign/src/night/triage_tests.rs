@@ -1,6 +1,7 @@
 //! Plays sequences of nights through the ledger.
 
 use std::fs;
+use std::sync::LazyLock;
 
 use checkers::GapOrigin;
 use serde_json::json;
@@ -31,7 +32,11 @@ struct Nights {
 
 impl Nights {
     fn new(issues: &str) -> Self {
-        let cells = suite::cells(SUITE, &[]).unwrap().into_iter().map(|cell| cell.info).collect();
+        // Expanding a suite reads the whole library of scenarios.
+        static CELLS: LazyLock<Vec<cell::CellInfo>> = LazyLock::new(|| {
+            suite::cells(SUITE, &[]).unwrap().into_iter().map(|cell| cell.info).collect()
+        });
+        let cells = CELLS.clone();
         let known_issues = serde_json::from_value(json!(known(issues))["issues"].clone()).unwrap();
         let manifest = Manifest { known_issues, cells, ..Manifest::default() };
         Self { results: tempfile::tempdir().unwrap(), manifest, earlier: vec![], posted: vec![] }
