@@ -101,6 +101,21 @@ jobs:
           --volume "$PWD:/highwater" --workdir /highwater "$RUST_IMAGE"
           cargo test --locked --release -p highwater-checkers --test every_record
 
+  # `cargo test` tries only a sample of the relay's lies. Its clusters need namespaces.
+  lies:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: >-
+          docker run --rm --privileged --init --env OPENSSL_NO_VENDOR=1
+          --env HIGHWATER_LIES=all --env HIGHWATER_REQUIRE=namespaces
+          --volume "$PWD:/highwater" --workdir /highwater "$RUST_IMAGE"
+          cargo test --locked --test e2e lies:: -- --nocapture
+
   # `cargo test` runs only fixed seeds of the broker's simulation. A failure prints its seed and steps.
   simulation:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

@@ -41,6 +41,7 @@ mod kafka_home;
 mod kafka_tools;
 mod kubernetes;
 mod ledger;
+mod lies;
 mod loopback;
 mod manual_cluster;
 #[path = "../../crates/cluster/tests/needs/mod.rs"]
@@ -77,6 +78,7 @@ const LONG: [&str; 6] = [
 fn main() {
     app_runs::run_processor_if_requested();
     app_shapes::run_application_if_requested();
+    lies::run_relay_if_requested();
     let arguments = needs::arguments();
     let trials: Vec<Trial> = [
         bad_input::trials(),
@@ -105,6 +107,7 @@ fn main() {
     .chain(kafka_findings::trials())
     .chain(kafka_home::trials())
     .chain(ledger::trials())
+    .chain(lies::trials())
     .chain(records::trials())
     .chain(kubernetes::trials())
     .collect();
