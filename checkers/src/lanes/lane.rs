@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::fault::Moment;
 use history::internal::lane::{
-    AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead, MIX, Outcome, Request,
+    AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead, MIX, Mismatch, Outcome, Request,
     StorageEvent, Write, expires_soon,
 };
 use history::{At, Expiry};
@@ -25,6 +25,7 @@ use super::rule::{LaneSignature, Rule};
 use super::share::{ShareGroup, Surroundings};
 use super::storage::Storage;
 use super::timeline;
+use super::timestamps::Timestamps;
 use super::traffic::TrafficEvidence;
 use super::transactions::Transactions;
 use crate::model::permissions::Act;
@@ -46,6 +47,7 @@ pub(super) struct Lane<'a> {
     pub(super) metadata: Metadata<'a>,
     pub(super) logs: BTreeMap<i32, Log>,
     last_stable: LastStable<'a>,
+    timestamps: Timestamps,
     pub(super) share: ShareGroup<'a>,
     pub(super) storage: Storage<'a>,
     /// The operator's reassignments that the lane has not reached yet.
@@ -141,6 +143,7 @@ impl<'a> Lane<'a> {
             metadata: Metadata::default(),
             logs: BTreeMap::new(),
             last_stable: LastStable::default(),
+            timestamps: Timestamps::default(),
             share: ShareGroup::default(),
             storage: Storage::default(),
             reassignments: Vec::new(),
@@ -257,6 +260,11 @@ impl<'a> Lane<'a> {
                 self.transactions.check(*producer, may_expire, now);
             }
             LaneEvent::Repeated(kinds) => self.traffic.repeated = Some(kinds),
+            LaneEvent::Mismatch(Mismatch { api, field, expected, found }) => {
+                let text =
+                    format!("a {api} response has {found} as its {field}, expected {expected}");
+                now.report(Rule::MismatchedResponse, None, text);
+            }
             LaneEvent::Closing => now.is_closing = true,
             LaneEvent::Unmet { goal, expiry, state } => self.unmet(*goal, *expiry, state, now),
             // Only another system's run can judge responses and versions.
@@ -278,6 +286,7 @@ impl<'a> Lane<'a> {
         let (log, cleanup) =
             (self.logs.entry(read.partition).or_default(), self.metadata.cleanup());
         log.check(read, cleanup, &mut self.transactions, now);
+        self.timestamps.read(read, self.metadata.is_append_time(), now);
         self.last_stable.read(read, log, &self.transactions, now);
         self.traffic.read(read, now);
         let retained = self.storage.retained_from(read, self.brokers, &self.metadata);
@@ -306,6 +315,7 @@ impl<'a> Lane<'a> {
             Request::Produce(batch) => {
                 now.partition = Some(batch.partition);
                 self.metadata.count_bytes(batch);
+                self.timestamps.produce(batch, write, self.metadata.is_append_time(), now);
                 self.logs.entry(batch.partition).or_default().produce(
                     batch,
                     write,

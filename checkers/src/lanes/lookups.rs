@@ -45,6 +45,20 @@ pub(super) fn check(read: &LogRead, has_removals: bool, now: &mut Now) {
                 }
                 (Rule::WrongMaxTimestamp, "the largest timestamp".to_owned(), found, latest)
             }
+            // A consumer takes the end of that epoch for a truncation, and rewinds to it.
+            Lookup::Epoch { offset, epoch } => {
+                if let Some(it) =
+                    records().find(|it| it.offset < offset && (0..it.epoch).contains(&epoch))
+                {
+                    let text = format!(
+                        "a lookup placed offset {offset} of partition {} in leader epoch {epoch}, but \
+                         offset {} has epoch {}",
+                        read.partition, it.offset, it.epoch
+                    );
+                    now.report(Rule::WrongEpochEnd, None, text);
+                }
+                continue;
+            }
             Lookup::EpochEnd { epoch, end } => {
                 let misplaced = records().find(|it| (it.epoch <= epoch) != (it.offset < end));
                 if let Some(it) = misplaced.filter(|it| end >= 0 || it.epoch <= epoch) {

@@ -362,6 +362,16 @@ impl<'a> Metadata<'a> {
         self.effective(name, &register.ever().copied().collect::<Vec<_>>())
     }
 
+    /// Returns whether the topic has `LogAppendTime`, if that is known and has never changed. A
+    /// recreated topic may have inherited the config.
+    pub(super) fn is_append_time(&self) -> Option<bool> {
+        const NAME: &str = "message.timestamp.type";
+        self.defaults.iter().find(|it| self.incarnations == 1 && it.contains_key(NAME))?;
+        let values = self.values(NAME);
+        let first = values.first().filter(|first| values.iter().all(|it| it == *first))?;
+        Some(*first == "LogAppendTime")
+    }
+
     /// Returns true if every value that a config may have now satisfies `condition`.
     pub(super) fn is_certainly(&self, name: &str, condition: impl Fn(&str) -> bool) -> bool {
         let register = self.configs.get(name).unwrap_or(&self.other_configs);

@@ -4,7 +4,7 @@
 //! | subject | file |
 //! |---|---|
 //! | the topic, its configs and replicas, and the user | `metadata.rs` |
-//! | a partition's records and producers | `log/`, `lookups.rs` |
+//! | a partition's records and producers | `log/`, `lookups.rs`, `timestamps.rs` |
 //! | its high watermark and last stable offset, for the shared rules | `timeline.rs`, `last_stable.rs` |
 //! | the share group | `share/` |
 //! | log directories and the remote tier | `storage.rs` |
@@ -45,6 +45,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod timestamps;
 mod traffic;
 mod transactions;
 

@@ -74,6 +74,7 @@ rules! {
         LostCredential = "lost-credential", WrongUser, Nothing;
         WrongCredential = "wrong-credential", WrongUser, Nothing;
         StuckTopic = "stuck-topic", Unavailable, Nothing;
+        MismatchedResponse = "mismatched-response", WrongAnswer, Log;
     }
     Replicas {
         WrongReplicas = "wrong-replicas", WrongTopic, Nothing;
@@ -98,6 +99,7 @@ rules! {
         UnorderedRead = "unordered-read", IntNonmonotonicPoll, Nothing;
         ForeignRecord = "foreign-record", ForeignRecord, Nothing;
         AlteredRecord = "altered-record", CorruptRecord, Log;
+        WrongTimestamp = "wrong-timestamp", WrongAnswer, Nothing;
         RejectedRecord = "rejected-record", G1a, Nothing;
         RejectedBatch = "rejected-batch", WrongAnswer, Nothing;
         MisplacedRecord = "misplaced-record", InconsistentOffsets, Nothing;

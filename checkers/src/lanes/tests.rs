@@ -2,6 +2,7 @@ mod consumers;
 mod excuses;
 mod permissions;
 mod presets;
+mod responses;
 mod scopes;
 mod signatures;
 mod visibility;
@@ -480,6 +481,7 @@ fn every_rule_catches_its_case_and_allows_its_near_miss() {
         coordinator_cases(),
         liveness_cases(),
         scopes::cases(),
+        responses::cases(),
         share::cases(),
         storage_cases(),
         visibility::cases(),

@@ -112,7 +112,7 @@ impl<'a> Partition<'a> {
         }
         let found = read.lookups.iter().filter_map(|lookup| match *lookup {
             Lookup::Time { found, .. } | Lookup::MaxTime { found } => found,
-            Lookup::EpochEnd { .. } => None,
+            Lookup::EpochEnd { .. } | Lookup::Epoch { .. } => None,
         });
         if let Some(end) = found.map(|(offset, _)| offset.saturating_add(1)).max() {
             self.claim(end, (index, Step::LookupResponse.of(index)), LaneSource::Lookup);

@@ -95,7 +95,17 @@ mod tests {
 
     fn write(request: Request, broker: i32, (start_s, time_s): (u64, u64)) -> At<LaneValue> {
         let (outcome, sent_ns) = (Outcome::NoResponse, start_s * S);
-        at(time_s, LaneEvent::Write(Write { request, outcome, broker, sent_ns, late: false }))
+        at(
+            time_s,
+            LaneEvent::Write(Write {
+                request,
+                outcome,
+                broker,
+                sent_ns,
+                late: false,
+                append_time_ms: None,
+            }),
+        )
     }
 
     fn is_paired(leaders: &[i32], events: &[At<LaneValue>], since_s: u64) -> bool {

@@ -29,7 +29,9 @@ pub(super) const HARMLESS: &[(&[&str], &str)] = &[
         "An assignor uses it only to prefer one valid assignment to another.",
     ),
     (
-        &[r"InitProducerId/idempotent .( Dropped|producer_id (Plus|Minus)One|producer_epoch PlusOne)"],
+        &[
+            r"InitProducerId/idempotent .( Dropped|producer_id (Plus|Minus)One|producer_epoch PlusOne)",
+        ],
         "A leader accepts any ID and first epoch, and the IDs remain unique.",
     ),
     (

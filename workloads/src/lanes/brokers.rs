@@ -14,6 +14,7 @@ use uuid::Uuid;
 use wire::versions::Versions;
 use wire::{Connection, Lease, Pool, WireError, broker_addresses, requests, versions};
 
+use super::echoes::compare;
 use crate::clients::protocol::client::{REQUEST_TIMEOUT, request_timeout, send, send_to};
 use crate::clients::protocol::marker::{Freshness, Marker};
 use crate::clients::protocol::topic_admin::TIMEOUT_MS;
@@ -207,7 +208,10 @@ impl Brokers {
         topics: &[&str],
     ) -> Result<Vec<MetadataResponseTopic>, WireError> {
         let versions = if self.is_plain { versions::METADATA } else { METADATA };
-        let mut topics = send(connection, versions, &requests::metadata(topics)).await?.topics;
+        let request = requests::metadata(topics);
+        let response = send(connection, versions, &request).await?;
+        compare(&request, &response);
+        let mut topics = response.topics;
         for topic in &mut topics {
             topic.topic_id = self.topic_id(topic.topic_id);
         }

@@ -253,6 +253,7 @@ impl Lane {
         let Some(read) = reads.last() else { return Ok(()) };
         for follower in isr {
             if follower != read.broker && !self.brokers.is_plain {
+                self.await_follower(follower, partition, limit).await?;
                 // Replicas apply retention independently, so this may be out of range.
                 let _ = self.read_follower(follower, NO_EPOCH, read).await;
             }

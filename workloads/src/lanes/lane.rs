@@ -7,7 +7,7 @@ use std::time::Duration;
 use history::internal::ObserverEvent;
 use history::internal::lane::{
     AdminRequest, Batch, Configs, DelayedApi, LaneEvent, LanePlan, LaneValue, Member, NewTopic,
-    Outcome, Producer, Reply, Request, Txn, Write,
+    Outcome, Producer, Request, Txn, Write,
 };
 use kafka_protocol::ResponseError;
 use uuid::Uuid;
@@ -21,7 +21,7 @@ use super::routes::{Names, Role, Routes};
 use super::share_state::ShareGroup;
 use super::transcript::Mark;
 use super::values::MAX_TXN_TIMEOUT_MS;
-use super::writes::{perform, produce};
+use super::writes::{Received, perform, produce};
 use crate::shared::clock::now_ms;
 
 /// How long a request is retried. It is short, so that a lane keeps acting during an outage.
@@ -283,14 +283,15 @@ impl Lane {
     fn conclude(
         &mut self,
         request: Request,
-        result: Result<(i16, Reply), &WireError>,
+        result: Result<Received, &WireError>,
         (broker, sent_ns): (i32, u64),
         late: bool,
     ) -> Outcome {
         let role = role_of(&request);
         self.used.insert(role);
+        let append_time_ms = result.as_ref().ok().and_then(|it| it.2);
         let outcome = match result {
-            Ok((code, reply)) => ResponseError::try_from_code(code)
+            Ok((code, reply, _)) => ResponseError::try_from_code(code)
                 .map_or(Outcome::Ok(reply), |error| Outcome::Error(error_name(error))),
             Err(WireError::Unsupported { .. }) => {
                 Outcome::Error(error_name(ResponseError::UnsupportedVersion))
@@ -317,6 +318,7 @@ impl Lane {
             broker,
             sent_ns,
             late,
+            append_time_ms,
         }));
         outcome
     }

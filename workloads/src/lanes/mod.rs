@@ -12,6 +12,7 @@
 //! | log directories and tiered storage | `storage_generator.rs`, `storage.rs` |
 //! | retries, late delivery and recording | `lane.rs` |
 //! | a request to its broker and its bytes | `routes.rs`, `brokers.rs`, `writes.rs`, `batches.rs` |
+//! | a response against its own request | `echoes.rs` |
 //! | a share group | `share/`, `share_state.rs` |
 //! | the lanes of a comparison | `compared_generator.rs`, `compared.rs`, `compared_state.rs`, `inspect.rs`, `transcript.rs`, `fields.rs` |
 //! | queries, and the waits on the healed cluster | `reads.rs`, `closing.rs` |
@@ -26,6 +27,7 @@ mod compared;
 mod compared_generator;
 mod compared_state;
 mod consumers;
+mod echoes;
 mod fields;
 mod generator;
 mod inspect;

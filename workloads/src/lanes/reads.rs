@@ -123,7 +123,7 @@ impl Lane {
     ) -> Result<LogRead, WireError> {
         let requested_ns = Some(self.brokers.journal.now_ns());
         let start = list_offset(connection, target, EARLIEST).await?;
-        let end = list_offset(connection, target, LATEST).await?;
+        let (end, epoch) = list_offset_and_epoch(connection, target, LATEST).await?;
         let bounds = start.zip(end).map(|(start, end)| (start.0, end.0));
         let bounds =
             bounds.ok_or_else(|| WireError::rejected("ListOffsets", &"no offset was returned"))?;
@@ -139,6 +139,7 @@ impl Lane {
         };
         if query.lookups {
             read.lookups = self.look_up(connection, target).await?;
+            read.lookups.push(Lookup::Epoch { offset: bounds.1, epoch });
         }
         if !committed && (self.idempotent.is_some() || self.transactions.session.is_some()) {
             read.producers = Some(describe_producers(connection, target).await?);
@@ -208,13 +209,14 @@ impl Lane {
             .step_by(stride)
             .flat_map(|it| [it, it.saturating_add(1)])
             .collect();
-        let mut lookups =
-            vec![Lookup::MaxTime { found: list_offset(connection, target, MAX_TIMESTAMP).await? }];
-        for time_ms in times.into_iter().chain([0]) {
-            lookups.push(Lookup::Time {
-                time_ms,
-                found: list_offset(connection, target, time_ms).await?,
+        let mut lookups = Vec::new();
+        for time_ms in [MAX_TIMESTAMP].into_iter().chain(times).chain([0]) {
+            let (found, epoch) = list_offset_and_epoch(connection, target, time_ms).await?;
+            lookups.push(match time_ms {
+                MAX_TIMESTAMP => Lookup::MaxTime { found },
+                _ => Lookup::Time { time_ms, found },
             });
+            lookups.extend(found.map(|(offset, _)| Lookup::Epoch { offset, epoch }));
         }
         // The number of epochs depends on timing.
         let mark = Mark::now();
@@ -224,6 +226,7 @@ impl Lane {
             let result = first(&first(&response.topics)?.partitions)?;
             check_code("OffsetForLeaderEpoch", result.error_code)?;
             lookups.push(Lookup::EpochEnd { epoch, end: result.end_offset });
+            lookups.push(Lookup::Epoch { offset: result.end_offset, epoch: result.leader_epoch });
         }
         mark.rewind();
         Ok(lookups)
@@ -275,7 +278,13 @@ impl Lane {
         let response = send(connection, 7..=7, &request).await?;
         check_code("OffsetFetch", response.error_code)?;
         let mut result = Ok(());
-        for found in response.topics.iter().flat_map(|topic| &topic.partitions) {
+        for partition in partitions {
+            let mut listed = response.topics.iter().flat_map(|topic| &topic.partitions);
+            // Clients take an omitted partition for one without an offset.
+            let Some(found) = listed.find(|it| it.partition_index == partition) else {
+                self.record(LaneEvent::Offset { partition, committed: None });
+                continue;
+            };
             result = result.and(check_code("OffsetFetch", found.error_code));
             let committed = (found.committed_offset >= 0).then(|| Committed {
                 offset: found.committed_offset,
@@ -283,7 +292,7 @@ impl Lane {
                 metadata_bytes: found.metadata.as_ref().map_or(0, |it| it.len()),
             });
             if found.error_code == 0 {
-                self.record(LaneEvent::Offset { partition: found.partition_index, committed });
+                self.record(LaneEvent::Offset { partition, committed });
             }
         }
         self.describe_consumers(connection).await?;
@@ -311,6 +320,14 @@ pub(super) async fn list_offset(
     target: Target<'_>,
     time_ms: i64,
 ) -> Result<Option<(i64, i64)>, WireError> {
+    Ok(list_offset_and_epoch(connection, target, time_ms).await?.0)
+}
+
+async fn list_offset_and_epoch(
+    connection: &mut Connection,
+    target: Target<'_>,
+    time_ms: i64,
+) -> Result<(Option<(i64, i64)>, i32), WireError> {
     let versions = match time_ms {
         EARLIEST_LOCAL => 8..=8,
         LATEST_TIERED => 9..=9,
@@ -319,7 +336,7 @@ pub(super) async fn list_offset(
     let response = send(connection, versions, &requests::list_offsets(&[target], time_ms)).await?;
     let result = first(&first(&response.topics)?.partitions)?;
     check_code("ListOffsets", result.error_code)?;
-    Ok((result.offset >= 0).then_some((result.offset, result.timestamp)))
+    Ok(((result.offset >= 0).then_some((result.offset, result.timestamp)), result.leader_epoch))
 }
 
 async fn list_tiers(

@@ -1,7 +1,10 @@
 //! Makes a chosen replica show its log, as the leader or as a follower.
 
 use history::internal::lane::{AdminRequest, LogRead, Outcome};
+use kafka_protocol::ResponseError;
+use wire::requests::{NO_EPOCH, Target};
 
+use super::batches::decode;
 use super::brokers::Retry;
 use super::lane::{Lane, RETRY_TIMEOUT};
 use super::reads::offset_at;
@@ -44,6 +47,36 @@ impl Lane {
                 return Some(());
             }
             retry.again().await.then_some(())?;
+        }
+    }
+
+    /// Waits until a follower serves the closing record before `end`, or has deleted it. A follower
+    /// learns the high watermark only with its next Fetch.
+    pub(super) async fn await_follower(
+        &self,
+        broker: i32,
+        partition: i32,
+        end: i64,
+    ) -> anyhow::Result<()> {
+        if end <= 0 || self.topic.is_tiered {
+            return Ok(());
+        }
+        let target = Target { topic: &self.names.topic, partition, leader_epoch: NO_EPOCH };
+        let (mut connection, offset) = (self.brokers.connect(broker).await?, end - 1);
+        let mut retry = Retry::within(RETRY_TIMEOUT);
+        loop {
+            let data = self.routes.fetch(&mut connection, target.at(offset), false, 1).await?;
+            let code = data.error_code;
+            if code == ResponseError::OffsetOutOfRange.code()
+                || decode(&self.names.lane, data, offset)?.1 >= end
+            {
+                return Ok(());
+            }
+            anyhow::ensure!(
+                retry.again().await,
+                "the in-sync follower {broker} returned nothing at offset {offset} of partition \
+                 {partition}, with error code {code}"
+            );
         }
     }
 

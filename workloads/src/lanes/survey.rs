@@ -29,6 +29,7 @@ const DEFAULTS: &[&str] = &[
     "log.flush.interval.messages",
     "log.retention.check.interval.ms",
     "max.message.bytes",
+    "message.timestamp.type",
     "min.insync.replicas",
     "producer.id.expiration.ms",
     "retention.bytes",

@@ -10,8 +10,9 @@ use std::time::Duration;
 use history::internal::lane::{Response, ResponseBody};
 use kafka_protocol::messages::ApiKey;
 use wire::versions::Versions;
-use wire::{Api, Connection, Message, WireError};
+use wire::{Connection, Message, WireError};
 
+use super::echoes::{Echo, compare};
 use super::fields::Fields;
 use crate::clients::protocol::client::{REQUEST_TIMEOUT, request_timeout};
 
@@ -73,7 +74,7 @@ pub(super) fn note_unsupported(feature: &str) {
 }
 
 /// Sends a request with the default timeout.
-pub(super) async fn send<R: Api<Response: Fields>>(
+pub(super) async fn send<R: Echo<Response: Fields>>(
     connection: &mut Connection,
     versions: Versions,
     request: &R,
@@ -81,7 +82,7 @@ pub(super) async fn send<R: Api<Response: Fields>>(
     send_within(REQUEST_TIMEOUT, connection, versions, request).await
 }
 
-pub(super) async fn send_within<R: Api<Response: Fields>>(
+pub(super) async fn send_within<R: Echo<Response: Fields>>(
     timeout: Duration,
     connection: &mut Connection,
     versions: Versions,
@@ -91,7 +92,7 @@ pub(super) async fn send_within<R: Api<Response: Fields>>(
     let address = connection.address().to_owned();
     let result = request_timeout(timeout).apply(&address, connection.send(versions, request)).await;
     note(request, result.as_ref().map(|response| response as &dyn Fields));
-    result
+    result.inspect(|response| compare(request, response))
 }
 
 fn note(request: &dyn Message, result: Result<&dyn Fields, &WireError>) {

@@ -38,14 +38,19 @@ const PROTOCOL: &str = "lane";
 /// An error code, and the reply that applies if it is zero.
 type Response = Result<(i16, Reply), WireError>;
 
+/// An error code, a reply, and the `LogAppendTime` of a batch.
+pub(super) type Received = (i16, Reply, Option<i64>);
+
 pub(super) async fn perform(
     connection: &mut Connection,
     names: &Names,
     request: &Request,
-) -> Response {
-    match request {
+) -> Result<Received, WireError> {
+    let response = match request {
         Request::Admin(request) => admin(connection, names, request).await,
-        Request::Produce(batch) => first(&produce(connection, names, &[batch]).await?).cloned(),
+        Request::Produce(batch) => {
+            return first(&produce(connection, names, &[batch]).await?).cloned();
+        }
         Request::DeleteRecords { partition, before } => {
             let request = requests::delete_records(&names.topic, *partition, *before, TIMEOUT_MS);
             let response = send(connection, versions::DELETE_RECORDS, &request).await?;
@@ -54,7 +59,8 @@ pub(super) async fn perform(
         }
         Request::Txn(request) => transaction(connection, names, *request).await,
         Request::Group(request) => group(connection, names, request).await,
-    }
+    };
+    response.map(|(code, reply)| (code, reply, None))
 }
 
 pub(super) fn first<T>(entries: &[T]) -> Result<&T, WireError> {
@@ -149,12 +155,12 @@ fn replace_configs(topic: &str, configs: &Configs) -> AlterConfigsRequest {
     AlterConfigsRequest::default().with_resources(vec![resource])
 }
 
-/// Sends the batches of one producer in one request. Returns the error code and reply of each.
+/// Sends the batches of one producer in one request. Returns the result of each.
 pub(super) async fn produce(
     connection: &mut Connection,
     names: &Names,
     all: &[&Batch],
-) -> Result<Vec<(i16, Reply)>, WireError> {
+) -> Result<Vec<Received>, WireError> {
     let batch = first(all)?;
     let data = all.iter().map(|it| Ok((it.partition, batches::encode(&names.lane, it)?)));
     let data = data.collect::<Result<Vec<_>, WireError>>()?;
@@ -168,7 +174,8 @@ pub(super) async fn produce(
     let result_of = |batch: &&Batch| {
         let result = results.iter().find(|it| it.index == batch.partition);
         let result = result.ok_or_else(|| omitted("the broker"))?;
-        Ok((result.error_code, Reply::Offset(result.base_offset)))
+        let append_time_ms = Some(result.log_append_time_ms).filter(|it| *it >= 0);
+        Ok((result.error_code, Reply::Offset(result.base_offset), append_time_ms))
     };
     all.iter().map(result_of).collect()
 }

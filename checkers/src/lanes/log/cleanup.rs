@@ -47,8 +47,12 @@ impl RecordDeletions {
         };
         let is_in_flight = write.outcome == Outcome::NoResponse;
         self.requests.push(Deletion { before, index: now.index, is_in_flight });
-        if write.outcome.is_ok() && before > 0 {
-            self.acknowledged = Some((write.broker, before, now.index));
+        if let Outcome::Ok(reply) = &write.outcome
+            && before > 0
+        {
+            // The low watermark is the lowest log start offset of the live replicas.
+            let start = if let Reply::Offset(low) = *reply { before.max(low) } else { before };
+            self.acknowledged = Some((write.broker, start, now.index));
         }
     }
 

@@ -87,6 +87,16 @@ pub enum LaneEvent {
     /// The responses to a step of a compared lane. `compare` checks them against another run.
     Responses(StepResponses),
     ApiVersions(ApiVersions),
+    Mismatch(Mismatch),
+}
+
+/// A field of a response that contradicts its own request.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mismatch {
+    pub api: String,
+    pub field: String,
+    pub expected: String,
+    pub found: String,
 }
 
 /// A request that changes state.
@@ -100,6 +110,9 @@ pub struct Write {
     /// True if a `delay` step held the request back, or a `resend` step repeated it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub late: bool,
+    /// The `LogAppendTime` in a Produce response.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub append_time_ms: Option<i64>,
 }
 
 /// The arguments of a request, which together with the lane's names determine its bytes.
@@ -388,9 +401,22 @@ impl LogRead {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Lookup {
-    Time { time_ms: i64, found: Option<(i64, i64)> },
-    MaxTime { found: Option<(i64, i64)> },
-    EpochEnd { epoch: i32, end: i64 },
+    Time {
+        time_ms: i64,
+        found: Option<(i64, i64)>,
+    },
+    MaxTime {
+        found: Option<(i64, i64)>,
+    },
+    EpochEnd {
+        epoch: i32,
+        end: i64,
+    },
+    /// The leader epoch that another lookup returned with `offset`.
+    Epoch {
+        offset: i64,
+        epoch: i32,
+    },
 }
 
 /// The metadata of a broker that has applied every write which the lane has seen acknowledged.
