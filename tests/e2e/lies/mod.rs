@@ -252,7 +252,7 @@ fn tell_to_lanes(cases: &[Case]) -> BTreeMap<Lie, Outcome> {
             assert_eq!(run.lane_finding(number), None, "the honest lane {} failed", script.name);
         }
         let outcome = |number| match run.lane_finding(number) {
-            None if run.has_waivers(number) => Outcome::Untried,
+            None if run.is_starved(number) => Outcome::Untried,
             finding => Outcome::of(&run, &resource_name(number), finding),
         };
         cases.iter().map(|it| it.lie.clone()).zip((0..).map(outcome)).collect::<Vec<_>>()

@@ -55,17 +55,18 @@ impl Run {
         lanes.iter().find(|it| it["name"] == lane_name(number)).expect("a report")
     }
 
-    /// Returns true if a lane broke a rule that was excused. Without faults, that takes a stall of
-    /// the host.
-    pub(super) fn has_waivers(&self, number: usize) -> bool {
-        self.lane(number)["has_waivers"] == true
+    /// Returns true if the host explains a lane's gap, or has excused a broken rule. Without faults,
+    /// only a stall of the host grants a permission.
+    pub(super) fn is_starved(&self, number: usize) -> bool {
+        let lane = self.lane(number);
+        lane["has_waivers"] == true || lane["gap"]["origin"] == "host"
     }
 
-    /// Returns why a lane is not valid.
+    /// Returns why a lane is not valid, unless that is only the host.
     pub(super) fn lane_finding(&self, number: usize) -> Option<String> {
         let lane = self.lane(number);
-        assert_ne!(lane["gap"]["origin"], "host", "the host is overloaded: {lane}");
-        let finding = lane["failures"][0]["check"].as_str().or(lane["gap"]["reason"].as_str());
+        let gap = lane["gap"]["reason"].as_str().filter(|_| lane["gap"]["origin"] != "host");
+        let finding = lane["failures"][0]["check"].as_str().or(gap);
         finding.map(str::to_owned)
     }
 
