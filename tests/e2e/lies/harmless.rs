@@ -154,6 +154,10 @@ pub(super) const KNOWN: &[(&[&str], &str)] = &[
         "A lane repeats the request at once, and a broker may have forwarded that one twice.",
     ),
     (
+        &[r"EndTxn/commit-v. .error_code Rejected"],
+        "The model leaves a commit open after any error, because an earlier attempt may decide it.",
+    ),
+    (
         &[r"ElectLeaders . Dropped"],
         "Any fault or balancer may move the leader again before a lane sees it.",
     ),
