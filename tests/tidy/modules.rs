@@ -17,18 +17,16 @@ const WITHOUT_LAYERS: &[&str] = &["broker", "history"];
 const KNOWN_CYCLES: &[&str] = &[
     "broker: replica::housekeeping replica::replicas",
     "checkers: diagnosis::causes diagnosis::causes::table diagnosis::divergence diagnosis::finding diagnosis::patterns",
-    "checkers: lanes::last_stable lanes::log",
     "checkers: model::order model::passes",
     "cluster: probe::quorum probe::view",
     "campaign: prove::table prove::trial",
-    "history: lane::event lane::traffic",
     "history: read::chunk read::fast",
     "replication: controller::election controller::min_isr",
     "replication: metadata::image metadata::record",
     "rig: plan::patch plan::swarm plan::swarm::choice plan::swarm::draw",
     "rig: scenario::file scenario::validate",
     "workloads: app::final_reads app::reference",
-    "workloads: lanes::closing lanes::consumers lanes::consumers::member lanes::consumers::messages lanes::lane lanes::reads lanes::repetition",
+    "workloads: lanes::closing lanes::consumers lanes::consumers::member lanes::consumers::messages lanes::lane lanes::reads",
 ];
 
 /// Pairs of a module and one that it imports, as paths without `crate::`.

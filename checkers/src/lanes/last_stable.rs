@@ -14,19 +14,10 @@ use std::collections::BTreeMap;
 use history::internal::lane::LogRead;
 
 use super::broken::{Detail, Now, Record, Subject};
-use super::log::Log;
+use super::log::{Log, TxnRecord};
 use super::rule::Rule;
 use super::transactions::{Transactions, TxnState};
 use crate::model::stable_offsets::{StableOffsets, StableSample};
-
-/// A committed record that a transaction wrote.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct TxnRecord {
-    pub(super) txn: u32,
-    /// The index of its first attempt.
-    pub(super) written: u64,
-    pub(super) record: Record,
-}
 
 #[derive(Debug, Default)]
 pub(super) struct LastStable<'a> {

@@ -47,7 +47,7 @@ impl<'a> TrafficEvidence<'a> {
             );
             now.report(Rule::RejectedBatch, None, text);
         }
-        for kind in Traffic::of_request(&write.request).into_iter().filter(|_| !write.late) {
+        for kind in write.request.traffic().into_iter().filter(|_| !write.late) {
             let evidence = self.kinds.entry(kind).or_default();
             let previous = evidence.last.replace(write);
             evidence.requests += usize::from(previous.is_none_or(|it| it.request != write.request));

@@ -16,7 +16,7 @@ use wire::{WireError, error_name};
 use super::brokers::{Brokers, Retry};
 use super::compared_state::Compared;
 use super::consumers::Consumers;
-use super::repetition::Repetition;
+use super::repetition_state::Repetition;
 use super::routes::{Names, Role, Routes};
 use super::share_state::ShareGroup;
 use super::transcript::Mark;

@@ -40,6 +40,7 @@ mod plain;
 mod producers;
 mod reads;
 mod repetition;
+mod repetition_state;
 mod replicas;
 mod routes;
 mod runner;

@@ -3,10 +3,8 @@
 //! It follows the final reads, because a new commit or transaction marker could hide what the faults
 //! have left behind.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use anyhow::{bail, ensure};
-use history::internal::lane::{Codec, LaneEvent, Outcome, RecordShape, Request, Step, Traffic};
+use history::internal::lane::{Codec, LaneEvent, Outcome, RecordShape, Request, Traffic};
 use wire::requests::NO_EPOCH;
 
 use super::closing::CLOSING_RECORD;
@@ -19,25 +17,6 @@ const FINAL: &[&str] =
     &["INVALID_TIMESTAMP", "MESSAGE_TOO_LARGE", "POLICY_VIOLATION", "RECORD_LIST_TOO_LARGE"];
 /// The errors with which a broker states that it lacks a feature.
 const UNSUPPORTED: &[&str] = &["UNSUPPORTED_COMPRESSION_TYPE", "UNSUPPORTED_VERSION"];
-
-#[derive(Default)]
-pub(super) struct Repetition {
-    /// The kinds of the lane's steps.
-    kinds: BTreeSet<Traffic>,
-    has_consumers: bool,
-    done: BTreeSet<Traffic>,
-    /// The offset from which each partition has new records.
-    unread: BTreeMap<i32, i64>,
-    /// The outcome of the last request that failed.
-    pub(super) failure: Option<Outcome>,
-}
-
-impl Repetition {
-    pub(super) fn note(&mut self, step: &Step) {
-        self.kinds.extend(Traffic::of_step(step));
-        self.has_consumers |= matches!(step, Step::Consumer(_));
-    }
-}
 
 impl Lane {
     /// Continues where the last call failed.

@@ -92,9 +92,7 @@ impl Lane {
                     (v2, Some(timeout_ms));
                 self.init_transactions(resume).await;
             }
-            Step::EndTransaction { commit } => {
-                self.end_transaction(commit).await;
-            }
+            Step::EndTransaction { commit } => _ = self.end_transaction(commit).await,
             Step::Commit { partition, transactional, metadata_bytes } => {
                 self.commit(partition, transactional, metadata_bytes.into()).await?;
             }
@@ -103,9 +101,7 @@ impl Lane {
                 self.write(Request::Group(GroupRequest::DeleteOffset { partition })).await;
             }
             Step::DeleteGroup => drop(self.write(Request::Group(GroupRequest::Delete)).await),
-            Step::Join { is_static } => {
-                self.join(is_static).await;
-            }
+            Step::Join { is_static } => _ = self.join(is_static).await,
             Step::Leave => {
                 let member = self.member.take()?;
                 self.write(Request::Group(GroupRequest::Leave { member })).await;

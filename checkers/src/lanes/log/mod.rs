@@ -22,7 +22,6 @@ use self::compaction::Compaction;
 use self::producers::ProducerState;
 use self::unreplicated::Unreplicated;
 use super::broken::{Detail, Now, Record, Subject};
-use super::last_stable::TxnRecord;
 use super::lookups;
 use super::metadata::Cleanup;
 use super::register::Certainty;
@@ -109,6 +108,15 @@ impl Acknowledged {
     pub(super) fn was_never_durable(self) -> bool {
         self.state == RecordState::Excused && !self.is_replicated && self.confirmed == self.index
     }
+}
+
+/// A committed record that a transaction wrote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct TxnRecord {
+    pub(super) txn: u32,
+    /// The index of its first attempt.
+    pub(super) written: u64,
+    pub(super) record: Record,
 }
 
 /// What a consumer's model needs to know of a record.

@@ -209,6 +209,24 @@ impl Request {
         }
     }
 
+    /// Returns its kinds of traffic. An event does not show whether a batch shared its request.
+    pub fn traffic(&self) -> Vec<Traffic> {
+        match self {
+            Self::Produce(batch) => {
+                let (producer, lengths) =
+                    (batch.producer(), batch.records.iter().map(|it| it.bytes));
+                let shared = (producer == ProducerKind::Idempotent).then_some(Traffic::Batches);
+                [Traffic::batch(producer, batch.codec, lengths)].into_iter().chain(shared).collect()
+            }
+            Self::Group(GroupRequest::Join { .. }) => vec![Traffic::Join],
+            Self::Group(GroupRequest::Commit { txn, .. }) => {
+                vec![Traffic::Commit { transactional: txn.is_some() }]
+            }
+            Self::DeleteRecords { .. } => vec![Traffic::DeleteRecords],
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns the transaction that the request belongs to.
     pub const fn txn(&self) -> Option<Txn> {
         match self {

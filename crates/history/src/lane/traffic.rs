@@ -4,7 +4,6 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::event::{GroupRequest, Request};
 use super::plan::{Codec, ProducerKind, RecordShape, Step};
 
 /// The length from which a value makes its batch a large one.
@@ -30,7 +29,7 @@ pub enum Traffic {
 }
 
 impl Traffic {
-    fn batch(
+    pub(super) fn batch(
         producer: ProducerKind,
         codec: Codec,
         mut lengths: impl Iterator<Item = Option<u16>>,
@@ -53,24 +52,6 @@ impl Traffic {
             Step::Commit { transactional, .. } => vec![Self::Commit { transactional }],
             Step::DeleteRecords { .. } => vec![Self::DeleteRecords],
             Step::ReadReplica { .. } => vec![Self::FollowerRead],
-            _ => Vec::new(),
-        }
-    }
-
-    /// An event does not show whether its batch shared a request with others.
-    pub fn of_request(request: &Request) -> Vec<Self> {
-        match request {
-            Request::Produce(batch) => {
-                let (producer, lengths) =
-                    (batch.producer(), batch.records.iter().map(|it| it.bytes));
-                let shared = (producer == ProducerKind::Idempotent).then_some(Self::Batches);
-                [Self::batch(producer, batch.codec, lengths)].into_iter().chain(shared).collect()
-            }
-            Request::Group(GroupRequest::Join { .. }) => vec![Self::Join],
-            Request::Group(GroupRequest::Commit { txn, .. }) => {
-                vec![Self::Commit { transactional: txn.is_some() }]
-            }
-            Request::DeleteRecords { .. } => vec![Self::DeleteRecords],
             _ => Vec::new(),
         }
     }
