@@ -158,6 +158,10 @@ pub(super) const KNOWN: &[(&[&str], &str)] = &[
         "The model leaves a commit open after any error, because an earlier attempt may decide it.",
     ),
     (
+        &[r"EndTxn/commit-v2 .producer_id Stale"],
+        "The value is -1, as in the versions without a producer, so the lane requests a new one.",
+    ),
+    (
         &[r"ElectLeaders . Dropped"],
         "Any fault or balancer may move the leader again before a lane sees it.",
     ),
