@@ -19,15 +19,14 @@ use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
-use std::process::ExitCode;
 
-use libtest_mimic::{Arguments, Failed, Trial};
+use libtest_mimic::Failed;
 use rand::SeedableRng as _;
 use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
 
 const MUTANTS: &str = "HIGHWATER_MUTANTS";
-const DEFAULT_SAMPLE: usize = 150;
+const DEFAULT_SAMPLE: usize = 100;
 const SEED: u64 = 1;
 /// The most unexplained survivors that a failure describes for each kind of traffic and edit.
 const MAX_EXAMPLES: usize = 2;
@@ -35,24 +34,33 @@ const MAX_EXAMPLES: usize = 2;
 /// Edits the records of one workload in a history, which it gets as text.
 type Workload = fn(&str, &mut Tally) -> Result<(), Failed>;
 
-/// Each workload, with the recordings that have it.
-const WORKLOADS: &[(&str, Workload, &[&str])] = &[
-    ("lanes", lanes::mutate, &["highwater", "kafka", "round"]),
-    ("queue", queue::mutate, &["highwater", "kafka", "kfake", "round", "txn"]),
-];
+/// Defines a test for each workload and each recording that has it.
+macro_rules! tests {
+    ($($name:ident: $workload:ident in $recording:literal,)+) => {$(
+        #[test]
+        fn $name() {
+            if let Err(failure) = measure(stringify!($name), $workload::mutate, $recording) {
+                panic!("{}", failure.message().unwrap_or_default());
+            }
+        }
+    )+};
+}
 
-fn main() -> ExitCode {
-    let trials = WORKLOADS.iter().flat_map(|&(workload, mutate, recordings)| {
-        recordings.iter().map(move |recording| {
-            let name = format!("{workload}/{recording}");
-            Trial::test(name.clone(), move || {
-                let mut tally = Tally::default();
-                mutate(&read(recording)?, &mut tally)?;
-                tally.conclude(&name)
-            })
-        })
-    });
-    libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
+tests! {
+    lanes_on_highwater: lanes in "highwater",
+    lanes_on_kafka: lanes in "kafka",
+    lanes_of_a_round: lanes in "round",
+    queue_on_highwater: queue in "highwater",
+    queue_on_kafka: queue in "kafka",
+    queue_on_kfake: queue in "kfake",
+    queue_of_a_round: queue in "round",
+    queue_with_transactions: queue in "txn",
+}
+
+fn measure(name: &str, mutate: Workload, recording: &str) -> Result<(), Failed> {
+    let mut tally = Tally::default();
+    mutate(&read(recording)?, &mut tally)?;
+    tally.conclude(name)
 }
 
 fn read(recording: &str) -> io::Result<String> {

@@ -98,7 +98,7 @@ fn encode(batch: &Node) -> Vec<u8> {
     bytes.put_i32((UNCHECKED_BYTES + checked.len()).try_into().unwrap());
     bytes.put_i32(batch.get("leader_epoch"));
     bytes.put_i8(batch.get("magic"));
-    bytes.put_u32(crc32c::crc32c(&checked).wrapping_add_signed(batch.get("crc")));
+    bytes.put_u32(crc32c(&checked).wrapping_add_signed(batch.get("crc")));
     [bytes, checked].concat()
 }
 
@@ -156,4 +156,10 @@ fn get_bytes(bytes: &mut Bytes) -> Option<Bytes> {
 fn put_bytes(bytes: &mut Vec<u8>, value: Option<&[u8]>) {
     put_varint(bytes, value.map_or(-1, |it| it.len().try_into().unwrap()));
     bytes.extend(value.unwrap_or_default());
+}
+
+/// Computes the checksum of a batch, independently of the library that the clients use.
+pub(super) fn crc32c(bytes: &[u8]) -> u32 {
+    let step = |crc: u32, _| (crc >> 1) ^ (0x82F6_3B78 * (crc & 1));
+    !bytes.iter().fold(!0, |crc, byte| (0..8).fold(crc ^ u32::from(*byte), step))
 }

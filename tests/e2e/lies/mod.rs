@@ -211,7 +211,7 @@ fn sample(cases: &mut Vec<Case>) {
     others.push(CONTAGIOUS);
     let others = whole_match(&others.join("|"));
     cases.retain(|it| !others.is_match(&it.lie.to_string()));
-    cases.sort_by_cached_key(|it| crc32c::crc32c(format!("{seed} {} {seed}", it.lie).as_bytes()));
+    cases.sort_by_cached_key(|it| batches::crc32c(format!("{seed} {} {seed}", it.lie).as_bytes()));
     cases.truncate(SAMPLE_SIZE);
 }
 
@@ -280,7 +280,7 @@ fn report(outcomes: &BTreeMap<Lie, Outcome>, table: &Table) -> Vec<String> {
         println!("{:<11} {lie}  {finding}", format!("{column:?}"));
         match column {
             Caught if table.find(lie).is_some() => {
-                problems.push(format!("listed, but caught: {lie}"))
+                problems.push(format!("listed, but caught: {lie}"));
             }
             Unexplained => problems.push(format!("neither caught nor listed: {lie}")),
             _ => {}
