@@ -6,6 +6,8 @@
 //! - It is inconclusive if the hard limit was reached, or a broker did not respond.
 //! - A step's failed condition is also inconclusive if the run stalled for a second within 3 s of
 //!   the step's start, because a stall can move leaders and shrink ISRs.
+//! - A wait for a follower to join the ISR is inconclusive if records were sent meanwhile, and the run
+//!   was starved for a quarter of it. The deadline slows down with the follower, but the load does not.
 //! - The check of a rolling restart is skipped if the restart ended early or overlapped another
 //!   fault.
 
@@ -149,6 +151,12 @@ fn unconfirmed(history: &History, wait: &At<WaitValue>) -> Option<String> {
     if budget_ms.is_some() && expiry.is_none() {
         return Some("the wait ended before its deadline".to_owned());
     }
+    if is_outpaced(history, wait) {
+        return Some(format!(
+            "the follower had to catch up with the load, and the run was starved of CPU for \
+             {starved_ms} of {waited_ms} ms"
+        ));
+    }
     // A host stall excuses an unmet partition condition, because it acts as an unplanned fault that
     // can move a leader or shrink an ISR for good. It does not excuse a failure to recover fully,
     // which is required after any fault.
@@ -158,6 +166,14 @@ fn unconfirmed(history: &History, wait: &At<WaitValue>) -> Option<String> {
     let window = start_ns.saturating_sub(STALL_WINDOW_NS)..end_ns.min(wait.time_ns);
     (is_scripted && !is_request(&wait.value) && starvation::stalled(history, &window))
         .then(|| "the host stalled, which may have changed leaders or ISRs".to_owned())
+}
+
+fn is_outpaced(history: &History, wait: &At<WaitValue>) -> bool {
+    let WaitValue { expectation, timing, .. } = &wait.value;
+    let mut sends = history.logs.iter().flat_map(|log| &log.sends);
+    matches!(expectation, Expectation::Partition { condition: PartitionCondition::IsrHas(_), .. })
+        && timing.starved_ms > timing.waited_ms / 4
+        && sends.any(|it| (started_ns(wait)..wait.time_ns).contains(&history.op(it.op).invoked_ns))
 }
 
 fn describe(wait: &WaitValue, violation: &Violation) -> String {
@@ -177,6 +193,34 @@ mod tests {
     use super::*;
     use crate::verdict::Validity;
     use crate::verdict::check_report::CheckStatus;
+
+    #[test]
+    fn starved_follower_need_not_catch_up_with_a_load() {
+        let status = |sent_s: u64, starved_ms: u64| {
+            let partition = serde_json::json!({
+                "high_watermarks": {}, "initial_log_end": null, "isr": ["n2"], "leader": "n2",
+                "replicas": ["n1", "n2"],
+            });
+            let wait = serde_json::json!({
+                "budget_ms": 6_000, "check": "scenario.isr", "expiry": "elapsed",
+                "expectation": {"partition": {"condition": {"isr-has": ["n1"]}, "key": "t-0"}},
+                "observed": {
+                    "exited": {}, "partitions": {"t-0": partition}, "response": null, "stale": [],
+                    "unresponsive": [],
+                },
+                "starved_ms": starved_ms, "step": "expect", "waited_ms": 8_000,
+            });
+            let history = format!(
+                r#"{{"index":0,"time":{sent_s}000000000,"process":0,"type":"invoke","f":"send","value":[["send","t-0",1]]}}
+{{"index":1,"time":{sent_s}000000001,"process":0,"type":"ok","f":"send","value":[["send","t-0",[0,1]]]}}
+{{"index":2,"time":10000000000,"process":"observer","type":"info","f":"wait","value":{wait}}}
+"#
+            );
+            crate::internal::check(history.as_bytes()).unwrap().checks["scenario.isr"].status
+        };
+        assert_eq!(status(3, 2_001), CheckStatus::Inconclusive);
+        assert_eq!([status(3, 2_000), status(1, 2_001)], [CheckStatus::Failed; 2]);
+    }
 
     #[test]
     fn isr_step_that_times_out_fails_liveness_but_not_safety() {
