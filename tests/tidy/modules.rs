@@ -26,7 +26,7 @@ const KNOWN_CYCLES: &[&str] = &[
     "rig: plan::patch plan::swarm plan::swarm::choice plan::swarm::draw",
     "rig: scenario::file scenario::validate",
     "workloads: app::final_reads app::reference",
-    "workloads: lanes::closing lanes::consumers lanes::consumers::member lanes::consumers::messages lanes::lane lanes::reads",
+    "workloads: lanes::consumers lanes::consumers::member lanes::consumers::messages lanes::lane",
 ];
 
 /// Pairs of a module and one that it imports, as paths without `crate::`.

@@ -1,7 +1,7 @@
-//! Compares the timestamps that producers and consumers are told with each other, and with the topic's
+//! Compares the timestamps in Produce and Fetch responses with each other, and with the topic's
 //! `message.timestamp.type`.
 //!
-//! Only the first attempt of a batch counts. Kafka answers a retry with a timestamp from its
+//! Only the first attempt of a batch counts. Kafka responds to a retry with a timestamp from its
 //! producer state, even for `CreateTime`, and a retry may replace a copy that was lost.
 
 use std::collections::BTreeMap;

@@ -11,13 +11,11 @@ use std::sync::Arc;
 use bytes::{Buf as _, Bytes};
 use history::internal::ObserverEvent;
 use history::internal::lane::{LaneEvent, LaneValue, Mismatch};
-use kafka_protocol::messages;
+use kafka_protocol::messages::{self, ApiKey};
 use kafka_protocol::protocol::StrBytes;
 use wire::Api;
 use wire::records::{decode_batches, split_batch};
 
-use super::lane::Lane;
-use super::transcript::api_name;
 use super::values::commit_metadata;
 use crate::shared::clock::now_ms;
 use crate::shared::journal::Journal;
@@ -31,15 +29,11 @@ tokio::task_local! {
 
 /// Records the mismatches of one lane.
 pub(super) struct Witness {
-    lane: String,
-    journal: Arc<Journal>,
+    pub(super) lane: String,
+    pub(super) journal: Arc<Journal>,
 }
 
 impl Witness {
-    pub(super) fn of(lane: &Lane) -> Self {
-        Self { lane: lane.names.lane.clone(), journal: Arc::clone(&lane.brokers.journal) }
-    }
-
     /// Attributes the responses that `work` receives to the lane.
     pub(super) fn watch<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
         WITNESS.scope(self, Box::pin(work))
@@ -56,6 +50,10 @@ pub(super) fn compare<R: Echo>(request: &R, response: &R::Response) {
             journal.observe(ObserverEvent::Lane(value));
         });
     }
+}
+
+pub(super) fn api_name(key: i16) -> String {
+    ApiKey::try_from(key).map_or_else(|()| format!("API {key}"), |api| format!("{api:?}"))
 }
 
 type Checked = Result<(), Mismatch>;

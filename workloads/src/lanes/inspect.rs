@@ -10,10 +10,11 @@ use wire::requests::{self, Target, topic_name};
 use wire::{WireError, versions};
 
 use super::brokers::METADATA;
+use super::echoes::api_name;
 use super::lane::Lane;
 use super::reads::Query;
 use super::routes::Role;
-use super::transcript::{api_name, send};
+use super::transcript::send;
 use crate::clients::protocol::topic_admin::TIMEOUT_MS;
 
 /// Exceeds the key of every API.

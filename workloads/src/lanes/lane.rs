@@ -16,6 +16,7 @@ use wire::{WireError, error_name};
 use super::brokers::{Brokers, Retry};
 use super::compared_state::Compared;
 use super::consumers::Consumers;
+use super::echoes::Witness;
 use super::repetition_state::Repetition;
 use super::routes::{Names, Role, Routes};
 use super::share_state::ShareGroup;
@@ -180,6 +181,10 @@ impl Lane {
         let (topic, preset) = (lane.names.topic.clone(), preset.map(str::to_owned));
         lane.record(LaneEvent::Started { topic, brokers: brokers.ids(), preset });
         lane
+    }
+
+    pub(super) fn witness(&self) -> Witness {
+        Witness { lane: self.names.lane.clone(), journal: Arc::clone(&self.brokers.journal) }
     }
 
     pub(super) fn record(&self, event: LaneEvent) {

@@ -6,7 +6,6 @@ use cluster::deadline::Deadline;
 use history::internal::lane::Step;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::echoes::Witness;
 use super::lane::Lane;
 use super::routes::Role;
 
@@ -57,7 +56,7 @@ impl Lane {
             if is_over() || deadline.expiry().is_some() {
                 return None;
             }
-            Witness::of(self).watch(self.execute(step.clone())).await;
+            self.witness().watch(self.execute(step.clone())).await;
         }
         Some(deadline)
     }

@@ -19,7 +19,6 @@ use tokio::sync::{Mutex, OnceCell, OwnedMutexGuard, Semaphore};
 use tokio::time::{Instant, sleep};
 
 use super::brokers::{Brokers, Retry};
-use super::echoes::Witness;
 use super::generator::LanePreset;
 use super::lane::Lane;
 use super::lasting::PastEvents;
@@ -151,7 +150,7 @@ impl Lanes {
                         let _turn = turns.acquire().await;
                         Box::pin(lane.run_compared(phase, steps)).await;
                     } else if let Some(deadline) = lane.run_steps(steps, pace).await {
-                        Witness::of(lane).watch(lane.observe(&deadline)).await;
+                        lane.witness().watch(lane.observe(&deadline)).await;
                     }
                 });
             }
@@ -200,7 +199,7 @@ impl Lanes {
                     // Reading whole logs at doubling intervals keeps the history linear.
                     let deadline = lane.run_steps(steps, pace).await;
                     if let Some(deadline) = deadline.filter(|_| ordinal.is_power_of_two()) {
-                        Witness::of(lane).watch(lane.observe(&deadline)).await;
+                        lane.witness().watch(lane.observe(&deadline)).await;
                     }
                 }
             });
@@ -236,7 +235,7 @@ impl Lanes {
     async fn observe_finally(&self, timeout: Duration, reading: impl AsyncFn(&mut Lane)) {
         let Some((brokers, mut lanes)) = self.stopped().await else { return };
         brokers.set_healed();
-        join_all(lanes.iter_mut().map(|lane| Witness::of(lane).watch(reading(lane)))).await;
+        join_all(lanes.iter_mut().map(|lane| lane.witness().watch(reading(lane)))).await;
         survey(brokers, &mut lanes, timeout).await;
         for lane in lanes {
             lane.record(LaneEvent::Finished);

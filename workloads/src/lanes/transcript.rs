@@ -8,11 +8,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use history::internal::lane::{Response, ResponseBody};
-use kafka_protocol::messages::ApiKey;
 use wire::versions::Versions;
 use wire::{Connection, Message, WireError};
 
-use super::echoes::{Echo, compare};
+use super::echoes::{Echo, api_name, compare};
 use super::fields::Fields;
 use crate::clients::protocol::client::{REQUEST_TIMEOUT, request_timeout};
 
@@ -105,10 +104,6 @@ fn note(request: &dyn Message, result: Result<&dyn Fields, &WireError>) {
         let (api, is_write) = (api_name(request.api_key()), !request.is_read_only());
         responses.push(Response { api, is_write, body });
     });
-}
-
-pub(super) fn api_name(key: i16) -> String {
-    ApiKey::try_from(key).map_or_else(|()| format!("API {key}"), |api| format!("{api:?}"))
 }
 
 #[cfg(test)]
