@@ -7,7 +7,7 @@ here=$(realpath "$(dirname "$0")")
 results=$(mktemp -d)
 trap 'rm -rf "$results"' EXIT
 
-store() { zstd -17 --quiet --force "$1" -o "$here/recorded/$2.jsonl.zst"; }
+store() { sed "s|$results/||g" "$1" | zstd -15 --quiet --force -o "$here/recorded/$2.jsonl.zst"; }
 
 # Stores a VALID default run.
 record() {
@@ -21,13 +21,12 @@ cp -R "$here/../../../examples/systems/kfake" "$results/kfake"
 CGO_ENABLED=0 go build -C "$results/kfake"
 record kfake "$results/kfake"
 
-# A hunt removes a round that passed, so take one while the next is running.
-"$highwater" hunt --results "$results/hunt" --seed 1 --budget 100s --random-share 0 --jobs 1 &
+# A hunt replaces the history of a round that passed, but a link keeps it.
+"$highwater" hunt --results "$results/hunt" --seed 1 --budget 90s --random-share 0 --jobs 2 &
 hunt=$!
-while kill -0 "$hunt" 2>/dev/null; do
-  for verdict in $(grep -rls --include verdict.json '"name": *"s[0-9a-f]*l[0-9]' "$results/hunt"); do
-    cp "$(dirname "$verdict")/history.jsonl" "$results/next" && mv "$results/next" "$results/round"
-  done
+while [ ! -e "$results/round" ] && kill -0 "$hunt"; do
+  grep -rls --include history.jsonl '"lane":"s[0-9a-f]*l0"' "$results/hunt" | head -n 1 |
+    xargs -r -I FILE ln FILE "$results/round"
   sleep 1
 done
 wait "$hunt"
