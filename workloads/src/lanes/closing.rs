@@ -97,8 +97,12 @@ impl Lane {
             loop {
                 // Only an attempt that starts after the deadline proves that it was missed.
                 let expiry = retry.deadline.expiry();
+                let progress = self.repetition.progress;
                 let Err(error) = Box::pin(self.reach(goal, since_us)).await else { break };
-                if expiry.is_some() {
+                // Each kind of traffic gets the whole time.
+                if self.repetition.progress > progress {
+                    retry.deadline.progress();
+                } else if expiry.is_some() {
                     let expiry = expiry.filter(|_| !is_short);
                     self.record(LaneEvent::Unmet { goal, expiry, state: error.to_string() });
                     // No other goal depends on retention.

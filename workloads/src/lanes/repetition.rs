@@ -34,11 +34,13 @@ impl Lane {
             if !self.repetition.done.contains(&kind) {
                 Box::pin(self.repeat(kind, number % self.topic.partitions, since_us)).await?;
                 self.repetition.done.insert(kind);
+                self.repetition.progress += usize::from(kind != Traffic::Join);
             }
         }
         for (partition, from) in self.repetition.unread.clone() {
             self.read_new_records(partition, from).await?;
             self.repetition.unread.remove(&partition);
+            self.repetition.progress += 1;
         }
         if !self.repetition.kinds.is_empty() {
             self.query_coordinators().await?;

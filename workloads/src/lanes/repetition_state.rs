@@ -10,6 +10,8 @@ pub(super) struct Repetition {
     pub(super) kinds: BTreeSet<Traffic>,
     pub(super) has_consumers: bool,
     pub(super) done: BTreeSet<Traffic>,
+    /// Counts the kinds that are done and the partitions that were read, each once.
+    pub(super) progress: usize,
     /// The offset from which each partition has new records.
     pub(super) unread: BTreeMap<i32, i64>,
     /// The outcome of the last request that failed.
