@@ -100,7 +100,12 @@ fn vanish(
             read.records.retain(|it| it.offset != record.offset);
         }
     });
-    Some(Mutant { events, rule: compaction(lane, record) })
+    let mut returning = lane.reads(record).filter(|(at, read)| {
+        *at >= first && is_affected(read) && read.records.iter().any(|it| it.id == record.sent.id)
+    });
+    let is_deleted = returning.all(|(_, read)| record.offset < read.log_start);
+    let rule = is_deleted.then_some("a response may lack a record below its log start offset");
+    Some(Mutant { events, rule: rule.or_else(|| compaction(lane, record)) })
 }
 
 /// Returns the rule by which an election may remove `record` before its first read.
