@@ -14,13 +14,12 @@ use super::faults::{Fault, STOPPING};
 use super::finding::{Basis, Conclusion};
 use super::patterns::{Symptom, inferred};
 use super::probes::probes_of;
+use crate::model::replicas::MAX_LOG_DELAY_NS;
 
 type Message = At<NodeLogValue>;
 
 const CLEAN_STOP: &[Effect] = &[Effect::Shutdown, Effect::RollingRestart];
 const DISK_FAILURE: &[Effect] = &[Effect::DiskError, Effect::DiskFull];
-/// A message can be recorded this long after the fault that caused it was healed.
-const MAX_LOG_DELAY_NS: u64 = 2_000_000_000;
 /// The time after which a deletion of remote segments counts as blocked.
 const MIN_BLOCKED_NS: u64 = 10_000_000_000;
 

@@ -106,6 +106,17 @@ fn skipped_marker_explains_only_its_partition_and_a_transaction_that_had_begun()
 }
 
 #[test]
+fn skipped_marker_does_not_explain_a_transaction_whose_successor_had_committed() {
+    for (delay_ms, expected) in [(1_000, SKIPPED), (3_000, WRONG)] {
+        let mut fixture = Fixture::default();
+        fixture.init(1).begin().end(false).complete("fail", &[(0, 10)]);
+        fixture.begin().end(true).complete("ok", &[]).wait_ms(delay_ms);
+        fixture.observe("node-log", skip("t-0")).read(&[10]).markers(log(0, 0, "commit"));
+        assert_eq!(causes(&fixture, "G1a"), [expected]);
+    }
+}
+
+#[test]
 fn zombie_write_is_diagnosed_from_its_commit_marker() {
     let mut fixture = Fixture::default();
     fixture.init(1).begin().init(2).end(true).complete("ok", &[(0, 10)]).read(&[10]);

@@ -13,6 +13,7 @@ use super::logged_causes::messages;
 use super::patterns::{Symptom, inferred};
 use crate::diagnosis::transaction_log::{Logged, is_transaction, logged_at, samples};
 use crate::model::held_requests::{Api, HeldRequests};
+use crate::model::replicas::MAX_LOG_DELAY_NS;
 
 /// A record of a transaction, as the final log holds it.
 struct Write<'a> {
@@ -103,11 +104,21 @@ fn wrong_marker(history: &History, writes: &[Write]) -> Option<Conclusion> {
 }
 
 /// Attributes a wrong or missing marker to KAFKA-20734. That needs a coordinator that skipped a
-/// marker of the partition after the transaction began.
+/// marker of the partition after the transaction can have ended, and before its producer committed
+/// the next one.
 fn skipped_marker(history: &History, write: &Write) -> Option<Conclusion> {
-    let begun = u64::from(history.op(write.op).invoked);
-    let skip = messages(history, write.partition)
-        .find(|it| it.value.event == NodeEvent::SkippedMarker && begun < it.index)?;
+    let own = history.op(write.op);
+    // Only the commit of a transaction that did not time out is known to have ended it.
+    let commit = history.transactions.end(write.op).filter(|_| own.outcome == Outcome::Ok);
+    let ended = u64::from(commit.map_or(own.invoked, |it| it.index));
+    let mut later = history.transactions.ends.iter().filter(|it| it.op > write.op && it.commit);
+    let next = later.find_map(|end| {
+        Some(history.op(end.op)).filter(|it| it.process == own.process && it.outcome == Outcome::Ok)
+    });
+    let until_ns = next.map_or(u64::MAX, |it| it.completed_ns.saturating_add(MAX_LOG_DELAY_NS));
+    let skip = messages(history, write.partition).find(|it| {
+        it.value.event == NodeEvent::SkippedMarker && ended < it.index && it.time_ns <= until_ns
+    })?;
     let text = format!(
         "The coordinator on {} skipped a marker while the partition had no leader, so this \
          transaction stayed open there.",

@@ -2,16 +2,17 @@
 //! from which the contexts of its failures follow.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use history::internal::PartitionName;
 use history::internal::fault::Fault;
-use history::{Effect, History, NodeEvent};
+use history::{Effect, History, NodeEvent, NodeLogValue};
 
 use crate::model::permissions::{
     Act, Outages, Permission, Permissions, SETTLE_NS, Subject, may_stop_nodes,
 };
-use crate::model::replicas::COORDINATOR_TOPICS;
+use crate::model::replicas::{COORDINATOR_TOPICS, MAX_LOG_DELAY_NS};
 use crate::model::starvation::stalled;
 
 /// The shortest time after which a broker gives up on the controller and forwards a request again.
@@ -99,16 +100,23 @@ impl<'a> Conditions<'a> {
             .any(|it| it.value.event == event && recent.contains(&it.time_ns))
     }
 
-    /// Iterates over the partitions whose marker a coordinator skipped in the inclusive interval.
-    pub(super) fn skipped_markers(
+    /// Iterates over the messages of `event` that a node can have logged during `period`, each with
+    /// its partition.
+    pub(super) fn logged(
         self,
-        from_ns: u64,
-        to_ns: u64,
-    ) -> impl Iterator<Item = PartitionName<'a>> {
-        let skips = self.history.node_logs.iter().filter(move |it| {
-            it.value.event == NodeEvent::SkippedMarker && (from_ns..=to_ns).contains(&it.time_ns)
+        event: NodeEvent,
+        period: RangeInclusive<u64>,
+    ) -> impl Iterator<Item = (PartitionName<'a>, &'a NodeLogValue)> {
+        let (from_ns, to_ns) = period.into_inner();
+        let messages = self.history.node_logs.iter().filter(move |it| {
+            let is_in_time = it.time_ns <= to_ns.saturating_add(MAX_LOG_DELAY_NS)
+                || (it.time_ns <= to_ns.saturating_add(SETTLE_NS)
+                    && self.has_stall(to_ns, it.time_ns));
+            it.value.event == event && from_ns <= it.time_ns && is_in_time
         });
-        skips.filter_map(|it| PartitionName::parse(it.value.partition.as_deref()?))
+        messages.filter_map(|it| {
+            Some((PartitionName::parse(it.value.partition.as_deref()?)?, &it.value))
+        })
     }
 
     pub(super) fn skew_ms(self, time_ns: u64) -> i64 {

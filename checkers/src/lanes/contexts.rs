@@ -4,7 +4,7 @@
 //! evidence of the defect's mechanism, on the record, transaction, member or partition that failed.
 //! The other contexts only describe the most unusual thing that the lane had done.
 
-use history::{Effect, NodeEvent};
+use history::{Effect, NodeEvent, NodeLogValue};
 
 use super::broken::{Broken, Detail, Now};
 use super::lane::Lane;
@@ -31,7 +31,6 @@ impl Lane<'_> {
     /// Returns the context of a known defect whose mechanism can have caused `broken`.
     fn mechanism(&self, broken: &Broken, now: &Now) -> Option<&'static str> {
         let (metadata, conditions) = (&self.metadata, self.conditions);
-        let is_again = metadata.moves_of(broken.partition) > 1;
         let power_loss = || (self.follows_power_loss(broken, now), "synced-power-loss");
         let tiered_again = (metadata.tiered_again_index().is_some(), "tiered-again");
         let read_committed = (self.share.follows_filter_error(broken), "read-committed-error");
@@ -59,10 +58,13 @@ impl Lane<'_> {
             )]),
             // The deletion is the same whether a consumer or the producer had learned of the record.
             Rule::DeletedEarly | Rule::VanishedRecord if is_deleted => {
-                let is_timed = metadata.cleanup().retention_ms.is_some();
+                let is_undated = self.has_deleted_undated_segment(broken, now);
                 // Only a segment that was uploaded before the switch is not uploaded again.
                 let is_old = broken.earlier < metadata.tiered_again_index();
-                first_of(&[(is_timed && power_loss().0, power_loss().1), (is_old, tiered_again.1)])
+                first_of(&[
+                    (is_undated && power_loss().0, power_loss().1),
+                    (is_old, tiered_again.1),
+                ])
             }
             Rule::LostRecord | Rule::VanishedRecord | Rule::DivergentFollower => {
                 let log = self.logs.get(&broken.partition?)?;
@@ -84,7 +86,7 @@ impl Lane<'_> {
                 first_of(&[(metadata.has_changed_min_isr_offline, "min-isr-changed")])
             }
             Rule::WrongReplicas | Rule::StuckReassignment => {
-                first_of(&[(is_again, "reassigned-again")])
+                first_of(&[(metadata.has_replaced_move(broken.partition), "reassigned-again")])
             }
             rule if OF_PRODUCER_STATE.contains(&rule) => {
                 let is_rebuilt = self.has_moved(broken, now) || self.has_had_outage(broken, now);
@@ -99,7 +101,8 @@ impl Lane<'_> {
         let (rule, metadata) = (broken.rule, &self.metadata);
         let recreated = (metadata.incarnations > 1, "recreated");
         let count = metadata.moves_of(broken.partition);
-        let reassigned = (count > 0, if count > 1 { "reassigned-again" } else { "reassigned" });
+        let is_again = count > 1 && !matches!(rule, Rule::WrongReplicas | Rule::StuckReassignment);
+        let reassigned = (count > 0, if is_again { "reassigned-again" } else { "reassigned" });
         let compacted = (self.is_compacted(), "compacted");
         let markers = if self.has_v1 { "late-markers-v1" } else { "late-markers-v2" };
         let markers = (self.conditions.has_intercepted_markers(now.time_ns), markers);
@@ -140,7 +143,7 @@ impl Lane<'_> {
     }
 
     /// Returns true if a coordinator has skipped a marker of the partition that holds the record or
-    /// offset, since it was written. Any partition of the offsets topic can be the group's.
+    /// offset, while it ended that transaction. Any partition of the offsets topic can be the group's.
     fn lacks_marker(&self, broken: &Broken, now: &Now) -> bool {
         let (topic, partition) = match broken.rule {
             Rule::UncommittedRecord | Rule::HiddenRecord | Rule::HangingTransaction => {
@@ -149,8 +152,44 @@ impl Lane<'_> {
             Rule::UncommittedOffset | Rule::LostTxnOffset => (OFFSETS_TOPIC, None),
             _ => return false,
         };
-        let mut skipped = self.conditions.skipped_markers(self.since_ns(broken), now.time_ns);
-        skipped.any(|it| it.topic == topic && partition.is_none_or(|own| own == it.index))
+        let of_txn = broken.subject.txn.and_then(|it| self.transactions.marker_period(it));
+        let (from_ns, to_ns) = of_txn.unwrap_or(0..=u64::MAX).into_inner();
+        let period = from_ns.max(self.since_ns(broken))..=to_ns.min(now.time_ns);
+        self.conditions.logged(NodeEvent::SkippedMarker, period).any(|(name, message)| {
+            name.topic == topic
+                && partition.is_none_or(|own| own == name.index)
+                && self.may_be_named_in(message)
+        })
+    }
+
+    /// Returns false if Kafka's message about a skipped marker names another transactional ID.
+    fn may_be_named_in(&self, skip: &NodeLogValue) -> bool {
+        let named = skip.message.as_deref().and_then(|it| it.split_once(" markers for "));
+        let id = named.and_then(|(_, rest)| rest.split_once(", these partitions"));
+        id.is_none_or(|(id, _)| {
+            let suffix =
+                id.strip_prefix("lane-").and_then(|it| it.strip_prefix(self.judgment.name));
+            suffix
+                .is_some_and(|it| !it.starts_with(|c: char| c == '-' || c.is_ascii_alphanumeric()))
+        })
+    }
+
+    /// Returns true if a replica logged that retention deleted a segment without timestamps, which
+    /// can have held the record.
+    fn has_deleted_undated_segment(&self, broken: &Broken, now: &Now) -> bool {
+        let period = self.written_ns(broken)..=now.time_ns;
+        self.conditions.logged(NodeEvent::UndatedSegmentDeletion, period).any(|(name, message)| {
+            let offsets = message.offset.zip(broken.subject.record);
+            (name.topic, Some(name.index)) == (self.topic, broken.partition)
+                && offsets.is_some_and(|(base, record)| base <= record.offset)
+        })
+    }
+
+    /// Returns the earliest time at which the record that `broken` concerns was written.
+    fn written_ns(&self, broken: &Broken) -> u64 {
+        let record = broken.partition.zip(broken.subject.record);
+        let written = record.and_then(|(it, record)| self.logs.get(&it)?.sent_index(record.id));
+        self.start_ns(written.or(self.metadata.created_index).unwrap_or(0))
     }
 
     pub(super) fn is_compacted(&self) -> bool {
@@ -180,10 +219,7 @@ impl Lane<'_> {
 
     /// Returns true if a synced replica lost power after the record was written.
     fn follows_power_loss(&self, broken: &Broken, now: &Now) -> bool {
-        let record = broken.partition.zip(broken.subject.record);
-        let written = record.and_then(|(it, record)| self.logs.get(&it)?.sent_index(record.id));
-        let since_ns = self.start_ns(written.or(self.metadata.created_index).unwrap_or(0));
-        let copies = self.copies(broken.partition);
+        let (since_ns, copies) = (self.written_ns(broken), self.copies(broken.partition));
         let mut nodes = copies.iter().flat_map(|it| it.nodes(None));
         self.metadata.is_synced()
             && nodes.any(|node| self.conditions.has_lost_power(node, since_ns, now.time_ns))

@@ -10,13 +10,11 @@
 use history::At;
 use history::internal::lane::{AdminRequest, LaneEvent, LaneValue, Request};
 
+use super::cleanup_configs::CLEANUP_CONFIGS;
 use super::conditions::Conditions;
 use super::judgment::{Judgment, Occurrence};
 use super::lane::replay;
 use super::rule::Rule;
-
-const CLEANUP_CONFIGS: &[&str] =
-    &["cleanup.policy", "delete.retention.ms", "retention.bytes", "retention.ms"];
 
 pub(super) fn judge<'a>(
     name: &'a str,

@@ -18,7 +18,7 @@ use super::group::Group;
 use super::judgment::{Judgment, Key, LaneFailure, Occurrence};
 use super::last_stable::LastStable;
 use super::late::LateRequests;
-use super::log::Log;
+use super::log::{Log, Topic};
 use super::metadata::Metadata;
 use super::register::Certainty;
 use super::rule::{LaneSignature, Rule};
@@ -236,7 +236,7 @@ impl<'a> Lane<'a> {
             }
             LaneEvent::View(view) => {
                 self.surveyed.extend(now.is_closing.then_some(view.broker));
-                self.metadata.check(view, now);
+                self.metadata.check(view, self.brokers, now);
                 self.deletions.view(view, now.time_ns);
                 if self.metadata.stays_tiered() {
                     self.storage.tiered_brokers.insert(view.broker);
@@ -283,9 +283,8 @@ impl<'a> Lane<'a> {
         if now.is_closing && read.bounds.is_some_and(|(_, end)| read.next < end) {
             self.stalled.insert(read.partition);
         }
-        let (log, cleanup) =
-            (self.logs.entry(read.partition).or_default(), self.metadata.cleanup());
-        log.check(read, cleanup, &mut self.transactions, now);
+        let log = self.logs.entry(read.partition).or_default();
+        log.check(read, &self.metadata.cleanup_configs(), &mut self.transactions, now);
         self.timestamps.read(read, self.metadata.is_append_time(), now);
         self.last_stable.read(read, log, &self.transactions, now);
         self.traffic.read(read, now);
@@ -316,13 +315,9 @@ impl<'a> Lane<'a> {
                 now.partition = Some(batch.partition);
                 self.metadata.count_bytes(batch);
                 self.timestamps.produce(batch, write, self.metadata.is_append_time(), now);
-                self.logs.entry(batch.partition).or_default().produce(
-                    batch,
-                    write,
-                    self.metadata.cleanup(),
-                    &self.transactions,
-                    now,
-                );
+                let configs = &self.metadata.cleanup_configs();
+                let topic = Topic { configs, transactions: &self.transactions };
+                self.logs.entry(batch.partition).or_default().produce(batch, write, topic, now);
             }
             Request::DeleteRecords { partition, before } => {
                 self.logs.entry(*partition).or_default().deletions.request(*before, write, now);

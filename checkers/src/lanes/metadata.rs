@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::internal::lane::{AdminRequest, Batch, Configs, NewTopic, TopicView, View};
 
 use super::broken::Now;
+use super::cleanup_configs::{CLEANUP_CONFIGS, Cleanup, CleanupConfigs, VIEWS_TO_SETTLE};
+use super::reassignments::Reassignments;
 use super::register::{Certainty, Register, alternatives};
 use super::rule::Rule;
 
@@ -33,6 +35,10 @@ pub(super) struct Metadata<'a> {
     /// The register of every config that is not in `configs`.
     other_configs: Register<Option<&'a str>>,
     former_configs: BTreeSet<(&'a str, &'a str)>,
+    /// By broker, the views of the topic since its configs were last written.
+    views: BTreeMap<i32, u32>,
+    /// The events at which a former value of a cleanup config ended.
+    cleanup_changes: Vec<u64>,
     /// The configs whose former values are assumed to apply where the topic has no override.
     pub(super) inherited: &'a [&'a str],
     /// Each value of `remote.storage.enable` that was requested for the topic, with its index.
@@ -46,6 +52,7 @@ pub(super) struct Metadata<'a> {
     unordered: BTreeSet<i32>,
     /// The indices of each partition's reassignments.
     pub(super) moves: BTreeMap<i32, Vec<u64>>,
+    reassignments: BTreeMap<i32, Reassignments>,
     /// The replicas that the controller chose for an added partition, once a view has shown them.
     chosen: BTreeMap<i32, &'a [i32]>,
     pub(super) has_stuck_move: bool,
@@ -80,11 +87,15 @@ impl<'a> Metadata<'a> {
                 if name == REMOTE_STORAGE {
                     self.tiering.push((value.as_deref() == Some("true"), index));
                 }
+                if CLEANUP_CONFIGS.contains(&name.as_str()) {
+                    self.views.clear();
+                }
                 self.config(name).write(&value.as_deref(), certainty, index);
             }
             AdminRequest::ReplaceConfigs(configs) => {
                 let is_tiered = configs.get(REMOTE_STORAGE).is_some_and(|it| it == "true");
                 self.tiering.push((is_tiered, index));
+                self.views.clear();
                 self.track(configs);
                 for (name, register) in &mut self.configs {
                     register.write(&configs.get(*name).map(String::as_str), certainty, index);
@@ -94,11 +105,14 @@ impl<'a> Metadata<'a> {
             AdminRequest::Reassign { partition, replicas } => {
                 let register = self.replicas.entry(*partition).or_default();
                 let moves = self.moves.entry(*partition).or_default();
+                let reassignments = self.reassignments.entry(*partition).or_default();
                 let target = if let Some(replicas) = replicas {
                     moves.push(index);
+                    reassignments.request(replicas, register);
                     Some(replicas.clone())
                 } else {
                     self.unordered.insert(*partition);
+                    reassignments.cancel(certainty, register);
                     // After several reassignments, the result depends on which had completed.
                     let is_certain = moves.len() == 1
                         && certainty == Certainty::Applied
@@ -151,11 +165,16 @@ impl<'a> Metadata<'a> {
     pub(super) fn may_have_moved(&mut self, partition: i32, target: BTreeSet<i32>, index: u64) {
         self.moves.entry(partition).or_default().push(index);
         self.unordered.insert(partition);
-        self.replicas.entry(partition).or_default().write(
-            &Some(Vec::from_iter(target)),
-            Certainty::Unknown,
-            index,
-        );
+        let (register, target) =
+            (self.replicas.entry(partition).or_default(), Vec::from_iter(target));
+        self.reassignments.entry(partition).or_default().request(&target, register);
+        register.write(&Some(target), Certainty::Unknown, index);
+    }
+
+    /// Returns true if a reassignment of `partition`, or else of any, can have replaced another.
+    pub(super) fn has_replaced_move(&self, partition: Option<i32>) -> bool {
+        let mut all = self.reassignments.iter();
+        all.any(|(own, it)| it.has_replaced && partition.is_none_or(|it| it == *own))
     }
 
     /// Returns true if the topic was recreated with fewer partitions.
@@ -222,7 +241,10 @@ impl<'a> Metadata<'a> {
         self.incarnations += 1;
         self.created_index = Some(self.creating_index);
         self.moves.clear();
+        self.reassignments.clear();
         self.chosen.clear();
+        self.views.clear();
+        self.cleanup_changes.clear();
         self.has_changed_min_isr_offline = false;
         for &new in &candidates {
             self.track(&new.configs);
@@ -249,12 +271,13 @@ impl<'a> Metadata<'a> {
         self.tiering = vec![(self.is_tiered(), index)];
     }
 
-    pub(super) fn check(&mut self, view: &'a View, now: &mut Now) {
+    pub(super) fn check(&mut self, view: &'a View, brokers: &[i32], now: &mut Now) {
         let broker = view.broker;
         match (&view.topic, self.live) {
             (Some(topic), Some(id)) if topic.id == id => {
                 self.check_configs(view, topic, now);
                 self.check_partitions(view, topic, now);
+                self.count_view(broker, brokers, now.index);
             }
             (_, Some(id)) => {
                 now.report(
@@ -294,6 +317,15 @@ impl<'a> Metadata<'a> {
         }
     }
 
+    fn count_view(&mut self, broker: i32, brokers: &[i32], index: u64) {
+        *self.views.entry(broker).or_default() += 1;
+        if brokers.iter().all(|id| self.views.get(id) >= Some(&VIEWS_TO_SETTLE)) {
+            let own = self.configs.iter_mut().filter(|(name, _)| CLEANUP_CONFIGS.contains(name));
+            let has_ended = own.fold(false, |any, (_, it)| it.end_former_values(index) || any);
+            self.cleanup_changes.extend(has_ended.then_some(index));
+        }
+    }
+
     fn check_configs(&mut self, view: &View, topic: &'a TopicView, now: &mut Now) {
         self.track(&topic.configs);
         for (&name, register) in &mut self.configs {
@@ -326,6 +358,7 @@ impl<'a> Metadata<'a> {
             let count = BTreeSet::from_iter(found).len();
             let has_factor = !self.moves.is_empty() || factors.contains(&count);
             let register = self.replicas.entry(partition).or_default();
+            self.reassignments.entry(partition).or_default().view(found, register);
             if !self.moves.contains_key(&partition) {
                 self.chosen.insert(partition, found);
             }
@@ -358,8 +391,12 @@ impl<'a> Metadata<'a> {
 
     /// Returns every value that a config may have had during the life of the topic.
     pub(super) fn values(&self, name: &str) -> Vec<&'a str> {
+        self.values_after(name, 0)
+    }
+
+    fn values_after(&self, name: &str, index: u64) -> Vec<&'a str> {
         let register = self.configs.get(name).unwrap_or(&self.other_configs);
-        self.effective(name, &register.ever().copied().collect::<Vec<_>>())
+        self.effective(name, &register.after(index).copied().collect::<Vec<_>>())
     }
 
     /// Returns whether the topic has `LogAppendTime`, if that is known and has never changed. A
@@ -391,7 +428,12 @@ impl<'a> Metadata<'a> {
 
     /// Returns the lowest such value, without the negative ones that disable a limit.
     pub(super) fn lowest(&self, name: &str) -> Option<i64> {
-        self.values(name).iter().filter_map(|it| it.parse().ok()).filter(|it| *it >= 0).min()
+        self.lowest_after(name, 0)
+    }
+
+    fn lowest_after(&self, name: &str, index: u64) -> Option<i64> {
+        let values = self.values_after(name, index).into_iter();
+        values.filter_map(|it| it.parse().ok()).filter(|it| *it >= 0).min()
     }
 
     pub(super) fn max_partitions(&self) -> i32 {
@@ -441,44 +483,34 @@ impl<'a> Metadata<'a> {
         self.max_bytes = sizes.fold(self.max_bytes, i64::saturating_add);
     }
 
+    /// Returns what any config that the topic has had lets a broker discard.
     pub(super) fn cleanup(&self) -> Cleanup {
+        self.cleanup_after(0)
+    }
+
+    pub(super) fn cleanup_configs(&self) -> CleanupConfigs {
+        let narrowed = self.cleanup_changes.iter().map(|&it| (it, self.cleanup_after(it)));
+        CleanupConfigs { ever: self.cleanup(), narrowed: narrowed.collect() }
+    }
+
+    fn cleanup_after(&self, index: u64) -> Cleanup {
         /// Any lower `retention.bytes` counts as reached, because markers need no record.
         const MIN_UNREACHED_BYTES: i64 = 1 << 20;
         const DEFAULT_EXPIRATION_MS: i64 = 86_400_000;
-        let has_policy =
-            |policy| self.values("cleanup.policy").iter().any(|it| it.contains(policy));
+        let policies = self.values_after("cleanup.policy", index);
+        let has_policy = |policy| policies.iter().any(|it| it.contains(policy));
+        let lowest = |name| self.lowest_after(name, index);
         // Before KIP-854, producer IDs expired like transactional IDs.
-        let expiration = self
-            .lowest("producer.id.expiration.ms")
-            .or(self.lowest("transactional.id.expiration.ms"));
+        let expiration =
+            lowest("producer.id.expiration.ms").or(lowest("transactional.id.expiration.ms"));
         let unreached_bytes = self.max_bytes.max(MIN_UNREACHED_BYTES);
-        let is_small = self.lowest("retention.bytes").is_some_and(|it| it < unreached_bytes);
+        let is_small = lowest("retention.bytes").is_some_and(|it| it < unreached_bytes);
         Cleanup {
             deletes_any: self.defaults.is_empty() || (has_policy("delete") && is_small),
             drops_remote_log: self.may_have_dropped_remote_log(),
-            retention_ms: self.lowest("retention.ms").filter(|_| has_policy("delete")),
-            tombstone_ms: has_policy("compact")
-                .then(|| self.lowest("delete.retention.ms").unwrap_or(0)),
+            retention_ms: lowest("retention.ms").filter(|_| has_policy("delete")),
+            tombstone_ms: has_policy("compact").then(|| lowest("delete.retention.ms").unwrap_or(0)),
             producer_expiration_ms: expiration.unwrap_or(DEFAULT_EXPIRATION_MS),
         }
-    }
-}
-
-/// What the most permissive of a topic's configs let a broker discard.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Cleanup {
-    pub(super) deletes_any: bool,
-    pub(super) drops_remote_log: bool,
-    pub(super) retention_ms: Option<i64>,
-    /// `None` if the topic was never compacted.
-    pub(super) tombstone_ms: Option<i64>,
-    pub(super) producer_expiration_ms: i64,
-}
-
-impl Cleanup {
-    pub(super) fn may_expire(self, time_ms: i64, now: &Now) -> bool {
-        self.deletes_any
-            || self.drops_remote_log
-            || self.retention_ms.is_some_and(|ms| now.may_have_elapsed(time_ms, ms))
     }
 }

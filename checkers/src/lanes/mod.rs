@@ -3,7 +3,7 @@
 //!
 //! | subject | file |
 //! |---|---|
-//! | the topic, its configs and replicas, and the user | `metadata.rs` |
+//! | the topic, its configs and replicas, and the user | `metadata.rs`, `cleanup_configs.rs`, `reassignments.rs` |
 //! | a partition's records and producers | `log/`, `lookups.rs`, `timestamps.rs` |
 //! | its high watermark and last stable offset, for the shared rules | `timeline.rs`, `last_stable.rs` |
 //! | the share group | `share/` |
@@ -21,6 +21,7 @@
 
 mod broken;
 pub(crate) mod check;
+mod cleanup_configs;
 mod conclusion;
 mod conditions;
 mod consumers;
@@ -38,6 +39,7 @@ mod late;
 mod log;
 mod lookups;
 mod metadata;
+mod reassignments;
 mod register;
 mod rule;
 mod share;

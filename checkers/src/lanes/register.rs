@@ -77,7 +77,8 @@ pub(super) struct Register<T> {
     /// The values and indices of the unconfirmed writes since the last acknowledged one.
     unconfirmed: Vec<(T, u64)>,
     /// Every value since the last reset, because a lagging broker may still act on an old one.
-    past: Vec<T>,
+    /// Each has the index of the event from which none does.
+    past: Vec<(T, Option<u64>)>,
     /// The values read in `sweep`. Reads of one sweep are concurrent.
     seen: Vec<T>,
     sweep: u64,
@@ -87,7 +88,7 @@ pub(super) struct Register<T> {
 
 impl<T: Default> Default for Register<T> {
     fn default() -> Self {
-        let (current, past) = (vec![T::default()], vec![T::default()]);
+        let (current, past) = (vec![T::default()], vec![(T::default(), None)]);
         let (pending, unconfirmed, seen) = (Vec::new(), Vec::new(), Vec::new());
         Self { current, pending, unconfirmed, past, seen, sweep: 0, written: None }
     }
@@ -105,7 +106,7 @@ impl<T: Clone + PartialEq> Register<T> {
             Certainty::Rejected => {}
             Certainty::Unknown => include(&mut self.pending, value),
             Certainty::Unconfirmed => {
-                include(&mut self.past, value);
+                self.remember(value);
                 self.unconfirmed.push((value.clone(), index));
             }
             Certainty::Applied => {
@@ -121,13 +122,31 @@ impl<T: Clone + PartialEq> Register<T> {
     pub(super) fn allow(&mut self, value: &T) {
         self.end_sweep();
         include(&mut self.current, value);
-        include(&mut self.past, value);
+        self.remember(value);
     }
 
     /// Starts again with one of `values`. Indeterminate writes can still arrive.
     pub(super) fn reset(&mut self, values: impl Iterator<Item = T>, index: u64) {
         self.current = values.collect();
-        (self.past, self.seen, self.written) = (self.current.clone(), Vec::new(), Some(index));
+        self.past = self.current.iter().map(|it| (it.clone(), None)).collect();
+        (self.seen, self.written) = (Vec::new(), Some(index));
+    }
+
+    fn remember(&mut self, value: &T) {
+        match self.past.iter_mut().find(|(old, _)| old == value) {
+            Some((_, ended)) => *ended = None,
+            None => self.past.push((value.clone(), None)),
+        }
+    }
+
+    /// Notes that no broker acts on a former value any more. Returns true if there was one.
+    pub(super) fn end_former_values(&mut self, index: u64) -> bool {
+        let possible: Vec<T> = self.possible().cloned().collect();
+        let mut has_ended = false;
+        for (_, ended) in self.past.iter_mut().filter(|(value, _)| !possible.contains(value)) {
+            has_ended |= *ended.get_or_insert(index) == index;
+        }
+        has_ended
     }
 
     /// Checks a read that started after all reads of lower sweeps had ended.
@@ -153,7 +172,13 @@ impl<T: Clone + PartialEq> Register<T> {
     }
 
     pub(super) fn ever(&self) -> impl Iterator<Item = &T> {
-        self.past.iter().chain(&self.pending)
+        self.after(0)
+    }
+
+    /// Iterates over the values on which a broker may have acted after the event at `index`.
+    pub(super) fn after(&self, index: u64) -> impl Iterator<Item = &T> {
+        let past = self.past.iter().filter(move |(_, ended)| ended.is_none_or(|it| it > index));
+        past.map(|(value, _)| value).chain(&self.pending)
     }
 
     pub(super) const fn has_pending(&self) -> bool {

@@ -390,6 +390,12 @@ fn coordinator_cases() -> Vec<Case> {
         case(Rule::UncommittedRecord, (false, true), |it| {
             json!([in_txn(1), end(it, LOST), read(&[1])])
         }),
+        case(Rule::UncommittedRecord, ("PRODUCER_FENCED", "CONCURRENT_TRANSACTIONS"), |it| {
+            json!([in_txn(1), end(true, it), read(&[1])])
+        }),
+        case(Rule::UncommittedRecord, (json!([]), end(true, LOST)), |it| {
+            json!([in_txn(1), it, end(true, "PRODUCER_FENCED"), read(&[1])])
+        }),
         case(Rule::HiddenRecord, (1, 0), |it| {
             json!([in_txn(1), in_txn(2), end(true, LOST), read(&[it, 0])])
         }),
@@ -611,20 +617,29 @@ fn deletion_of_an_unacknowledged_record_has_the_same_context() {
         [(1, "lane.vanished-record.synced-power-loss"), (0, "lane.vanished-record")]
     {
         let last = with(read(&[0]), "/log_start", log_start);
-        let events = json!([produce(1, LOST), read(&[1]), power_off("n1"), last]);
+        let events =
+            json!([produce(1, LOST), read(&[1]), power_off("n1"), undated("t-0", 0), last]);
         let lane = judge_lanes(&history_with_defaults(&defaults, &events)).remove(0);
         assert_eq!(lane.failures[0].signature.to_string(), signature);
     }
 }
 
+/// Logs that retention deleted a segment without timestamps.
+fn undated(partition: &str, offset: i64) -> Json {
+    json!({"node-log": {"node": "n1", "event": "undated-segment-deletion", "line": 7, "partition": partition, "offset": offset}})
+}
+
 #[test]
-fn signature_names_a_power_loss_only_for_a_deletion_from_a_synced_log() {
+fn signature_names_a_power_loss_only_for_a_logged_deletion_from_a_synced_log() {
     let defaults = json!({"cleanup.policy": "delete", "retention.ms": "60000", "log.flush.interval.messages": "1"});
     for (fault, log_start, signature) in [
-        (power_off("n1"), 1, "lane.deleted-early.synced-power-loss"),
-        (power_off("n1"), 0, "lane.lost-record"),
-        (power_off("n2"), 1, "lane.deleted-early"),
-        (json!([]), 1, "lane.deleted-early"),
+        (json!([power_off("n1"), undated("t-0", 0)]), 1, "lane.deleted-early.synced-power-loss"),
+        (json!([power_off("n1"), undated("t-0", 0)]), 0, "lane.lost-record"),
+        (json!([power_off("n1"), undated("t-0", 1)]), 1, "lane.deleted-early"),
+        (json!([power_off("n1"), undated("t-1", 0)]), 1, "lane.deleted-early"),
+        (power_off("n1"), 1, "lane.deleted-early"),
+        (json!([power_off("n2"), undated("t-0", 0)]), 1, "lane.deleted-early"),
+        (undated("t-0", 0), 1, "lane.deleted-early"),
     ] {
         let events = json!([produce(1, at(0)), fault, with(read(&[0]), "/log_start", log_start)]);
         let lane = judge_lanes(&history_with_defaults(&defaults, &events)).remove(0);

@@ -1,14 +1,20 @@
 //! The model of a lane's transactional ID.
 //!
 //! A transaction whose commit has no definite result may have either outcome. The first read that
-//! shows one decides it for all of its records and offsets.
+//! shows one decides it for all of its records and offsets. A commit whose only attempts were rejected
+//! has not been requested.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use history::internal::lane::{Outcome, Producer, Reply, Request, Txn, TxnRequest, Write};
 
 use super::broken::{Now, Subject};
+use super::register::Certainty;
 use super::rule::Rule;
+
+/// The errors that a coordinator can also return after it has logged a commit.
+const UNDECIDED_ERRORS: &[&str] = &["CONCURRENT_TRANSACTIONS", "COORDINATOR_LOAD_IN_PROGRESS"];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum TxnState {
@@ -29,6 +35,9 @@ pub(super) struct Transactions {
     timeout_ms: i64,
     /// The newest transaction and its earliest start, until a request may have ended it.
     running: Option<(u32, i64)>,
+    /// The earliest time at which each transaction can have ended, and the time by which the
+    /// coordinator had completed it.
+    endings: BTreeMap<u32, (u64, Option<u64>)>,
 }
 
 impl Transactions {
@@ -64,7 +73,37 @@ impl Transactions {
         open.map(|(number, _)| *number).filter(|it| self.follows(*it, txn)).collect()
     }
 
+    /// Returns the times at which a coordinator can have sent the markers of transaction `number`.
+    pub(super) fn marker_period(&self, number: u32) -> Option<RangeInclusive<u64>> {
+        self.endings.get(&number).map(|(from_ns, to_ns)| *from_ns..=to_ns.unwrap_or(u64::MAX))
+    }
+
+    /// A coordinator starts a transaction or an epoch only after it has completed the previous one.
+    fn note_ending(&mut self, write: &Write, now: &Now) {
+        let own = write.request.txn().map(|txn| txn.number);
+        if let Some(number) = own {
+            self.endings.entry(number).or_insert((write.sent_ns, None));
+        }
+        let bound = match write.request {
+            Request::Txn(TxnRequest::End { txn, .. }) => {
+                if self.is_running(txn.number, now) {
+                    self.endings.insert(txn.number, (write.sent_ns, None));
+                }
+                None
+            }
+            Request::Txn(TxnRequest::Init { .. }) => Some(u32::MAX),
+            Request::Txn(_) => own,
+            // Only version 2 involves the coordinator in every write.
+            _ => write.request.txn().filter(|txn| txn.v2).map(|txn| txn.number),
+        };
+        if let Some(bound) = bound.filter(|_| write.outcome.is_ok()) {
+            let earlier = self.endings.range_mut(..bound).rev().map(|(_, (_, to_ns))| to_ns);
+            earlier.take_while(|it| it.is_none()).for_each(|it| *it = Some(now.time_ns));
+        }
+    }
+
     pub(super) fn write(&mut self, write: &Write, now: &mut Now) {
+        self.note_ending(write, now);
         if let Some(txn) = write.request.txn() {
             if !self.producers.contains_key(&txn.number) {
                 self.running = Some((txn.number, now.sent_ms(write)));
@@ -100,7 +139,12 @@ impl Transactions {
                         );
                     }
                     (_, true, Outcome::Ok(_)) => *state = TxnState::Committed,
-                    (TxnState::Open, true, _) => *state = TxnState::CommitRequested,
+                    (TxnState::Open, true, _)
+                        if Certainty::of(write) != Certainty::Rejected
+                            || outcome.is_error(UNDECIDED_ERRORS) =>
+                    {
+                        *state = TxnState::CommitRequested;
+                    }
                     _ => {}
                 }
                 if let (Outcome::Ok(Reply::Producer(producer)), false) = (outcome, write.late) {

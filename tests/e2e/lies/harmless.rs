@@ -154,10 +154,6 @@ pub(super) const KNOWN: &[(&[&str], &str)] = &[
         "A lane repeats the request at once, and a broker may have forwarded that one twice.",
     ),
     (
-        &[r"EndTxn/commit-v. .error_code Rejected"],
-        "The model leaves a commit open after any error, because an earlier attempt may decide it.",
-    ),
-    (
         &[r"EndTxn/commit-v2 .producer_id Stale"],
         "The value is -1, as in the versions without a producer, so the lane requests a new one.",
     ),

@@ -43,7 +43,7 @@ pub(super) fn offset_at((start, end): (i64, i64), percent: u8) -> i64 {
 }
 
 /// Returns true if `read` has a record that its last Fetch response reports as not yet visible.
-pub(super) fn passes_high_watermark(read: &LogRead) -> bool {
+pub(super) fn has_invisible_record(read: &LogRead) -> bool {
     let is_unstable = |offset| read.committed && (0..=offset).contains(&read.last_stable);
     read.records.iter().any(|it| it.offset >= read.high_watermark || is_unstable(it.offset))
 }
@@ -87,7 +87,7 @@ impl Lane {
             let result = Box::pin(self.read_leader(partition, query)).await;
             // Kafka reads its high watermark and last stable offset before the records, so only a later
             // read can prove that they were uncommitted, and only until those offsets advance.
-            if result.as_ref().is_ok_and(passes_high_watermark) {
+            if result.as_ref().is_ok_and(has_invisible_record) {
                 let _ = Box::pin(self.read_leader(partition, Query::END)).await;
             }
             let is_unavailable = self.unavailable.contains(&Role::Leader(partition));

@@ -10,7 +10,7 @@ use kafka_protocol::messages::fetch_response::{AbortedTransaction, PartitionData
 
 use super::batches::{decode, encode, new_record};
 use super::closing::is_shortened;
-use super::reads::{check_complete, passes_high_watermark};
+use super::reads::{check_complete, has_invisible_record};
 use super::routes::Names;
 use super::{LaneStorage, generate_lanes};
 
@@ -294,6 +294,6 @@ fn record_at_the_high_watermark_needs_another_read_but_one_below_does_not() {
         let record =
             ReadRecord { offset, id: 1, time_ms: 0, append_time: false, epoch: 0, digest: 0 };
         let read = LogRead { records: vec![record], high_watermark: 3, ..LogRead::default() };
-        assert_eq!(passes_high_watermark(&read), expected, "{offset}");
+        assert_eq!(has_invisible_record(&read), expected, "{offset}");
     }
 }

@@ -5,13 +5,12 @@
 
 use history::internal::lane::{LogRead, Outcome, ReadRecord, Reply, Write};
 
-use super::{Log, Sent};
+use super::{Log, Sent, Topic};
 use crate::lanes::broken::Now;
+use crate::lanes::cleanup_configs::Cleanup;
 use crate::lanes::exemptions::Cause;
-use crate::lanes::metadata::Cleanup;
 use crate::lanes::register::Certainty;
 use crate::lanes::rule::Rule;
-use crate::lanes::transactions::Transactions;
 
 /// How a broker may have removed a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,8 +81,7 @@ impl Log {
     pub(super) fn removal_of_replacement(
         &self,
         record: &ReadRecord,
-        cleanup: Cleanup,
-        transactions: &Transactions,
+        topic: Topic<'_>,
         now: &Now,
     ) -> Option<Removal> {
         let known = self.committed.get(&record.offset).filter(|it| it.id != record.id)?;
@@ -92,10 +90,10 @@ impl Log {
         let [earlier, later] = both;
         if known.index < later.index || self.is_replicated(earlier.record.id) {
             None
-        } else if self.may_delete(record.offset, later, cleanup, now) {
+        } else if self.may_delete(record.offset, later, topic, now) {
             Some(Removal::Deletion)
         } else {
-            let may_compact = self.may_compact(record.offset, later, cleanup, transactions, now);
+            let may_compact = self.may_compact(record.offset, later, topic, now);
             may_compact.then_some(Removal::Compaction)
         }
     }
@@ -105,9 +103,10 @@ impl Log {
         &self,
         offset: i64,
         sent: &Sent,
-        cleanup: Cleanup,
+        topic: Topic<'_>,
         now: &Now,
     ) -> Option<Cause> {
+        let cleanup = topic.cleanup(sent);
         let drops_remote_log =
             cleanup.drops_remote_log && self.retained_from.is_none_or(|from| offset < from);
         if (Cleanup { drops_remote_log, ..cleanup }).may_expire(sent.earliest_ms(), now) {
@@ -119,7 +118,7 @@ impl Log {
         Some(Cause { name: "DeleteRecords", index: request.index })
     }
 
-    pub(super) fn may_delete(&self, offset: i64, sent: &Sent, cleanup: Cleanup, now: &Now) -> bool {
-        self.deletion(offset, sent, cleanup, now).is_some()
+    pub(super) fn may_delete(&self, offset: i64, sent: &Sent, topic: Topic<'_>, now: &Now) -> bool {
+        self.deletion(offset, sent, topic, now).is_some()
     }
 }

@@ -13,31 +13,24 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::lane::{LogRead, ReadRecord};
 
-use super::{Log, Sent};
+use super::{Excuse, Log, Sent, Topic};
 use crate::lanes::broken::{Now, Subject};
 use crate::lanes::exemptions::{Cause, Exemption, UNCHECKED_KEYS};
-use crate::lanes::metadata::Cleanup;
 use crate::lanes::rule::Rule;
 use crate::lanes::transactions::{Transactions, TxnState};
 use crate::model::permissions::Act;
-
-/// What shows that the cleaner may have removed a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Compaction {
-    /// The record was removable, or a tombstone of its key may have come and gone.
-    Permitted,
-    /// A copy at an unknown offset may supersede it, which a later read decides.
-    Undecided,
-}
 
 fn is_whole(read: &LogRead) -> bool {
     read.bounds.is_some() && read.next >= read.high_watermark
 }
 
 impl Sent {
-    fn is_expired_tombstone(&self, cleanup: Cleanup, now: &Now) -> bool {
+    fn is_expired_tombstone(&self, topic: Topic<'_>, now: &Now) -> bool {
         self.record.bytes.is_none()
-            && cleanup.tombstone_ms.is_some_and(|ms| now.may_have_elapsed(self.earliest_ms(), ms))
+            && topic
+                .cleanup(self)
+                .tombstone_ms
+                .is_some_and(|ms| now.may_have_elapsed(self.earliest_ms(), ms))
     }
 
     fn may_supersede(&self, other: &Self, transactions: &Transactions) -> bool {
@@ -51,13 +44,13 @@ impl Sent {
 
 impl Log {
     /// Narrows the ranges of the copies at unknown offsets by what `read` has covered.
-    pub(super) fn locate_copies(&mut self, read: &LogRead, cleanup: Cleanup, now: &Now) {
+    pub(super) fn locate_copies(&mut self, read: &LogRead, topic: Topic<'_>, now: &Now) {
         self.unplaced.retain(|id, range| {
             let Some(sent) = self.sent.get(id) else { return false };
             if read.bounds.is_none()
                 || read.from > range.start.max(read.log_start)
                 || (read.committed && sent.txn.is_some())
-                || sent.is_expired_tombstone(cleanup, now)
+                || sent.is_expired_tombstone(topic, now)
             {
                 return true;
             }
@@ -71,52 +64,51 @@ impl Log {
         &self,
         offset: i64,
         sent: &Sent,
-        cleanup: Cleanup,
-        transactions: &Transactions,
+        topic: Topic<'_>,
         now: &Now,
     ) -> bool {
-        cleanup.tombstone_ms.is_some()
-            && (self.is_removable(offset, sent, cleanup, transactions, now)
-                || self.unplaced_successors(offset, sent, transactions).next().is_some())
+        self.is_compactable(offset, sent, topic, now)
+            || (topic.cleanup(sent).tombstone_ms.is_some()
+                && self.unplaced_successors(offset, sent, topic.transactions).next().is_some())
     }
 
     /// Returns why `read` may lack a record. Counts an excuse by a copy at an unknown offset.
-    pub(super) fn is_compacted_in(
+    pub(super) fn excuse_by_compaction(
         &self,
         read: &LogRead,
         (offset, sent): (i64, &Sent),
-        cleanup: Cleanup,
-        transactions: &Transactions,
+        topic: Topic<'_>,
         now: &mut Now,
-    ) -> Option<Compaction> {
-        cleanup.tombstone_ms?;
-        if self.is_removable(offset, sent, cleanup, transactions, now) {
-            return Some(Compaction::Permitted);
+    ) -> Option<Excuse> {
+        topic.cleanup(sent).tombstone_ms?;
+        if self.is_compactable(offset, sent, topic, now) {
+            return Some(Excuse::Permitted);
         }
-        let copies = || self.unplaced_successors(offset, sent, transactions);
-        let (compaction, copy) = match copies().find(|it| it.is_expired_tombstone(cleanup, now)) {
-            Some(tombstone) => (Compaction::Permitted, tombstone),
-            None => (Compaction::Undecided, copies().next().filter(|_| !is_whole(read))?),
+        let copies = || self.unplaced_successors(offset, sent, topic.transactions);
+        let (excuse, copy) = match copies().find(|it| it.is_expired_tombstone(topic, now)) {
+            Some(tombstone) => (Excuse::Permitted, tombstone),
+            None => (Excuse::Undecided, copies().next().filter(|_| !is_whole(read))?),
         };
         let cause = Cause { name: "an indeterminate write to a compacted key", index: copy.index };
         let (act, what, record) = (Act::Compact, UNCHECKED_KEYS, Some(sent.record.id));
         now.exempt(Exemption { act, cause, what, record });
-        Some(compaction)
+        Some(excuse)
     }
 
-    pub(super) fn is_removable(
+    /// Returns true if the known records alone let the cleaner remove this one.
+    pub(super) fn is_compactable(
         &self,
         offset: i64,
         sent: &Sent,
-        cleanup: Cleanup,
-        transactions: &Transactions,
+        topic: Topic<'_>,
         now: &Now,
     ) -> bool {
         // The cleaner discards records without a key, which predate a change of the policy.
-        sent.record.key.is_none()
-            || sent.is_expired_tombstone(cleanup, now)
-            || transactions.state(sent.txn) != TxnState::Committed
-            || self.is_superseded(offset, sent, transactions)
+        topic.cleanup(sent).tombstone_ms.is_some()
+            && (sent.record.key.is_none()
+                || sent.is_expired_tombstone(topic, now)
+                || topic.transactions.state(sent.txn) != TxnState::Committed
+                || self.is_superseded(offset, sent, topic.transactions))
     }
 
     /// Returns true if a record with the key of `sent` was committed after `offset`.

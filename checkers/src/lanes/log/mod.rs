@@ -18,12 +18,11 @@ use history::internal::lane::{Batch, LogRead, Outcome, ReadRecord, Reply, SentRe
 
 use self::cleanup::RecordDeletions;
 pub(super) use self::cleanup::Removal;
-use self::compaction::Compaction;
 use self::producers::ProducerState;
 use self::unreplicated::Unreplicated;
 use super::broken::{Detail, Now, Record, Subject};
+use super::cleanup_configs::{Cleanup, CleanupConfigs};
 use super::lookups;
-use super::metadata::Cleanup;
 use super::register::Certainty;
 use super::rule::Rule;
 use super::transactions::{Transactions, TxnState};
@@ -31,6 +30,28 @@ use crate::verdict::ledger::RecordState;
 
 /// A broker on another host has its own clock, which may even be set to the wrong time zone.
 const MAX_CLOCK_OFFSET_MS: i64 = 86_400_000;
+
+/// The state outside of a partition that decides which of its records may be removed.
+#[derive(Clone, Copy)]
+pub(super) struct Topic<'a> {
+    pub(super) configs: &'a CleanupConfigs,
+    pub(super) transactions: &'a Transactions,
+}
+
+impl Topic<'_> {
+    fn cleanup(self, sent: &Sent) -> Cleanup {
+        self.configs.since(sent.index)
+    }
+}
+
+/// Why a read may lack a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Excuse {
+    /// A broker was permitted to remove it.
+    Permitted,
+    /// A copy at an unknown offset may supersede it, which a later read decides.
+    Undecided,
+}
 
 #[derive(Debug)]
 struct Sent {
@@ -185,8 +206,7 @@ impl Log {
     pub(super) fn origin(
         &self,
         (offset, id): (i64, u32),
-        cleanup: Cleanup,
-        transactions: &Transactions,
+        topic: Topic<'_>,
         now: &Now,
     ) -> Option<Origin> {
         let sent = self.sent.get(&id)?;
@@ -195,9 +215,9 @@ impl Log {
             digest: sent.record.digest,
             index: sent.index,
             wall_ms: sent.wall_ms,
-            txn: (!is_ambiguous).then(|| transactions.state(sent.txn)),
-            may_be_removed: self.may_delete(offset, sent, cleanup, now)
-                || self.may_compact(offset, sent, cleanup, transactions, now),
+            txn: (!is_ambiguous).then(|| topic.transactions.state(sent.txn)),
+            may_be_removed: self.may_delete(offset, sent, topic, now)
+                || self.may_compact(offset, sent, topic, now),
             subject: Subject { txn: sent.txn, ..Subject::record(id, offset) },
         })
     }
@@ -227,8 +247,7 @@ impl Log {
         &mut self,
         batch: &Batch,
         write: &Write,
-        cleanup: Cleanup,
-        transactions: &Transactions,
+        topic: Topic<'_>,
         now: &mut Now,
     ) {
         let is_new = batch.records.iter().all(|it| !self.sent.contains_key(&it.id));
@@ -236,8 +255,8 @@ impl Log {
             if let Outcome::Ok(Reply::Offset(base)) = write.outcome { Some(base) } else { None };
         let is_attempt = Certainty::of(write) != Certainty::Rejected;
         self.note_attempt(batch, write, is_attempt, now);
-        self.permit_repeats(Some(batch).filter(|_| is_attempt), cleanup, transactions, now);
-        self.check_sequence((batch, write), cleanup, transactions, now);
+        self.permit_repeats(Some(batch).filter(|_| is_attempt), topic, now);
+        self.check_sequence((batch, write), topic, now);
         if is_attempt {
             self.advance_producer(batch, base, now);
         }
@@ -331,11 +350,11 @@ impl Log {
     pub(super) fn check(
         &mut self,
         read: &LogRead,
-        cleanup: Cleanup,
+        configs: &CleanupConfigs,
         transactions: &mut Transactions,
         now: &mut Now,
     ) {
-        self.permit_repeats(None, cleanup, transactions, now);
+        self.permit_repeats(None, Topic { configs, transactions }, now);
         if !read.records.is_sorted_by(|a, b| a.offset < b.offset) {
             now.report(
                 Rule::UnorderedRead,
@@ -344,18 +363,19 @@ impl Log {
             );
         }
         for record in &read.records {
-            let removal = self.removal_of_replacement(record, cleanup, transactions, now);
+            let removal = self.removal_of_replacement(record, Topic { configs, transactions }, now);
             self.divergences.extend(removal.map(|it| (record.offset, it)));
             self.check_record(read, *record, transactions, now);
         }
-        let has_removals = self.check_absences(read, cleanup, transactions, now);
-        self.check_unreplicated(read, cleanup, transactions, now);
-        self.check_producers(read, cleanup, transactions, now);
+        let has_removals = self.check_absences(read, configs, transactions, now);
+        let topic = Topic { configs, transactions };
+        self.check_unreplicated(read, topic, now);
+        self.check_producers(read, topic, now);
         self.deletions.check(read, now);
-        if cleanup.tombstone_ms.is_some() {
+        if configs.ever.tombstone_ms.is_some() {
             self.check_deleted_keys(read, transactions, now);
         }
-        self.locate_copies(read, cleanup, now);
+        self.locate_copies(read, topic, now);
         lookups::check(read, has_removals || read.log_start > 0, now);
     }
 
@@ -437,7 +457,7 @@ impl Log {
     fn check_absences(
         &mut self,
         read: &LogRead,
-        cleanup: Cleanup,
+        configs: &CleanupConfigs,
         transactions: &mut Transactions,
         now: &mut Now,
     ) -> bool {
@@ -446,37 +466,30 @@ impl Log {
         let end = read.bounds.filter(|_| now.is_closing).map_or(i64::MAX, |(_, end)| end);
         let returned: BTreeSet<i64> = read.records.iter().map(|it| it.offset).collect();
         // A consumer starts at the earliest offset, whatever a Fetch would return below it.
-        let absent = self.committed.iter().filter(|&(&offset, _)| {
-            (offset < start || offset >= end || (read.from..read.next).contains(&offset))
-                && (offset < earliest || !returned.contains(&offset))
-        });
-        // A Fetch returns no batch for a tail that compaction has emptied.
-        let tail =
-            self.committed.range(read.next.max(read.from)..end.max(read.next).max(read.from));
-        let tail = tail.filter(|&(&offset, entry)| {
-            read.bounds.is_some_and(|(_, latest)| offset < latest)
-                && !read.committed
-                && self.sent.get(&entry.id).is_some_and(|it| {
-                    cleanup.tombstone_ms.is_some()
-                        && self.is_removable(offset, it, cleanup, transactions, now)
-                })
-        });
-        let absent = absent.chain(tail);
+        let absent = self
+            .committed
+            .iter()
+            .filter(|&(&offset, _)| offset < earliest || !returned.contains(&offset));
         let mut has_removals = false;
         for (offset, entry) in absent.map(|(offset, it)| (*offset, *it)).collect::<Vec<_>>() {
             let Some(sent) = self.sent.get(&entry.id) else { continue };
             let (is_deleted, is_truncated) = (offset < start, offset >= end);
-            let removal = if is_truncated || returned.contains(&offset) {
+            let topic = Topic { configs, transactions };
+            let excuse = if is_truncated || returned.contains(&offset) {
                 None
-            } else if is_deleted && self.may_delete(offset, sent, cleanup, now) {
-                Some(Compaction::Permitted)
+            } else if is_deleted && self.may_delete(offset, sent, topic, now) {
+                Some(Excuse::Permitted)
+            } else if is_deleted || (read.from..read.next).contains(&offset) {
+                self.excuse_by_compaction(read, (offset, sent), topic, now)
+            } else if is_in_tail(read, offset) && self.is_compactable(offset, sent, topic, now) {
+                Some(Excuse::Permitted)
             } else {
-                self.is_compacted_in(read, (offset, sent), cleanup, transactions, now)
+                continue;
             };
-            if let Some(removal) = removal {
+            if let Some(excuse) = excuse {
                 if read.bounds.is_some() && (is_deleted || !read.committed) {
                     has_removals = true;
-                    if removal == Compaction::Permitted {
+                    if excuse == Excuse::Permitted {
                         self.set_state(entry.id, RecordState::Removed);
                     }
                 }
@@ -511,4 +524,11 @@ impl Log {
         }
         has_removals
     }
+}
+
+/// Returns true if `offset` follows the last batch of `read`, but precedes the leader's end offset. A
+/// Fetch returns no batch for a tail that compaction has emptied.
+fn is_in_tail(read: &LogRead, offset: i64) -> bool {
+    let tail = |(_, latest)| read.next.max(read.from)..latest;
+    !read.committed && read.bounds.is_some_and(|it| tail(it).contains(&offset))
 }

@@ -9,12 +9,10 @@ use std::collections::BTreeSet;
 
 use history::internal::lane::{Batch, LogRead, Producer, ReadRecord, Write};
 
-use super::{Log, Sent};
+use super::{Log, Sent, Topic};
 use crate::lanes::broken::{Now, Record, Subject};
 use crate::lanes::exemptions::{Cause, Exemption, UNCHECKED_RETRIES};
-use crate::lanes::metadata::Cleanup;
 use crate::lanes::rule::Rule;
-use crate::lanes::transactions::Transactions;
 use crate::model::permissions::Act;
 
 /// The newest acknowledged record of a producer.
@@ -49,27 +47,20 @@ pub(super) struct ProducerState {
 
 impl Log {
     /// Returns why the leader may not know `producer` now.
-    pub(super) fn forgetting(
-        &self,
-        producer: i64,
-        cleanup: Cleanup,
-        transactions: &Transactions,
-        now: &Now,
-    ) -> Option<Cause> {
+    pub(super) fn forgetting(&self, producer: i64, topic: Topic<'_>, now: &Now) -> Option<Cause> {
         // The log start offset cannot pass a record that must stay.
         let may_be_gone = |(&offset, entry): (&i64, &super::Entry)| {
             self.sent.get(&entry.id).is_none_or(|it| {
-                self.may_delete(offset, it, cleanup, now)
-                    || self.may_compact(offset, it, cleanup, transactions, now)
+                self.may_delete(offset, it, topic, now) || self.may_compact(offset, it, topic, now)
             })
         };
         self.producers.get(&producer)?.candidates.iter().find_map(|it| {
-            let (Record { id, offset }, expiration_ms) = (it.first, cleanup.producer_expiration_ms);
+            let Record { id, offset } = it.first;
             let sent = self.sent.get(&id)?;
-            if now.may_have_elapsed(it.earliest_ms, expiration_ms) {
+            if now.may_have_elapsed(it.earliest_ms, topic.cleanup(sent).producer_expiration_ms) {
                 return Some(Cause { name: "producer.id.expiration.ms", index: sent.index });
             }
-            let deletion = self.deletion(offset, sent, cleanup, now)?;
+            let deletion = self.deletion(offset, sent, topic, now)?;
             self.committed.range(..offset).rev().all(may_be_gone).then_some(deletion)
         })
     }
@@ -79,15 +70,14 @@ impl Log {
     pub(super) fn permit_repeats(
         &mut self,
         arrived: Option<&Batch>,
-        cleanup: Cleanup,
-        transactions: &Transactions,
+        topic: Topic<'_>,
         now: &mut Now,
     ) {
         let arrived = arrived.into_iter().flat_map(|it| &it.records).map(|it| it.id);
         for id in arrived.chain(self.in_flight.iter().copied()).collect::<Vec<_>>() {
             let retried = self.sent.get(&id).filter(|it| it.attempts > 1 && !it.may_repeat);
             let producer = retried.and_then(|it| it.producer);
-            let cause = producer.and_then(|it| self.forgetting(it, cleanup, transactions, now));
+            let cause = producer.and_then(|it| self.forgetting(it, topic, now));
             if let Some((cause, sent)) = cause.zip(self.sent.get_mut(&id)) {
                 sent.may_repeat = true;
                 let (act, what) = (Act::ForgetProducer, UNCHECKED_RETRIES);
@@ -100,8 +90,7 @@ impl Log {
     pub(super) fn check_sequence(
         &self,
         (batch, write): (&Batch, &Write),
-        cleanup: Cleanup,
-        transactions: &Transactions,
+        topic: Topic<'_>,
         now: &mut Now,
     ) {
         let Some((Producer { id, epoch }, _)) = batch.sequence else { return };
@@ -119,7 +108,7 @@ impl Log {
         } else {
             return;
         };
-        if !is_exempt(rule, self.forgetting(id, cleanup, transactions, now), now) {
+        if !is_exempt(rule, self.forgetting(id, topic, now), now) {
             now.report_on(last.map(LastWrite::subject).unwrap_or_default(), rule, earlier, text);
         }
     }
@@ -152,13 +141,7 @@ impl Log {
         }
     }
 
-    pub(super) fn check_producers(
-        &self,
-        read: &LogRead,
-        cleanup: Cleanup,
-        transactions: &Transactions,
-        now: &mut Now,
-    ) {
+    pub(super) fn check_producers(&self, read: &LogRead, topic: Topic<'_>, now: &mut Now) {
         let mut ids = BTreeSet::new();
         for &ReadRecord { id, offset, .. } in read.records.iter().filter(|it| !ids.insert(it.id)) {
             if let Some(sent) = self.sent.get(&id).filter(|it| it.is_unique()) {
@@ -172,7 +155,7 @@ impl Log {
         for (&id, last) in self.producers.iter().filter_map(|(id, it)| Some((id, it.last?))) {
             let (known, rule) = ((last.epoch, last.sequence), Rule::ForgottenProducer);
             if !found.iter().any(|(it, sequence)| it.id == id && (it.epoch, *sequence) >= known)
-                && !is_exempt(rule, self.forgetting(id, cleanup, transactions, now), now)
+                && !is_exempt(rule, self.forgetting(id, topic, now), now)
             {
                 let text = format!(
                     "the leader of partition {} has forgotten sequence {} of producer {id}",

@@ -10,11 +10,9 @@
 
 use history::internal::lane::LogRead;
 
-use super::Log;
+use super::{Log, Topic};
 use crate::lanes::broken::{Detail, Leadership, Now, Record, Subject};
-use crate::lanes::metadata::Cleanup;
 use crate::lanes::rule::Rule;
-use crate::lanes::transactions::Transactions;
 use crate::verdict::ledger::RecordState;
 
 #[derive(Clone, Copy, Debug)]
@@ -29,13 +27,7 @@ pub(super) struct Unreplicated {
 }
 
 impl Log {
-    pub(super) fn check_unreplicated(
-        &mut self,
-        read: &LogRead,
-        cleanup: Cleanup,
-        transactions: &Transactions,
-        now: &mut Now,
-    ) {
+    pub(super) fn check_unreplicated(&mut self, read: &LogRead, topic: Topic<'_>, now: &mut Now) {
         let Some((earliest, _)) = read.bounds else { return };
         for it in std::mem::take(&mut self.unreplicated) {
             let Record { id, offset } = it.record;
@@ -66,10 +58,8 @@ impl Log {
                     text,
                 );
             } else if !is_replaced
-                && ((is_deleted && self.may_delete(offset, sent, cleanup, now))
-                    || self
-                        .is_compacted_in(read, (offset, sent), cleanup, transactions, now)
-                        .is_some())
+                && ((is_deleted && self.may_delete(offset, sent, topic, now))
+                    || self.excuse_by_compaction(read, (offset, sent), topic, now).is_some())
             {
                 self.set_state(id, RecordState::Removed);
             } else {

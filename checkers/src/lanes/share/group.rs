@@ -217,7 +217,7 @@ impl<'a> ShareGroup<'a> {
         let terms = Terms {
             partition,
             log: logs.get(&partition),
-            cleanup: metadata.cleanup(),
+            configs: metadata.cleanup_configs(),
             transactions,
             conditions,
             library: &self.library,

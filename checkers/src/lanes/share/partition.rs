@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use history::internal::lane::{AckType, AcquiredRecord, ShareDelivery};
 
 use crate::lanes::broken::{Now, Subject};
+use crate::lanes::cleanup_configs::CleanupConfigs;
 use crate::lanes::conditions::Conditions;
-use crate::lanes::log::{Log, Origin};
-use crate::lanes::metadata::Cleanup;
+use crate::lanes::log::{Log, Origin, Topic};
 use crate::lanes::rule::Rule;
 use crate::lanes::transactions::{Transactions, TxnState};
 use crate::model::permissions::{Act, Size};
@@ -31,7 +31,7 @@ pub(super) enum Isolation {
 pub(super) struct Terms<'a> {
     pub(super) partition: i32,
     pub(super) log: Option<&'a Log>,
-    pub(super) cleanup: Cleanup,
+    pub(super) configs: CleanupConfigs,
     pub(super) transactions: &'a Transactions,
     pub(super) conditions: Conditions<'a>,
     pub(super) library: &'a Library,
@@ -49,7 +49,8 @@ pub(super) struct Terms<'a> {
 
 impl Terms<'_> {
     fn origin(&self, offset: i64, id: u32, now: &Now) -> Option<Origin> {
-        self.log?.origin((offset, id), self.cleanup, self.transactions, now)
+        let topic = Topic { configs: &self.configs, transactions: self.transactions };
+        self.log?.origin((offset, id), topic, now)
     }
 
     fn describe(&self, offset: i64, problem: &str) -> String {

@@ -84,6 +84,25 @@ fn compaction_cases() -> Vec<Case> {
     ]
 }
 
+#[test]
+fn former_config_excuses_only_the_records_before_the_second_survey() {
+    for (name, former, current, last, rule) in [
+        ("retention.ms", "1", "86400000", starting_at(1, &[0, 2]), Rule::DeletedEarly),
+        ("cleanup.policy", "compact", "delete", read(&[0, 2]), Rule::LostRecord),
+    ] {
+        let survey = || with(view(), "/topic/configs", json!({name: current}));
+        let writes = || json!([produce(1, at(0)), produce(2, at(1))]);
+        let changes = json!([configure(name, former, DONE), configure(name, current, DONE)]);
+        for (events, expected) in [
+            (json!([survey(), survey(), writes()]), vec![rule]),
+            (json!([survey(), writes(), survey()]), vec![]),
+            (json!([survey(), survey(), writes(), configure(name, former, LOST)]), vec![]),
+        ] {
+            assert_eq!(rules(&json!([changes, events, last])), expected, "{name}: {events}");
+        }
+    }
+}
+
 fn producer_cases() -> Vec<Case> {
     let two = || json!([sequenced(0, at(0)), sequenced(1, at(1))]);
     let delete =

@@ -43,6 +43,40 @@ fn skipped_marker_explains_only_an_earlier_record_of_its_partition() {
 }
 
 #[test]
+fn skipped_marker_explains_only_the_transaction_that_was_ending() {
+    let skip = |id: &str| {
+        let message = format!("transaction markers for {id}, these partitions are likely deleted");
+        json!({"node-log": {"node": "n1", "event": "skipped-marker", "line": 7, "partition": "t-0", "message": message}})
+    };
+    for (events, context) in [
+        (json!([sleep(5), skip("lane-x")]), ".skipped-marker"),
+        (json!([init(1), sleep(1), skip("lane-x")]), ".skipped-marker"),
+        (json!([init(1), sleep(5), skip("lane-x")]), ""),
+        (skip("lane-y"), ""),
+    ] {
+        let found = ids(&json!([in_txn(1), end(true, DONE), events, read(&[0])]));
+        assert_eq!(found, [format!("lane.hidden-record{context}")], "{events}");
+    }
+}
+
+#[test]
+fn reassignment_explains_wrong_replicas_only_if_it_replaced_one_in_progress() {
+    let to =
+        |it: Json| write(json!({"admin": {"reassign": {"partition": 0, "replicas": it}}}), DONE);
+    let on = |it: Json| with(view(), "/topic/replicas/0", it);
+    for (earlier, context) in [
+        (to(json!([2])), "reassigned-again"),
+        (json!([to(json!([1, 2])), on(json!([1, 2]))]), "reassigned-again"),
+        (json!([to(json!([2])), on(json!([2]))]), "reassigned"),
+        (json!([to(json!([2])), to(Json::Null)]), "reassigned"),
+        (to(json!([1])), "reassigned"),
+    ] {
+        let found = ids(&json!([earlier, to(json!([2, 3])), "closing", on(json!([2]))]));
+        assert_eq!(found, [format!("lane.wrong-replicas.{context}")], "{earlier}");
+    }
+}
+
+#[test]
 fn loss_after_a_known_failure_has_its_own_signature() {
     let known = json!([in_txn(1), late_commit(0, DONE), end(false, DONE), read(&[1])]);
     let found = ids(&json!([known, produce(2, at(1)), read(&[1, 0])]));

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use history::internal::lane::{
-    AdminRequest, Batch, Committed, GroupRequest, LaneEvent, LogRead, Outcome, Reply, Request,
-    SentRecord, TxnRequest, Write,
+    AdminRequest, Batch, Committed, GroupRequest, LaneEvent, LogRead, Outcome, ProducerKind, Reply,
+    Request, SentRecord, TxnRequest, Write,
 };
 
 use super::Events;
@@ -23,11 +23,11 @@ pub(super) struct Record {
 
 impl Record {
     pub(super) fn traffic(&self) -> &'static str {
-        match (self.batch.txn, self.batch.sequence) {
-            (Some(_), _) => "transactional",
-            (None, Some(_)) => "idempotent",
-            (None, None) if self.batch.acks == 1 => "acks=1",
-            (None, None) => "plain",
+        match self.batch.producer() {
+            ProducerKind::Transactional => "transactional",
+            ProducerKind::Idempotent => "idempotent",
+            ProducerKind::LeaderOnly => "acks=1",
+            ProducerKind::Plain => "plain",
         }
     }
 
