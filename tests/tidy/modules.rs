@@ -1,7 +1,7 @@
 //! Checks the imports between the modules of each crate.
 //!
 //! A module imports another if its code names an item that the other defines. Paths are followed
-//! through re-exports, which are not imports themselves. Tests and `compat` modules do not count.
+//! through re-exports, which are not imports themselves. Tests, simulations and `compat` modules do not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,9 +9,6 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 
 use super::{EDGES, absolute_path, crate_dir, sources, use_leaves};
-
-/// The crates whose top-level modules still form a cycle.
-const WITHOUT_LAYERS: &[&str] = &["broker", "history"];
 
 /// Accepted cycles between closely related files.
 const KNOWN_CYCLES: &[&str] = &[
@@ -36,11 +33,7 @@ type Imports = BTreeSet<(String, String)>;
 fn top_level_modules_form_no_cycle() {
     for (name, _) in EDGES {
         let cycles = cycles(&top_level(&imports_of(name)));
-        if WITHOUT_LAYERS.contains(name) {
-            assert!(!cycles.is_empty(), "remove {name} from WITHOUT_LAYERS");
-        } else {
-            assert!(cycles.is_empty(), "modules of {name} that import each other: {cycles:#?}");
-        }
+        assert!(cycles.is_empty(), "modules of {name} that import each other: {cycles:#?}");
     }
 }
 
@@ -132,7 +125,9 @@ fn read_imports(name: &str, sources: &[PathBuf]) -> Imports {
         let parts = path.iter().filter_map(|part| part.to_str());
         let parts = parts.filter(|part| !["lib", "mod"].contains(part));
         let module = parts.fold("crate".to_owned(), |parent, part| parent + "::" + part);
-        let is_omitted = |part: &str| part.ends_with("tests") || ["compat", "main"].contains(&part);
+        let is_omitted = |part: &str| {
+            part.ends_with("tests") || ["compat", "main", "simulation"].contains(&part)
+        };
         let text = fs::read_to_string(file).expect("a source file");
         (!module.split("::").any(is_omitted)).then_some((module, text))
     });

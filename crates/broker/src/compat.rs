@@ -72,15 +72,15 @@ pub(crate) mod services {
     use tokio::net::TcpListener;
     use tokio::sync::watch;
 
-    use crate::admin::metrics::Metrics;
     use crate::admin::{self, AdminState};
     use crate::config::{Config, NodeConfig};
     use crate::controller::Controller;
-    use crate::controller::entry::Metadata;
     use crate::coordinator::Coordinator;
     use crate::lifecycle::Stage;
+    use crate::metrics::Metrics;
     use crate::net::controllers::Controllers;
     use crate::producers::ids::ProducerIds;
+    use crate::quorum::entry::Metadata;
     use crate::quorum::{Applied, Quorum};
     use crate::replica::{Partition, Replicas};
     use crate::server::budget::Budget;

@@ -20,12 +20,14 @@
 //! | [`admin`] | the admin listener: health, metrics, state |
 //! | [`open_files`] | the open file limit |
 //! | [`fatal`] | fatal errors |
+//! | `metrics` | the metrics that the admin listener serves |
 //! | `blocking` | where rename, unlink and fsync may run |
 //! | `assertions` | whether invariants are asserted |
 
 mod assertions;
 mod blocking;
 mod compat;
+mod metrics;
 
 // With `seeded-bugs`, the modules come from a patched copy that build.rs generates.
 cfg_if::cfg_if! {

@@ -7,11 +7,14 @@
 
 mod clients;
 mod event;
+mod expiry;
 mod fault;
 mod imported;
 mod lane;
 mod legacy;
 mod model;
+mod names;
+mod note;
 pub mod observation;
 mod observer;
 mod partition_name;
@@ -40,6 +43,7 @@ pub use clients::transactions::{
 pub use event::{
     Draft, Event, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, RebalanceKind, Value,
 };
+pub use expiry::Expiry;
 pub use fault::effect::Effect;
 pub use imported::broker;
 pub use imported::source;
@@ -50,12 +54,12 @@ pub use legacy::admin::{
 };
 pub use legacy::group_member::{MEMBER, MemberValue};
 pub use legacy::log_workload::{EXTRA, ExtraRecord, ExtraValue, ReadFrom};
-pub use model::names::{NameId, Names};
-pub use model::note::Note;
 pub use model::operations::{
     Batch, Change, History, KeyLog, NEVER, OpId, Operation, Outcome, RecordId, Run, Sent, Setup,
     Transactions, TxnEnd,
 };
+pub use names::{NameId, Names};
+pub use note::Note;
 pub use read::error::ReadError;
 pub use read::{LineError, MAX_LINE_BYTES, decoded};
 pub use record::Record;
@@ -67,7 +71,6 @@ pub use replicas::on_disk::{
 };
 pub use replicas::probe::{PROBE, Probe, ProbeValue, ReplicaState};
 pub use replicas::recovery::{INTERRUPTED, RECOVERY, RecoveryValue};
-pub use run::expiry::Expiry;
 pub use run::promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue, TopicPromise};
 pub use run::run_config::{PLAN, RETENTION, RUN_CONFIG, Retention, RetentionValue, RunConfigValue};
 pub use run::shortage::{BUSY, BusyValue, Resource, SHORTAGE, ShortageValue};

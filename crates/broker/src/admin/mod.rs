@@ -8,7 +8,10 @@
 //! | `/v1/clock` | this node's wall clock, in epoch milliseconds |
 //! | `/v1/metadata` | the metadata as this node has applied it |
 
-pub mod metrics;
+/// The Prometheus metrics of a node.
+pub mod metrics {
+    pub use crate::metrics::*;
+}
 
 use std::sync::Arc;
 

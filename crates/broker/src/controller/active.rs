@@ -14,8 +14,8 @@ use tokio::time::{Instant, interval_at, sleep};
 use tracing::{debug, info, warn};
 
 use crate::clock;
-use crate::controller::entry::{Entry, Metadata};
 use crate::controller::{Command, Complete, DecisionContext, DecisionError, VolatileState};
+use crate::quorum::entry::{Entry, Metadata};
 use crate::quorum::{Quorum, WriteError};
 
 /// Maximum number of commands per log entry.

@@ -8,7 +8,10 @@
 //! | the active controller's event loop: decisions, sessions (R27), elections (R29) | `active` |
 
 mod active;
-pub mod entry;
+/// The entries of the metadata log, and the image that results from them.
+pub mod entry {
+    pub use crate::quorum::entry::*;
+}
 
 use replication::controller::ClusterState;
 use replication::controller::sessions::Sessions;

@@ -3,6 +3,7 @@
 //! | subject | module |
 //! |---|---|
 //! | type parameters for openraft | `types` |
+//! | the entries, and the image that results from them | `entry` |
 //! | the log on disk: entries, vote | [`store`], `log_format` |
 //! | the state machine, and snapshots of it | `state_machine` |
 //! | messages between nodes | `network` |
@@ -15,6 +16,7 @@
 
 mod contacts;
 mod elections;
+pub(crate) mod entry;
 mod log_format;
 mod network;
 mod node;
@@ -37,7 +39,7 @@ use bytes::Bytes;
 use replication::types::NodeId;
 use thiserror::Error;
 
-use crate::controller::entry::Metadata;
+use crate::quorum::entry::Metadata;
 
 pub use node::{Quorum, QuorumConfig};
 

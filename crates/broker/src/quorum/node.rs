@@ -23,7 +23,7 @@ use super::state_machine::Machine;
 use super::store::LogStore;
 use super::types::{MAX_PAYLOAD_BYTES, Proposal, Types};
 use super::{Applied, Leadership, QuorumError, QuorumNode, QuorumView, Transport, WriteError};
-use crate::controller::entry::Entry;
+use crate::quorum::entry::Entry;
 
 #[derive(Clone, Debug)]
 pub struct QuorumConfig {

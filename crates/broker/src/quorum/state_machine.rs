@@ -14,9 +14,9 @@ use tracing::{info, warn};
 use super::types::{LogId, Membership, RaftEntry, SnapshotMeta, StorageError, Types, WasApplied};
 use super::{Applied, QuorumError};
 use crate::blocking;
-use crate::controller::entry::Metadata;
 use crate::log::checkpoint::write_atomically;
 use crate::log::durable_dir;
+use crate::quorum::entry::Metadata;
 
 const PREFIX: &str = "snapshot-";
 /// Number of snapshots to retain.

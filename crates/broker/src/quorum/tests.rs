@@ -20,7 +20,7 @@ use super::state_machine::Machine;
 use super::store::LogStore;
 use super::types::{LogId, StorageError, Types};
 use super::*;
-use crate::controller::entry::Entry;
+use crate::quorum::entry::Entry;
 
 const ELECTION: Duration = Duration::from_secs(1);
 

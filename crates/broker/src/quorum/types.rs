@@ -4,7 +4,7 @@ use std::io::Cursor;
 
 use serde::{Deserialize, Serialize};
 
-use crate::controller::entry::Entry;
+use crate::quorum::entry::Entry;
 
 /// Maximum size of the entries, or of the part of one entry, in a message. A message must arrive
 /// within the RPC timeout, also on a slow link.

@@ -12,13 +12,13 @@ use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, PartitionId, TopicId}
 use tokio::sync::{mpsc, watch};
 use tracing::{info, warn};
 
-use crate::admin::metrics::Summary;
 use crate::blocking;
 use crate::config::{Config, Durability};
-use crate::controller::entry::Metadata;
 use crate::fatal::Fatal;
 use crate::log::{LogDirectory, durable_dir};
+use crate::metrics::Summary;
 use crate::net::controllers::Controllers;
+use crate::quorum::entry::Metadata;
 use crate::replica::fetcher::{FetcherContext, Fetchers};
 use crate::replica::housekeeping;
 use crate::replica::isr_requests;

@@ -8,10 +8,10 @@ use kafka_protocol::ResponseError;
 use replication::types::Offset;
 use tokio::time::{Instant, timeout_at};
 
-use crate::admin::metrics::Summary;
 use crate::clock;
 use crate::log::compaction::{Compacted, Compaction};
 use crate::log::{SyncTicket, Writeback, checkpoint};
+use crate::metrics::Summary;
 use crate::producers::{ProducerDescription, ProducerSummary};
 use crate::replica::partition::{Partition, Role};
 use crate::replica::store::{Store, StoreError};

@@ -14,14 +14,14 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use uuid::Uuid;
 
-use crate::admin::metrics::Metrics;
 use crate::blocking;
 use crate::config::NodeConfig;
-use crate::controller::entry::Metadata;
 use crate::controller::{Controller, ControllerResult};
 use crate::coordinator::Coordinator;
+use crate::metrics::Metrics;
 use crate::net::controllers::Controllers;
 use crate::producers::ids::{Blocks, NoBlock, ProducerIds};
+use crate::quorum::entry::Metadata;
 use crate::quorum::{Applied, Quorum};
 use crate::replica::offsets_topic::{ReplicatedOffsets, TRANSACTIONS_TOPIC};
 use crate::replica::{Changes, Partition, Replicas};

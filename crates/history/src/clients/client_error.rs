@@ -8,7 +8,7 @@
 mod spellings;
 
 use crate::Kind;
-use crate::model::names::NameId;
+use crate::names::NameId;
 
 /// The error with which an operation completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
-use crate::run::expiry::Expiry;
+use crate::expiry::Expiry;
 
 /// The observations that readers depend on. They are stored in one object with the fault's other
 /// observations, which are only displayed.

@@ -22,7 +22,7 @@ use super::value::{CrashedValue, FaultOutcome, FaultPhase, FaultTargets, FaultVa
 use crate::clients::application::Declaration;
 use crate::clients::commits::At;
 use crate::fault::effect::Effect;
-use crate::model::note::Note;
+use crate::note::Note;
 
 /// The position of an event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

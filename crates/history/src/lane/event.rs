@@ -14,7 +14,7 @@ use super::responses::{ApiVersions, StepResponses};
 use super::share::ShareEvent;
 use super::storage::StorageEvent;
 use super::traffic::Traffic;
-use crate::run::expiry::Expiry;
+use crate::expiry::Expiry;
 
 /// Returns true if a topic deletes its records so soon that a lane can wait for it. `satisfies`
 /// returns true if the config with the given name meets the given condition.

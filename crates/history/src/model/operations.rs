@@ -31,8 +31,8 @@ use crate::legacy::admin::{
 };
 use crate::legacy::group_member::MemberValue;
 use crate::legacy::log_workload::ExtraValue;
-use crate::model::names::{NameId, Names};
-use crate::model::note::Note;
+use crate::names::{NameId, Names};
+use crate::note::Note;
 use crate::observation::Observation;
 use crate::observer::UnknownEvents;
 use crate::replicas::consumer_fetch::{ReadReplicaValue, SessionFetchValue};

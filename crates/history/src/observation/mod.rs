@@ -13,7 +13,7 @@ pub use metadata::{Metadata, PartitionState, TopicState, WriteOutcome};
 use serde::{Deserialize, Serialize};
 pub use wait::{ErrorKind, Pending, Reassignment, RequestError, Unmet};
 
-use crate::run::expiry::Expiry;
+use crate::expiry::Expiry;
 
 /// The event name (`f`).
 pub const OBSERVATION: &str = "observation";

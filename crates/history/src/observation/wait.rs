@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::clients::sequence::SequenceRefusedValue;
-use crate::run::expiry::Expiry;
+use crate::expiry::Expiry;
 
 /// A condition that still did not hold in an attempt started after the deadline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

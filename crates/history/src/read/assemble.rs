@@ -11,11 +11,11 @@ use crate::clients::commits::At;
 use crate::clients::transactions::{IsolationLevel, TxnEndValue};
 use crate::event::{Kind, Pair, Process};
 use crate::fault::Moment;
-use crate::model::names::NameId;
-use crate::model::note::Note;
 use crate::model::operations::{
     Change, History, KeyLog, NEVER, OpId, Operation, Outcome, Sent, Setup, TxnEnd,
 };
+use crate::names::NameId;
+use crate::note::Note;
 use crate::observer::ObserverEvent;
 use crate::read::error::ReadError;
 

@@ -6,8 +6,8 @@ use super::fast;
 use super::line::LineError;
 use crate::clients::transactions::TxnEndValue;
 use crate::event::{Event, Kind, MicroOp, Pair, Process, Value};
-use crate::model::names::{NameId, Names};
 use crate::model::operations::Sent;
+use crate::names::{NameId, Names};
 use crate::observer::ObserverEvent;
 
 /// An index range in a column.

@@ -9,8 +9,8 @@ use super::samples;
 use super::scanner::Scanner;
 use crate::clients::transactions::{TXN_END, TxnEndValue};
 use crate::event::{Kind, Process};
-use crate::model::names::NameId;
 use crate::model::operations::Sent;
+use crate::names::NameId;
 
 /// Parses one line, given without its newline.
 pub(crate) fn parse(line: &[u8], chunk: &mut Chunk) -> Option<RawEvent> {

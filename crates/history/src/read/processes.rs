@@ -4,8 +4,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use crate::clients::commits::At;
 use crate::clients::transactions::TxnOffsetsValue;
-use crate::model::names::NameId;
 use crate::model::operations::TxnEnd;
+use crate::names::NameId;
 
 /// Process numbers below this index a vector. Larger ones use a hash map.
 const SMALL: u64 = 1 << 20;

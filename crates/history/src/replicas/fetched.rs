@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::NameId;
+use crate::names::NameId;
 
 /// Event name (`f`) for one fetch of one partition.
 pub const FETCH: &str = "fetch";

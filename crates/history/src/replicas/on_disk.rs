@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::NameId;
+use crate::names::NameId;
 use crate::replicas::fetched::BatchMark;
 
 /// Event name (`f`) of a [`DiskValue`].

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::run::expiry::Expiry;
+use crate::expiry::Expiry;
 
 /// The value of an `operator` event. The requests about the quorum never overlap.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::model::names::NameId;
+use crate::names::NameId;
 
 /// Event name (`f`) of a [`ProbeValue`].
 pub const PROBE: &str = "probe";

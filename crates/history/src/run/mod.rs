@@ -2,7 +2,6 @@
 
 pub(crate) mod cleanup_config;
 pub(crate) mod discovery;
-pub(crate) mod expiry;
 pub(crate) mod promise;
 pub(crate) mod run_config;
 pub(crate) mod shortage;

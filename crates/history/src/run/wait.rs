@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::run::expiry::Expiry;
+use crate::expiry::Expiry;
 
 /// Event name (`f`) recorded at the end of a wait, whatever its outcome.
 pub const WAIT: &str = "wait";

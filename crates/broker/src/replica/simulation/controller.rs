@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::steps::{Id, Setup, Step};
 use crate::clock;
-use crate::controller::entry::{Entry, Metadata};
+use crate::quorum::entry::{Entry, Metadata};
 
 pub(super) const TOPIC: &str = "t";
 pub(super) const PARTITION: PartitionId =

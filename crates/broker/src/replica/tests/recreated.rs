@@ -7,10 +7,10 @@ use tokio::sync::watch;
 
 use super::*;
 use crate::config::Config;
-use crate::controller::entry::Metadata;
 use crate::net::controllers::Controllers;
 use crate::net::peers::Peers;
 use crate::quorum::Leadership;
+use crate::quorum::entry::Metadata;
 use crate::replica::{Changes, Replicas, ReplicasContext};
 
 struct Node {
