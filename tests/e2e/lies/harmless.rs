@@ -30,13 +30,30 @@ pub(super) const HARMLESS: &[(&[&str], &str)] = &[
     ),
     (
         &[
-            r"InitProducerId/idempotent .( Dropped|producer_id (Plus|Minus)One|producer_epoch PlusOne)",
+            r"InitProducerId/idempotent .( Dropped|producer_id PlusOne|producer_epoch (Plus|Minus)One)",
         ],
         "A leader accepts any ID and first epoch, and the IDs remain unique.",
     ),
     (
         &[r"Heartbeat (. Dropped|.error_code (Fails|Rejected))"],
         "At worst the member loses its partitions, which a consumer must expect at any time.",
+    ),
+    (&[r"JoinGroup .error_code Succeeds"], "Its SyncGroup fails, and the member joins again."),
+    (
+        &[r"OffsetFetch .groups.(group_id Altered|topics(.partitions)? RepeatsFirst)"],
+        "A consumer requests one group, and sets the same offset twice.",
+    ),
+    (
+        &[r"FindCoordinator .node_id Stale"],
+        "Clients connect to a coordinator by its host and port.",
+    ),
+    (
+        &[r"(FindCoordinator |Metadata .brokers).port MinusOne"],
+        "That port is another listener of the same broker.",
+    ),
+    (
+        &[r"Metadata .topics.partitions.error_code Fails"],
+        "Clients use a partition that has a leader, whatever its error.",
     ),
     // Produce and Fetch.
     (
@@ -53,8 +70,7 @@ pub(super) const HARMLESS: &[(&[&str], &str)] = &[
     ),
     (
         &[
-            r"Fetch/follower \S+log_start_offset \w+",
-            r"Fetch/(un)?committed \S+log_start_offset (MinusOne|Stale)",
+            r"Fetch/\S+ \S+log_start_offset (MinusOne|Stale)",
             r"Fetch/follower \S+(high_watermark|last_stable_offset) \w+",
         ],
         "Consumers derive only metrics from it. The broker decides which records they get.",
@@ -142,7 +158,7 @@ pub(super) const HARMLESS: &[(&[&str], &str)] = &[
 /// The lies that can do harm, and why no rule catches them.
 pub(super) const KNOWN: &[(&[&str], &str)] = &[
     (
-        &[r"Fetch/(uncommitted|follower) \S+headers RepeatsFirst"],
+        &[r"Fetch/\S+ \S+headers RepeatsFirst"],
         "The lanes' decoder keeps one header of each name. Only librdkafka's reads compare all.",
     ),
     (
@@ -156,6 +172,10 @@ pub(super) const KNOWN: &[(&[&str], &str)] = &[
     (
         &[r"EndTxn/commit-v2 .producer_id Stale"],
         "The value is -1, as in the versions without a producer, so the lane requests a new one.",
+    ),
+    (
+        &[r"OffsetFetch .groups.topics.partitions.committed_leader_epoch PlusOne"],
+        "Only lanes record the leader epoch of a commit, and they use an earlier version.",
     ),
     (
         &[r"ElectLeaders . Dropped"],

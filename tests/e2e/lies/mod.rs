@@ -57,6 +57,7 @@ struct Case {
     honest: (String, Vec<Vec<u8>>),
 }
 
+#[derive(Debug)]
 enum Outcome {
     /// The run gave no occasion for the lie, or a stall of the host has excused it.
     Untried,
@@ -122,6 +123,7 @@ fn measure() {
         Some(Outcome::Caught(_)) => false,
         Some(_) => case.is_in_queue && table.find(&case.lie).is_none(),
     });
+    println!("{} lies were told to lanes, and {} need a run each", outcomes.len(), cases.len());
     for (lie, outcome) in concurrently(cases, tell_to_everyone) {
         if !matches!(outcome, Outcome::Untried) || !outcomes.contains_key(&lie) {
             outcomes.insert(lie, outcome);
@@ -255,7 +257,8 @@ fn tell_to_lanes(cases: &[Case]) -> BTreeMap<Lie, Outcome> {
             None if run.is_starved(number) => Outcome::Untried,
             finding => Outcome::of(&run, &resource_name(number), finding),
         };
-        cases.iter().map(|it| it.lie.clone()).zip((0..).map(outcome)).collect::<Vec<_>>()
+        let outcomes = cases.iter().map(|it| it.lie.clone()).zip((0..).map(outcome));
+        outcomes.inspect(|(lie, it)| println!("a lane: {lie}: {it:?}")).collect::<Vec<_>>()
     });
     outcomes.into_iter().flatten().collect()
 }
@@ -263,7 +266,9 @@ fn tell_to_lanes(cases: &[Case]) -> BTreeMap<Lie, Outcome> {
 fn tell_to_everyone(case: Case) -> (Lie, Outcome) {
     let lane = Script { brokers: case.script.map_or(1, |it| it.brokers), ..BESIDE_QUEUE };
     let run = Run::new(&[&lane], true, &[case.order(EVERYONE)].into());
-    (case.lie, Outcome::of(&run, EVERYONE, run.finding()))
+    let outcome = Outcome::of(&run, EVERYONE, run.finding());
+    println!("all clients: {}: {outcome:?}", case.lie);
+    (case.lie, outcome)
 }
 
 /// Prints each outcome and their numbers by API. Returns those that contradict the table.

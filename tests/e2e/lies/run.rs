@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
 use std::{env, fs};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::relay::{self, Note, Order, lane_name};
+use super::relay::{self, EVERYONE, Note, Order, lane_name};
 use super::scripts::{Script, scenario};
 use crate::driver::{PROGRAM, json, output_text};
 use crate::evidence::{TestDir, started};
@@ -33,17 +33,24 @@ impl Run {
         let system = relay::install(dir.path(), orders);
         let rig = env::var(RIG).unwrap_or_else(|_| PROGRAM.to_owned());
         let [file, results_text] = [&file, &results].map(|it| it.to_str().unwrap());
-        let arguments = ["scenario", "run", file, "--system", &system, "--results", results_text];
+        let flags = ["--system", &system, "--results", results_text, "--ready-limit", "30s"];
+        let arguments = [&["scenario", "run", file][..], &flags].concat();
         started(&rig, &arguments);
         let output = Command::new(rig).args(arguments).stdin(Stdio::null()).output().unwrap();
-        assert!(results.join("latest/verdict.json").exists(), "{}", output_text(&output));
         let notes = relay::notes(dir.path());
         for (_, note) in &notes {
             if let Note::Error(error) = note {
                 panic!("the relay failed: {error}");
             }
         }
-        Self { notes, verdict: json(&results, "verdict.json"), _dir: dir }
+        if results.join("latest/verdict.json").exists() {
+            return Self { notes, verdict: json(&results, "verdict.json"), _dir: dir };
+        }
+        // A lie to all clients can keep the rig from starting the workload, or crash librdkafka.
+        let has_lied = notes.iter().any(|it| it.0 == EVERYONE && matches!(it.1, Note::Told));
+        assert!(has_lied && !output.status.success(), "{}", output_text(&output));
+        let verdict = json!({"valid": "unknown", "checkers": {"no verdict": {}}});
+        Self { notes, verdict, _dir: dir }
     }
 
     pub(super) fn has_told(&self, audience: &str) -> bool {

@@ -220,7 +220,8 @@ pub(super) const BESIDE_QUEUE: Script = Script {
 /// Returns a scenario with these lanes, and with librdkafka's queue workload if it `has_queue`.
 pub(super) fn scenario(lanes: &[&Script], has_queue: bool) -> String {
     let steps = if has_queue {
-        "lanes 0\nload on\nlanes 1\nsleep 1s"
+        // A group without a record is reported only after 10 s.
+        "lanes 0\nload on\nlanes 1\nsleep 11s"
     } else {
         "send 1 to t-0\nlanes 0\nlanes 1"
     };

@@ -119,7 +119,11 @@ async fn defaults(
         config_resource(resource::TOPIC, MARKER.topic, keys()),
     ]);
     let mut defaults = Configs::new();
-    for result in send(connection, versions::DESCRIBE_CONFIGS, &request).await?.results {
+    let results = send(connection, versions::DESCRIBE_CONFIGS, &request).await?.results;
+    if results.iter().all(|it| it.resource_type != resource::TOPIC) {
+        return Err(omitted(MARKER.topic));
+    }
+    for result in results {
         // A stateless broker may have no configs of its own.
         if !(is_plain && result.resource_type == resource::BROKER) {
             check_code("DescribeConfigs", result.error_code)?;

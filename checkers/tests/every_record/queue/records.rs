@@ -200,6 +200,7 @@ fn read_unreplicated<'a>(partition: &'a Partition, record: &Record) -> Edited<'a
         let mut starts = after.iter().flat_map(|it| list(&it["epochs"]));
         starts.any(|it| it[0] == sample["leader_epoch"] && int(&it[1]) > record.offset)
     };
+    let is_ambiguous = |sample: &&Json| has_unsampled_successor(partition, record, sample);
     let rule = if before.is_empty() {
         Some("it may have been committed, because no leader was sampled before that")
     } else if partition.all("discovery").next().is_some()
@@ -210,11 +211,25 @@ fn read_unreplicated<'a>(partition: &'a Partition, record: &Record) -> Edited<'a
         )
     } else if !before.iter().any(commits) {
         Some("the sampled leader may have been deposed")
+    } else if before.iter().any(is_ambiguous)
+        && before.iter().all(|it| is_ambiguous(it) || inherited(it))
+    {
+        Some("the next leader may have served it, because it was not sampled as a follower since")
     } else {
         let mut leaders = before.iter().filter(|it| commits(it));
         leaders.all(inherited).then_some("a new leader's high watermark may lag (KIP-207)")
     };
     Edited { mutant: read_early(partition, record), rule }
+}
+
+/// Returns true if a later leader has no probe, from the send of `record` on, in the epoch of `sample`.
+fn has_unsampled_successor(partition: &Partition, record: &Record, sample: &Json) -> bool {
+    let probes = || partition.own("probe").map(|at| partition.value(at));
+    let is_later = |probe: &Json| int(&probe["leader_epoch"]) > int(&sample["leader_epoch"]);
+    probes().filter(|it| it["leads"] == true && is_later(it)).any(|leader| {
+        let mut own = probes().filter(|it| it["node"] == leader["node"] && !is_later(it));
+        own.all(|it| int(&it["asked_ns"]) < partition.time(record.invoked))
+    })
 }
 
 /// Returns true unless the leader of `sample` had been seen before `record` was sent, and no recent
