@@ -9,7 +9,9 @@
 //! an existing topic whose log started later before the run wrote to it.
 //!
 //! Without a permission, the error is a violation if the leader later reported offsets around every
-//! position, and no fault was recent. Otherwise the verdict is unknown.
+//! position, and no fault was recent. Otherwise the verdict is unknown, unless the probes show that an
+//! election has just dropped committed offsets below the position. That explains the error, and
+//! `visibility` reports the election.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -64,6 +66,10 @@ pub(super) fn check(
             continue;
         }
         let now_ns = poll.op.completed_ns;
+        let mut positions = poll.positions.iter();
+        if positions.any(|(key, at)| was_dropped(history, history.key(*key), *at, now_ns)) {
+            continue;
+        }
         let mut faults = history.faults().possible();
         let recent = faults.find(|fault| fault.overlaps(now_ns.saturating_sub(RECENT_NS), now_ns));
         // Earlier releases did not record whether the consumer had failed to find its start.
@@ -96,6 +102,21 @@ pub(super) fn check(
             format!("{reason}; {doubt}"),
         );
     }
+}
+
+/// Returns true if a leader that was first seen around `now_ns` started its epoch below the high
+/// watermark of its predecessor, and below `position` if that is known. The position may be above
+/// every sample of the predecessor.
+fn was_dropped(history: &History, partition: &str, position: Option<i64>, now_ns: u64) -> bool {
+    let key = history.probed.find(partition);
+    let leaders = history.probes.iter().filter(|it| it.leads && Some(it.key) == key);
+    leaders.clone().zip(leaders.skip(1)).any(|(old, new)| {
+        let limit = old.state.high_watermark.min(position.unwrap_or(i64::MAX));
+        let own = new.epochs.last().filter(|(epoch, _)| *epoch == new.state.leader_epoch);
+        new.topic_id == old.topic_id
+            && new.answered_ns.abs_diff(now_ns) <= RECENT_NS
+            && own.is_some_and(|&(epoch, start)| epoch > old.state.leader_epoch && start < limit)
+    })
 }
 
 /// Returns true if `log_start` is above 0, although every record that the run wrote is still there.
