@@ -1,10 +1,13 @@
-//! Lets a night, a hunt or another campaign stand for one of its runs.
+//! Lets a night, a hunt, another campaign or a finding stand for one of its runs.
 
 use std::path::{Path, PathBuf};
 
+use campaign::internal::comparison::behavior::different_run;
+use campaign::internal::findings::{Located, locate};
 use campaign::internal::night::stored_report;
 use checkers::Validity;
 use report::internal::plain_text::shell_path;
+use rig::internal::process::exit::Failure;
 use rig::internal::run::campaign_dir::CampaignDir;
 use rig::internal::run::store::RunDir;
 
@@ -14,8 +17,16 @@ pub(crate) fn named(results: &Path, paths: &[PathBuf]) -> Option<CampaignDir> {
     CampaignDir::find(results, path)
 }
 
-/// Returns the run of the campaign's most urgent finding or, if it has no report, its first invalid
-/// run. The error says that there is none with a history.
+/// Returns the finding that `paths` names, if it is a single id and no file has that name.
+pub(crate) fn finding(results: &Path, paths: &[PathBuf]) -> Result<Option<Located>, Failure> {
+    match paths {
+        [path] if !path.exists() => locate(results, &path.to_string_lossy(), None),
+        _ => Ok(None),
+    }
+}
+
+/// Returns the run of the campaign's most urgent finding or first difference, or else its first
+/// invalid run. The error says that there is none with a history.
 pub(crate) fn failed_run(campaign: &CampaignDir) -> Result<PathBuf, String> {
     let is_failed = |run: &RunDir| {
         let verdict = run.read_verdict().ok().flatten();
@@ -23,6 +34,7 @@ pub(crate) fn failed_run(campaign: &CampaignDir) -> Result<PathBuf, String> {
     };
     let run = match stored_report(&campaign.path) {
         Some(report) => report.first_open_run(&campaign.path),
+        None if campaign.path.join("scenarios.json").exists() => different_run(&campaign.path),
         None => campaign.runs().into_iter().find(is_failed).map(|run| run.path().to_owned()),
     };
     let (kind, dir) = (campaign.kind, shell_path(&campaign.path));

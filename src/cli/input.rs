@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use campaign::internal::findings::Located;
 use clap::{Args, ValueEnum};
 use import::{AssumedConfig, EventAlias, FieldRule, NodeRule, OffsetRange, Options};
 use report::internal::inputs::inputs_report;
@@ -42,15 +43,23 @@ pub(crate) struct InputArgs {
 impl InputArgs {
     /// Reads the history and its verdict. Run names are resolved under `results`.
     pub(crate) fn load(&self, results: &Path) -> Result<Input, Failure> {
-        let mut paths = self.paths.clone();
-        if let Some(campaign) = campaigns::named(results, &paths) {
+        self.load_finding(results).map(|(input, _)| input)
+    }
+
+    /// Like [`Self::load`], and also returns the finding if the input is its id.
+    pub(crate) fn load_finding(&self, results: &Path) -> Result<(Input, Option<Located>), Failure> {
+        let (mut paths, finding) = (self.paths.clone(), campaigns::finding(results, &self.paths)?);
+        if let Some(Located { run, .. }) = &finding {
+            print_notice(&format!("using the finding's run {}", shell_path(run)));
+            paths = vec![run.clone()];
+        } else if let Some(campaign) = campaigns::named(results, &paths) {
             let run = campaigns::failed_run(&campaign).map_err(Failure::bad_data)?;
             print_notice(&format!("using the {}'s run {}", campaign.kind, shell_path(&run)));
             paths = vec![run];
         }
         let input = input::load(&paths, results, &self.options.to_options())?;
         inputs_report(&input.history.source.info).lines().for_each(print_notice);
-        Ok(input)
+        Ok((input, finding))
     }
 }
 

@@ -1,18 +1,18 @@
 //! The order in which anomalies are reported: data loss first.
 
 use crate::Anomaly;
+use crate::Class;
 use crate::Validity;
 use crate::is_gray_box;
 
-/// Returns the sort key. The order is lost writes, other client-visible anomalies, anomalies that
-/// only the observer sees, inconclusive ones, and allowed ones.
-pub fn rank(name: &str, anomaly: &Anomaly) -> u8 {
+/// Returns the sort key. The order is lost writes, other violations, inconclusive anomalies and allowed
+/// ones. Violations are ordered by class, as in the headline, and those that clients see come first.
+pub fn rank(name: &str, anomaly: &Anomaly) -> (u8, Class, bool) {
+    let class = anomaly.class.unwrap_or_else(|| Class::of(name));
     match anomaly.valid {
-        Validity::False if name == "lost-write" => 0,
-        Validity::False if !is_gray_box(name) => 1,
-        Validity::False => 2,
-        Validity::Unknown => 3,
-        Validity::True => 4,
+        Validity::False => (u8::from(name != "lost-write"), class, is_gray_box(name)),
+        Validity::Unknown => (2, Class::Safety, false),
+        Validity::True => (3, Class::Safety, false),
     }
 }
 
@@ -27,6 +27,7 @@ mod tests {
             of("lost-write", Validity::False),
             of("inconsistent-offsets", Validity::False),
             of("isr-invalid", Validity::False),
+            of("hanging-txn", Validity::False),
             of("unseen", Validity::Unknown),
             of("nonmonotonic-poll", Validity::True),
         ];

@@ -38,8 +38,8 @@ impl<'a> Case<'a> {
         logs: &'a BrokerLogs<'a>,
         faults: &'a [&'a Fault],
         loss: &'a Loss<'a>,
+        probes: Vec<&'a Probe>,
     ) -> Self {
-        let probes = probes::probes_of(history, loss.partition);
         let failover = incarnations::failover(logs, loss)
             .or_else(|| probes::failover(history, &probes, loss))
             .unwrap_or_default();
@@ -51,7 +51,7 @@ impl<'a> Case<'a> {
         let mut exempt = history.exempt.iter().filter(|range| range.key == loss.partition);
         let stated = history.run_config.as_ref().map(|config| config.acks.as_str());
         match stated.or_else(|| history.source.config("acks")) {
-            _ if loss.is_transactional => Acks::All,
+            _ if loss.has_acks_all => Acks::All,
             _ if COORDINATOR_TOPICS.contains(&topic_of(loss.partition)) => Acks::All,
             Some("0") => Acks::Zero,
             _ if exempt.any(|range| (range.first..=range.last).contains(&loss.values.0)) => {

@@ -1,5 +1,7 @@
 //! The result of a diagnosis.
 
+use std::borrow::Borrow;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use serde::Serialize;
@@ -108,6 +110,18 @@ impl Diagnosis {
         let separator = if range.is_empty() { "" } else { ": " };
         format!("{range}{separator}{effect}{ids}")
     }
+}
+
+/// Puts the cause that lost the most writes first.
+pub(super) fn sort_by_loss(losses: &mut [impl Borrow<Diagnosis>]) {
+    let mut totals: BTreeMap<String, u64> = BTreeMap::new();
+    for it in losses.iter().map(Borrow::borrow) {
+        *totals.entry(it.cause.clone()).or_default() += it.lost_writes;
+    }
+    losses.sort_by_cached_key(|it| {
+        let Diagnosis { cause, lost_writes, .. } = it.borrow();
+        (Reverse(totals[cause]), cause.clone(), Reverse(*lost_writes))
+    });
 }
 
 /// How much harm broker files show, least first.

@@ -2,6 +2,8 @@
 
 use history::History;
 
+use crate::verdict::citations::rewrite_citations;
+
 /// Returns the file and line that the event at `index` was imported from.
 pub fn source_of(history: &History, index: u64) -> Option<String> {
     let Ok(position) = history.broker_events.binary_search_by_key(&index, |event| event.index)
@@ -14,16 +16,12 @@ pub fn source_of(history: &History, index: u64) -> Option<String> {
 
 /// Rewrites references such as `index 12` to `line 13`.
 pub fn by_line(text: &str) -> String {
-    let mut parts = text.split("index ");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |rewritten, part| {
-        let digits = part.find(|c: char| !c.is_ascii_digit()).unwrap_or(part.len());
-        let (index, rest) = part.split_at(digits);
-        match index.parse::<u64>() {
-            Ok(index) => format!("{rewritten}line {}{rest}", index + 1),
-            Err(_) => format!("{rewritten}index {part}"),
-        }
-    })
+    rewrite_citations(text, |index| Some(format!("line {}", index + 1)))
+}
+
+/// Like [`by_line`] for the text of an anomaly, which may quote a broker. Only `events` are references.
+pub fn cited_by_line(text: &str, events: &[u64]) -> String {
+    rewrite_citations(text, |index| events.contains(&index).then(|| format!("line {}", index + 1)))
 }
 
 #[cfg(test)]
@@ -37,5 +35,14 @@ mod tests {
         let rewritten =
             "orders-2: 92 was acknowledged (line 5251), an index of none; (149, line 7987).";
         assert_eq!(by_line(text), rewritten);
+    }
+
+    #[test]
+    fn quoted_index_is_not_taken_for_a_reference() {
+        let text = "n1 panicked: range end index 70 out of range (index 5).";
+        assert_eq!(
+            cited_by_line(text, &[5]),
+            "n1 panicked: range end index 70 out of range (line 6)."
+        );
     }
 }

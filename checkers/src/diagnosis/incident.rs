@@ -12,8 +12,10 @@
 
 use std::ops::RangeInclusive;
 
+use history::Probe;
+
 use super::case::Case;
-use super::finding::Diagnosis;
+use super::finding::{Conclusion, Diagnosis};
 use super::loss_causes::{self, Mechanism};
 use super::probes::recreated_name;
 use crate::Example;
@@ -25,6 +27,8 @@ pub(super) struct Incident {
     mechanism: Mechanism,
     /// The brokers' name for the partition, if its topic was recreated.
     broker_name: Option<String>,
+    /// The ID of its topic, if that was probed.
+    pub(super) topic_id: Option<String>,
     /// The lowest offset that was removed.
     first_offset: Option<i64>,
     /// The indices of the events during which some replica had the records.
@@ -33,40 +37,63 @@ pub(super) struct Incident {
 
 impl Incident {
     pub(super) fn new(case: &Case) -> Self {
-        let Case { history, loss, failover, .. } = case;
         let (conclusion, mechanism) = loss_causes::conclude(case);
+        Self::with(case, conclusion, mechanism)
+    }
+
+    pub(super) fn with(case: &Case, conclusion: Conclusion, mechanism: Mechanism) -> Self {
+        let Case { history, loss, failover, probes, .. } = case;
         let id = |value| history.source.id(value).into_owned();
         let diagnosis = Diagnosis {
             offsets: loss.offsets,
-            lost_writes: if loss.anomaly == "lost-write" { loss.count } else { 0 },
+            lost_writes: if loss.anomaly == "lost-write" {
+                loss.count - loss.unacknowledged
+            } else {
+                0
+            },
             ids: Some((id(loss.values.0), id(loss.values.1))),
             acknowledged_ns: Some((loss.first_acked_ns, loss.last_acked_ns)),
             old_leader: failover.old_leader.clone(),
             new_leader: failover.new_leader.clone(),
             ..conclusion.into_diagnosis(loss.anomaly, Some(loss.partition))
         };
-        let epoch_start = failover.epoch.map(|(_, start)| start);
+        let epoch_start = failover.epoch.map(|(epoch, start)| {
+            let is_stale = matches!(mechanism, Mechanism::ElectedOutOfSync);
+            first_missed_epoch(probes, epoch).filter(|_| is_stale).map_or(start, |it| it.min(start))
+        });
         Self {
             mechanism,
             broker_name: recreated_name(history, loss.partition),
+            topic_id: probes.last().map(|it| history.probed.get(it.topic_id).to_owned()),
             first_offset: epoch_start.or(loss.offsets.map(|(first, _)| first)),
             events: loss.first_sent..=diagnosis.last_event().max(failover.last_held.unwrap_or(0)),
             diagnosis,
         }
     }
 
+    /// Omits the IDs, which only the queue's records have.
+    pub(super) fn without_ids(mut self) -> Self {
+        self.diagnosis.ids = None;
+        self
+    }
+
+    pub(super) fn is_on(&self, partition: &str) -> bool {
+        [&self.diagnosis.partition, &self.broker_name]
+            .iter()
+            .any(|it| it.as_deref() == Some(partition))
+    }
+
     /// Returns true if `example` of `anomaly` is this loss or a consequence of it.
     pub(super) fn explains(&self, anomaly: &str, example: &Example) -> bool {
         use Mechanism::{Deleted, ElectedOutOfSync, Hole, Truncated, Uncommitted};
         let Self { diagnosis, mechanism, .. } = self;
-        let is_own = example.key == diagnosis.partition
-            || (example.key.is_some() && example.key == self.broker_name);
+        let is_own = example.key.as_deref().is_some_and(|it| self.is_on(it));
         let Some(kind) = Kind::named(anomaly).filter(|_| is_own) else { return false };
         let offsets = bounds(&example.offsets).zip(diagnosis.offsets);
         let overlaps =
             offsets.is_some_and(|((low, high), (first, last))| low <= last && first <= high);
         match (kind, mechanism) {
-            (Kind::LostWrite, _) => diagnosis.lost_writes > 0 && (overlaps || offsets.is_none()),
+            (Kind::LostWrite, _) => anomaly == diagnosis.anomaly && (overlaps || offsets.is_none()),
             _ if overlaps && anomaly == diagnosis.anomaly => true,
             (Kind::PollSkip | Kind::IntPollSkip, _)
             | (Kind::Duplicate | Kind::TornTxn, Truncated | ElectedOutOfSync)
@@ -128,6 +155,15 @@ impl Incident {
     }
 }
 
-fn bounds<T: Copy + Ord>(items: &[T]) -> Option<(T, T)> {
+/// Returns the start of the first earlier epoch that the leader of `epoch` never followed. It has not
+/// truncated its log for that epoch, so its election replaces the records from there on.
+fn first_missed_epoch(probes: &[&Probe], epoch: i32) -> Option<i64> {
+    let new = probes.iter().find(|it| it.leads && it.state.leader_epoch == epoch)?;
+    let (followed, _) = new.epochs.iter().rfind(|(it, _)| *it < epoch)?;
+    let old = probes.iter().rfind(|it| it.leads && it.state.leader_epoch < epoch)?;
+    old.epochs.iter().find(|(it, _)| it > followed).map(|(_, start)| *start)
+}
+
+pub(super) fn bounds<T: Copy + Ord>(items: &[T]) -> Option<(T, T)> {
     items.iter().copied().min().zip(items.iter().copied().max())
 }

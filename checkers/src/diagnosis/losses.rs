@@ -10,7 +10,7 @@ use history::{History, NEVER, NameId, Operation, Outcome};
 use crate::diagnosis::transaction_log::{is_transaction, logged_at};
 
 /// Lost records at non-adjacent offsets belong together if acknowledged within this time.
-const MAX_GAP_NS: u64 = 2_000_000_000;
+pub(super) const MAX_GAP_NS: u64 = 2_000_000_000;
 /// Each reuse of an offset is diagnosed as a failover of its own, which takes time. No series of
 /// failovers reuses one this often, and the earlier losses at that offset explain the rest.
 const MAX_REUSES: u32 = 16;
@@ -21,6 +21,8 @@ pub(super) struct Loss<'a> {
     pub(super) anomaly: &'static str,
     pub(super) partition: &'a str,
     pub(super) count: u64,
+    /// Those of them that the ledger omits, because only a read of their transaction committed them.
+    pub(super) unacknowledged: u64,
     /// The lowest and highest offsets, if any is known.
     pub(super) offsets: Option<(i64, i64)>,
     /// The values of the first and last records to be acknowledged.
@@ -32,12 +34,14 @@ pub(super) struct Loss<'a> {
     pub(super) last_acked_ns: u64,
     /// True if a consumer received any of the records.
     pub(super) was_read: bool,
-    /// True if any of the records was sent in one of Highwater's own transactions.
-    pub(super) is_transactional: bool,
+    /// True if the records had `acks=all` whatever the workload's config, as in a transaction.
+    pub(super) has_acks_all: bool,
     /// The config under which the ledger counts the loss as expected.
     pub(super) expected_with: Option<&'static str>,
     /// The first send of a different record that was assigned one of the lost offsets.
     pub(super) reused_by: Option<&'a Operation>,
+    /// True if a later leader may have had another record at the offset in its first sample already.
+    pub(super) may_be_unsampled: bool,
     pub(super) events: Vec<u64>,
 }
 
@@ -162,11 +166,15 @@ fn summarize<'a>(history: &'a History, records: &[LostRecord], writers: &Writers
     let later = others.map(|(_, send)| *send).filter(|send| send.completed > first_send.completed);
     let reused_by = later.min_by_key(|send| send.completed);
     let events = [first_send, last_send].into_iter().chain(reused_by).map(|send| send.completed);
+    let is_unacknowledged = |it: &LostRecord| {
+        history.op(it.send).outcome != Outcome::Ok && is_transaction(history, it.send)
+    };
     Loss {
         anomaly: "",
         expected_with: None,
         partition: history.names.get(first.partition),
         count: records.len() as u64,
+        unacknowledged: records.iter().filter(|it| is_unacknowledged(it)).count() as u64,
         offsets: offsets.clone().min().zip(offsets.max()),
         values: (first.value, last.value),
         first_sent: first_send.invoked.into(),
@@ -174,8 +182,9 @@ fn summarize<'a>(history: &'a History, records: &[LostRecord], writers: &Writers
         first_acked_ns: first_send.completed_ns,
         last_acked_ns: last_send.completed_ns,
         was_read: records.iter().any(|record| record.was_read),
-        is_transactional: records.iter().any(|record| is_transaction(history, record.send)),
+        has_acks_all: records.iter().any(|record| is_transaction(history, record.send)),
         reused_by,
+        may_be_unsampled: false,
         events: events.filter(|index| *index != NEVER).map(u64::from).collect(),
     }
 }

@@ -3,7 +3,8 @@
 //!
 //! | purpose | file |
 //! |---|---|
-//! | lost records to ranges | `losses.rs` |
+//! | each occurrence with its cause | `occurrences.rs` |
+//! | lost records to ranges | `losses.rs`, `lane_losses.rs`, `cuts.rs` |
 //! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs`, `clean_shutdowns.rs`, `emptied_logs.rs` |
 //! | its consequences | `incident.rs` |
@@ -12,7 +13,9 @@
 //! | causes that the nodes' logs show | `logged_causes.rs` |
 //! | findings from imported broker files, their outages and their summary | `broker_files/` |
 //! | one entry per cause | `causes/` |
-//! | ids for known issues and scenarios | `signatures.rs` |
+//! | the symptoms of each defect | `symptoms.rs`, `outages.rs` |
+//! | violations for campaigns and scenarios | `signatures.rs`, `violation.rs` |
+//! | the names of defects, and when two are the same | `identity.rs` |
 #![allow(
     clippy::similar_names,
     reason = "`logs` and `loss`, `case` and `cause` are the terms here"
@@ -28,6 +31,7 @@ mod case;
 pub mod causes;
 mod clean_shutdowns;
 mod client;
+mod cuts;
 mod delayed_metadata;
 mod divergence;
 mod emptied_logs;
@@ -39,24 +43,30 @@ mod finding;
 pub(crate) mod fixture;
 pub mod history_lines;
 mod holes;
+mod identity;
 mod incident;
 mod injected;
+mod lane_losses;
 #[cfg(test)]
 mod late_request_tests;
 mod logged_causes;
 mod loss_causes;
 mod losses;
 mod misplaced_epochs;
+mod occurrences;
+mod outages;
 mod patterns;
 mod probes;
 mod record;
 mod signatures;
+mod symptoms;
 #[cfg(test)]
 mod tests;
 pub mod transaction_log;
 #[cfg(test)]
 mod transaction_tests;
 mod transactions;
+mod violation;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -65,34 +75,33 @@ use crate::Validity;
 use crate::verdict::Verdict;
 use history::History;
 
-use anomaly_order::rank;
 pub use application::application_record_fate;
 pub use broker_files::broker_logs::{BrokerLogs, events_of};
 use broker_files::health::Health;
 pub use broker_files::health::{Condition, Period, duration};
 pub use broker_files::overview;
 pub use broker_files::replica_files::{Comparison, OpenTransaction, ReplicaFiles};
-use case::Case;
 pub use causes::Cause;
 pub use faults::{Fault, faults};
 pub use finding::{Basis, Diagnosis, Severity, node_list, offset_range};
-use finding::{Conclusion, Risk};
-use history_lines::{by_line, source_of};
-use incident::Incident;
-use patterns::Symptom;
+use finding::{Conclusion, Risk, sort_by_loss};
+use history_lines::{cited_by_line, source_of};
+pub use identity::{CRASH_PREFIX, DefectId, breaks_cluster, defect_name};
+use occurrences::{Diagnosed, Occurrence, Origin};
 pub use probes::probes_of;
 pub use record::record_fate;
-pub use signatures::{Violation, violations};
+pub use signatures::violations;
+pub use violation::Violation;
 
 /// Returns one diagnosis for each lost range and for each other cause. Losses come first, starting
 /// with the cause that lost the most writes.
 pub fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
-    let faults = faults(history);
     let logs = BrokerLogs::new(history);
-    let mut incidents = diagnose_losses(history, &logs, verdict, &faults);
-    let losses = incidents.len();
-    let others = diagnose_others(history, verdict, &faults, &mut incidents);
-    let mut found: Vec<_> = incidents.into_iter().map(|it| it.diagnosis).chain(others).collect();
+    let Diagnosed { incidents, occurrences } = Diagnosed::new(history, &logs, verdict);
+    let mut found: Vec<_> = incidents.into_iter().map(|it| it.diagnosis).collect();
+    let (losses, others) = (found.len(), diagnose_others(verdict, occurrences, &mut found));
+    sort_by_loss(&mut found);
+    found.extend(others);
     add_broker_findings(history, &logs, verdict, &mut found);
     if let Some(name) = &verdict.client {
         for diagnosis in &mut found {
@@ -111,59 +120,38 @@ pub fn diagnose(history: &History, verdict: &Verdict) -> Vec<Diagnosis> {
     found
 }
 
-fn diagnose_losses(
-    history: &History,
-    logs: &BrokerLogs,
-    verdict: &Verdict,
-    faults: &[&Fault],
-) -> Vec<Incident> {
-    let losses = losses::losses(history, verdict);
-    let cases = losses.iter().map(|loss| Case::new(history, logs, faults, loss));
-    let mut found: Vec<_> = cases.map(|case| Incident::new(&case)).collect();
-    let mut totals: BTreeMap<String, u64> = BTreeMap::new();
-    for Incident { diagnosis, .. } in &found {
-        *totals.entry(diagnosis.cause.clone()).or_default() += diagnosis.lost_writes;
-    }
-    found.sort_by_cached_key(|Incident { diagnosis: it, .. }| {
-        (Reverse(totals[&it.cause]), it.cause.clone(), Reverse(it.lost_writes))
-    });
-    found
-}
-
-/// Diagnoses the anomalies that no loss explains, and lists the others as its consequences.
+/// Returns one diagnosis for each cause of the occurrences that none of `losses` explains. Lists the
+/// others as their consequences.
 fn diagnose_others(
-    history: &History,
     verdict: &Verdict,
-    faults: &[&Fault],
-    incidents: &mut [Incident],
+    occurrences: Vec<Occurrence<'_>>,
+    losses: &mut [Diagnosis],
 ) -> Vec<Diagnosis> {
-    let mut found = Vec::new();
-    let mut violations: Vec<_> =
-        verdict.anomalies.iter().filter(|(_, it)| it.valid == Validity::False).collect();
-    violations.sort_by_key(|(name, anomaly)| rank(name, anomaly));
-    for (name, anomaly) in violations {
-        let mut causes = BTreeSet::new();
-        for example in anomaly.examples.iter().filter(|it| !application::is_of_application(it)) {
-            if let Some(incident) = incidents.iter_mut().find(|it| it.explains(name, example)) {
-                let loss = &mut incident.diagnosis;
-                if loss.anomaly != *name {
-                    loss.consequences.insert(name.clone(), anomaly.count);
+    let (mut found, mut causes) = (Vec::new(), BTreeSet::new());
+    for Occurrence { anomaly, example, origin, .. } in occurrences {
+        let conclusion = match origin {
+            Origin::Incident(at) => {
+                if losses[at].anomaly != anomaly {
+                    let count = verdict.anomalies[anomaly].count;
+                    losses[at].consequences.insert(anomaly.to_owned(), count);
                 }
                 continue;
             }
-            let conclusion = Symptom { history, faults, example }.conclude(name);
-            let conclusion = conclusion.unwrap_or_else(|| Conclusion::unexplained(""));
-            let partition = example.key.as_deref().filter(|name| !name.is_empty());
-            let mut diagnosis =
-                conclusion.citing(example.ops.iter().copied()).into_diagnosis(name, partition);
-            diagnosis.summary =
-                format!("{} {}", by_line(&example.text), diagnosis.summary).trim_end().into();
-            if let (None, Some(check)) = (diagnosis.known_cause(), &example.check) {
-                diagnosis.cause.clone_from(check);
-            }
-            if causes.insert(diagnosis.cause.clone()) {
-                found.push(diagnosis);
-            }
+            Origin::Own(conclusion) => conclusion,
+            Origin::Unknown => Conclusion::unexplained(""),
+        };
+        let partition = example.key.as_deref().filter(|name| !name.is_empty());
+        let mut diagnosis =
+            conclusion.citing(example.ops.iter().copied()).into_diagnosis(anomaly, partition);
+        diagnosis.summary =
+            format!("{} {}", cited_by_line(&example.text, &example.ops), diagnosis.summary)
+                .trim_end()
+                .into();
+        if let (None, Some(check)) = (diagnosis.known_cause(), &example.check) {
+            diagnosis.cause.clone_from(check);
+        }
+        if causes.insert((anomaly, diagnosis.cause.clone())) {
+            found.push(diagnosis);
         }
     }
     found

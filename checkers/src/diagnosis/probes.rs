@@ -38,7 +38,8 @@ pub(super) fn epoch_at(probe: &Probe, offset: i64) -> Option<i32> {
 
 /// Returns the leader epoch in which the lost record at `offset` was written.
 fn written_epoch(probes: &[&Probe], loss: &Loss, offset: i64) -> Option<i32> {
-    let until_ns = loss.reused_by.map_or(u64::MAX, |send| send.invoked_ns);
+    let default_ns = if loss.may_be_unsampled { loss.first_acked_ns } else { u64::MAX };
+    let until_ns = loss.reused_by.map_or(default_ns, |send| send.invoked_ns);
     let earlier = probes.iter().filter(|probe| probe.answered_ns < loss.first_acked_ns);
     let current = earlier.map(|probe| probe.state.leader_epoch).max();
     let holders = probes.iter().filter(|probe| {
@@ -108,7 +109,7 @@ pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Opt
 
 /// Returns the epochs that were sampled without an ISR, and never with a leader. Probes can still list
 /// them, because `OffsetForLeaderEpoch` echoes any epoch below a replica's first.
-fn leaderless_epochs(probes: &[&Probe]) -> BTreeSet<i32> {
+pub(super) fn leaderless_epochs(probes: &[&Probe]) -> BTreeSet<i32> {
     let epochs = |is_wanted: fn(&Probe) -> bool| -> BTreeSet<i32> {
         probes.iter().filter(|it| is_wanted(it)).map(|it| it.state.leader_epoch).collect()
     };

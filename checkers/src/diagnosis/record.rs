@@ -31,7 +31,7 @@ pub fn record_fate(
     let losses = group(history, "", record.into_iter().collect());
     if let Some(loss) = losses.first().filter(|loss| loss.reused_by.is_some()) {
         let logs = BrokerLogs::new(history);
-        let case = Case::new(history, &logs, &[], loss);
+        let case = Case::new(history, &logs, &[], loss, probes);
         return fate(case.outcome(), [&loss.events[..], &case.failover.events].concat());
     }
     if let Some(logged) = logged_at(history, partition, offset) {

@@ -1,75 +1,48 @@
-//! Assigns each violation the id by which a known issue or a scenario can identify it.
+//! Groups the diagnosed occurrences of a run by the IDs that identify them, and by their defects.
 
 use std::collections::BTreeSet;
 
-use crate::Class;
-use crate::Example;
-use crate::MAX_OCCURRENCES;
-use crate::verdict::Verdict;
 use history::History;
 
 use super::application::{self, is_of_application};
 use super::broker_files::broker_logs::BrokerLogs;
-use super::diagnose_losses;
-use super::faults::faults;
-use super::finding::{Basis, Diagnosis};
-use super::patterns::Symptom;
-use crate::diagnosis::history_lines::by_line;
+use super::finding::{Basis, Diagnosis, sort_by_loss};
+use super::history_lines::cited_by_line;
+use super::identity::{DefectId, defect_name};
+use super::incident::bounds;
+use super::occurrences::{Diagnosed, Occurrence, Origin};
+use super::outages::attribute_outages;
+use super::symptoms::{Seen, attribute};
+use super::violation::Violation;
+use crate::verdict::Verdict;
+use crate::verdict::anomaly::AnomalyKind;
+use crate::{Class, Example, MAX_OCCURRENCES};
 
-/// The occurrences of an anomaly that have the same check and signature.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Violation {
-    pub anomaly: String,
-    pub class: Class,
-    pub check: Option<String>,
-    /// The partition or node of each occurrence. Empty for those beyond [`MAX_OCCURRENCES`].
-    pub keys: BTreeSet<Option<String>>,
-    pub cause: Option<String>,
-    /// The diagnosed cause, or else the caller's id, or else the check id.
-    pub signature: Option<String>,
-    /// A description of the first occurrence.
-    pub example: String,
-}
-
-impl Violation {
-    fn new(verdict: &Verdict, anomaly: &str, example: &Example) -> Self {
-        let class = verdict.anomalies.get(anomaly).and_then(|it| it.class);
-        Self {
-            anomaly: anomaly.to_owned(),
-            class: class.unwrap_or_else(|| Class::of(anomaly)),
-            check: example.check.clone(),
-            keys: [example.key.clone()].into(),
-            cause: None,
-            signature: None,
-            example: by_line(&example.text),
-        }
-    }
-
-    fn of_diagnosis(verdict: &Verdict, diagnosis: &Diagnosis, check: Option<String>) -> Self {
-        let text = format!("{}. {}", diagnosis.extent(), diagnosis.summary);
-        let example =
-            Example { check, key: diagnosis.partition.clone(), text, ..Example::default() };
-        let violation = Self::new(verdict, &diagnosis.anomaly, &example);
-        violation.signed(cause_of(diagnosis), || example.check)
-    }
-
-    fn signed(self, cause: Option<String>, fallback: impl FnOnce() -> Option<String>) -> Self {
-        Self { signature: cause.clone().or_else(fallback), cause, ..self }
-    }
-
-    fn merge_into(self, found: &mut Vec<Self>) {
-        let same = found.iter_mut().find(|it| {
-            it.anomaly == self.anomaly && it.check == self.check && it.signature == self.signature
-        });
-        match same {
-            Some(same) => same.keys.extend(self.keys),
-            None => found.push(self),
-        }
+fn unsigned(verdict: &Verdict, anomaly: &str, example: &Example) -> Violation {
+    let class = verdict.anomalies.get(anomaly).and_then(|it| it.class);
+    Violation {
+        anomaly: anomaly.to_owned(),
+        class: class.unwrap_or_else(|| Class::of(anomaly)),
+        check: example.check.clone(),
+        keys: [example.key.clone()].into(),
+        example: cited_by_line(&example.text, &example.ops),
+        index: example.ops.iter().max().copied(),
+        ..Violation::default()
     }
 }
 
 fn cause_of(diagnosis: &Diagnosis) -> Option<String> {
     (diagnosis.basis != Basis::Unknown).then(|| diagnosis.cause.clone())
+}
+
+fn of_diagnosis(verdict: &Verdict, diagnosis: &Diagnosis, check: Option<String>) -> Violation {
+    let (key, cause) = (diagnosis.partition.clone(), cause_of(diagnosis));
+    Violation {
+        example: format!("{}. {}", diagnosis.extent(), diagnosis.summary),
+        signature: cause.clone().or(check.clone()),
+        cause,
+        ..unsigned(verdict, &diagnosis.anomaly, &Example { check, key, ..Example::default() })
+    }
 }
 
 /// Returns the distinct violations in `history`, losses first. Checks the history again, because
@@ -90,9 +63,10 @@ pub fn violations(
         }
         let examples = &stored.anomalies[anomaly].examples;
         for example in examples.iter().chain(&examples.is_empty().then(Example::default)) {
-            Violation::new(stored, anomaly, example).merge_into(&mut found);
+            unsigned(stored, anomaly, example).merge_into(&mut found);
         }
     }
+    attribute_outages(&mut found);
     found
 }
 
@@ -101,38 +75,68 @@ pub(super) fn of_verdict(
     verdict: &Verdict,
     identify: impl Fn(&str, &Example) -> Option<String>,
 ) -> Vec<Violation> {
-    let faults = faults(history);
-    let losses = diagnose_losses(history, &BrokerLogs::new(history), verdict, &faults);
-    let mut found = Vec::new();
-    for loss in &losses {
-        Violation::of_diagnosis(verdict, &loss.diagnosis, None).merge_into(&mut found);
+    let Diagnosed { incidents, occurrences } =
+        Diagnosed::new(history, &BrokerLogs::new(history), verdict);
+    let mut losses: Vec<_> = incidents.iter().map(|it| &it.diagnosis).collect();
+    let mut all = Vec::new();
+    sort_by_loss(&mut losses);
+    for diagnosis in losses {
+        let violation = of_diagnosis(verdict, diagnosis, None);
+        let (place, offsets) = (diagnosis.partition.as_deref(), diagnosis.offsets);
+        let seen = Seen { place, offsets, events: bounds(&diagnosis.events), ..seen(&violation) };
+        all.push((violation, seen));
     }
     for diagnosis in application::diagnose(history, verdict) {
         let mut examples = verdict.anomalies[&diagnosis.anomaly].examples.iter();
         let check = examples.find(|it| is_of_application(it)).and_then(|it| it.check.clone());
-        Violation::of_diagnosis(verdict, &diagnosis, check).merge_into(&mut found);
+        let violation = of_diagnosis(verdict, &diagnosis, check);
+        // Nothing on a partition's records can explain it.
+        all.push((violation.clone(), Seen { kind: None, ..seen(&violation) }));
     }
-    let diagnose = |anomaly: &str, example: &Example| {
-        let violation = Violation::new(verdict, anomaly, example);
-        if let Some(loss) = losses.iter().find(|loss| loss.explains(anomaly, example)) {
-            return violation.signed(cause_of(&loss.diagnosis), || None);
-        }
-        let conclusion = Symptom { history, faults: &faults, example }.conclude(anomaly);
-        let cause = conclusion
-            .filter(|it| it.basis != Basis::Unknown)
-            .and_then(|it| Some(it.cause?.to_string()));
-        violation.signed(cause, || identify(anomaly, example).or_else(|| example.check.clone()))
-    };
+    for it @ Occurrence { anomaly, example, site, origin } in &occurrences {
+        let cause = match origin {
+            Origin::Incident(at) => cause_of(&incidents[*at].diagnosis),
+            Origin::Own(own) if own.basis != Basis::Unknown => own.cause.map(|it| it.to_string()),
+            Origin::Own(_) | Origin::Unknown => None,
+        };
+        let signature = match origin {
+            Origin::Incident(_) => cause.clone(),
+            _ => cause.clone().or_else(|| identify(anomaly, example)).or(example.check.clone()),
+        };
+        let violation = Violation { cause, signature, ..unsigned(verdict, anomaly, example) };
+        let place = it.place().or(site.as_ref().map(|it| it.topic.as_str()));
+        let (offsets, events) = (bounds(it.offsets()), bounds(&example.ops));
+        let kind = site.as_ref().map_or(AnomalyKind::named(anomaly), |it| Some(it.like));
+        let seen = Seen { kind, place, offsets, events, ..seen(&violation) };
+        all.push((violation, seen));
+    }
+    let (violations, seen): (Vec<_>, Vec<_>) = all.into_iter().unzip();
+    let mut found = Vec::new();
+    for (violation, it) in violations.into_iter().zip(attribute(&seen)) {
+        let (symptom_of, reached_by) = (it.symptom_of, it.reached_by);
+        Violation { symptom_of, reached_by, ..violation }.merge_into(&mut found);
+    }
     for anomaly in verdict.broken() {
-        let examples = &verdict.anomalies[anomaly].examples;
-        for example in examples.iter().filter(|example| !is_of_application(example)) {
-            diagnose(anomaly, example).merge_into(&mut found);
-        }
-        if examples.len() >= MAX_OCCURRENCES {
+        if verdict.anomalies[anomaly].examples.len() >= MAX_OCCURRENCES {
             let text = format!("Only the first {MAX_OCCURRENCES} occurrences were diagnosed.");
-            let rest = Violation::new(verdict, anomaly, &Example { text, ..Example::default() });
+            let rest = unsigned(verdict, anomaly, &Example { text, ..Example::default() });
             Violation { keys: BTreeSet::new(), ..rest }.merge_into(&mut found);
         }
     }
     found
+}
+
+/// Returns what identifies `violation`, without its place and time.
+fn seen(violation: &Violation) -> Seen<'static> {
+    let check = violation.check.as_deref();
+    let is_mechanism = check.is_some_and(|it| DefectId::parse(it).is_lane_mechanism());
+    Seen {
+        name: defect_name(&violation.anomaly, check, None),
+        cause: (violation.diagnosis().is_some() || is_mechanism).then(|| violation.name()),
+        kind: AnomalyKind::named(&violation.anomaly),
+        class: violation.class,
+        place: None,
+        offsets: None,
+        events: None,
+    }
 }

@@ -3,8 +3,11 @@ use std::ops::Range;
 use crate::{Anomaly, Example};
 use serde_json::{Value, json};
 
+use super::case::Case;
 use super::fixture::Fixture;
+use super::incident::Incident;
 use super::losses::Loss;
+use super::patterns::Symptom;
 use super::*;
 
 /// Starts a history in which n1 leads and offset 0 is committed.
@@ -644,6 +647,34 @@ fn exit_found_by_the_nemesis_shares_the_index_overflow_unless_the_node_was_resta
 }
 
 #[test]
+fn election_that_drops_committed_offsets_has_its_cause_without_a_lost_write() {
+    for (start_offset, expected) in [(1, vec![Some("election.outside-isr")]), (3, vec![])] {
+        let mut fixture = start("all", false);
+        fixture.leader(1, 0, 3, &[1]).with("high_watermark", json!(3));
+        fixture.leader(2, 1, start_offset, &[2]).with("epochs", json!([[0, 0], [1, start_offset]]));
+        let history = fixture.history();
+        let found = violations(&history, &Verdict::default(), |_, _| None);
+        let causes: BTreeSet<_> = found.iter().map(|it| it.cause.as_deref()).collect();
+        assert_eq!(Vec::from_iter(causes), expected, "{found:?}");
+    }
+}
+
+#[test]
+fn stale_leader_replaces_the_records_from_the_first_epoch_that_it_missed() {
+    for (offset, is_explained) in [(2, true), (1, false)] {
+        let mut fixture = start("all", false);
+        fixture.leader(1, 1, 5, &[1]).with("high_watermark", json!(5));
+        fixture.with("epochs", json!([[0, 0], [1, 2]]));
+        fixture.leader(2, 2, 3, &[2]).with("epochs", json!([[0, 0], [2, 3]]));
+        let history = fixture.history();
+        let (logs, verdict) = (BrokerLogs::new(&history), crate::internal::judge(&history));
+        let cut = Diagnosed::new(&history, &logs, &verdict).incidents.remove(0);
+        let example = Example::new("t-0", String::new()).offsets([offset]).lines([0, 99]);
+        assert_eq!(cut.explains("replica-divergence", &example), is_explained, "{offset}");
+    }
+}
+
+#[test]
 fn truncation_below_the_high_watermark_shares_the_cause_of_the_loss_that_it_made() {
     for (offset, is_explained) in [(0, true), (99, false)] {
         let mut fixture = start("all", false);
@@ -701,7 +732,11 @@ fn reused_offsets_imply_a_failover_only_with_a_fault_and_another_broker() {
         let history = fixture.send(0, 2).read(&[2]).history();
         let (logs, faults) = (BrokerLogs::new(&history), faults(&history));
         let loss = Loss { partition: "t-0", ..Loss::default() };
-        assert_eq!(Case::new(&history, &logs, &faults, &loss).may_have_failed_over(), expected);
+        assert_eq!(
+            Case::new(&history, &logs, &faults, &loss, probes_of(&history, "t-0"))
+                .may_have_failed_over(),
+            expected
+        );
     }
 }
 
@@ -711,7 +746,9 @@ fn cause_of_deletion(fixture: &mut Fixture) -> String {
     let history = fixture.history();
     let logs = BrokerLogs::new(&history);
     let loss = Loss { partition: "t-0", offsets: Some((0, 2)), ..Loss::default() };
-    Incident::new(&Case::new(&history, &logs, &faults(&history), &loss)).diagnosis.cause
+    Incident::new(&Case::new(&history, &logs, &faults(&history), &loss, probes_of(&history, "t-0")))
+        .diagnosis
+        .cause
 }
 
 #[test]
@@ -877,7 +914,7 @@ fn incident(fixture: &mut Fixture) -> Incident {
     fixture.fail_over();
     let history = fixture.history();
     let (logs, verdict) = (BrokerLogs::new(&history), crate::internal::judge(&history));
-    diagnose_losses(&history, &logs, &verdict, &faults(&history)).remove(0)
+    Diagnosed::new(&history, &logs, &verdict).incidents.remove(0)
 }
 
 #[test]
@@ -956,7 +993,10 @@ fn inherited_retention_must_be_that_of_the_deleted_topic_and_short_enough() {
         let (partition, offsets, first_sent_ns) = ("t.2-0", Some((0, 2)), 5_000_000);
         let loss = Loss { partition, offsets, first_sent_ns, ..Loss::default() };
         let (logs, faults) = (BrokerLogs::new(&history), faults(&history));
-        let cause = Incident::new(&Case::new(&history, &logs, &faults, &loss)).diagnosis.cause;
+        let cause =
+            Incident::new(&Case::new(&history, &logs, &faults, &loss, probes_of(&history, "t-0")))
+                .diagnosis
+                .cause;
         assert_eq!(cause == "topic.inherited-configs", is_inherited, "{topic} {ms}");
     }
 }

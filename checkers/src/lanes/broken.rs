@@ -34,6 +34,19 @@ pub(super) enum Detail {
     UnknownEpoch,
 }
 
+/// How a lost record disappeared, as far as the lane can tell.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Fate {
+    #[default]
+    Missing,
+    /// It is below the log start offset.
+    Deleted,
+    /// It, or the record that has replaced it, is an idempotent retry that also has another offset.
+    Retried,
+    /// A read went past its offset, and returned nothing there.
+    Skipped { is_compacted: bool },
+}
+
 /// The leader that acknowledged a record with acks=1.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Leadership {
@@ -53,6 +66,7 @@ pub(super) struct Subject {
     pub(super) detail: Option<Detail>,
     /// Set if only that leader is known to have had the record.
     pub(super) leader: Option<Leadership>,
+    pub(super) fate: Fate,
 }
 
 impl Subject {

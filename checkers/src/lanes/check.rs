@@ -7,9 +7,9 @@ use super::with_judgments;
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
+use crate::verdict::Validity;
 use crate::verdict::class::Class;
 use crate::verdict::lane_report::LaneGap;
-use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker = gray_box("lanes", Rule::ANOMALIES, check);
 
@@ -18,10 +18,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         let (result, key) = (lane.result(), format!("lane {}", lane.name));
         for failure in &result.failures {
             let anomaly = failure.signature.rule.anomaly();
-            findings.failed(&failure.id(), anomaly.class(), anomaly, || Example {
-                ops: failure.indices.clone(),
-                ..Example::new(&key, failure.text.clone())
-            });
+            findings.failed(&failure.id(), anomaly.class(), anomaly, || failure.example(lane.name));
         }
         let broken: Vec<_> = result.failures.iter().map(|it| it.signature.rule).collect();
         lane.former_checks.report(result.valid, &broken, findings);

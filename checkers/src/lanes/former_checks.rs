@@ -9,7 +9,8 @@ use history::internal::lane::{
 };
 use history::observation::Check;
 
-use super::rule::{LaneSignature, Rule};
+use super::rule::Rule;
+use super::signature::LaneSignature;
 use crate::checks::findings::Findings;
 use crate::verdict::Validity;
 

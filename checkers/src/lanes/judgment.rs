@@ -6,14 +6,17 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::broken::Fate;
 use super::exemptions::Exemptions;
 use super::former_checks::FormerChecks;
-use super::rule::{LaneSignature, Rule};
+use super::rule::Rule;
+use super::signature::LaneSignature;
 use crate::model::permissions::Permission;
-use crate::verdict::Validity;
+use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::guarantees::VisibilityEvidence;
 use crate::verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
 use crate::verdict::ledger::Ledger;
+use crate::verdict::{Example, Validity};
 
 /// A broken rule, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +33,11 @@ impl LaneFailure {
     /// Returns the check ID, by which known issues match the failure.
     pub(super) fn id(&self) -> String {
         self.cause.as_ref().unwrap_or(&self.signature).to_string()
+    }
+
+    pub(super) fn example(&self, lane: &str) -> Example {
+        let example = Example::new(&format!("lane {lane}"), self.text.clone());
+        Example { check: Some(self.id()), ops: self.indices.clone(), ..example }
     }
 }
 
@@ -71,10 +79,34 @@ pub(super) struct Key {
     pub(super) index: Option<u64>,
 }
 
+/// A committed record that the leader lacks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LostRecord {
+    pub(crate) fate: Fate,
+    /// The index and the start of its first attempt.
+    pub(crate) sent: (u64, u64),
+    /// The time of the event that showed it to be committed.
+    pub(crate) committed_ns: u64,
+}
+
+/// What an occurrence concerns.
+#[derive(Clone, Debug)]
+pub(crate) struct Site {
+    pub(crate) topic: String,
+    pub(crate) partition: Option<String>,
+    pub(crate) offset: Option<i64>,
+    /// The ID of the topic, which may have been recreated.
+    pub(crate) topic_id: String,
+    pub(crate) lost: Option<LostRecord>,
+    /// The anomaly that shows the same state to be wrong in the other workloads.
+    pub(crate) like: AnomalyKind,
+}
+
 #[derive(Debug)]
 pub(super) struct Occurrence {
     pub(super) key: Key,
     pub(super) failure: LaneFailure,
+    pub(super) site: Site,
     pub(super) index: u64,
     pub(super) time_ns: u64,
     /// When the creation of its topic was requested.
@@ -101,17 +133,28 @@ impl Judgment<'_> {
         self.waived.keys().any(|it| rules.contains(&it.rule))
     }
 
+    /// Iterates over every failure, each with the earlier loss of its record, and then at its offset.
+    pub(super) fn failures(&self) -> impl Iterator<Item = (LaneFailure, Site)> {
+        let mut losses: BTreeMap<u32, &Occurrence> = BTreeMap::new();
+        self.occurrences.iter().map(
+            move |it @ Occurrence { key, failure, is_loss, site, .. }| {
+                let loss = key.record.and_then(|id| losses.get(&id)).copied();
+                if let Some(id) = key.record.filter(|_| *is_loss) {
+                    losses.entry(id).or_insert(it);
+                }
+                let cause = loss.map(|it| it.failure.signature.clone());
+                let offset = loss.filter(|_| !is_loss).map_or(site.offset, |it| it.site.offset);
+                (LaneFailure { cause, ..failure.clone() }, Site { offset, ..site.clone() })
+            },
+        )
+    }
+
     pub(super) fn result(&self) -> LaneResult {
-        let mut losses: BTreeMap<u32, &LaneSignature> = BTreeMap::new();
         let mut failures: Vec<LaneFailure> = Vec::new();
-        for Occurrence { key, failure, is_loss, .. } in &self.occurrences {
-            let cause = key.record.and_then(|id| losses.get(&id)).map(|it| (*it).clone());
-            if let Some(id) = key.record.filter(|_| *is_loss) {
-                losses.entry(id).or_insert(&failure.signature);
-            }
-            if failures.iter().all(|it| (&it.signature, &it.cause) != (&failure.signature, &cause))
+        for (new, _) in self.failures() {
+            if failures.iter().all(|it| (&it.signature, &it.cause) != (&new.signature, &new.cause))
             {
-                failures.push(LaneFailure { cause, ..failure.clone() });
+                failures.push(new);
             }
         }
         let valid = match (failures.is_empty(), &self.gap) {

@@ -15,14 +15,15 @@ use super::consumers::Consumers;
 use super::deletions::TopicDeletions;
 use super::former_checks::FormerChecks;
 use super::group::Group;
-use super::judgment::{Judgment, Key, LaneFailure, Occurrence};
+use super::judgment::{Judgment, Key, LaneFailure, LostRecord, Occurrence, Site};
 use super::last_stable::LastStable;
 use super::late::LateRequests;
 use super::log::{Log, Topic};
 use super::metadata::Metadata;
 use super::register::Certainty;
-use super::rule::{LaneSignature, Rule};
+use super::rule::Rule;
 use super::share::{ShareGroup, Surroundings};
+use super::signature::LaneSignature;
 use super::storage::Storage;
 use super::timeline;
 use super::timestamps::Timestamps;
@@ -202,8 +203,31 @@ impl<'a> Lane<'a> {
             let time_ns = now.time_ns;
             // The cleaner removes a record that it takes for aborted. Otherwise that stays in the log.
             let is_loss = is_loss && (rule != Rule::HiddenRecord || self.is_compacted());
-            let occurrence = Occurrence { key, failure, index, time_ns, created_ns, is_loss };
+            let site = self.site(broken);
+            let occurrence = Occurrence { key, failure, site, index, time_ns, created_ns, is_loss };
             self.judgment.occurrences.push(occurrence);
+        }
+    }
+
+    fn site(&self, broken: &Broken) -> Site {
+        let &Broken { rule, partition, subject, earlier, .. } = broken;
+        let lost = || {
+            let is_lost = matches!(subject.detail, Some(Detail::Lost { .. }));
+            // A hidden record is still in the log, and one with acks=1 was never committed.
+            let record = subject
+                .record
+                .filter(|_| is_lost && rule != Rule::HiddenRecord && subject.leader.is_none())?;
+            let sent = self.logs.get(&partition?)?.sent_index(record.id)?;
+            let committed_ns = events_before(self.events, earlier? + 1).last()?.time_ns;
+            Some(LostRecord { fate: subject.fate, sent: (sent, self.start_ns(sent)), committed_ns })
+        };
+        Site {
+            topic: self.topic.to_owned(),
+            partition: partition.map(|it| self.partition_name(Some(it))),
+            offset: subject.record.map(|it| it.offset),
+            topic_id: self.consumers.topic_id.to_owned(),
+            lost: lost(),
+            like: rule.like(),
         }
     }
 

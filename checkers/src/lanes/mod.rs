@@ -43,6 +43,7 @@ mod reassignments;
 mod register;
 mod rule;
 mod share;
+mod signature;
 mod storage;
 #[cfg(test)]
 mod tests;
@@ -57,10 +58,14 @@ use history::internal::lane::LaneValue;
 use history::{At, History};
 
 use crate::model::permissions::{Outages, Permissions};
+use crate::verdict::Example;
+use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::lane_report::LaneReport;
+pub(crate) use broken::Fate;
 use conditions::Conditions;
 use judgment::Judgment;
-pub use rule::LaneSignature;
+pub(crate) use judgment::{LostRecord, Site};
+pub use signature::LaneSignature;
 
 /// Checks each lane of a history, in the order of their names.
 fn with_judgments(
@@ -82,6 +87,17 @@ fn with_judgments(
         excuses::add_tolerated(&mut judgment, &events, conditions);
         visit(judgment);
     }
+}
+
+/// Returns every failure of the lanes, of which a verdict has only the first with each signature.
+pub(crate) fn failures(history: &History) -> Vec<(AnomalyKind, Example, Site)> {
+    let mut all = Vec::new();
+    with_judgments(history, &Permissions::new(history, &[]), |lane| {
+        all.extend(lane.failures().map(|(failure, site)| {
+            (failure.signature.rule.anomaly(), failure.example(lane.name), site)
+        }));
+    });
+    all
 }
 
 /// Gives `test` a function that checks the events of one lane under the faults of `history`.

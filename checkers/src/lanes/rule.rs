@@ -1,6 +1,4 @@
-//! The rules that a lane can find broken, and the signatures that identify its failures.
-
-use std::fmt;
+//! The rules that a lane can find broken.
 
 use crate::verdict::anomaly::AnomalyKind;
 
@@ -37,7 +35,6 @@ macro_rules! rules {
         }
 
         impl Rule {
-            #[cfg(test)]
             pub(super) const ALL: &[Self] = &[$($(Self::$variant,)*)*];
             /// The anomaly of each rule, in the order of the variants.
             pub(crate) const ANOMALIES: &[AnomalyKind] = &[$($(AnomalyKind::$anomaly,)*)*];
@@ -163,21 +160,17 @@ rules! {
     }
 }
 
-/// Identifies a failure without names, offsets or nodes, so that it is the same in another run.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LaneSignature {
-    pub(crate) rule: Rule,
-    /// What can have caused it, such as `late-end-txn-v1` (`contexts.rs`).
-    pub(crate) context: Option<String>,
-}
-
-impl LaneSignature {
-    pub const PREFIX: &str = "lane.";
-}
-
-impl fmt::Display for LaneSignature {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", Self::PREFIX, self.rule.name())?;
-        self.context.as_ref().map_or(Ok(()), |context| write!(f, ".{context}"))
+impl Rule {
+    /// Returns the anomaly that shows the same state to be wrong in the other workloads: that of a
+    /// partition's producers, of a coordinator, or else the rule's own.
+    pub(super) const fn like(self) -> AnomalyKind {
+        match (self, self.follows_from(), self.area()) {
+            (Self::ForgottenProducer | Self::RejectedSequence | Self::FencedBatch, ..) => {
+                AnomalyKind::MisnumberedBatch
+            }
+            (_, Loss::Coordinator, Area::Transaction) => AnomalyKind::ZombieWrite,
+            (_, Loss::Coordinator, _) => AnomalyKind::OffsetCommitLost,
+            _ => self.anomaly(),
+        }
     }
 }

@@ -50,3 +50,16 @@ fn remove_unmeasured(stats: &mut Stats, history: &History) {
         }
     }
 }
+
+/// Replaces each `index N` in `text` for which `rewrite` returns a replacement.
+pub(crate) fn rewrite_citations(text: &str, rewrite: impl Fn(u64) -> Option<String>) -> String {
+    let mut parts = text.split("index ");
+    let first = parts.next().unwrap_or_default().to_owned();
+    parts.fold(first, |rewritten, part| {
+        let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
+        match part[..part.len() - rest.len()].parse().ok().and_then(&rewrite) {
+            Some(citation) => format!("{rewritten}{citation}{rest}"),
+            None => format!("{rewritten}index {part}"),
+        }
+    })
+}

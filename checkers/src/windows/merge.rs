@@ -1,6 +1,7 @@
 //! Combines the verdicts of windows, and makes them cite the indices of the whole history.
 
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::citations::rewrite_citations;
 use crate::verdict::used_permission::{UsedPermission, merge_permissions};
 use crate::verdict::{MAX_EXAMPLES, Validity, Verdict};
 
@@ -48,7 +49,7 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
     }
     for (id, mut check) in part.checks {
         if total.checks.get(&id).is_none_or(|known| check.status > known.status) {
-            check.reason = check.reason.map(|reason| renumber(&reason, origins));
+            check.reason = check.reason.map(|reason| renumber(&reason, origins, |_| true));
             total.checks.insert(id, check);
         }
     }
@@ -59,7 +60,7 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
         known.anomalies.extend(report.anomalies);
         known.anomalies.sort();
         known.anomalies.dedup();
-        for reason in report.reasons.iter().map(|reason| renumber(reason, origins)) {
+        for reason in report.reasons.iter().map(|reason| renumber(reason, origins, |_| true)) {
             if known.reasons.len() < MAX_REASONS && !known.reasons.contains(&reason) {
                 known.reasons.push(reason);
             }
@@ -67,7 +68,7 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
     }
     for (name, mut anomaly) in part.anomalies {
         for example in &mut anomaly.examples {
-            example.text = renumber(&example.text, origins);
+            example.text = renumber(&example.text, origins, |it| example.ops.contains(&it));
             example.ops = example.ops.iter().map(|index| origin(*index, origins)).collect();
             example.ops.dedup();
         }
@@ -86,14 +87,7 @@ fn origin(index: u64, origins: &[u64]) -> u64 {
     usize::try_from(index).ok().and_then(|index| origins.get(index)).copied().unwrap_or(index)
 }
 
-/// Rewrites references such as `index 12`.
-fn renumber(text: &str, origins: &[u64]) -> String {
-    let parts = text.split("index ").enumerate().map(|(position, part)| {
-        let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
-        match part[..part.len() - rest.len()].parse() {
-            Ok(index) if position > 0 => format!("{}{rest}", origin(index, origins)),
-            _ => part.to_owned(),
-        }
-    });
-    parts.collect::<Vec<_>>().join("index ")
+/// Rewrites the references to the events that `is_cited`, such as `index 12`.
+fn renumber(text: &str, origins: &[u64], is_cited: impl Fn(u64) -> bool) -> String {
+    rewrite_citations(text, |it| is_cited(it).then(|| format!("index {}", origin(it, origins))))
 }

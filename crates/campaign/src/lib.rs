@@ -48,12 +48,12 @@ pub mod internal {
 
         pub mod behavior {
             pub use crate::comparison::behavior::{
-                Deliberate, Side, compare, compared_rounds, page,
+                Deliberate, Side, compare, compared_rounds, different_run, page,
             };
         }
     }
     pub mod findings {
-        pub use crate::findings::{Ledger, State, Tracked};
+        pub use crate::findings::{Ledger, Located, State, Tracked, locate};
     }
     pub mod hunt {
         pub use crate::hunt::{Findings, Hunt, Opening, hunt};
@@ -78,9 +78,10 @@ pub mod internal {
     pub mod replay {
         pub use crate::replay::{
             Attempts, ClusterTrials, Criteria, Hypothesis, Minimized, Parameter, Summary, Tally,
-            Target, Trials, headline, infer, is_fault, is_same_cause, minimize, override_acks,
-            recorded_steps, suspected_episodes, to_scenario,
+            Trials, headline, infer, is_fault, minimize, override_acks, recorded_steps,
+            suspected_episodes, to_scenario,
         };
+        pub use crate::result::{Target, is_same_cause};
     }
     pub mod reporting {
         pub use crate::reporting::{

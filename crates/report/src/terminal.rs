@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::diagnosis::history_lines::by_line;
+use checkers::internal::diagnosis::history_lines::{by_line, cited_by_line};
 use checkers::internal::{Verdict, counted};
 use checkers::{Anomaly, CheckerReport, Class, Example, FaultWindow, SHORTAGE, Validity};
 use nemesis::FaultKind;
@@ -250,7 +250,7 @@ fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: 
 }
 
 fn example_line(example: &Example, faults: &[FaultWindow]) -> String {
-    let text = by_line(&example.text);
+    let text = cited_by_line(&example.text, &example.ops);
     let lines: Vec<String> = example.ops.iter().map(|index| (index + 1).to_string()).collect();
     let when = example.time_ns.map(|time_ns| time_with_fault(time_ns, faults));
     let is_mentioned = |line: &String| text.contains(&format!("line {line}"));

@@ -65,7 +65,7 @@ fn plan_of(text: &str, bundle: &Bundle<'_>) -> Result<Plan, Failure> {
 fn measure(args: &ReportArgs, bundle: &Bundle<'_>) -> Result<String, Failure> {
     let plan = plan_of(&bundle.scenario()?, bundle)?;
     let anomalies = vec![bundle.diagnosis().anomaly.clone()];
-    let target = &Target { anomalies, cause: None }.narrowed(Some(bundle.diagnosis()));
+    let target = &Target::of_anomalies(anomalies).narrowed(Some(bundle.diagnosis()));
     can_store_in(&args.results)?;
     let dir = RunDir::create_beside(&args.results, "bundle")?;
     print_notice(&format!(

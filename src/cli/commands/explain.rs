@@ -1,5 +1,6 @@
 //! `highwater explain`: the cause and timeline of a finding, record or partition.
 
+use campaign::internal::findings::{Located, locate};
 use campaign::internal::known::candidates;
 use checkers::Validity;
 use checkers::internal::diagnosis::overview::{Overview, overview};
@@ -12,6 +13,7 @@ use report::internal::terminal::{headline, warnings};
 use rig::internal::process::console::print;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::run::input::Input;
+use rig::internal::run::store::RunDir;
 use serde::Serialize;
 
 use super::stored::print_json;
@@ -68,7 +70,7 @@ pub(super) fn overview_of(
 /// # Errors
 /// Fails if the input is missing or corrupt, or does not contain the selected subject.
 pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
-    let (input, selector) = args.split_selector();
+    let (input, mut selector) = args.split_selector();
     if let Some(campaign) = campaigns::named(&args.results, &input.paths)
         && let Err(reason) = campaigns::failed_run(&campaign)
         && selector.is_none()
@@ -79,12 +81,26 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
         }
         .map(|()| Exit::Valid);
     }
-    let input = input.load(&args.results)?;
+    let (input, mut finding) = input.load_finding(&args.results)?;
+    if let Some((id, run)) = selector.as_ref().zip(input.run_dir.as_ref())
+        && let Some(found) = locate(&args.results, id, Some(RunDir::open(run.path().to_owned())))?
+    {
+        (selector, finding) = (None, Some(found));
+    }
     let context = Context::of(&input);
     let Context { history, verdict, .. } = context;
     let diagnoses = explain::diagnose_with_configs(history, verdict, context.run_dir);
-    let subjects = subjects(history, verdict, &diagnoses, selector.as_deref())
+    let mut subjects = subjects(history, verdict, &diagnoses, selector.as_deref())
         .map_err(|error| Failure::bad_data(format!("{}: {error:#}", input.name)))?;
+    if let Some(Located { anomaly: Some(anomaly), cause, .. }) =
+        finding.filter(|_| selector.is_none())
+    {
+        let has_cause = |it: &Diagnosis| Some(&it.cause) == cause.as_ref();
+        let own = subjects.iter().position(|it| it.diagnoses.first().is_some_and(has_cause));
+        let own =
+            own.or_else(|| subjects.iter().position(|it| it.anomaly.as_ref() == Some(&anomaly)));
+        subjects = own.map(|at| vec![subjects.remove(at)]).unwrap_or(subjects);
+    }
     let explanations: Vec<_> =
         subjects.into_iter().map(|it| explain::explain(&context, it)).collect();
     let overview = if selector.is_none() { overview_of(&input, Some(&diagnoses))? } else { None };

@@ -132,6 +132,10 @@ pub(super) fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     if let (Some(campaign), None) = (campaigns::named(&args.results, &args.input.paths), &args.at) {
         return show_campaign(&campaign, args);
     }
+    if let (None, Some(finding)) = (&args.at, campaigns::finding(&args.results, &args.input.paths)?)
+    {
+        return show_run(&RunDir::open(finding.run), args);
+    }
     // A stored run has a report even if its history is missing.
     if let ([path], None) = (args.input.paths.as_slice(), &args.at)
         && (!path.is_file() || store::run_of_file(path).is_some())

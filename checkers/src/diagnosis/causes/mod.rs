@@ -78,7 +78,7 @@ pub struct CauseSpec {
     pub refined_by: Vec<Cause>,
     /// The ends of the links of Kafka bugs that have no cause of their own and appear as this one.
     pub bugs: &'static [&'static str],
-    /// The signatures with which it makes a lane fail. A lane's failure has no diagnosis.
+    /// The signatures with which it makes a lane fail.
     pub lanes: &'static [&'static str],
 }
 

@@ -196,6 +196,12 @@ causes! {
     /// The log start offset passed the records, and no `retention.*` or `topic.*` cause explains
     /// it.
     LogStartOffsetAdvanced = "log.start-offset-advanced";
+    /// Only the compacted logs of lanes lack committed records, which no later one of their key
+    /// supersedes, and the probes show no election that dropped them.
+    CleanerRemovedLiveRecord = "cleaner.removed-live-record";
+    /// A lane's read goes past a committed record and returns nothing at its offset, and the probes
+    /// show no election that dropped every such record.
+    LogRecordSkipped = "log.record-skipped";
     /// Imported segments lack offsets although the topic is not known to be compacted.
     LogHole = "log.hole";
     /// A batch in the imported segments has a bad CRC.
@@ -341,6 +347,9 @@ causes! {
     /// A retried batch was rejected as out of sequence after a restart.
     ProducerRetryRejectedAfterRestart = "producer.retry-rejected-after-restart",
         recognizer(&[A::SequenceRefused], |it| it.rejected_retry());
+    /// A lane's idempotent retry was acknowledged at the offset of other records, and the probes
+    /// show no election that dropped them.
+    ProducerRetryMisplaced = "producer.retry-misplaced";
     /// A client driver acknowledged records that no broker appears to have received.
     ClientEarlyAck = "client.early-ack";
     /// librdkafka processed a partition of its first KIP-848 assignment that another member already

@@ -20,7 +20,7 @@ use self::cleanup::RecordDeletions;
 pub(super) use self::cleanup::Removal;
 use self::producers::ProducerState;
 use self::unreplicated::Unreplicated;
-use super::broken::{Detail, Now, Record, Subject};
+use super::broken::{Detail, Fate, Now, Record, Subject};
 use super::cleanup_configs::{Cleanup, CleanupConfigs};
 use super::lookups;
 use super::register::Certainty;
@@ -73,6 +73,11 @@ impl Sent {
     /// Returns true if its retries cannot have appended a second copy.
     const fn is_unique(&self) -> bool {
         self.producer.is_some() && !self.may_repeat
+    }
+
+    /// Returns true for an idempotent retry that also has another offset.
+    fn is_retried_elsewhere(&self, offset: i64) -> bool {
+        self.is_unique() && self.attempts > 1 && self.offsets.iter().any(|it| *it != offset)
     }
 
     const fn max_copies(&self) -> usize {
@@ -319,7 +324,10 @@ impl Log {
                 "record {id} replaced record {} at offset {offset} of partition {partition}",
                 old.id
             );
-            self.lose(old.subject(offset), old, Rule::LostRecord, text, now);
+            let is_retry =
+                |id| self.sent.get(&id).is_some_and(|it| it.is_retried_elsewhere(offset));
+            let fate = if is_retry(id) || is_retry(old.id) { Fate::Retried } else { Fate::Missing };
+            self.lose(Subject { fate, ..old.subject(offset) }, old, Rule::LostRecord, text, now);
         }
         self.committed
             .insert(offset, Entry { id, index: now.index, seen: None, confirmed: now.index });
@@ -497,10 +505,15 @@ impl Log {
             }
             let mut subject = entry.subject(offset);
             let (rule, problem) = if is_deleted {
+                subject.fate = Fate::Deleted;
                 (Rule::DeletedEarly, "is below the log start offset")
             } else if is_truncated {
                 (Rule::LostRecord, "is beyond the log end")
             } else if !read.committed || sent.txn.is_none() {
+                let is_compacted = topic.cleanup(sent).tombstone_ms.is_some();
+                let is_retry = sent.is_retried_elsewhere(offset);
+                subject.fate =
+                    if is_retry { Fate::Retried } else { Fate::Skipped { is_compacted } };
                 (Rule::LostRecord, "is missing")
             } else if sent.may_repeat
                 || transactions.observe(sent.txn, TxnState::Aborted) != TxnState::Committed

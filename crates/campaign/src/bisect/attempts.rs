@@ -10,10 +10,10 @@ use tracing::info;
 
 use super::result::Bisection;
 use super::search::{Search, Step, Trial};
-use super::subject::{Subject, Target};
+use super::subject::Subject;
 use crate::directories::subdirectories;
 use crate::known::KnownIssues;
-use crate::result::{Attempt, Finding, Rate, RunRecord};
+use crate::result::{Attempt, Finding, Rate, RunRecord, Target};
 use crate::runner::{Runner, cpus, default_jobs, plan_job, repeat_on, strip};
 
 const FILE: &str = "bisect.json";
@@ -50,7 +50,7 @@ pub async fn bisect(
         earlier: if options.systems.len() == 1 { earlier_rate(dir, &key) } else { Rate::default() },
     };
     loop {
-        let result = Bisection::new(key.clone(), subject.target.to_string(), search.clone());
+        let result = Bisection::new(key.clone(), subject.name(), search.clone());
         write_json(&dir.join(FILE), &result)?;
         match search.next() {
             Step::Try(position) if !interrupts.is_stopped() => {
@@ -104,7 +104,8 @@ async fn attempt(
 /// Adds an attempt to `trial`. Returns true if it is the build's first reproduction or its first
 /// inconclusive attempt, whose files explain the result.
 fn count(trial: &mut Trial, target: &Target, record: &RunRecord) -> bool {
-    let mut matches = record.assessment.findings.iter().filter(|it| target.matches(it)).peekable();
+    let mut matches =
+        record.assessment.findings.iter().filter(|it| target.is_shown_by(it)).peekable();
     match Attempt::of(record, matches.peek().is_some()) {
         Attempt::Reproduced => {
             trial.reproduced += 1;

@@ -1,11 +1,8 @@
 //! What a bisection runs on each build, and which result counts as a reproduction.
 
-use std::collections::BTreeSet;
-use std::fmt;
 use std::path::Path;
 
 use checkers::ANOMALIES;
-use checkers::internal::diagnosis::causes::family_of;
 use rig::internal::plan::client::ClientChoice;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::system::{SystemKind, parse_system};
@@ -17,36 +14,8 @@ use rig::internal::scenario::{self, Scenario};
 use super::releases;
 use crate::diagnosis::all_findings;
 use crate::findings::{Ledger, Tracked, digest, is_digest};
-use crate::result::{Finding, LOST_WRITE};
+use crate::result::{LOST_WRITE, Target};
 use crate::track_record;
-
-/// The findings that count as a reproduction. An empty set does not restrict them.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Target {
-    /// Names of defects, or families of causes.
-    names: BTreeSet<String>,
-    anomalies: BTreeSet<String>,
-}
-
-impl Target {
-    pub(super) fn matches(&self, finding: &Finding) -> bool {
-        // Another run may have the evidence to diagnose what the first could only name.
-        let names = [&finding.own_name(), &finding.anomaly].map(|name| self.names.contains(name));
-        let has_family = finding.cause().is_some_and(|it| self.names.contains(family_of(it)));
-        (self.names.is_empty() || has_family || names.contains(&true))
-            && (self.anomalies.is_empty() || self.anomalies.contains(&finding.anomaly))
-    }
-}
-
-impl fmt::Display for Target {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let names = if self.names.is_empty() { &self.anomalies } else { &self.names };
-        if names.is_empty() {
-            return f.write_str("a violation");
-        }
-        f.write_str(&names.iter().cloned().collect::<Vec<_>>().join(" or "))
-    }
-}
 
 #[derive(Debug)]
 enum Source {
@@ -100,16 +69,8 @@ impl Subject {
                 finding.id
             )));
         }
-        let dir = results.join(finding.run());
-        let run = store::find(&dir, &dir.to_string_lossy()).map_err(|_| {
-            Failure::bad_data(format!(
-                "the run of finding {} is gone: {}",
-                finding.id,
-                dir.display()
-            ))
-        })?;
-        let names = finding.merged.iter().chain([&finding.name]).cloned().collect();
-        Self::of_run(&run, Some(Target { names, ..Target::default() }))
+        let defects = finding.merged.iter().chain([&finding.name]).cloned().collect();
+        Self::of_run(&finding.stored_run(results)?, Some(Target { defects, ..Target::default() }))
     }
 
     fn of_run(run: &RunDir, target: Option<Target>) -> Result<Self, Failure> {
@@ -137,10 +98,7 @@ impl Subject {
             (None, Expectation::Invalid { anomalies, causes }) => (anomalies, causes),
             (None, _) => Default::default(),
         };
-        let target = Target {
-            names: BTreeSet::from_iter(causes),
-            anomalies: BTreeSet::from_iter(anomalies),
-        };
+        let target = Target { anomalies, defects: causes };
         Self { source: Source::Scenario(Box::new(scenario)), target }
     }
 
@@ -165,13 +123,21 @@ impl Subject {
         Ok(releases)
     }
 
+    /// Returns the defects to reproduce, or else the anomalies.
+    pub(super) fn name(&self) -> String {
+        let Target { anomalies, defects } = &self.target;
+        let mut names = if defects.is_empty() { anomalies } else { defects }.clone();
+        names.sort();
+        Target::of_anomalies(names).to_string()
+    }
+
     /// Returns what identifies the subject in earlier bisections.
     pub(super) fn key(&self) -> Result<String, Failure> {
         let text = match &self.source {
             Source::Run(plan) => serde_json::json!(plan).to_string(),
             Source::Scenario(scenario) => scenario.to_toml()?,
         };
-        Ok(digest(&format!("{}\n{text}", self.target)))
+        Ok(digest(&format!("{}\n{text}", self.name())))
     }
 
     /// Returns the plan for `system`, which expects no anomaly, so that each one is reported.
@@ -214,7 +180,7 @@ fn primary_defect(run: &RunDir) -> Result<Target, Failure> {
     let primary = leads.min_by_key(|it| (it.class, it.anomaly != LOST_WRITE)).ok_or_else(|| {
         Failure::usage(format!("{} has no violation to reproduce", run.path().display()))
     })?;
-    Ok(Target { names: [primary.own_name()].into(), ..Target::default() })
+    Ok(Target { defects: vec![primary.own_name()], ..Target::default() })
 }
 
 #[cfg(test)]
@@ -239,7 +205,7 @@ mod tests {
             (caused_by("elr.missing-log-elected", &["lost-write"]), false),
             (record(&["stuck-hw"]), false),
         ] {
-            assert_eq!(subject.target.matches(&run.assessment.findings[0]), expected, "{run}");
+            assert_eq!(subject.target.is_shown_by(&run.assessment.findings[0]), expected, "{run}");
         }
         let plan = subject.plan("kafka:4.1.1").unwrap();
         assert_eq!(plan.cluster.version, "4.1.1");

@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
 use checkers::Example;
+use checkers::internal::diagnosis::CRASH_PREFIX;
 use history::{History, NodeEvent};
 
 use crate::directories::subdirectories;
-use crate::result::CRASH_PREFIX;
 
 const MAX_FRAMES: usize = 3;
 const RUNTIME_PACKAGES: [&str; 5] = ["java.", "javax.", "jdk.", "sun.", "scala."];

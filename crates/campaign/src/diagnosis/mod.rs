@@ -13,13 +13,14 @@ use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
 use tracing::warn;
 
-use crate::result::{Finding, Located, Release, Signature, attribute};
+use crate::result::{Finding, Release};
 use crash::Crashes;
 pub(crate) use crash::first_root_exception;
 
 /// Returns the diagnosed findings of `run`, whatever its scenario expects. Blocks the thread.
 pub(crate) fn all_findings(run: &RunDir) -> Result<Vec<Finding>, Failure> {
     let (release, verdict) = (Release::of(&run.read_test()?.plan.cluster), run.read_verdict()?);
+    let verdict = verdict.filter(|it| it.valid == Validity::False);
     Ok(verdict.map(|it| diagnosed_findings(run, &it, &release)).unwrap_or_default())
 }
 
@@ -28,8 +29,7 @@ pub(crate) fn diagnosed_findings(
     verdict: &Verdict,
     release: &Release,
 ) -> Vec<Finding> {
-    let all = diagnose(run, verdict);
-    attribute(all.iter().map(|it| locate(finding(it, release), it, verdict)).collect())
+    diagnose(run, verdict).iter().map(|it| Finding::of(it, release)).collect()
 }
 
 /// Returns an empty history if the file is unreadable, so that nothing is explained.
@@ -53,30 +53,6 @@ pub(crate) fn diagnose(run: &RunDir, verdict: &Verdict) -> Vec<Violation> {
         }
     }
     found
-}
-
-pub(crate) fn locate(finding: Finding, violation: &Violation, verdict: &Verdict) -> Located {
-    let examples =
-        verdict.anomalies.get(&violation.anomaly).into_iter().flat_map(|it| &it.examples);
-    let own = examples.filter(|it| it.check == violation.check && violation.keys.contains(&it.key));
-    let index = own.filter_map(|example| example.ops.iter().max().copied()).min();
-    Located { finding, keys: violation.keys.clone(), index }
-}
-
-pub(crate) fn finding(violation: &Violation, release: &Release) -> Finding {
-    let Violation { anomaly, class, check, signature, example, .. } = violation.clone();
-    let signature = signature.map(|id| Signature { id, release: release.clone() });
-    let partitions =
-        violation.keys.iter().map(|key| key.clone().filter(|it| is_client_partition(it)));
-    let partitions = partitions.collect::<Option<_>>().unwrap_or_default();
-    Finding { signature, partitions, ..Finding::new(&anomaly, check, class, example) }
-}
-
-/// Returns false for a node and for a partition of an internal topic, on which all others may depend.
-fn is_client_partition(key: &str) -> bool {
-    let is_client =
-        |(topic, index): (&str, &str)| !topic.starts_with("__") && index.parse::<u32>().is_ok();
-    key.rsplit_once('-').is_some_and(is_client)
 }
 
 /// Gives the undecided anomalies of `verdict` all their occurrences, of which it stores only a few.

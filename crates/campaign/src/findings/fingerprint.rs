@@ -3,14 +3,14 @@
 //!
 //! | finding | covers |
 //! |---|---|
-//! | a crash id, or a cause that [names a mechanism](names_mechanism) | that cause |
-//! | any other cause | that cause in the same cell |
-//! | a symptom of a cause | that anomaly and check, as a symptom wherever the cause is covered |
-//! | a lane's lost write without a context, or a safety anomaly outside of lanes | the same scenario, or the same cell and seed |
-//! | a lane's other safety anomaly, unless its context names a mechanism | that anomaly and signature in the same cell |
-//! | another failed lane, or a check of conformance | that anomaly and signature |
+//! | a crash id, or a cause or a lane's context that [names a mechanism](names_mechanism) | that defect |
+//! | a lost write without a cause | the same scenario, or the same cell and seed; with a lane's context, the same cell |
+//! | another failed lane that does not violate safety, or a check of conformance | that defect |
 //! | another liveness anomaly, or missing evidence | that anomaly and check, in a run with all the same kinds of fault and the same first root exception |
-//! | anything else | that anomaly in the same cell |
+//! | anything else | that defect in the same cell |
+//!
+//! Whatever a defect has reached needs no fingerprint, because [`decide`](crate::result::decide) sets
+//! it aside with that defect.
 //!
 //! A cell is the same only with the same broker configs.
 
@@ -19,6 +19,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use checkers::Class;
+use checkers::internal::diagnosis::DefectId;
 use serde::{Deserialize, Serialize};
 
 use crate::known::names_mechanism;
@@ -48,7 +49,7 @@ pub(crate) struct Run<'a> {
 #[serde(default)]
 pub(super) struct Fingerprint {
     pub(super) defect: String,
-    /// The anomaly and its check. `None` for any anomaly that has the defect as its cause.
+    /// The anomaly and its check. `None` for any finding that leads the defect.
     #[serde(skip_serializing_if = "Option::is_none")]
     label: Option<String>,
     /// The signature of a known issue that covers these occurrences, if one can.
@@ -73,69 +74,89 @@ pub(super) struct Fingerprint {
 
 impl Fingerprint {
     pub(super) fn of(finding: &Finding, run: &Run<'_>) -> Self {
-        let defect = finding.defect();
         let in_cell = |it: Self| Self {
             cell: Some(run.cell.into()),
             configs: Some(run.configs.into()),
             ..it
         };
-        let of_cause = |it: Self| if names_mechanism(&it.defect) { it } else { in_cell(it) };
+        let by_name = Self { defect: finding.own_name(), ..Self::default() };
         if let Some(cause) = finding.diagnosis() {
-            return of_cause(Self { defect, signature: Some(cause.to_owned()), ..Self::default() });
+            let own = Self { signature: Some(cause.to_owned()), ..by_name };
+            return if names_mechanism(cause) { own } else { in_cell(own) };
         }
-        let has_cause = run.assessment.violations().any(|it| it.diagnosis() == Some(&defect));
-        let general = Self { defect, label: Some(finding.label()), ..Self::default() };
+        let (label, check) = (Some(finding.label()), finding.check.as_deref());
         let signature = finding.signature.as_ref().map(|it| it.id.clone());
         let by_check =
-            Self { signature, anomaly: Some(finding.anomaly.clone()), ..general.clone() };
-        // A lane's signature is `lane.RULE`, and then its context if it has one.
-        let with_context = finding.check.as_deref().filter(|it| it.split('.').count() > 2);
+            Self { signature, anomaly: Some(finding.anomaly.clone()), ..by_name.clone() };
         match finding.class {
-            _ if has_cause => of_cause(general),
-            Class::Safety if finding.is_of_lane() => match with_context {
-                Some(signature) if names_mechanism(signature) => by_check,
-                None if finding.anomaly == LOST_WRITE => {
-                    in_cell(Self { seed: run.seed, ..general })
-                }
-                _ => in_cell(by_check),
-            },
-            _ if finding.is_of_lane() => by_check,
-            Class::Safety if !finding.is_gap() => in_cell(Self { seed: run.seed, ..general }),
-            Class::Conformance if finding.check.is_some() && !finding.is_gap() => by_check,
-            class if class == Class::Liveness || finding.is_gap() => {
-                let Assessment { fault_kinds, root_exception, .. } = run.assessment;
-                Self {
-                    faults: Some(fault_kinds.clone()),
-                    exception: root_exception.clone(),
-                    ..general
+            _ if has_mechanism(finding) => by_check,
+            // A lane's signature is `lane.RULE`, and then its context if it has one.
+            _ if finding.anomaly == LOST_WRITE => {
+                if finding.is_of_lane() && check.is_some_and(|it| it.split('.').count() > 2) {
+                    in_cell(Self { label, ..by_check })
+                } else {
+                    in_cell(Self { label, seed: run.seed, ..by_name })
                 }
             }
-            _ => in_cell(general),
+            Class::Safety if finding.is_of_lane() => in_cell(by_check),
+            _ if finding.is_of_lane() => by_check,
+            class if class == Class::Liveness || finding.is_gap() => Self {
+                defect: finding.defect(),
+                label,
+                faults: Some(run.assessment.fault_kinds.clone()),
+                exception: run.assessment.root_exception.clone(),
+                ..by_name
+            },
+            Class::Conformance if check.is_some() => by_check,
+            _ => in_cell(by_name),
         }
     }
 
-    /// Returns true if accepting this fingerprint accepts `other`.
-    pub(super) fn covers(&self, other: &Self) -> bool {
-        let has_faults = match (&self.faults, &other.faults) {
-            // The empty set is a subset of all, but says nothing about runs with faults.
-            (Some(own), Some(its)) if !own.is_empty() => own.is_subset(its),
-            (own, its) => own == its,
+    /// Returns true if accepting this fingerprint accepts `finding` of `run`.
+    pub(super) fn covers(&self, finding: &Finding, run: &Run<'_>) -> bool {
+        let Assessment { fault_kinds, root_exception, .. } = run.assessment;
+        let is_same = match &self.label {
+            None => {
+                let is_explained = finding.diagnosis().is_some() || has_mechanism(finding);
+                self.defect == finding.own_name() && (is_explained || finding.anomaly != LOST_WRITE)
+            }
+            Some(label) => *label == finding.label() && names_of(finding).contains(&self.defect),
         };
-        has_faults
-            && self.exception == other.exception
-            && (&self.defect, &self.label, &self.anomaly)
-                == (&other.defect, &other.label, &other.anomaly)
-            && (self.cell.is_none() || self.cell == other.cell)
-            && (self.configs.is_none() || self.configs == other.configs)
-            && self.seed == other.seed
+        let has_faults = |own: &BTreeSet<String>| {
+            // The empty set is a subset of all, but says nothing about runs with faults.
+            own.is_subset(fault_kinds)
+                && own.is_empty() == fault_kinds.is_empty()
+                && self.exception == *root_exception
+        };
+        is_same
+            && self.faults.as_ref().is_none_or(has_faults)
+            && self.cell.as_ref().is_none_or(|it| it == run.cell)
+            && self.configs.as_ref().is_none_or(|it| it == run.configs)
+            && self.seed.is_none_or(|it| Some(it) == run.seed)
     }
+}
+
+fn has_mechanism(finding: &Finding) -> bool {
+    finding.ids().any(DefectId::is_lane_mechanism)
+}
+
+/// Returns the names under which a ledger may have `finding`, the closest first. Earlier releases
+/// named a defect after its whole check id.
+pub(super) fn names_of(finding: &Finding) -> Vec<String> {
+    let is_own = finding.symptom_of.is_none() || finding.is_companion();
+    let lead = finding.reached_by.clone().or_else(|| (!is_own).then(|| finding.defect()));
+    let former = (finding.is_of_lane() || finding.cause().is_none()).then(|| finding.label());
+    let own = former.into_iter().chain([finding.own_name()]);
+    lead.into_iter().chain(own).chain([finding.defect()]).collect()
 }
 
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.label {
-            None => write!(f, "any anomaly with the cause {}", self.defect)?,
-            Some(label) if label.starts_with(&self.defect) => f.write_str(label)?,
+            None => write!(f, "{} and what it reaches", self.defect)?,
+            Some(label) if label.starts_with(self.defect.trim_end_matches(')')) => {
+                f.write_str(label)?
+            }
             Some(label) => write!(f, "{label} together with {}", self.defect)?,
         }
         match self.faults.clone().map(Vec::from_iter) {

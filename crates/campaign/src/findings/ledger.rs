@@ -2,7 +2,7 @@
 //!
 //! A cause describes how one run lost its writes, and a broken build loses them in several ways. The
 //! causes in the cells that a build has broken completely are therefore one finding, until somebody
-//! accepts it. Any other cause is a finding of its own.
+//! accepts it. So are the defects that one run lists together. Any other is a finding of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use rig::internal::process::exit::Failure;
 use serde::{Deserialize, Serialize};
 use workloads::rng::stream;
 
-use super::fingerprint::{Fingerprint, Run};
+use super::fingerprint::{Fingerprint, Run, names_of};
 use super::life::{Acceptance, Example, Stamp, State, Tracked};
 use crate::known::Issue;
 use crate::result::{Finding, LOST_WRITE, Outcome, Rate, Release};
@@ -22,6 +22,10 @@ use crate::result::{Finding, LOST_WRITE, Outcome, Rate, Release};
 /// Returns eight hexadecimal digits that are the same on every host and in every release.
 pub(crate) fn digest(text: &str) -> String {
     format!("{:08x}", stream(0, text).random::<u64>() >> 32)
+}
+
+fn id_of(system: &str, name: &str) -> String {
+    digest(&format!("{system}\n{name}"))
 }
 
 /// Returns true if `text` has the form of a [`digest`].
@@ -48,10 +52,15 @@ impl Ledger {
         self.findings.iter().find(|it| it.system == system && it.has_name(name))
     }
 
+    fn position_of(&self, system: &str, names: &[String]) -> Option<usize> {
+        let is_named = |it: &Tracked, name| it.system == system && it.has_name(name);
+        names.iter().find_map(|name| self.findings.iter().position(|it| is_named(it, name)))
+    }
+
     /// Returns the name under which `finding` is reported, which differs after a merge.
     pub(crate) fn name_of(&self, system: &str, finding: &Finding) -> String {
-        let name = finding.defect();
-        self.of(system, &name).map_or(name, |tracked| tracked.name.clone())
+        let position = self.position_of(system, &names_of(finding));
+        position.map_or_else(|| finding.defect(), |at| self.findings[at].name.clone())
     }
 
     /// Returns the finding with this id, or the only one with this name.
@@ -60,7 +69,7 @@ impl Ledger {
     }
 
     fn position(&self, text: &str) -> Result<usize, Failure> {
-        let is_named = |it: &Tracked| it.id == text || it.has_name(text);
+        let is_named = |it: &Tracked| it.has_id(text) || it.has_name(text);
         let named: Vec<_> = self.findings.iter().enumerate().filter(|it| is_named(it.1)).collect();
         match named.as_slice() {
             [(position, _)] => Ok(*position),
@@ -92,12 +101,10 @@ impl Ledger {
     ) -> bool {
         let is_regression = run.passed_before && finding.violates_safety();
         let build = run.seed.is_none().then_some(tonight.build.as_str());
-        let tracked = self.of(system, &finding.defect());
-        let tracked = tracked.filter(|it| !is_regression || it.was_accepted_in(run.cell, build));
-        tracked.and_then(|it| it.acceptance_on(tonight.day())).is_some_and(|acceptance| {
-            let occurrence = Fingerprint::of(finding, run);
-            acceptance.fingerprints.iter().any(|accepted| accepted.covers(&occurrence))
-        })
+        let own = self.findings.iter().filter(|it| it.system == system);
+        let own = own.filter(|it| !is_regression || it.was_accepted_in(run.cell, build));
+        let acceptances = own.filter_map(|it| it.acceptance_on(tonight.day()));
+        acceptances.flat_map(|it| &it.fingerprints).any(|it| it.covers(finding, run))
     }
 
     /// Returns true if another passing run of `cell` would help to show that a finding is fixed.
@@ -117,7 +124,10 @@ impl Ledger {
             .iter()
             .flat_map(|run| run.assessment.open_findings().map(move |it| (run, it)))
             .collect();
-        open.sort_by_key(|(run, it)| (it.anomaly != LOST_WRITE, run.seed.is_some(), run.took_ms));
+        open.sort_by_key(|(run, it)| {
+            let stage = (it.symptom_of.is_some() && !it.is_companion(), it.is_companion());
+            (stage, it.anomaly != LOST_WRITE, run.seed.is_some(), run.took_ms)
+        });
         for (run, finding) in open {
             // A run that was stopped shows the cause of a loss, but cannot prove the loss.
             let is_loss = finding.anomaly == LOST_WRITE
@@ -125,10 +135,14 @@ impl Ledger {
             let is_regression = run.has_regressed && is_loss;
             self.add((system, release), is_regression.then_some(&stamp.build), run, finding);
         }
-        for tracked in self.findings.iter_mut().filter(|it| it.system == system) {
-            let is_own = |finding: &Finding| tracked.has_name(&finding.defect());
+        for position in 0..self.findings.len() {
+            let is_own = |it: &Finding| self.position_of(system, &names_of(it)) == Some(position);
             let shows = |run: &Run<'_>| run.assessment.violations().any(is_own);
             let is_open = runs.iter().any(|run| run.assessment.open_findings().any(is_own));
+            let tracked = &self.findings[position];
+            if tracked.system != system {
+                continue;
+            }
             let mut known_cells: BTreeSet<&str> = tracked.evidence().into_keys().collect();
             known_cells.extend(runs.iter().filter(|run| shows(run)).map(|run| run.cell));
             let mut cells: BTreeMap<String, Rate> = BTreeMap::new();
@@ -140,7 +154,7 @@ impl Ledger {
                         Rate { hits: shows(run).into(), runs: 1 };
                 }
             }
-            tracked.observe(stamp, cells, is_open);
+            self.findings[position].observe(stamp, cells, is_open);
         }
     }
 
@@ -151,7 +165,11 @@ impl Ledger {
         run: &Run<'_>,
         finding: &Finding,
     ) {
-        let name = finding.defect();
+        let (mut names, mut name) = (names_of(finding), finding.defect());
+        if finding.is_companion() {
+            name = finding.own_name();
+            names.pop();
+        }
         let example = Example {
             run: finding.evidence(&run.dir),
             command: finding.lane_run.is_none().then(|| run.command.to_owned()),
@@ -162,27 +180,29 @@ impl Ledger {
                 run.took_ms,
             ),
         };
-        let position =
-            self.findings.iter().position(|it| it.system == system && it.has_name(&name));
-        let is_same_regression = |it: &Tracked| {
+        let listed = run.assessment.open_findings().filter(|it| it.is_companion());
+        let pairs = listed.map(|it| [it.own_name(), it.defect()]);
+        let partners: Vec<_> = pairs.filter(|it| it.contains(&name)).flatten().collect();
+        let is_related = |it: &Tracked| {
+            let is_same_regression =
+                regressed_in.is_some() && it.regressed_in.as_ref() == regressed_in;
             it.system == system
-                && regressed_in.is_some()
-                && it.regressed_in.as_ref() == regressed_in
-                && it.state() < State::Accepted
-                && it.acceptance.is_none()
+                && it.may_include(&name)
+                && (is_same_regression || partners.iter().any(|partner| it.has_name(partner)))
         };
-        let position = position.or_else(|| {
-            let position = self.findings.iter().position(is_same_regression)?;
+        let position = self.position_of(system, &names).or_else(|| {
+            let position = self.findings.iter().position(is_related)?;
             self.findings[position].merged.insert(name.clone());
             Some(position)
         });
         let position = position.unwrap_or_else(|| {
             self.findings.push(Tracked {
-                id: digest(&format!("{system}\n{name}")),
+                id: id_of(system, &name),
                 system: system.to_owned(),
                 release: release.clone(),
                 name,
                 merged: BTreeSet::new(),
+                separate: BTreeSet::new(),
                 regressed_in: regressed_in.cloned(),
                 class: finding.class,
                 anomalies: BTreeSet::new(),
@@ -198,9 +218,25 @@ impl Ledger {
         tracked.release = release.clone();
         tracked.class = tracked.class.min(finding.class);
         tracked.anomalies.insert(finding.anomaly.clone());
-        tracked.fingerprints.insert(Fingerprint::of(finding, run));
+        if finding.reached_by.is_none() {
+            tracked.fingerprints.insert(Fingerprint::of(finding, run));
+        }
         if example.size < tracked.example.size {
             tracked.example = example;
+        }
+        if finding.is_companion() {
+            self.join(system, position, &finding.defect());
+        }
+    }
+
+    /// Merges the finding at `position` and that of the defect `name` into the older of the two.
+    fn join(&mut self, system: &str, position: usize, name: &String) {
+        let other = self.position_of(system, std::slice::from_ref(name)).unwrap_or(position);
+        let (older, newer) = (position.min(other), position.max(other));
+        let may_include = |a: usize, b: usize| self.findings[a].may_include(&self.findings[b].name);
+        if older != newer && may_include(older, newer) && may_include(newer, older) {
+            let newer = self.findings.remove(newer);
+            self.findings[older].absorb(newer);
         }
     }
 
@@ -270,8 +306,8 @@ impl Ledger {
         }
         // The next sighting replaces the example, which may be a run of that defect.
         tracked.example.size = (true, true, u64::MAX);
-        // Otherwise the next night would merge the causes of the same regression again.
-        tracked.regressed_in = None;
+        // Otherwise the next night would merge them again.
+        tracked.separate.insert(name.to_owned());
         let accepted = tracked.acceptance.iter_mut().map(|it| &mut it.fingerprints);
         for fingerprints in accepted.chain([&mut tracked.fingerprints]) {
             fingerprints.retain(|it| it.defect != name);
@@ -290,6 +326,11 @@ impl Ledger {
 }
 
 impl Tracked {
+    /// Returns true for its own id, and for that of a finding that was merged into it.
+    pub(super) fn has_id(&self, id: &str) -> bool {
+        self.id == id || self.merged.iter().any(|name| id_of(&self.system, name) == id)
+    }
+
     /// Returns the known issues that cover the accepted occurrences, as far as any can. With `cell`,
     /// omits those that are accepted only in others.
     pub(super) fn issues(&self, cell: Option<&str>) -> Vec<Issue> {

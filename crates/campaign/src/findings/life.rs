@@ -121,6 +121,9 @@ pub struct Tracked {
     /// The names of the findings that were merged into this one.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) merged: BTreeSet<String>,
+    /// The names that a user has split off.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) separate: BTreeSet<String>,
     /// The build with which it appeared in cells that then violated safety in every run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) regressed_in: Option<String>,
@@ -149,6 +152,11 @@ impl Tracked {
 
     pub(crate) fn has_name(&self, name: &str) -> bool {
         self.name == name || self.merged.contains(name)
+    }
+
+    /// Returns true if a night may merge the defect `name` into the finding.
+    pub(super) fn may_include(&self, name: &str) -> bool {
+        self.state() < State::Accepted && self.acceptance.is_none() && !self.separate.contains(name)
     }
 
     /// Returns the smallest run that has shown the finding, relative to the results directory.
@@ -249,7 +257,9 @@ impl Tracked {
 
     /// Makes `other` a part of this finding. Each keeps the scope of its own acceptance.
     pub(super) fn absorb(&mut self, other: Self) {
-        let state = self.state().min(other.state());
+        let states = [&self.nights, &other.nights].map(|it| Some(it.last()?.state));
+        let state = states.into_iter().flatten().min().unwrap_or(State::New);
+        self.separate.extend(other.separate);
         self.merged.extend(other.merged.into_iter().chain([other.name]));
         self.class = self.class.min(other.class);
         self.anomalies.extend(other.anomalies);

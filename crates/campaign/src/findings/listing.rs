@@ -1,5 +1,6 @@
 //! Describes the ledger and its findings for users.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use checkers::internal::counted;
@@ -9,6 +10,7 @@ use report::internal::table::{Format, Table, Text};
 use rig::internal::process::exit::Failure;
 use serde_json::{Value, json};
 
+use super::fingerprint::Fingerprint;
 use super::ledger::Ledger;
 use super::life::{Acceptance, Stamp, State, Tracked};
 use crate::known::to_toml;
@@ -17,6 +19,11 @@ use crate::result::{Rate, plan_command};
 /// Shortens a time in RFC 3339 format to its date, hour and minute.
 pub(crate) fn minute(time: &str) -> String {
     time.get(..16).unwrap_or(time).replace('T', " ")
+}
+
+/// Fingerprints that differ only in what they export read the same.
+fn descriptions<'a>(all: impl Iterator<Item = &'a Fingerprint>) -> BTreeSet<String> {
+    all.map(Fingerprint::to_string).collect()
 }
 
 impl Ledger {
@@ -88,7 +95,16 @@ impl Tracked {
                 let reason = it.reason.as_ref().map(|it| format!(": {it}")).unwrap_or_default();
                 format!("Accepted until {}{reason}", it.until)
             }
-            (_, Some(it)) => format!("Its acceptance until {} does not cover it.", it.until),
+            (_, Some(it)) if it.until.as_str() < last.day() => {
+                format!("Its acceptance ended after {}.", it.until)
+            }
+            (_, Some(it)) => match descriptions(self.fingerprints.difference(&it.fingerprints)) {
+                new if new.is_empty() => {
+                    "It is accepted, but not in a cell that passed on the previous build."
+                        .to_owned()
+                }
+                new => format!("New since its acceptance: {}.", Vec::from_iter(new).join("; ")),
+            },
             (_, None) => format!("First seen {}.", minute(&first.begun_at)),
         })
     }
@@ -123,7 +139,7 @@ impl Tracked {
             let reason =
                 acceptance.reason.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
             document.heading(&format!("accepted until {}{reason}", acceptance.until));
-            acceptance.fingerprints.iter().for_each(|it| document.bullet(it));
+            descriptions(acceptance.fingerprints.iter()).iter().for_each(|it| document.bullet(it));
         }
         document.finish()
     }

@@ -7,6 +7,7 @@
 //! | `ledger.rs` | all findings, and the changes that nights and users make | yes |
 //! | `file.rs` | stores the ledger | no |
 //! | `listing.rs` | describes the ledger for users | yes |
+//! | `locate.rs` | resolves an id to a run and a violation | no |
 //! | `new_finding.rs` | groups the findings of a campaign by defect | yes |
 
 mod file;
@@ -14,6 +15,7 @@ mod fingerprint;
 mod ledger;
 mod life;
 mod listing;
+mod locate;
 mod new_finding;
 #[cfg(test)]
 mod tests;
@@ -24,4 +26,5 @@ pub(crate) use ledger::{digest, is_digest};
 pub(crate) use life::Stamp;
 pub use life::{State, Tracked};
 pub(crate) use listing::minute;
+pub use locate::{Located, locate};
 pub(crate) use new_finding::{Defects, NewFinding, NewFindings, Sighting};

@@ -5,12 +5,13 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
+use checkers::internal::diagnosis::DefectId;
 use report::internal::plain_text::{sanitized, shell_path};
 use serde::Serialize;
 
 use super::life::State;
 use crate::known::numeric_version;
-use crate::result::{Finding, LOST_WRITE, is_recovery_check, is_specific};
+use crate::result::{Finding, LOST_WRITE};
 
 /// A failed run.
 #[derive(Clone, Copy)]
@@ -37,6 +38,9 @@ pub(crate) struct NewFinding {
     pub(crate) anomaly: String,
     pub anomalies: BTreeSet<String>,
     pub runs: usize,
+    /// Those of them that had `anomaly`.
+    #[serde(skip)]
+    pub(crate) runs_with_anomaly: usize,
     /// An example from the first run.
     pub example: String,
     /// The command that repeats the first run.
@@ -78,7 +82,7 @@ impl NewFindings {
         run: Sighting<'_>,
         name_of: impl Fn(&Finding) -> String,
     ) {
-        let mut counted = BTreeSet::new();
+        let (mut counted, mut with_anomaly) = (BTreeSet::new(), BTreeSet::new());
         let mut findings = Vec::from_iter(findings);
         findings.sort_by_key(|it| (it.symptom_of.is_some(), it.class, it.anomaly != LOST_WRITE));
         for finding in findings {
@@ -95,6 +99,7 @@ impl NewFindings {
                     class: finding.class,
                     anomalies: BTreeSet::new(),
                     runs: 0,
+                    runs_with_anomaly: 0,
                     example: finding.example.clone(),
                     command: finding.command(run.dir, run.command),
                     known_issue_entry: entry(finding, &evidence),
@@ -108,9 +113,12 @@ impl NewFindings {
             group.class = group.class.min(finding.class);
             group.similar.extend(finding.similar.iter().cloned());
             group.anomalies.insert(finding.anomaly.clone());
-            if finding.anomaly == LOST_WRITE {
-                group.anomaly.clone_from(&finding.anomaly);
+            if finding.anomaly == LOST_WRITE && group.anomaly != LOST_WRITE {
+                (group.anomaly, group.runs_with_anomaly) = (LOST_WRITE.to_owned(), 0);
+                with_anomaly.remove(&index);
             }
+            let is_first = finding.anomaly == group.anomaly && with_anomaly.insert(index);
+            group.runs_with_anomaly += usize::from(is_first);
         }
         self.0.sort_by_key(|group| (group.class, group.anomaly != LOST_WRITE));
     }
@@ -135,10 +143,8 @@ pub struct Defects {
 
 /// Formats the narrowest entry that matches `finding`, unless it would match other defects too.
 fn entry(finding: &Finding, evidence: &Path) -> Option<String> {
-    let signature = finding
-        .signature
-        .as_ref()
-        .filter(|it| is_specific(&it.id) && !is_recovery_check(&it.id))?;
+    let is_narrow = |id: DefectId<'_>| id.is_specific() && !id.is_recovery_check();
+    let signature = finding.signature.as_ref().filter(|it| is_narrow(DefectId::parse(&it.id)))?;
     let version = numeric_version(&signature.release.version);
     let mut text = "[[issue]]\n".to_owned();
     let mut set = |key: &str, value: &str| {

@@ -9,6 +9,17 @@ fn ledger_of_the_first_format_is_read_completely() {
 }
 
 #[test]
+fn split_names_and_reached_findings_are_read_completely() {
+    let mut stored: serde_json::Value = include_str!("findings-1.json").parse().unwrap();
+    stored["findings"][0]["separate"] = serde_json::json!(["duplicate"]);
+    let ledger: Ledger = serde_json::from_value(stored.clone()).unwrap();
+    assert_eq!(serde_json::json!(ledger), stored);
+    let stored = r#"{"anomaly":"duplicate","class":"safety","example":"","symptom_of":"a.b","reached_by":"c.d"}"#;
+    let finding: crate::result::Finding = serde_json::from_str(stored).unwrap();
+    assert_eq!(serde_json::to_string(&finding).unwrap(), stored);
+}
+
+#[test]
 fn id_is_the_same_in_every_release() {
     assert_eq!(digest("kafka\na.b"), "7475e0d5");
 }

@@ -11,9 +11,10 @@ use rig::internal::run::store::RunDir;
 use rig::internal::scenario::{Scenario, find, track_record};
 
 use super::file::{built_in, parse};
-use super::issue::{Issue, numeric_version};
+use super::issue::Issue;
+use super::versions::numeric_version;
 use crate::diagnosis::all_findings;
-use crate::result::{Finding, is_crash_id};
+use crate::result::Finding;
 
 fn kafka_issues() -> Result<Vec<Issue>, Failure> {
     let mut issues = parse(&built_in()?, &[])?;
@@ -32,7 +33,7 @@ pub fn candidates(overview: &Overview) -> Result<Vec<Candidate>, Failure> {
             continue;
         }
         let is_match = |issue: &&Issue| match bug {
-            Some(bug) => issue.link.ends_with(bug) && !is_fixed(issue, release.as_deref()),
+            Some(bug) => issue.link.ends_with(bug) && !is_ruled_out(issue, release.as_deref()),
             None => fits(issue, cause, release.as_deref()),
         };
         for issue in issues.iter().filter(is_match) {
@@ -57,7 +58,8 @@ pub fn defect_of(run: &RunDir, diagnosis: &Diagnosis) -> Result<Option<Defect>, 
     let finding = diagnosed(&findings, &diagnosis.anomaly, &diagnosis.cause);
     let is_match = |issue: &Issue| {
         let release = finding.and_then(|it| it.signature.as_ref()).map(|it| &*it.release.version);
-        finding.is_some_and(|it| issue.describes_in_any_version(it)) && !is_fixed(issue, release)
+        finding.is_some_and(|it| issue.describes_in_any_version(it))
+            && !is_ruled_out(issue, release)
     };
     Ok(issues.into_iter().find(is_match).map(|it| Defect { title: it.title, link: it.link }))
 }
@@ -67,14 +69,13 @@ pub fn defect_of(run: &RunDir, diagnosis: &Diagnosis) -> Result<Option<Defect>, 
 fn diagnosed<'a>(findings: &'a [Finding], anomaly: &str, cause: &str) -> Option<&'a Finding> {
     let own: Vec<_> = findings.iter().filter(|it| it.anomaly == anomaly).collect();
     match own[..] {
-        [only] if only.is_of_lane() || only.cause().is_some_and(is_crash_id) => Some(only),
+        [only] if only.is_of_lane() || only.is_crash() => Some(only),
         _ => own.into_iter().find(|it| it.cause() == Some(cause)),
     }
 }
 
-fn is_fixed(issue: &Issue, release: Option<&str>) -> bool {
-    let fixed = issue.fixed.as_deref().and_then(numeric_version);
-    fixed.zip(release.and_then(numeric_version)).is_some_and(|(fixed, release)| fixed <= release)
+fn is_ruled_out(issue: &Issue, release: Option<&str>) -> bool {
+    release.is_some_and(|it| issue.is_absent_from(it))
 }
 
 fn fits(issue: &Issue, cause: &str, release: Option<&str>) -> bool {
@@ -82,7 +83,7 @@ fn fits(issue: &Issue, cause: &str, release: Option<&str>) -> bool {
     let mut bugs = Cause::from_id(cause).into_iter().flat_map(|it| it.spec().bugs);
     let is_listed =
         release.and_then(numeric_version).is_some() && bugs.any(|bug| issue.link.ends_with(bug));
-    !is_fixed(issue, release) && (issue.signature == cause || is_listed)
+    !is_ruled_out(issue, release) && (issue.signature == cause || is_listed)
 }
 
 /// Returns the scenario of the first known bug that explains `cause`. A bug with that signature

@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 
 use checkers::ANOMALIES;
 use checkers::internal::LaneSignature;
+use checkers::internal::diagnosis::DefectId;
 use cluster::{nearest, no_such};
 use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Failure;
@@ -16,8 +17,9 @@ use serde::Deserialize;
 use toml::Spanned;
 use workloads::internal::lane_configs;
 
-use super::issue::{Issue, numeric_version};
-use crate::result::{Release, is_crash_id, is_specific};
+use super::issue::Issue;
+use super::versions::{numeric_version, releases};
+use crate::result::Release;
 
 /// The defects of Apache Kafka that have a signature.
 const WITH_SIGNATURES: &str = include_str!("known-issues.toml");
@@ -62,7 +64,8 @@ pub fn built_in() -> Result<String, Failure> {
 pub(crate) fn names_mechanism(signature: &str) -> bool {
     static ISSUES: LazyLock<Vec<Issue>> =
         LazyLock::new(|| parse(WITH_SIGNATURES, &[]).unwrap_or_default());
-    is_crash_id(signature) || ISSUES.iter().flat_map(Issue::signatures).any(|it| it == signature)
+    matches!(DefectId::parse(signature), DefectId::Crash(_))
+        || ISSUES.iter().flat_map(Issue::signatures).any(|it| it == signature)
 }
 
 /// Loads the distinct issues of `sources`, each a path or `builtin`. `tested` holds the campaign's
@@ -123,9 +126,15 @@ fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
     if !is_defined && nearest(system, &systems).is_some() {
         return Some(no_such("system", system, systems));
     }
-    if let Some(fixed) = fixed.as_ref().filter(|text| numeric_version(text).is_none()) {
-        return Some(format!("`fixed` must be one version, such as \"4.0.1\", got `{fixed}`"));
+    if let Some(fixed) = fixed.as_ref().filter(|text| releases(text).is_none()) {
+        return Some(format!(
+            "`fixed` must be one version per branch, such as \"3.9.2, 4.0.1\", got `{fixed}`"
+        ));
     }
+    if let Some(first) = issue.introduced.as_ref().filter(|text| numeric_version(text).is_none()) {
+        return Some(format!("`introduced` must be one version, such as \"3.7.0\", got `{first}`"));
+    }
+    let is_specific = |id| DefectId::parse(id).is_specific();
     if let Some(id) =
         issue.lanes.iter().find(|id| !id.starts_with(LaneSignature::PREFIX) || !is_specific(id))
     {

@@ -12,16 +12,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Class;
 use checkers::internal::LaneSignature;
-use checkers::internal::diagnosis::Cause;
+use checkers::internal::diagnosis::{Cause, DefectId};
 use chrono::NaiveDate;
-use semver::{Version, VersionReq};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::result::{Finding, Rate, Release, Signature, is_crash_id};
-
-/// A cause that existing files name by its check id, `conformance.restart.scram-users`.
-const FORMERLY_UNDIAGNOSED: &str = "scram.user-lost-after-restart";
+use super::versions::{Versions, lacks_defect, numeric_version};
+use crate::result::{Finding, Rate, Release};
 
 /// The valid runs of an issue's scenario that show that a build lacks the issue.
 const RUNS_TO_RETIRE: u32 = 3;
@@ -32,7 +29,10 @@ const RUNS_TO_RETIRE: u32 = 3;
 pub struct Issue {
     pub system: String,
     pub versions: Versions,
-    /// The first release with the fix.
+    /// The first release with the defect, if it has not always been there.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) introduced: Option<String>,
+    /// The first release with the fix on each branch, separated by commas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fixed: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -65,7 +65,8 @@ impl Issue {
         let exact = numeric_version(&release.version).and_then(|it| it.to_string().try_into().ok());
         Self {
             system: release.system.clone(),
-            versions: exact.unwrap_or(Versions(VersionReq::STAR)),
+            versions: exact.unwrap_or(Versions::ANY),
+            introduced: None,
             fixed: None,
             title: None,
             signature,
@@ -79,7 +80,7 @@ impl Issue {
     }
 
     pub(crate) fn for_any_version(self) -> Self {
-        Self { versions: Versions(VersionReq::STAR), ..self }
+        Self { versions: Versions::ANY, ..self }
     }
 
     /// Returns the topic config that an element of `avoid` names.
@@ -118,9 +119,9 @@ impl Issue {
             && finding.signature.as_ref().is_some_and(|it| it.release.system == self.system)
     }
 
-    fn is_fixed_in(&self, release: &Release) -> bool {
-        let fixed = self.fixed.as_deref().and_then(numeric_version);
-        fixed.zip(numeric_version(&release.version)).is_some_and(|(fixed, tested)| fixed <= tested)
+    /// Returns true if `version` is known to precede the defect, or to have its fix.
+    pub(super) fn is_absent_from(&self, version: &str) -> bool {
+        lacks_defect(self.introduced.as_deref(), self.fixed.as_deref(), version)
     }
 
     /// Returns the issue's own signature, and the others with which it makes a lane fail.
@@ -130,21 +131,27 @@ impl Issue {
         listed.chain(of_cause.iter().copied())
     }
 
-    /// A crash has no diagnosed cause, so its check id identifies it too.
+    /// Iterates over the IDs of `finding` that an issue may name. A diagnosed cause replaces the check
+    /// id, except in a lane. A crash has no cause, so its check id identifies it too.
+    fn ids_of(finding: &Finding) -> impl Iterator<Item = DefectId<'_>> {
+        let keeps_check = finding.is_of_lane()
+            || finding.is_crash()
+            || finding.cause() == Some(Cause::ScramUserLostAfterRestart.id());
+        finding
+            .ids()
+            .take(usize::from(finding.signature.is_some()) * (1 + usize::from(keeps_check)))
+    }
+
     fn has_signature_of(&self, finding: &Finding) -> bool {
-        finding.signature.as_ref().is_some_and(|it| {
-            let keeps_check_id = is_crash_id(&it.id) || it.id == FORMERLY_UNDIAGNOSED;
-            self.signatures().any(|id| id == it.id)
-                || LaneSignature::replaces(&it.id, &self.signature)
-                || (keeps_check_id && finding.check.as_ref() == Some(&self.signature))
-        })
+        let own = || self.lanes.iter().chain([&self.signature]).map(|it| DefectId::parse(it));
+        Self::ids_of(finding).any(|id| own().any(|it| it.covers(id)))
     }
 
     /// A former check id stands for several rules of lanes, among which `anomaly` still chooses.
     fn has_anomaly_of(&self, finding: &Finding) -> bool {
-        let names_rule = |it: &Signature| self.signatures().any(|id| id == it.id);
         self.anomaly.as_ref().is_none_or(|anomaly| *anomaly == finding.anomaly)
-            || (finding.is_of_lane() && finding.signature.as_ref().is_some_and(names_rule))
+            || (finding.is_of_lane()
+                && self.signatures().any(|it| finding.check.as_deref() == Some(it)))
     }
 
     /// Returns true if the entry could not recognize `finding` even if it were this issue.
@@ -158,7 +165,7 @@ impl Issue {
     /// Returns true if `finding` could be this issue, although the entry does not establish that.
     fn resembles(&self, finding: &Finding, release: &Release) -> bool {
         self.system == release.system
-            && !self.is_fixed_in(release)
+            && !self.is_absent_from(&release.version)
             && (self.lacks_signature_for(finding) || self.has_signature_of(finding))
             && self.has_anomaly_of(finding)
             && !self.describes(finding)
@@ -227,7 +234,7 @@ impl KnownIssues {
     pub(crate) fn avoided_configs(&self, release: &Release) -> BTreeSet<&str> {
         let issues = self.issues.iter().filter(|issue| {
             issue.system == release.system
-                && !issue.is_fixed_in(release)
+                && !issue.is_absent_from(&release.version)
                 && !self.has_expired(issue)
         });
         issues.flat_map(|issue| &issue.avoid).filter_map(|it| Issue::config_of(it)).collect()
@@ -288,47 +295,4 @@ fn date<'de, D: Deserializer<'de>>(input: D) -> Result<Option<String>, D::Error>
         D::Error::custom(format!("`{text}` is not a date; write `expires` as YYYY-MM-DD"))
     })?;
     Ok(Some(date.to_string()))
-}
-
-/// A range of versions, such as `4.4`, `>=3.9, <4.5` or `*`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
-pub struct Versions(VersionReq);
-
-#[derive(Debug, thiserror::Error)]
-#[error("`{0}` is not a version range; write for example \"4.4.0\", \">=3.9, <4.5\" or \"*\"")]
-pub struct InvalidVersions(String);
-
-impl Versions {
-    fn contains(&self, version: &str) -> bool {
-        self.0 == VersionReq::STAR || numeric_version(version).is_some_and(|it| self.0.matches(&it))
-    }
-}
-
-/// Parses the leading numbers of a version. A suffix such as `-SNAPSHOT` is ignored.
-pub(crate) fn numeric_version(text: &str) -> Option<Version> {
-    let numbers = text.trim_start_matches('v').split(['-', '+']).next()?;
-    let mut parts = numbers.split('.').map(|part| part.parse().ok());
-    let mut next = || parts.next().unwrap_or(Some(0));
-    Some(Version::new(next()?, next()?, next()?))
-}
-
-impl TryFrom<String> for Versions {
-    type Error = InvalidVersions;
-
-    fn try_from(text: String) -> Result<Self, InvalidVersions> {
-        // Cargo reads a bare version as "this or any later compatible one", which would accept
-        // the finding in releases that the entry's author has never seen.
-        let is_bare = |part: &str| part.trim().starts_with(|c: char| c.is_ascii_digit());
-        let range = if is_bare(&text) { format!("={}", text.trim()) } else { text.clone() };
-        // `3.9.1-4.4.0` would parse as a pre-release, and `3.9, 4.4` as an empty intersection.
-        let is_ambiguous = text.contains('-') || text.split(',').skip(1).any(is_bare);
-        range.parse().ok().filter(|_| !is_ambiguous).map(Self).ok_or(InvalidVersions(text))
-    }
-}
-
-impl From<Versions> for String {
-    fn from(versions: Versions) -> Self {
-        versions.0.to_string()
-    }
 }

@@ -3,6 +3,7 @@
 //! | file | purpose | pure |
 //! |---|---|---|
 //! | `issue.rs` | one known issue, and the findings that it matches | yes |
+//! | `versions.rs` | the releases that have a defect | yes |
 //! | `file.rs` | loads and validates known-issues files | reads files |
 //! | `candidates.rs` | the known bugs that fit imported broker files, or a run | reads the run |
 //! | `status.rs` | which issues reproduced | yes |
@@ -15,11 +16,13 @@ mod planted_loss_tests;
 mod status;
 #[cfg(test)]
 pub(crate) mod tests;
+mod versions;
 
 pub(crate) use candidates::scenario_of;
 pub use candidates::{candidates, defect_of};
 pub(crate) use file::{BUILT_IN_NAME, names_mechanism, to_toml};
 pub use file::{built_in, load};
+pub(crate) use issue::Issue;
 pub use issue::KnownIssues;
-pub(crate) use issue::{Issue, numeric_version};
 pub(crate) use status::{IssueStatus, statuses};
+pub(crate) use versions::numeric_version;

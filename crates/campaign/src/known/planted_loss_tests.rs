@@ -31,6 +31,48 @@ const EXCEPTIONS: &[(&str, &[&str])] = &[(
     &["leader-cannot-open-its-log, unchanged, as a random run"],
 )];
 
+/// The recordings whose mechanism leaves no evidence on a partition, by what identifies it instead.
+const WITHOUT_PARTITION: &[(&str, &[&str])] = &[
+    (
+        "the node's own exit, stack trace or message",
+        &[
+            "broker-knows-only-its-leader",
+            "cleared-elr-of-deleted-topic",
+            "full-index-on-follower",
+            "leader-cannot-open-its-log",
+            "removed-voter-responds",
+            "stray-log-with-cleaner-checkpoint",
+            "stray-log-with-larger-index",
+            "tiered-deletion-during-failover",
+        ],
+    ),
+    (
+        "a fault on a whole node",
+        &["disk-full-for-an-index", "lookup-after-power-loss", "moved-leader-forgets-its-epoch"],
+    ),
+    (
+        "metadata",
+        &["missed-voter-change", "settings-of-a-deleted-topic", "users-of-restarted-brokers"],
+    ),
+    (
+        "the requests of the lane that failed",
+        &[
+            "delayed-end-txn-in-a-lane",
+            "late-share-state",
+            "migration-during-rebalance",
+            "share-by-duration-on-tiered-topic",
+            "share-start-compacted-away",
+            "share-start-in-aborted-batch",
+            "tied-assignors",
+            "tiered-max-timestamp",
+            "tiered-replica-forgets-producers",
+            "tiered-storage-enabled-again",
+            "upgrade-after-topic-shrank",
+            "upgrade-of-a-forming-group",
+        ],
+    ),
+];
+
 fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src/known/recorded")
 }
@@ -60,6 +102,33 @@ fn recorded_run_is_known_unless_another_record_is_lost() {
         }
     }
     assert!(failures.is_empty(), "\n{}", failures.join("\n"));
+}
+
+#[test]
+fn recorded_run_is_not_known_if_the_mechanism_was_on_another_partition() {
+    let issues = known(&built_in().unwrap());
+    let is_known = |name: &String| {
+        let run = Recording::open(name);
+        let events: Vec<Json> = run.events.iter().cloned().map(moved_elsewhere).collect();
+        let [_, (_, record)] = run.assess(&events, &issues);
+        record.outcome == Outcome::Known || !record.assessment.known.is_empty()
+    };
+    let found: BTreeSet<String> = recordings().into_iter().filter(is_known).collect();
+    let listed = WITHOUT_PARTITION.iter().flat_map(|(_, names)| *names).map(ToString::to_string);
+    assert_eq!(found, listed.collect());
+}
+
+/// Lets a fault, a sample or a broker's message concern another partition than the clients' symptoms.
+fn moved_elsewhere(mut event: Json) -> Json {
+    const EVIDENCE: [&str; 6] = ["probe", "node-log", "disk", "log", "txn-log", "isr-change"];
+    if event["process"] == "nemesis" || EVIDENCE.iter().any(|it| event["f"] == *it) {
+        for field in ["/value/key", "/value/partition", "/value/kind/partition"] {
+            if let Some(Json::String(name)) = event.pointer_mut(field) {
+                name.insert_str(0, "other-");
+            }
+        }
+    }
+    event
 }
 
 /// Describes the cases of one recording that end otherwise than they should.

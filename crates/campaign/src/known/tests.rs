@@ -145,6 +145,7 @@ fn invalid_entry_is_rejected_with_its_line() {
         ("4.4", "3.9, 4.4", "not a version range"),
         ("signature = 'a.b'", "fixed = '4.5'", "needs a `signature`"),
         ("link", "fixed = '>4.4'\nlink", "`fixed` must be one version"),
+        ("link", "introduced = '3.9, 4.0'\nlink", "`introduced` must be one version"),
         ("BUG-1", " ", "`link` is empty"),
         ("link", "avoid = ['kill']\nlink", "config:NAME"),
         ("link", "avoid = ['config:segment.byte']\nlink", "did you mean `segment.bytes`"),
@@ -189,10 +190,19 @@ fn built_in_issues_cover_the_documented_defects() {
         };
         assert!(causes.iter().all(|cause| *cause == issue.signature), "{name}");
     }
-    let has_cause =
-        |it: &&Issue| it.anomaly.is_none() && !crate::result::is_crash_id(&it.signature);
+    let has_cause = |it: &&Issue| it.anomaly.is_none() && !it.signature.starts_with("crash:");
     for Issue { signature, .. } in issues.iter().filter(has_cause) {
         assert!(Cause::from_id(signature).is_some(), "{signature}");
+    }
+}
+
+#[test]
+fn context_of_an_open_built_in_issue_is_a_mechanism() {
+    let issues = known(&built_in().unwrap()).issues;
+    let open = issues.iter().filter(|it| it.fixed.is_none()).flat_map(Issue::signatures);
+    for signature in open.filter(|it| it.starts_with("lane.") && it.split('.').count() > 2) {
+        let id = checkers::internal::diagnosis::DefectId::parse(signature);
+        assert!(id.is_lane_mechanism(), "{signature}");
     }
 }
 
@@ -285,7 +295,8 @@ fn every_track_record_bug_is_built_in_with_its_fixed_version() {
     for scenario in rig::internal::scenario::track_record().unwrap() {
         let (id, bug) = (&scenario.source[0], scenario.bug.unwrap());
         let issue = issues.iter().find(|issue| issue.link.ends_with(id)).unwrap();
-        assert_eq!(issue.fixed, Some(bug.fixed), "{id}");
+        assert!(issue.fixed.as_ref().unwrap().split(", ").any(|it| it == bug.fixed), "{id}");
+        assert!(issue.is_absent_from(&bug.fixed) && !issue.is_absent_from(&bug.affected), "{id}");
         assert!(issue.applies_to(&kafka(&bug.affected)), "{id}");
     }
 }

@@ -5,7 +5,7 @@
 //! runs, whether each finding is known.
 //!
 //! Invariant: afterwards a finding is known only if an issue that applies to the build matches it,
-//! an acceptance covers it, or it is a failure to recover from such a crash.
+//! an acceptance covers it, or it follows from such a finding.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -1,5 +1,7 @@
 //! Plays sequences of nights through the ledger.
 
+mod seeded;
+
 use std::fs;
 use std::sync::LazyLock;
 
@@ -203,6 +205,11 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
     let with_symptom = |anomaly| {
         beside_loss(Finding { symptom_of: Some("a.b".to_owned()), ..signed(anomaly, None) })
     };
+    let reached = |anomaly| {
+        let lead = || Some("a.b".to_owned());
+        beside_loss(Finding { symptom_of: lead(), reached_by: lead(), ..signed(anomaly, None) })
+    };
+    let duplicate = |seed, name: &str| Entry { seed, ..entry("kafka a", record(&[name])) };
     let second_loss = beside_loss(signed("lost-write", None));
     for (case, (accepted, later, is_covered)) in vec![
         (loss("kafka a", MECHANISM), loss("kafka b", MECHANISM), true),
@@ -230,7 +237,12 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
         (outage(&["kill"]), after("A:X.y"), false),
         (with_symptom("duplicate"), with_symptom("duplicate"), true),
         (with_symptom("duplicate"), with_symptom("poll-skip"), false),
-        (with_symptom("duplicate"), entry("kafka a", record(&["duplicate"])), false),
+        (with_symptom("duplicate"), duplicate(8, "duplicate"), true),
+        (reached("duplicate"), reached("poll-skip"), true),
+        (reached("duplicate"), with_symptom("duplicate"), false),
+        (reached("duplicate"), duplicate(7, "duplicate"), false),
+        (duplicate(1, "duplicate"), duplicate(2, "duplicate/lane.duplicate-record.moved"), true),
+        (duplicate(1, "duplicate"), elsewhere(duplicate(1, "duplicate")), false),
         (
             entry("kafka a", rerun(&["stuck-hw"], &[])),
             entry("kafka b", rerun(&["stuck-hw"], &[])),
@@ -389,6 +401,54 @@ fn split_defect_is_new_although_its_finding_was_accepted() {
     assert_eq!(report.findings[0].name, "a.b");
     let exported = Ledger::read(nights.results.path()).unwrap().export().unwrap();
     assert!(exported.contains("c.d") && !exported.contains("a.b"), "{exported}");
+}
+
+#[test]
+fn defects_that_a_run_lists_together_are_one_finding_until_they_are_split() {
+    let listed = Finding { symptom_of: Some("a.b".to_owned()), ..signed("duplicate", None) };
+    let both = execution(vec![signed("lost-write", Some("a.b")), listed]);
+    let (both, mut nights) = (|| vec![entry("kafka a", record_of(both.clone()))], Nights::new(""));
+    let apart = vec![entry("kafka a", record(&["duplicate"])), loss("kafka a", "a.b")];
+    let ids: Vec<_> = nights.run("1", apart).findings.into_iter().filter_map(|it| it.id).collect();
+    assert_eq!(result(&nights.run("1", both())).1, [Standing::Ongoing]);
+    nights.change(|ledger| {
+        assert!(ids.len() == 2 && ids.iter().all(|id| ledger.find(id).is_ok()));
+        assert!(ledger.split("duplicate").is_ok());
+    });
+    assert_eq!(result(&nights.run("1", both())).1, [Standing::New, Standing::Ongoing]);
+}
+
+#[test]
+fn finding_that_is_back_says_what_is_new_and_counts_the_runs_of_its_anomaly() {
+    let mut nights = Nights::new("");
+    nights.run("1", vec![loss("kafka a", "a.b")]);
+    nights.accept("a.b", "2026-12-31");
+    let runs = vec![entry("kafka b", caused_by("a.b", &["hw-violation"])), loss("kafka b", "a.b")];
+    assert_eq!(
+        nights.run("1", runs).findings[0].sentences()[0],
+        "lost-write in 1 run, and only its other anomalies in 1 more. New since its acceptance: a.b \
+         and what it reaches, only in `kafka b`."
+    );
+}
+
+#[test]
+fn finding_that_an_earlier_release_named_after_its_whole_signature_stays_accepted() {
+    const CHECK: &str = "lane.duplicate-record.moved";
+    let (name, mut nights) = (format!("duplicate ({CHECK})"), Nights::new(""));
+    let run = || vec![entry("kafka a", caused_by(CHECK, &[&format!("duplicate/{CHECK}")]))];
+    nights.run("1", run());
+    nights.change(|ledger| {
+        let mut stored = json!(ledger);
+        let fingerprint =
+            json!({"defect": name, "label": name, "signature": CHECK, "cell": "kafka a"});
+        stored["findings"][0]["fingerprints"] = json!([fingerprint]);
+        stored["findings"][0]["name"] = json!(name);
+        *ledger = serde_json::from_value(stored).unwrap();
+    });
+    nights.accept(&name, "2026-12-31");
+    let report = nights.run("1", run());
+    assert_eq!(result(&report), (Status::Passed, vec![Standing::Accepted]));
+    assert_eq!(report.findings[0].name, name);
 }
 
 #[test]

@@ -7,10 +7,8 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use checkers::Validity;
-use checkers::internal::Verdict;
+use checkers::internal::diagnosis::Cause;
 use history::History;
-use report::internal::explain::diagnose_run;
 use rig::internal::plan::Plan;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
@@ -19,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use tracing::info;
 
 use super::observed::shows;
-use super::target::Target;
-use crate::result::{Attempt, Outcome, RunRecord, labels};
+use crate::diagnosis::all_findings;
+use crate::result::{Attempt, Outcome, RunRecord, Target, labels};
 use crate::runner::{Timeout, plan_job, repeat};
 
 /// Reproduction counts.
@@ -129,30 +127,27 @@ impl Attempts<'_> {
 
     /// Adds a run to `results`, and returns its cause id.
     fn count(&self, record: &RunRecord, results: &mut Results) -> Option<String> {
-        let run = store::newest(&record.dir);
-        let verdict = run.as_ref().and_then(|run| run.read_verdict().ok().flatten());
-        let verdict = verdict.filter(|verdict| verdict.valid == Validity::False);
-        let mut found = Reproduction::default();
-        let (cause, is_reproduced) = if let Some(outage) = self.target.outage() {
+        let (run, mut found) = (store::newest(&record.dir), Reproduction::default());
+        let is_reproduced = if let Some(outage) = self.target.outage() {
             let history = run.and_then(|run| History::read(File::open(run.history()).ok()?).ok());
             let is_shown = history.is_some_and(|it| shows(&it, outage));
-            if is_shown && verdict.is_some() {
+            if is_shown && record.has_findings() {
                 *results.other_findings.entry(labels(&record.assessment.findings)).or_default() +=
                     1;
             }
-            found.causes.extend(self.target.cause.clone());
-            (self.target.cause.clone().filter(|_| is_shown), is_shown)
+            found.causes.extend(self.target.defects.iter().filter(|_| is_shown).cloned());
+            is_shown
         } else {
-            let diagnoses = run.zip(verdict.as_ref()).map(|(run, it)| diagnose_run(&run, it));
-            let diagnoses = diagnoses.unwrap_or_default();
-            let cause = self.target.diagnosis(&diagnoses).map(|it| it.cause.clone());
-            found.causes = self.target.causes(&diagnoses);
-            let broken = verdict.iter().flat_map(Verdict::broken).map(str::to_owned);
-            found.anomalies = broken.filter(|name| self.target.anomalies.contains(name)).collect();
-            let causes: Vec<String> = cause.iter().chain(&found.causes).cloned().collect();
-            let is_match = verdict.is_some_and(|it| self.target.matches(&it, &causes));
-            (cause, is_match)
+            let mut findings = run.and_then(|run| all_findings(&run).ok()).unwrap_or_default();
+            findings.retain(|it| self.target.anomalies.contains(&it.anomaly));
+            for finding in &findings {
+                let cause = finding.diagnosis().filter(|it| Cause::from_id(it).is_some());
+                found.causes.extend(cause.or(finding.check.as_deref()).map(str::to_owned));
+                found.anomalies.push(finding.anomaly.clone());
+            }
+            findings.iter().any(|it| self.target.is_shown_by(it))
         };
+        let cause = found.causes.first().cloned();
         let tally = &mut results.tally;
         match Attempt::of(record, is_reproduced) {
             Attempt::Reproduced => {
@@ -190,7 +185,7 @@ mod tests {
 
     #[tokio::test]
     async fn attempt_with_another_violation_is_conclusive_only_with_all_its_evidence() {
-        let target = &Target { anomalies: vec!["lost-write".into()], cause: None };
+        let target = &Target::of_anomalies(vec!["lost-write".into()]);
         let attempts = Attempts { target, jobs: 1, interrupts: &Interrupts::watch().unwrap() };
         let crashed = execution(violations(&["node-crash"]));
         let unread = with_gap(crashed.clone(), "lost-write", GapOrigin::Unexplained);

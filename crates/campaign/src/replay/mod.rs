@@ -11,7 +11,7 @@
 //! | `convert.rs` | converts a plan to a scenario | yes |
 //! | `removal.rs`, `reduce.rs` | generate candidates with fewer steps, and with fewer settings | yes |
 //! | `search.rs` | decides which candidates to try and accept | yes |
-//! | `target.rs`, `observed.rs` | decide whether a run reproduced the incident | yes |
+//! | `observed.rs` | decides whether a run shows an outage | yes |
 //! | `summary.rs` | states the result of a replay | yes |
 //! | `attempts.rs` | repeats a run and counts reproductions | no |
 //! | `shrink.rs` | runs the search's candidates and stores the results | no |
@@ -33,7 +33,6 @@ mod search;
 mod shrink;
 mod steps;
 mod summary;
-mod target;
 mod unhealthy;
 
 pub use attempts::{Attempts, Tally};
@@ -45,4 +44,3 @@ pub use removal::is_fault;
 pub use search::{Criteria, Minimized, Trials, minimize};
 pub use shrink::ClusterTrials;
 pub use summary::{Summary, headline};
-pub use target::{Target, is_same_cause};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 
 use super::attempts::{Reproduction, Results, Tally};
-use super::target::{Target, is_same_cause};
+use crate::result::{Target, is_same_cause};
 
 /// Returns the line that starts with `REPRODUCED`, `NOT REPRODUCED` or `INCONCLUSIVE`.
 pub fn headline(subject: &impl Display, tally: Tally) -> String {
@@ -109,7 +109,7 @@ mod tests {
             reproductions: reproductions.collect(),
             ..Results::default()
         };
-        let main = &Target { anomalies: names(&["lost-write"]), cause: Some("a".to_owned()) };
+        let main = &Target { anomalies: names(&["lost-write"]), defects: names(&["a"]) };
         Summary { main, causes: &names(&["a", "b"]), results: &results }.lines()
     }
 

@@ -75,6 +75,9 @@ pub(crate) struct Reported {
     /// The other causes and names that the ledger counts as this defect.
     pub(crate) merged: Vec<String>,
     pub(crate) runs: u64,
+    /// Those of them that lack the most severe anomaly.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) runs_with_others: u64,
     /// The cause in one run.
     pub(crate) example: String,
     /// What earlier nights have shown.
@@ -87,6 +90,10 @@ pub(crate) struct Reported {
     pub(crate) page: Option<PathBuf>,
     pub(crate) rerun: Option<String>,
     pub(crate) known_issue_entry: Option<String>,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl Reported {
@@ -118,6 +125,7 @@ impl Reported {
             anomalies: std::iter::once(&finding.anomaly).chain(others).cloned().collect(),
             merged: Vec::new(),
             runs: finding.runs as u64,
+            runs_with_others: (finding.runs - finding.runs_with_anomaly) as u64,
             example: finding.example.clone(),
             past: None,
             similar: finding.similar.iter().cloned().collect(),
@@ -139,6 +147,7 @@ impl Reported {
             anomalies: Vec::new(),
             merged: Vec::new(),
             runs: 0,
+            runs_with_others: 0,
             example: String::new(),
             past: tracked.past(),
             similar: Vec::new(),
@@ -171,7 +180,13 @@ impl Reported {
     pub(crate) fn sentences(&self) -> Vec<String> {
         let mut first = Vec::new();
         if let Some(anomaly) = self.anomalies.first() {
-            first.push(format!("{anomaly} in {}.", counted(self.runs, "run")));
+            let runs = counted(self.runs.saturating_sub(self.runs_with_others), "run");
+            first.push(match self.runs_with_others {
+                0 => format!("{anomaly} in {runs}."),
+                more => {
+                    format!("{anomaly} in {runs}, and only its other anomalies in {more} more.")
+                }
+            });
         }
         if self.standing == Standing::Unconfirmed {
             first.push("No rerun has reproduced it.".to_owned());
@@ -205,13 +220,17 @@ impl Reported {
         if !self.standing.is_open() {
             return Vec::new();
         }
-        let explain = |run: &PathBuf| format!("highwater explain {}", shell_path(&dir.join(run)));
         let results = match dir.ancestors().nth(2) {
             Some(results) if results == Path::new("results") => String::new(),
             Some(results) if results != Path::new("") => {
                 format!(" --results {}", shell_path(results))
             }
             _ => " --results .".to_owned(),
+        };
+        // The ID selects this finding among the others of its run.
+        let explain = |run: &PathBuf| match &self.id {
+            Some(id) => format!("highwater explain {} {id}{results}", shell_path(&dir.join(run))),
+            None => format!("highwater explain {}", shell_path(&dir.join(run))),
         };
         let commands = [
             ("why", self.run.as_ref().map(explain)),

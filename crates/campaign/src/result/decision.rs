@@ -2,7 +2,7 @@
 //!
 //! 1. The findings of an execution are its violations. Once all of those are known, a missed
 //!    expectation is a finding too, and then so is each unexplained gap.
-//! 2. A finding is *known* if the policy covers it, or if it is a failure to recover from a known crash.
+//! 2. A finding is *known* if the policy covers it, or a defect that it [follows from](Finding::follows_from).
 //! 3. Any other finding is *failing* if it is conclusive, or if it was seen a second time: in both
 //!    executions, in another job or in another round. Otherwise it is *unconfirmed*.
 //! 4. The job fails with a failing finding. It is unknown with an unconfirmed one, or if it is incomplete.
@@ -10,7 +10,7 @@
 //! Invariants, which `decision/tests.rs` checks on generated evidence:
 //! - The order of the violations is irrelevant.
 //! - A further violation or gap never makes a job pass.
-//! - Accepting a violation changes the status only of it and of its failed recoveries.
+//! - Accepting a violation changes the status only of it and of what follows from it.
 
 use std::collections::BTreeMap;
 
@@ -59,7 +59,7 @@ pub(crate) type Matcher<'a> = &'a dyn Fn(&Finding) -> bool;
 /// The findings that do not fail a job.
 #[derive(Clone, Copy)]
 pub(crate) struct Policy<'a> {
-    /// Matches known issues, which do not vouch for the symptoms of their findings.
+    /// Matches known issues.
     pub(crate) is_issue: Matcher<'a>,
     /// Matches the acceptances of a ledger.
     pub(crate) is_accepted: Matcher<'a>,
@@ -181,18 +181,22 @@ impl Triaged {
         found
     }
 
-    /// Adds the findings of one cluster. An open symptom of a known issue becomes a finding of its
-    /// own, and may have been accepted as such.
+    /// Adds the findings of one cluster. One that is only listed with a known issue becomes a
+    /// finding of its own, and may have been accepted as such.
     fn add(&mut self, findings: &[Finding], Policy { is_issue, is_accepted }: Policy<'_>) {
         let is_covered = |finding: &Finding| is_issue(finding) || is_accepted(finding);
         let issues =
             findings.iter().filter(|it| is_issue(it)).map(Finding::own_name).collect::<Vec<_>>();
         let leads = findings.iter().filter(|it| is_covered(it)).cloned().collect::<Vec<_>>();
         for mut finding in findings.iter().cloned() {
-            let is_known = is_covered(&finding)
-                || finding.follows_break_in(&leads)
-                || (finding.symptom_of.take_if(|lead| issues.contains(lead)).is_some()
-                    && is_accepted(&finding));
+            let mut is_known = is_covered(&finding) || finding.follows_from(&leads);
+            if is_issue(&finding) {
+                finding = finding.detached();
+            } else if !is_known && finding.symptom_of.as_ref().is_some_and(|it| issues.contains(it))
+            {
+                finding.symptom_of = finding.reached_by.clone();
+                is_known = is_accepted(&finding);
+            }
             if is_known { &mut self.known } else { &mut self.open }.push(finding);
         }
     }

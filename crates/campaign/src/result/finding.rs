@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use checkers::internal::diagnosis::history_lines::by_line;
+use checkers::Class;
+use checkers::internal::diagnosis::history_lines::cited_by_line;
+use checkers::internal::diagnosis::{DefectId, Violation};
 use checkers::internal::{LaneSignature, Verdict};
-use checkers::{ANOMALIES, Class};
 use rig::internal::plan::ClusterPlan;
 use serde::{Deserialize, Serialize};
 
@@ -22,8 +23,6 @@ pub(crate) const LANES: &str = "lanes";
 
 /// The name of the run of a lane that was rerun without the others.
 pub(crate) const ALONE: &str = "alone";
-
-pub(crate) const CRASH_PREFIX: &str = "crash:";
 
 /// The version of a system under test, or both versions of an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -81,6 +80,9 @@ pub(crate) struct Finding {
     /// The defect under which the finding is listed, if it does not lead one itself.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) symptom_of: Option<String>,
+    /// The defect whose event has reached it, and whose acceptance thus covers it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reached_by: Option<String>,
     /// The partitions to which it is confined. Empty if it can have affected any.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) partitions: BTreeSet<String>,
@@ -99,13 +101,28 @@ impl Finding {
             lane_run: None,
             similar: Vec::new(),
             symptom_of: None,
+            reached_by: None,
             partitions: BTreeSet::new(),
+        }
+    }
+
+    pub(crate) fn of(violation: &Violation, release: &Release) -> Self {
+        let Violation { anomaly, class, check, signature, example, symptom_of, reached_by, .. } =
+            violation.clone();
+        let signature = signature.map(|id| Signature { id, release: release.clone() });
+        let partitions = violation.partitions();
+        Self {
+            signature,
+            symptom_of,
+            reached_by,
+            partitions,
+            ..Self::new(&anomaly, check, class, example)
         }
     }
 
     /// Returns the finding's identity: `anomaly`, `anomaly (check)` or `anomaly (crash id)`.
     pub(crate) fn label(&self) -> String {
-        match self.cause().filter(|id| is_crash_id(id)).or(self.check.as_deref()) {
+        match self.cause().filter(|_| self.is_crash()).or(self.check.as_deref()) {
             Some(check) => format!("{} ({check})", self.anomaly),
             None => self.anomaly.clone(),
         }
@@ -115,6 +132,10 @@ impl Finding {
     pub(crate) fn cause(&self) -> Option<&str> {
         let id = self.signature.as_ref()?.id.as_str();
         (self.check.as_deref() != Some(id)).then_some(id)
+    }
+
+    pub(crate) fn is_crash(&self) -> bool {
+        matches!(self.cause().map(DefectId::parse), Some(DefectId::Crash(_)))
     }
 
     /// Returns what a second sighting must share to confirm the finding.
@@ -174,7 +195,9 @@ pub(crate) fn findings_of(verdict: &Verdict) -> Vec<Finding> {
         let anomaly = &verdict.anomalies[name];
         let mut examples = BTreeMap::new();
         for example in &anomaly.examples {
-            examples.entry(example.check.clone()).or_insert_with(|| by_line(&example.text));
+            examples
+                .entry(example.check.clone())
+                .or_insert_with(|| cited_by_line(&example.text, &example.ops));
         }
         if examples.is_empty() {
             examples.insert(None, String::new());
@@ -190,17 +213,4 @@ pub(crate) fn findings_of(verdict: &Verdict) -> Vec<Finding> {
 pub(crate) fn labels<'a>(findings: impl IntoIterator<Item = &'a Finding>) -> String {
     let labels: BTreeSet<String> = findings.into_iter().map(Finding::label).collect();
     Vec::from_iter(labels).join(", ")
-}
-
-pub(crate) fn is_crash_id(signature: &str) -> bool {
-    signature.starts_with(CRASH_PREFIX)
-}
-
-/// Returns false for patterns, and for names that describe only a symptom.
-pub(crate) fn is_specific(signature: &str) -> bool {
-    let is_symptom = ANOMALIES.contains(&signature)
-        || Class::ALL.iter().any(|class| class.name() == signature)
-        || signature.rsplit('.').next() == Some("unexplained")
-        || signature == "failover.offsets-reused";
-    !is_symptom && !signature.is_empty() && !signature.contains(['*', ' '])
 }

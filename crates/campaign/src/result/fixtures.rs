@@ -41,7 +41,7 @@ pub(crate) fn violations(names: &[&str]) -> Vec<Finding> {
         let text = format!("example of {name} (index 1)");
         let invalid = Anomaly { valid: Validity::False, ..Anomaly::default() };
         let anomaly = verdict.anomalies.entry(name).or_insert(invalid);
-        anomaly.examples.push(Example { check, text, ..Example::default() });
+        anomaly.examples.push(Example { check, text, ops: vec![1], ..Example::default() });
     }
     findings_of(&verdict)
 }

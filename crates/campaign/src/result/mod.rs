@@ -3,12 +3,12 @@
 //! | file | purpose |
 //! |---|---|
 //! | `finding.rs` | one violation, and its names |
-//! | `defect.rs` | attributes the violations of one run to defects |
+//! | `defect.rs` | the defect to which a finding belongs |
 //! | `lanes.rs` | which failures and gaps of a run's lanes count |
 //! | `evidence.rs` | what was observed of a job |
 //! | `decision.rs` | derives the outcome from the evidence |
 //! | `record.rs` | the result, as commands read it |
-//! | `attempt.rs` | what a job says about a defect that it should reproduce |
+//! | `target.rs`, `attempt.rs` | what a job says about a defect that it should reproduce |
 //! | `situations.rs` | counts the runs that reached each situation |
 //! | `record_counts.rs` | sums the writes and the visibility evidence |
 //! | `rate.rs` | how many runs rule out a defect |
@@ -27,21 +27,20 @@ mod rate;
 mod record;
 mod record_counts;
 mod situations;
+mod target;
 
 pub(crate) use attempt::Attempt;
 pub use command::command_line;
 pub(crate) use command::plan_command;
 pub use decision::Outcome;
 pub(crate) use decision::{Policy, decide, suspects};
-pub(crate) use defect::{LOST_WRITE, Located, attribute, is_recovery_check};
+pub(crate) use defect::LOST_WRITE;
 pub(crate) use evidence::{Ending, Evidence, Execution, Rounds, is_open};
 pub use finding::Release;
-pub(crate) use finding::{
-    ALONE, CRASH_PREFIX, Finding, LANES, RERUN_DIR, Signature, findings_of, is_crash_id,
-    is_specific, labels,
-};
+pub(crate) use finding::{ALONE, Finding, LANES, RERUN_DIR, Signature, findings_of, labels};
 pub(crate) use lanes::JudgedLanes;
 pub(crate) use rate::{Rate, is_within};
 pub(crate) use record::{Assessment, RunRecord, UNAVAILABLE};
 pub(crate) use record_counts::RecordCounts;
 pub(crate) use situations::SituationCounts;
+pub use target::{Target, is_same_cause};

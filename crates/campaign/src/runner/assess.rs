@@ -7,13 +7,10 @@ use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
 use rig::internal::scenario::{self, Expectation};
 
-use crate::diagnosis::{
-    complete_undecided, diagnose, diagnosed_findings, finding, first_root_exception, locate,
-};
+use crate::diagnosis::{complete_undecided, diagnose, diagnosed_findings, first_root_exception};
 use crate::known::KnownIssues;
 use crate::result::{
-    Assessment, Execution, Finding, JudgedLanes, LANES, RecordCounts, Release, attribute,
-    findings_of, is_open,
+    Assessment, Execution, Finding, JudgedLanes, LANES, RecordCounts, Release, findings_of, is_open,
 };
 
 /// The combined result of a job's runs. A scenario with variants has several.
@@ -88,12 +85,12 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
                 let (all, release) = (diagnose(run, &verdict), Release::of(&plan.cluster));
                 let mut unexpected = Vec::new();
                 for violation in &all {
-                    let finding = with_similar(finding(violation, &release), &release, known);
+                    let finding = with_similar(Finding::of(violation, &release), &release, known);
                     let is_foreign =
                         known.is_some_and(|it| it.is_foreign_to(name, &release, &finding));
                     if is_foreign || !expected.accepts(violation, &all) {
                         result.run.classes.insert(finding.class, Validity::False);
-                        unexpected.push(locate(finding, violation, &verdict));
+                        unexpected.push(finding);
                     } else if known.is_some_and(|issues| issues.is_shown(name, &finding)) {
                         result.assessment.issue_scenarios.insert(name.clone(), true);
                         result.run.expected.push(finding);
@@ -101,7 +98,14 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
                         result.run.expected.push(finding);
                     }
                 }
-                result.run.violations.extend(attribute(unexpected));
+                // The expected defect has no finding under which its symptoms could be listed.
+                let names: Vec<_> = unexpected.iter().map(Finding::own_name).collect();
+                let has_lead = |it: &Finding| {
+                    it.symptom_of.iter().chain(&it.reached_by).all(|lead| names.contains(lead))
+                };
+                let found =
+                    unexpected.into_iter().map(|it| if has_lead(&it) { it } else { it.detached() });
+                result.run.violations.extend(found);
             }
             scenario::Outcome::Otherwise(_)
                 if verdict.valid == Validity::True && shows_known_issue() =>

@@ -9,7 +9,7 @@ use report::internal::table::{Format, Table, Text};
 use rig::internal::scenario::{Bug, Scenario};
 use serde::Serialize;
 
-use crate::result::{Attempt, Outcome, RunRecord};
+use crate::result::{Attempt, Outcome, RunRecord, Target};
 
 const COLUMNS: [&str; 8] = [
     "bug",
@@ -61,8 +61,9 @@ impl Row {
     }
 
     pub(super) fn add(&mut self, is_affected: bool, record: &RunRecord) {
-        let findings = record.assessment.findings.iter();
-        let mut found = findings.filter(|finding| is_affected && finding.anomaly == self.anomaly);
+        let (target, findings) =
+            (Target::of_anomalies(vec![self.anomaly.clone()]), &record.assessment.findings);
+        let mut found = findings.iter().filter(|it| is_affected && target.is_shown_by(it));
         // Any failure counts against the fixed release.
         let shows_defect = if is_affected {
             found.clone().next().is_some()

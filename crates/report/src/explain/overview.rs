@@ -296,7 +296,11 @@ fn candidate(candidate: &Candidate) -> String {
     let Candidate { cause, link, seen_in, .. } = candidate;
     let title = candidate.title.as_ref().map_or(String::new(), |title| format!("{title}, "));
     let fixed = candidate.fixed.as_ref().map_or(String::new(), |it| format!("; fixed in {it}"));
-    let release = candidate.release.as_deref().unwrap_or("an unknown release");
+    let release = match candidate.release.as_deref() {
+        // Confluent's versions determine only the branch.
+        Some(branch) if branch.split('.').count() < 3 => format!("{branch} (patch level unknown)"),
+        release => release.unwrap_or("an unknown release").to_owned(),
+    };
     format!("Candidate for {cause} on {release}: {title}{link} (reproduced on {seen_in}{fixed}).")
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use checkers::internal::diagnosis::history_lines::by_line;
+use checkers::internal::diagnosis::history_lines::cited_by_line;
 use checkers::internal::diagnosis::{Basis, Diagnosis};
 use chrono::DateTime;
 
@@ -74,7 +74,7 @@ pub fn explanation_report(explanations: &[Explanation], started_ns: Option<i64>)
             let _ = writeln!(
                 text,
                 "\n{}",
-                wrapped(&format!("{anomaly}: {}", by_line(&subject.text)), 2)
+                wrapped(&format!("{anomaly}: {}", cited_by_line(&subject.text, &subject.cited)), 2)
             );
         }
         if let Some(sentence) = sentence.filter(|_| findings.is_empty()) {
@@ -141,6 +141,7 @@ mod tests {
             subject: Subject {
                 anomaly: Some(anomaly.to_owned()),
                 text: format!("{anomaly} (index 4)"),
+                cited: vec![4],
                 partition: Some("t-0".into()),
                 record: offset.map(|offset| Record {
                     partition: "t-0".into(),

@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use application::{Application, application};
 use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::diagnosis::history_lines::{by_line, source_of};
+use checkers::internal::diagnosis::history_lines::{by_line, cited_by_line, source_of};
 use checkers::{CheckReport, Example, SHORTAGE, SituationReport, Validity, times_of};
 use cluster::internal::Syntax;
 use history::internal::situation::Situation;
@@ -279,7 +279,7 @@ fn anomalies<'a>(
         // Verdicts stored by older releases have no `time_ns`.
         let time_ns = example.time_ns.or_else(|| times_of(&example.ops).min());
         ExampleView {
-            text: by_line(&example.text),
+            text: cited_by_line(&example.text, &example.ops),
             when: time_ns.map(|time_ns| time_with_fault(time_ns, &faults)),
             key: &example.key,
             lines: example.ops.iter().map(|index| index + 1).collect(),

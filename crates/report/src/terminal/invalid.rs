@@ -28,16 +28,22 @@ pub(super) fn invalid_summary(verdict: &Verdict, diagnoses: &[Diagnosis]) -> Str
     let causes: Vec<&[Diagnosis]> = causes.filter(|it| it[0].is_informative()).collect();
     let (cause, ranges) = causes.first().map(|group| (&group[0], group.len())).unzip();
     let main = cause.map(|it| Diagnosis { consequences: BTreeMap::new(), ..it.clone() });
-    text += &diagnosis_report(main.as_slice(), false);
+    let mut of_cause = diagnosis_report(main.as_slice(), false);
     if let Some(ranges @ 2..) = ranges {
-        let _ = writeln!(text, "    and {}", counted(ranges as u64 - 1, "more range"));
+        let _ = writeln!(of_cause, "    and {}", counted(ranges as u64 - 1, "more range"));
     }
     let mut anomalies: Vec<_> = verdict.anomalies.iter().collect();
-    anomalies.sort_by_key(|(name, it)| (it.valid != Validity::False, rank(name, it)));
-    if let Some((name, example)) = first_consequence(cause, &anomalies) {
-        let line = example_line(example, &verdict.stats.fault_windows);
-        let _ = writeln!(text, "\n{}", wrapped(&format!("{name}: {line}"), 2));
-    }
+    anomalies.sort_by_key(|(name, it)| rank(name, it));
+    // The headline names the most severe class, so an anomaly of that class comes first.
+    let class_of = |name: &str| verdict.anomalies.get(name).map(|it| rank(name, it).1);
+    let worst = anomalies.first().and_then(|(name, _)| class_of(name));
+    let leading = cause.filter(|it| class_of(&it.anomaly) <= worst);
+    let other =
+        first_consequence(leading, &anomalies).map_or_else(String::new, |(name, example)| {
+            let line = example_line(example, &verdict.stats.fault_windows);
+            format!("\n{}\n", wrapped(&format!("{name}: {line}"), 2))
+        });
+    text.extend(if leading.is_some() { [of_cause, other] } else { [other, of_cause] });
     text.push('\n');
     text += &list_row("other causes", causes.iter().skip(1).map(|it| it[0].cause.clone()));
     for (label, valid) in [

@@ -152,6 +152,7 @@ fn invalid_report_fits_the_limit_and_names_every_anomaly() {
     // One of the cause, and one of another anomaly.
     assert_eq!(text.matches("example of").count(), 2, "{text}");
     assert_eq!(text.matches("example of contradictory-reassignment").count(), 1, "{text}");
+    assert!(text.find("example of G0") < text.find("example of contradictory"), "{text}");
     assert!(text.contains("3 not shown") && text.contains(" --all\n"), "{text}");
     let full = report(&verdict, true);
     assert!(names.iter().all(|name| full.contains(&format!("example of {name}"))), "{full}");

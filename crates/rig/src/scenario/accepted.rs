@@ -13,9 +13,8 @@
 //! - It is a liveness anomaly, and a node is expected to crash.
 
 use checkers::Class;
-use checkers::internal::LaneSignature;
-use checkers::internal::diagnosis::Violation;
 use checkers::internal::diagnosis::causes::family_of;
+use checkers::internal::diagnosis::{DefectId, Violation};
 
 use crate::plan::Expectation;
 
@@ -24,8 +23,12 @@ impl Expectation {
     pub fn accepts(&self, violation: &Violation, all: &[Violation]) -> bool {
         let Self::Invalid { anomalies, causes } = self else { return false };
         if !causes.is_empty() {
-            let is_listed = |id: &str| causes.iter().any(|it| it == id || it == family_of(id));
-            return violation.cause.as_deref().is_some_and(is_listed);
+            let id = violation
+                .cause
+                .as_ref()
+                .or(violation.check.as_ref().filter(|_| violation.is_of_lane()));
+            let is_listed = |id| causes.iter().any(|it| DefectId::parse(it).covers(id));
+            return id.is_some_and(|it| is_listed(DefectId::parse(it)));
         }
         let cause_of = |name: &String| all.iter().filter(|it| it.anomaly == *name).find_map(family);
         if let Some(own) = family(violation) {
@@ -39,9 +42,7 @@ impl Expectation {
         let related = all.iter().filter(|it| {
             is_expected(it) && (it.class == Class::Safety || violation.class != Class::Safety)
         });
-        let is_of_lane =
-            violation.check.as_ref().is_some_and(|it| it.starts_with(LaneSignature::PREFIX));
-        let may_be_related = !is_of_lane || violation.class != Class::Safety;
+        let may_be_related = !violation.is_of_lane() || violation.class != Class::Safety;
         // The occurrences beyond the diagnosis's limit have no key, so the others decide.
         is_expected(violation)
             || (may_be_related

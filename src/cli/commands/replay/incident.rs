@@ -74,7 +74,7 @@ impl<'a> Incident<'a> {
             ));
         }
         args.test.attach.reject()?;
-        let input = args.input.load(&args.test.results)?;
+        let (input, finding) = args.input.load_finding(&args.test.results)?;
         let given = given_flags(std::env::args_os());
         let mut findings = diagnose(&input.history, &input.verdict);
         // Only the steps of a hypothesis sample the state that shows an outage.
@@ -83,7 +83,14 @@ impl<'a> Incident<'a> {
         {
             findings.retain(|it| it.outage().is_none());
         }
-        let (mut target, diagnosis) = select(&args.anomaly, &input, &findings)?;
+        let of_finding = finding.filter(|_| args.anomaly.is_empty()).and_then(|it| {
+            let is_cause = |id: &String| {
+                findings.iter().any(|it| it.known_cause().is_some() && it.cause == *id)
+            };
+            it.cause.filter(is_cause).or(it.anomaly)
+        });
+        let names = of_finding.map_or_else(|| args.anomaly.clone(), |it| vec![it]);
+        let (mut target, diagnosis) = select(&names, &input, &findings)?;
         let (mut original, parameters, unsupported, mut notes) =
             if let Some(plan) = recorded_plan(&input)? {
                 (plan, Vec::new(), BTreeSet::new(), Vec::new())
@@ -431,9 +438,9 @@ fn known_causes(
     diagnosis: Option<&Diagnosis>,
     findings: &[Diagnosis],
 ) -> Vec<String> {
-    let main = target.narrowed(diagnosis).cause;
+    let main = target.narrowed(diagnosis).defects.pop();
     let mut others = target.causes(findings);
-    others.retain(|cause| target.cause.is_none() && main.as_ref() != Some(cause));
+    others.retain(|cause| target.defects.is_empty() && main.as_ref() != Some(cause));
     main.into_iter().chain(others).collect()
 }
 

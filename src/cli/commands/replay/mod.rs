@@ -166,7 +166,7 @@ pub(super) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
     match flags.output.format {
         Format::Json => print_json(&json!({
             "anomalies": target.anomalies,
-            "cause": target.cause,
+            "cause": target.defects.first(),
             "scenario": file,
             "regression_test": regression_test.as_deref().map(Path::to_string_lossy),
             "confirmation": tally,
@@ -290,7 +290,7 @@ mod tests {
         let text = "title = 'a'\nabout = 'b'\nsteps = 'kill n1'\n\
                     expect.highwater.anomalies = ['lost-write']";
         let shrunk = Scenario::parse("s", text).unwrap();
-        let target = Target { anomalies: vec!["lost-write".to_owned()], cause: None };
+        let target = Target::of_anomalies(vec!["lost-write".to_owned()]);
         let tally = Tally { reproduced: 9, conclusive: 10, inconclusive: 0 };
         let text = as_regression_test(&shrunk, &target, tally).to_toml().unwrap();
         let written = Scenario::parse("s", &text).unwrap();

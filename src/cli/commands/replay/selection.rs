@@ -32,8 +32,8 @@ pub(super) fn select(
     let is_loss =
         |it: &&Diagnosis| LOGGED_LOSSES.contains(&it.anomaly.as_str()) && it.outage().is_none();
     let logged = |it: &Diagnosis| {
-        let cause = it.outage().map(|_| it.cause.clone());
-        (Target { anomalies: Vec::new(), cause }, Some(it.clone()))
+        let defects = it.outage().into_iter().map(|_| it.cause.clone()).collect();
+        (Target { anomalies: Vec::new(), defects }, Some(it.clone()))
     };
     if let [name] = names
         && let Some(cause) = Cause::from_id(name)
@@ -41,7 +41,7 @@ pub(super) fn select(
         return match findings.iter().find(|it| it.is(cause)) {
             Some(it) if is_loss(&it) || it.outage().is_some() => Ok(logged(it)),
             Some(it) if input.verdict.broken().any(|name| name == it.anomaly) => Ok((
-                Target { anomalies: vec![it.anomaly.clone()], cause: Some(it.cause.clone()) },
+                Target { anomalies: vec![it.anomaly.clone()], defects: vec![it.cause.clone()] },
                 Some(it.clone()),
             )),
             Some(it) => Err(no_hypothesis(input, Some(it))),
@@ -53,7 +53,7 @@ pub(super) fn select(
     } else {
         names.iter().map(|name| parse_anomaly(name)).collect::<Result<_, _>>()?
     };
-    let target = Target { anomalies, cause: None };
+    let target = Target::of_anomalies(anomalies);
     let is_named =
         |outage| target.anomalies.iter().any(|it| anomalies_of(outage).contains(&it.as_str()));
     let found = findings.iter().find(|it| match it.outage() {

@@ -34,6 +34,7 @@ mod side;
 mod tests;
 mod timeline;
 
+pub use self::report::different_run;
 pub use deliberate::Deliberate;
 pub use page::page;
 pub use responses::rounds::compared_rounds;

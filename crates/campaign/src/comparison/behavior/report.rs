@@ -1,18 +1,22 @@
 //! The result of `compare --scenarios`, and its text and Markdown forms.
 
 use std::fmt::Write as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
+use checkers::Validity;
 use report::internal::document::Document;
+use report::internal::plain_text::shell_path;
 use report::internal::table::{Format, Text};
 use rig::internal::process::exit::Exit;
 use rig::internal::run::build::Build;
+use rig::internal::run::store::{RunDir, read_json};
 use serde::Serialize;
 use toml::Value;
 
 use super::cell::{AlignedStep, Cell, Status};
 use super::outcome::Outcome;
 use super::responses::groups::Responses;
+use crate::result::plan_command;
 
 #[derive(Debug, Serialize)]
 pub struct Report {
@@ -233,6 +237,12 @@ impl Report {
             for line in scenario.lines() {
                 document.bullet(Text::Prose(line));
             }
+            let runs =
+                scenario.runs.iter().flatten().filter(|_| scenario.outcome == Outcome::Different);
+            if let Some(run) = telling_run(runs) {
+                document.field("why", &format!("highwater explain {}", shell_path(run)));
+                document.field("rerun", &plan_command(run));
+            }
         }
         for responses in &self.responses {
             responses.write(&mut document);
@@ -257,4 +267,22 @@ fn case(subject: &str, systems: &[String; 2], values: [&str; 2]) -> String {
     let [one, other] = [0, 1]
         .map(|side| format!("{} = {}", Value::from(&*systems[side]), Value::from(values[side])));
     format!("  {{ {subject}, {one}, {other} }},\n")
+}
+
+/// Returns the run of a different scenario that says most about it: the last invalid one, or else that
+/// of the system which is compared with the baseline.
+fn telling_run<'a>(runs: impl Iterator<Item = &'a PathBuf>) -> Option<&'a PathBuf> {
+    runs.max_by_key(|run| {
+        let verdict = RunDir::open((*run).clone()).read_verdict().ok().flatten();
+        verdict.is_some_and(|it| it.valid == Validity::False)
+    })
+}
+
+/// Returns the run that made the comparison of scenarios in `dir` fail, if any did.
+pub fn different_run(dir: &Path) -> Option<PathBuf> {
+    let stored: serde_json::Value = read_json(&dir.join("scenarios.json")).ok()?;
+    let different = serde_json::json!(Outcome::Different);
+    let first = stored["scenarios"].as_array()?.iter().find(|it| it["outcome"] == different)?;
+    let runs = first["runs"].as_array()?.iter().filter_map(|it| Some(it.as_str()?.into()));
+    telling_run(runs.collect::<Vec<PathBuf>>().iter()).cloned()
 }

@@ -1,0 +1,83 @@
+//! The signatures that identify the failures of lanes: `lane.RULE`, or `lane.RULE.CONTEXT`.
+
+use std::fmt;
+
+use super::rule::Rule;
+use crate::verdict::anomaly::AnomalyKind;
+
+/// The contexts that need evidence of a known defect's mechanism and have no cause, with their rules.
+const MECHANISMS: &[(&str, &[Rule])] = &[
+    ("compacted", &[Rule::ShareStuck]),
+    ("failed-first-join", &[Rule::CoordinatorError, Rule::StuckGroup]),
+    ("fenced-state", &[Rule::ShareStuck]),
+    ("min-isr-changed", &[Rule::Leaderless]),
+    ("mixed", &[Rule::TwoOwners, Rule::StaleAssignment]),
+    ("read-committed-error", &[Rule::ShareSkipped, Rule::ShareWrongCount, Rule::ShareStuck]),
+    ("shrunk-topic", &[Rule::CoordinatorError]),
+    ("tiered", &[Rule::ForgottenProducer, Rule::RejectedSequence, Rule::UncommittedRecord]),
+    ("tiered", &[Rule::WrongMaxTimestamp]),
+    ("tiered-again", &[Rule::DeletedEarly, Rule::ShareStuck, Rule::Unreadable]),
+    ("tiered-by-duration", &[Rule::ShareStuck]),
+];
+
+/// The rules that state for a lane what their anomaly states for the other workloads.
+const SHARED_RULES: &[Rule] = &[
+    Rule::AboveHighWatermark,
+    Rule::AlteredRecord,
+    Rule::DivergentFollower,
+    Rule::DuplicateRecord,
+    Rule::EndRegressed,
+    Rule::ForeignRecord,
+    Rule::HiddenRecord,
+    Rule::LostOffset,
+    Rule::MisplacedRecord,
+    Rule::PassedTransaction,
+    Rule::StableRegressed,
+    Rule::UncommittedRecord,
+    Rule::UnorderedRead,
+    Rule::UnstableRecord,
+    Rule::VanishedRecord,
+    Rule::WrongOffset,
+];
+
+/// Identifies a failure without names, offsets or nodes, so that it is the same in another run.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LaneSignature {
+    pub(crate) rule: Rule,
+    /// What can have caused it, such as `late-end-txn-v1` (`contexts.rs`).
+    pub(crate) context: Option<String>,
+}
+
+impl LaneSignature {
+    pub const PREFIX: &str = "lane.";
+
+    /// Returns `None` if `id` has no rule of this release.
+    pub(crate) fn parse(id: &str) -> Option<Self> {
+        let mut parts = id.strip_prefix(Self::PREFIX)?.splitn(2, '.');
+        let name = parts.next()?;
+        let rule = *Rule::ALL.iter().find(|it| it.name() == name)?;
+        Some(Self { rule, context: parts.next().map(str::to_owned) })
+    }
+
+    pub(crate) fn has_mechanism(&self) -> bool {
+        let mut own = MECHANISMS.iter().filter(|(name, _)| Some(*name) == self.context.as_deref());
+        own.any(|(_, rules)| rules.contains(&self.rule))
+    }
+
+    /// Omits a context that only describes the lane, and so differs between failures of one defect.
+    pub(crate) fn without_description(self) -> Self {
+        if self.has_mechanism() { self } else { Self { context: None, ..self } }
+    }
+
+    /// Returns the anomaly, if the signature says no more than that.
+    pub(crate) fn shared_anomaly(&self) -> Option<AnomalyKind> {
+        (self.context.is_none() && SHARED_RULES.contains(&self.rule)).then(|| self.rule.anomaly())
+    }
+}
+
+impl fmt::Display for LaneSignature {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", Self::PREFIX, self.rule.name())?;
+        self.context.as_ref().map_or(Ok(()), |context| write!(f, ".{context}"))
+    }
+}

@@ -1,0 +1,48 @@
+//! Lets the id of a finding stand for its smallest run, and for its violation in a run.
+
+use std::path::{Path, PathBuf};
+
+use rig::internal::process::exit::Failure;
+use rig::internal::run::store::{self, RunDir};
+
+use super::fingerprint::names_of;
+use super::ledger::{Ledger, is_digest};
+use super::life::Tracked;
+use crate::diagnosis::all_findings;
+use crate::result::LOST_WRITE;
+
+/// The most severe violation that a finding has in a run.
+#[derive(Clone, Debug)]
+pub struct Located {
+    pub run: PathBuf,
+    /// `None` if the finding is missing evidence or a missed expectation.
+    pub anomaly: Option<String>,
+    /// Its cause, or else its check id.
+    pub cause: Option<String>,
+}
+
+impl Tracked {
+    pub(crate) fn stored_run(&self, results: &Path) -> Result<RunDir, Failure> {
+        let dir = results.join(self.run());
+        store::find(&dir, &dir.to_string_lossy()).map_err(|_| {
+            Failure::bad_data(format!("the run of finding {} is gone: {}", self.id, dir.display()))
+        })
+    }
+}
+
+/// Resolves `id` in `run`, or else in the finding's smallest run. Returns `None` if `results` has no
+/// finding with that id. Blocks the thread.
+pub fn locate(results: &Path, id: &str, run: Option<RunDir>) -> Result<Option<Located>, Failure> {
+    let ledger = if is_digest(id) { Ledger::read(results)? } else { Ledger::default() };
+    let Some(tracked) = ledger.findings().into_iter().find(|it| it.has_id(id)) else {
+        return Ok(None);
+    };
+    let run = run.map_or_else(|| tracked.stored_run(results), Ok)?;
+    let mut findings = all_findings(&run)?;
+    findings.retain(|it| names_of(it).iter().any(|name| tracked.has_name(name)));
+    let worst =
+        findings.iter().min_by_key(|it| (it.symptom_of.is_some(), it.anomaly != LOST_WRITE));
+    let cause = worst.and_then(|it| it.cause().filter(|_| !it.is_crash()).or(it.check.as_deref()));
+    let (anomaly, cause) = (worst.map(|it| it.anomaly.clone()), cause.map(str::to_owned));
+    Ok(Some(Located { run: run.path().to_owned(), anomaly, cause }))
+}

@@ -1,0 +1,113 @@
+//! What an attempt must show to count as a reproduction, for `replay`, `shrink`, `bisect` and
+//! `track-record`.
+
+use std::fmt;
+
+use checkers::internal::diagnosis::causes::{Outage, Replay};
+use checkers::internal::diagnosis::{Cause, DefectId, Diagnosis};
+
+use super::finding::Finding;
+
+/// The findings that count as a reproduction. An empty list does not restrict them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Target {
+    /// Empty if the target is an outage.
+    pub anomalies: Vec<String>,
+    /// The IDs of causes or checks, or the names of defects.
+    pub defects: Vec<String>,
+}
+
+/// Returns true if `rerun` is the cause `original`, or can stand for it in another run.
+pub fn is_same_cause(original: &str, rerun: &str) -> bool {
+    DefectId::parse(original).reproduces(DefectId::parse(rerun))
+}
+
+/// Returns false if `diagnosis` names only a symptom. A rerun records more evidence than an imported
+/// history, so it may find the actual cause.
+fn is_explained(diagnosis: &Diagnosis) -> bool {
+    !diagnosis.is(Cause::LogTruncated) && DefectId::parse(&diagnosis.cause).is_specific()
+}
+
+impl Target {
+    pub fn of_anomalies(anomalies: Vec<String>) -> Self {
+        Self { anomalies, defects: Vec::new() }
+    }
+
+    pub(crate) fn is_shown_by(&self, finding: &Finding) -> bool {
+        // Another run may have the evidence to diagnose what the first could only name.
+        let names = [finding.own_name(), finding.label(), finding.anomaly.clone()];
+        let ids = || finding.ids().chain(names.iter().map(|it| DefectId::parse(it)));
+        let is_named = |name: &String| ids().any(|it| DefectId::parse(name).reproduces(it));
+        (self.defects.is_empty() || self.defects.iter().any(is_named))
+            && (self.anomalies.is_empty() || self.anomalies.contains(&finding.anomaly))
+    }
+
+    /// Returns the unhealthy state that a run must show, if the target is not an anomaly.
+    pub fn outage(&self) -> Option<Outage> {
+        match Cause::from_id(self.defects.first()?)?.spec().replay {
+            Replay::Outage(outage) if self.anomalies.is_empty() => Some(outage),
+            _ => None,
+        }
+    }
+
+    /// Returns the first diagnosis that accounts for one of the anomalies.
+    pub fn diagnosis<'a>(&self, diagnoses: &'a [Diagnosis]) -> Option<&'a Diagnosis> {
+        diagnoses.iter().find(|diagnosis| self.anomalies.contains(&diagnosis.anomaly))
+    }
+
+    /// Returns the distinct causes that explain the anomalies. One defect can have several.
+    pub fn causes(&self, diagnoses: &[Diagnosis]) -> Vec<String> {
+        let mut causes = Vec::new();
+        for it in diagnoses.iter().filter(|it| self.anomalies.contains(&it.anomaly)) {
+            if is_explained(it) && !causes.contains(&it.cause) {
+                causes.push(it.cause.clone());
+            }
+        }
+        causes
+    }
+
+    /// Narrows the target to the anomaly of `diagnosis`, and to its cause if that is known.
+    #[must_use]
+    pub fn narrowed(&self, diagnosis: Option<&Diagnosis>) -> Self {
+        let anomaly = diagnosis.map(|it| &it.anomaly).filter(|it| self.anomalies.contains(it));
+        let explained = diagnosis.filter(|diagnosis| is_explained(diagnosis));
+        Self {
+            anomalies: anomaly.or(self.anomalies.first()).into_iter().cloned().collect(),
+            defects: explained.into_iter().map(|diagnosis| diagnosis.cause.clone()).collect(),
+        }
+    }
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match [&self.anomalies, &self.defects].map(|it| it.join(" or ")) {
+            [anomalies, defects] if anomalies.is_empty() && defects.is_empty() => {
+                f.write_str("a violation")
+            }
+            [one, other] if one.is_empty() || other.is_empty() => write!(f, "{one}{other}"),
+            [anomalies, defects] => write!(f, "{anomalies} ({defects})"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::result::fixtures::signed;
+
+    #[test]
+    fn same_anomaly_is_a_reproduction_only_with_a_cause_of_the_same_family() {
+        for (defect, name, cause, expected) in [
+            ("acks-1.isolated-leader", "lost-write", Some("acks-1.failover-race"), true),
+            ("acks-1.isolated-leader", "lost-write", Some("unclean-election"), false),
+            ("acks-1.isolated-leader", "lost-write", None, false),
+            ("acks-1.isolated-leader", "duplicate", Some("acks-1.isolated-leader"), false),
+            ("lost-write", "lost-write", Some("unclean-election"), true),
+            ("lane.lost-record.moved", "lost-write/lane.lost-record", None, true),
+        ] {
+            let target =
+                Target { anomalies: vec!["lost-write".into()], defects: vec![defect.into()] };
+            assert_eq!(target.is_shown_by(&signed(name, cause)), expected, "{defect}, {cause:?}");
+        }
+    }
+}
