@@ -155,7 +155,7 @@ impl fmt::Display for Fingerprint {
         match &self.label {
             None => write!(f, "{} and what it reaches", self.defect)?,
             Some(label) if label.starts_with(self.defect.trim_end_matches(')')) => {
-                f.write_str(label)?
+                f.write_str(label)?;
             }
             Some(label) => write!(f, "{label} together with {}", self.defect)?,
         }

@@ -139,7 +139,9 @@ impl Tracked {
             let reason =
                 acceptance.reason.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
             document.heading(&format!("accepted until {}{reason}", acceptance.until));
-            descriptions(acceptance.fingerprints.iter()).iter().for_each(|it| document.bullet(it));
+            for it in &descriptions(acceptance.fingerprints.iter()) {
+                document.bullet(it);
+            }
         }
         document.finish()
     }

@@ -92,7 +92,8 @@ pub(crate) struct Reported {
     pub(crate) known_issue_entry: Option<String>,
 }
 
-fn is_zero(count: &u64) -> bool {
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+const fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 

@@ -194,7 +194,7 @@ impl Triaged {
                 finding = finding.detached();
             } else if !is_known && finding.symptom_of.as_ref().is_some_and(|it| issues.contains(it))
             {
-                finding.symptom_of = finding.reached_by.clone();
+                finding.symptom_of.clone_from(&finding.reached_by);
                 is_known = is_accepted(&finding);
             }
             if is_known { &mut self.known } else { &mut self.open }.push(finding);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use campaign::internal::findings::Located;
 use campaign::internal::replay::{
     Hypothesis, Parameter, Target, infer, override_acks, recorded_steps, suspected_episodes,
     to_scenario,
@@ -66,6 +67,13 @@ pub(super) struct Replay {
     pub(super) unsupported: BTreeSet<String>,
 }
 
+/// Returns the value of `--anomaly` that selects `finding`: its cause if that is known, or its anomaly.
+fn name_of(finding: Located, diagnoses: &[Diagnosis]) -> Option<String> {
+    let is_cause =
+        |id: &String| diagnoses.iter().any(|it| it.known_cause().is_some() && it.cause == *id);
+    finding.cause.filter(is_cause).or(finding.anomaly)
+}
+
 impl<'a> Incident<'a> {
     pub(super) fn load(args: &'a IncidentArgs) -> Result<Self, Failure> {
         if args.test.patch.run.swarm.is_some() || args.test.plan.is_some() {
@@ -83,12 +91,8 @@ impl<'a> Incident<'a> {
         {
             findings.retain(|it| it.outage().is_none());
         }
-        let of_finding = finding.filter(|_| args.anomaly.is_empty()).and_then(|it| {
-            let is_cause = |id: &String| {
-                findings.iter().any(|it| it.known_cause().is_some() && it.cause == *id)
-            };
-            it.cause.filter(is_cause).or(it.anomaly)
-        });
+        let of_finding =
+            finding.filter(|_| args.anomaly.is_empty()).and_then(|it| name_of(it, &findings));
         let names = of_finding.map_or_else(|| args.anomaly.clone(), |it| vec![it]);
         let (mut target, diagnosis) = select(&names, &input, &findings)?;
         let (mut original, parameters, unsupported, mut notes) =
