@@ -178,6 +178,14 @@ pub(super) const KNOWN: &[(&[&str], &str)] = &[
         "Only lanes record the leader epoch of a commit, and they use an earlier version.",
     ),
     (
+        &[r"Fetch/follower \S+data.last_offset_delta Stale"],
+        "No rule compares this field with the records of its batch.",
+    ),
+    (
+        &[r"Fetch/uncommitted \S+data.leader_epoch Stale"],
+        "A batch's epoch is compared only with another read of the same record.",
+    ),
+    (
         &[r"ElectLeaders . Dropped"],
         "Any fault or balancer may move the leader again before a lane sees it.",
     ),
