@@ -10,22 +10,6 @@ use std::sync::LazyLock;
 
 use super::{EDGES, absolute_path, crate_dir, sources, use_leaves};
 
-/// Accepted cycles between closely related files.
-const KNOWN_CYCLES: &[&str] = &[
-    "broker: replica::housekeeping replica::replicas",
-    "checkers: diagnosis::causes diagnosis::causes::table diagnosis::divergence diagnosis::finding diagnosis::patterns",
-    "checkers: model::order model::passes",
-    "cluster: probe::quorum probe::view",
-    "campaign: prove::table prove::trial",
-    "history: read::chunk read::fast",
-    "replication: controller::election controller::min_isr",
-    "replication: metadata::image metadata::record",
-    "rig: plan::patch plan::swarm plan::swarm::choice plan::swarm::draw",
-    "rig: scenario::file scenario::validate",
-    "workloads: app::final_reads app::reference",
-    "workloads: lanes::consumers lanes::consumers::member lanes::consumers::messages lanes::lane",
-];
-
 /// Pairs of a module and one that it imports, as paths without `crate::`.
 type Imports = BTreeSet<(String, String)>;
 
@@ -39,17 +23,14 @@ fn top_level_modules_form_no_cycle() {
 
 /// A file in a cycle cannot be understood on its own. It may use the items of its parents.
 #[test]
-fn files_form_no_new_cycle() {
+fn files_form_no_cycle() {
     let mut found = BTreeSet::new();
     for (name, _) in EDGES {
         let mut imports = imports_of(name);
         imports.retain(|(module, imported)| !module.starts_with(&format!("{imported}::")));
         found.extend(cycles(&imports).iter().map(|cycle| format!("{name}: {cycle}")));
     }
-    let known: BTreeSet<String> = KNOWN_CYCLES.iter().map(ToString::to_string).collect();
-    let (new, resolved) = (&found - &known, &known - &found);
-    assert!(new.is_empty(), "files that import each other: {new:#?}");
-    assert!(resolved.is_empty(), "remove from KNOWN_CYCLES: {resolved:#?}");
+    assert!(found.is_empty(), "files that import each other: {found:#?}");
 }
 
 /// The table at the top of these crates lists their modules from top to bottom.

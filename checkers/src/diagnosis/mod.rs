@@ -8,7 +8,7 @@
 //! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs`, `clean_shutdowns.rs`, `emptied_logs.rs` |
 //! | its consequences | `incident.rs` |
-//! | causes of other anomalies | `patterns.rs`, `injected.rs`, `divergence.rs`, `misplaced_epochs.rs`, `transactions.rs` |
+//! | causes of other anomalies | `recognizers.rs`, `patterns.rs`, `injected.rs`, `divergence.rs`, `misplaced_epochs.rs`, `transactions.rs` |
 //! | causes of an application's anomalies | `application.rs` |
 //! | causes that the nodes' logs show | `logged_causes.rs` |
 //! | findings from imported broker files, their outages and their summary | `broker_files/` |
@@ -57,6 +57,7 @@ mod occurrences;
 mod outages;
 mod patterns;
 mod probes;
+mod recognizers;
 mod record;
 mod signatures;
 mod symptoms;

@@ -6,8 +6,6 @@
 use std::collections::BTreeSet;
 
 use crate::Example;
-use crate::lanes::LaneSignature;
-use crate::verdict::anomaly::AnomalyKind;
 use history::conformance::{Observation, Outcome};
 use history::internal::PartitionName;
 use history::internal::fault::{MessageAction, StartEvent, StepKind};
@@ -15,7 +13,7 @@ use history::observation::{Check, Metadata, Observed, WriteOutcome};
 use history::wait::{PartitionState, Response, WaitValue};
 use history::{At, Effect, ExtraValue, History, ReadFrom};
 
-use super::causes::{Cause, recognize};
+use super::causes::Cause;
 use super::divergence::untruncated_follower;
 use super::faults::{Fault, STOPPING, has_restarted, reassignments, steps};
 use super::finding::{Basis, Conclusion};
@@ -98,16 +96,6 @@ fn credentials(outcome: &Outcome) -> Option<BTreeSet<(&str, &str)>> {
 }
 
 impl Symptom<'_> {
-    pub(super) fn conclude(&self, anomaly: &str) -> Option<Conclusion> {
-        // The failure of a lane is identified by its own signature.
-        if self.example.check.as_ref().is_some_and(|it| it.starts_with(LaneSignature::PREFIX)) {
-            return None;
-        }
-        recognize(AnomalyKind::named(anomaly)?, self).or_else(|| {
-            self.history.transactions.is_recorded().then(|| self.conclude_transactional(anomaly))?
-        })
-    }
-
     pub(super) fn configs_of_deleted_topic(&self) -> Option<Conclusion> {
         self.after_restart(inherited_configs())
     }

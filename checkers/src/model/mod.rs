@@ -8,7 +8,6 @@ pub(crate) mod downtime;
 pub(crate) mod epoch_bumps;
 pub(crate) mod held_requests;
 pub(crate) mod order;
-pub(crate) mod passes;
 pub(crate) mod permissions;
 pub(crate) mod producer_expiry;
 pub(crate) mod producers;

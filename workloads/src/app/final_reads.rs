@@ -11,12 +11,12 @@ use kafka_protocol::records::Record;
 use tokio::time::sleep;
 use wire::{TopicPartition, WireError};
 
+use super::Application;
 use super::inputs::Content;
 use super::outputs::Entry;
 use super::reader::{Reader, count_partitions};
 use super::row::Row;
 use super::spec::{Output, partitions_of};
-use super::{Application, Replay};
 
 const BACKOFF: Duration = Duration::from_millis(250);
 /// Timeout for a request whose failure is more likely a mistake in the file than a fault.
@@ -42,9 +42,11 @@ impl<T> Read<T> {
 }
 
 impl Application {
-    /// Records the final read of every input and output. Returns what a reference run needs, if the
-    /// application has a reference and its results can be compared.
-    pub async fn read_back(&self, is_recovered: bool) -> Option<Replay> {
+    /// Records and returns the final read of every input and output.
+    pub(super) async fn read_all(
+        &self,
+        is_recovered: bool,
+    ) -> (Vec<(TopicPartition, Read<Record>)>, Vec<OutputReads>) {
         let inputs = self.read_inputs(is_recovered).await;
         for (tp, read) in &inputs {
             let location = Location::Input(Key::new(&tp.0, tp.1).to_string());
@@ -58,7 +60,7 @@ impl Application {
                 self.record_read(location, read, entries);
             }
         }
-        self.prepare_replay(inputs, &outputs).await
+        (inputs, outputs)
     }
 
     /// Makes the tally expect the inputs that the application can consume, if all can be read.

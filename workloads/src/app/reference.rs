@@ -93,12 +93,11 @@ fn check_complete<T>(name: &str, read: &Read<T>) -> Result<(), String> {
 }
 
 impl Application {
-    /// Records the results of the tested run.
-    pub(super) async fn prepare_replay(
-        &self,
-        reads: Vec<(TopicPartition, Read<Record>)>,
-        outputs: &[OutputReads],
-    ) -> Option<Replay> {
+    /// Records the final read of every input and output, and the results of the tested run. Returns
+    /// what a reference run needs, if the application has a reference and its results can be compared.
+    pub async fn read_back(&self, is_recovered: bool) -> Option<Replay> {
+        let (reads, outputs) = self.read_all(is_recovered).await;
+        let outputs = outputs.as_slice();
         if !self.spec.has_reference() || !self.has_started() {
             return None;
         }

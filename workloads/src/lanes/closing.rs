@@ -13,9 +13,10 @@ use wire::requests::NO_EPOCH;
 use wire::{check_code, versions};
 
 use super::brokers::Retry;
-use super::lane::{Lane, RETRY_TIMEOUT, is_transient};
+use super::lane::{Lane, RETRY_TIMEOUT};
 use super::reads::{Query, check_complete};
 use super::routes::Role;
+use super::transient::is_transient;
 use crate::clients::protocol::client::send;
 use crate::clients::protocol::topic_admin::TIMEOUT_MS;
 use crate::shared::clock::now_ms;

@@ -21,6 +21,7 @@ use super::repetition_state::Repetition;
 use super::routes::{Names, Role, Routes};
 use super::share_state::ShareGroup;
 use super::transcript::Mark;
+use super::transient::is_transient;
 use super::values::MAX_TXN_TIMEOUT_MS;
 use super::writes::{Received, perform, produce};
 use crate::shared::clock::now_ms;
@@ -32,20 +33,6 @@ const COMPARED_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) const DEFAULT_TXN_TIMEOUT_MS: i32 = 60_000;
 /// The number of a producer's batches whose retries a broker recognizes.
 const RETRIED_BATCHES: usize = 5;
-
-/// The errors that a retry can cure within [`RETRY_TIMEOUT`].
-const TRANSIENT: &[&str] = &[
-    "CONCURRENT_TRANSACTIONS",
-    "COORDINATOR_LOAD_IN_PROGRESS",
-    "COORDINATOR_NOT_AVAILABLE",
-    "KAFKA_STORAGE_ERROR",
-    "LEADER_NOT_AVAILABLE",
-    "NOT_CONTROLLER",
-    "NOT_COORDINATOR",
-    "NOT_LEADER_OR_FOLLOWER",
-    "REQUEST_TIMED_OUT",
-    "UNKNOWN_TOPIC_OR_PARTITION",
-];
 
 /// The lane's topic. Steps use it only while it is live, so its ID is always certain.
 #[derive(Default)]
@@ -327,10 +314,6 @@ impl Lane {
         }));
         outcome
     }
-}
-
-pub(super) fn is_transient(outcome: &Outcome) -> bool {
-    *outcome == Outcome::NoResponse || outcome.is_error(TRANSIENT)
 }
 
 const fn role_of(request: &Request) -> Role {

@@ -55,6 +55,7 @@ mod survey;
 mod tests;
 mod topic;
 mod transcript;
+mod transient;
 mod values;
 mod writes;
 

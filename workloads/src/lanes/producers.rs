@@ -17,9 +17,10 @@ use history::internal::lane::{
 use kafka_protocol::messages::ApiVersionsRequest;
 
 use super::batches::new_record;
-use super::lane::{DEFAULT_TXN_TIMEOUT_MS, Lane, Session, is_transient};
+use super::lane::{DEFAULT_TXN_TIMEOUT_MS, Lane, Session};
 use super::routes::Role;
 use super::transcript::note_unsupported;
+use super::transient::is_transient;
 use crate::clients::protocol::client::send;
 use crate::shared::clock::now_ms;
 

@@ -6,7 +6,8 @@ use history::internal::lane::{
 };
 use uuid::Uuid;
 
-use super::lane::{Lane, is_transient};
+use super::lane::Lane;
+use super::transient::is_transient;
 
 impl Lane {
     /// Deletes the topic if it exists, and creates `successor`.

@@ -26,8 +26,8 @@ use rustc_hash::FxHashMap;
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
 use crate::model::cursor::Mode;
+use crate::model::order::passes::{Pass, Start};
 use crate::model::order::{PartitionOrder, Record};
-use crate::model::passes::{Pass, Start};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 

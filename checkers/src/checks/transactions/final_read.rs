@@ -3,7 +3,7 @@
 use history::{Operation, Sent};
 
 use crate::model::order::PartitionOrder;
-use crate::model::passes::Start;
+use crate::model::order::passes::Start;
 
 /// The furthest point that a read from the log start reached after the horizon.
 pub(super) struct FinalRead {

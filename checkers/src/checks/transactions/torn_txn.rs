@@ -10,8 +10,8 @@ use history::{History, NEVER, OpId, Outcome, Sent};
 
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
+use crate::model::order::passes::{Pass, Start};
 use crate::model::order::{Orders, PartitionOrder, ValueId};
-use crate::model::passes::{Pass, Start};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 

@@ -21,8 +21,8 @@ use history::{NEVER, Outcome, RecordId};
 
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
+use crate::model::order::passes::{Pass, Start};
 use crate::model::order::{PartitionOrder, Record, ValueId};
-use crate::model::passes::{Pass, Start};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::{Example, Validity};

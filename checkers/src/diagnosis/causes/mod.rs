@@ -1,9 +1,5 @@
 //! The causes that a diagnosis can name. `table.rs` has one entry for each, from which diagnoses,
 //! advice, candidate bugs, `replay` and the reference all take what they need.
-//!
-//! An entry lists the recognizers that explain an anomaly on its own. The causes of a lost range, of
-//! a transaction's outcome and of an application's records compete for the same evidence, so ordered
-//! rules in `loss_causes.rs`, `transactions.rs` and `application.rs` choose among them.
 
 mod table;
 
@@ -11,9 +7,6 @@ use std::fmt;
 use std::sync::LazyLock;
 
 pub use self::table::Cause;
-use super::finding::Conclusion;
-use super::patterns::Symptom;
-use crate::verdict::anomaly::AnomalyKind;
 
 /// The prefixes of causes among which the timing of a run decides.
 pub const FAMILIES: [&str; 2] = ["acks-1", "application"];
@@ -61,12 +54,9 @@ pub enum Outage {
     OvertakenConsumer,
 }
 
-type Recognizer = fn(&Symptom<'_>) -> Option<Conclusion>;
-
 /// The properties of a [`Cause`].
 #[derive(Default)]
 pub struct CauseSpec {
-    recognizers: Vec<(&'static [AnomalyKind], Recognizer)>,
     /// Its preconditions. A run cites the lines of the user's config files that meet them.
     pub permitted_by: &'static [Weakness],
     /// The configs that `explain` suggests changing if broker files show the cause.
@@ -83,11 +73,6 @@ pub struct CauseSpec {
 }
 
 impl CauseSpec {
-    fn recognizer(mut self, anomalies: &'static [AnomalyKind], recognizer: Recognizer) -> Self {
-        self.recognizers.push((anomalies, recognizer));
-        self
-    }
-
     fn permitted_by(self, permitted_by: &'static [Weakness]) -> Self {
         Self { permitted_by, ..self }
     }
@@ -130,10 +115,4 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.id())
     }
-}
-
-/// Returns the conclusion of the first recognizer of `anomaly` that matches `symptom`.
-pub(super) fn recognize(anomaly: AnomalyKind, symptom: &Symptom<'_>) -> Option<Conclusion> {
-    let all = Cause::ALL.iter().flat_map(|cause| &cause.spec().recognizers);
-    all.filter(|(anomalies, _)| anomalies.contains(&anomaly)).find_map(|(_, rule)| rule(symptom))
 }

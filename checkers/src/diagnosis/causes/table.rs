@@ -1,16 +1,12 @@
 //! One entry per cause: its meaning, its id, and calls of the builder methods of [`CauseSpec`].
 //!
 //! The doc comments are the text of `docs/reference/causes.md`. Ids are stable, because known-issues
-//! files refer to them. The recognizers of one anomaly are tried in the order of this table.
-
-#![allow(clippy::redundant_closure_for_method_calls, reason = "a path would fix the lifetime")]
+//! files refer to them.
 
 use super::Weakness::{
     DeferredFlush, LeaderAcks, ProducerTimestamps, SingleCopy, UncleanElections,
 };
 use super::{CauseSpec, Outage, Replay};
-use crate::diagnosis::patterns::{empty_lookup, never_completes};
-use crate::verdict::anomaly::AnomalyKind as A;
 
 macro_rules! causes {
     ($(
@@ -138,7 +134,6 @@ causes! {
     /// A fault replaced or corrupted the replica's disk, or a new leader logged an empty replica
     /// and lacked the records.
     DiskReplacedOrCorrupted = "disk.replaced-or-corrupted",
-        recognizer(&[A::DamagedBatch], |it| it.corrupted_replica()),
         permitted_by(&[SingleCopy]),
         advice(&[SingleCopy]),
         replay(Replay::ReplacedDisk);
@@ -172,14 +167,10 @@ causes! {
             "lane.lost-record.former-config",
             "lane.share-skipped.former-config",
             "lane.vanished-record.former-config",
-        ]),
-        recognizer(&[A::LeftoverSettings], |it| it.configs_of_deleted_topic()),
-        recognizer(&[A::WrongAnswer], |it| it.configs_gained_in_restart());
+        ]);
     /// After a power loss, retention deleted a segment whose largest timestamp was 0.
     RetentionTimeIndexLost = "retention.time-index-lost",
-        lanes(&["lane.deleted-early.synced-power-loss", "lane.vanished-record.synced-power-loss"]),
-        recognizer(&[A::LostWrite, A::WrongDeletion], |it| it.read_after_undated_segment()),
-        recognizer(&[A::WrongDeletion], |it| it.sample_after_undated_segment());
+        lanes(&["lane.deleted-early.synced-power-loss", "lane.vanished-record.synced-power-loss"]);
     /// After an I/O error during a shutdown, retention deleted a segment whose largest timestamp
     /// was 0.
     RetentionIndexNotClosed = "retention.index-not-closed";
@@ -233,15 +224,10 @@ causes! {
 
     /// A reassignment that replaced another left too many replicas.
     ReassignmentReplacedNeverCompletes = "reassignment.replaced-never-completes",
-        lanes(&["lane.stuck-reassignment.reassigned-again"]),
-        recognizer(&[A::ContradictoryReassignment], |_| Some(never_completes())),
-        recognizer(&[A::WrongTopic], |it| it.replicas_of_replaced_request()),
-        recognizer(&[A::StuckReplica], |it| it.replaced_reassignment());
+        lanes(&["lane.stuck-reassignment.reassigned-again"]);
     /// A reassignment that replaced another left too few replicas.
     ReassignmentReplacedDropsReplica = "reassignment.replaced-drops-replica",
-        lanes(&["lane.wrong-replicas.reassigned-again"]),
-        recognizer(&[A::WrongTopic], |it| it.replicas_of_replaced_request()),
-        recognizer(&[A::StuckReplica], |it| it.replaced_reassignment());
+        lanes(&["lane.wrong-replicas.reassigned-again"]);
     /// A replica kept divergent records, because its leader had copied a log in which compaction had
     /// removed the first records of the next epoch.
     EpochStartCompacted = "follower.epoch-start-compacted",
@@ -249,9 +235,7 @@ causes! {
             "lane.divergent-follower.compacted-divergence",
             "lane.lost-record.compacted-divergence",
             "lane.vanished-record.compacted-divergence",
-        ]),
-        recognizer(&[A::InconsistentOffsets, A::ReadUncommittedHw, A::ReplicaDivergence],
-            |it| it.compacted_epoch_start());
+        ]);
     /// A replica kept divergent records, or their producer state, below its leader's log start
     /// offset.
     DivergenceDeleted = "follower.divergence-below-log-start",
@@ -259,41 +243,25 @@ causes! {
             "lane.divergent-follower.deleted-divergence",
             "lane.lost-record.deleted-divergence",
             "lane.vanished-record.deleted-divergence",
-        ]),
-        recognizer(&[A::InconsistentOffsets, A::ReadUncommittedHw, A::ReplicaDivergence],
-            |it| it.deleted_divergence_served()),
-        recognizer(&[A::HangingTxn, A::LsoRegression], |it| it.deleted_divergence_unstable()),
-        recognizer(&[A::StuckReplica], |it| it.deleted_divergence_stuck());
+        ]);
     /// A replica whose records had all been deleted truncated its log after a crash, and then led.
     EmptiedLogTruncated = "follower.emptied-log-truncated";
     /// An ISR member kept records that differ from the leader's.
-    FollowerNotTruncated = "follower.not-truncated",
-        recognizer(&[A::ReplicaDivergence, A::InconsistentOffsets, A::IsrInvalid],
-            |it| it.diverged_follower());
+    FollowerNotTruncated = "follower.not-truncated";
     /// A follower truncated below a high watermark that it had just taken from a new leader.
-    FollowerHwAdoptedBeforeTruncation = "follower.hw-adopted-before-truncation",
-        recognizer(&[A::TruncationBelowHw], |it| it.adopted_high_watermark());
+    FollowerHwAdoptedBeforeTruncation = "follower.hw-adopted-before-truncation";
     /// A follower stayed out of the ISR after an I/O error while it opened its log.
-    FollowerStoppedAfterIoError = "follower.stopped-after-io-error",
-        recognizer(&[A::StuckReplica], |it| it.follower_after_io_error());
+    FollowerStoppedAfterIoError = "follower.stopped-after-io-error";
     /// A broker stayed out of the ISR after its registration request arrived later than the retry.
-    LateRegistration = "broker.late-registration",
-        recognizer(&[A::StuckReplica], |it| it.late_registration());
+    LateRegistration = "broker.late-registration";
     /// A broker applied no metadata, because the deletion of a tiered topic blocked its thread.
-    BlockedByRemoteDeletion = "broker.blocked-by-remote-deletion",
-        recognizer(&[A::StuckReplica, A::StuckHw, A::Leaderless],
-            |it| it.blocked_by_remote_deletion());
+    BlockedByRemoteDeletion = "broker.blocked-by-remote-deletion";
     /// A crashed broker could not register, because the controller's ELR index named a deleted topic.
-    ElrStaleIndex = "elr.stale-index",
-        recognizer(&[A::NodeCrash], |it| it.failed_registration());
+    ElrStaleIndex = "elr.stale-index";
     /// A follower stayed out of the ISR after its disk was full.
-    FollowerStoppedAfterDiskFull = "follower.stopped-after-disk-full",
-        recognizer(&[A::StuckReplica], |it| it.failed_follower());
+    FollowerStoppedAfterDiskFull = "follower.stopped-after-disk-full";
     /// A broker exited because a segment needs more entries than its index can hold.
-    FollowerIndexOverflow = "follower.index-overflow",
-        recognizer(&[A::StuckReplica], |it| it.follower_with_full_index()),
-        recognizer(&[A::NodeCrash], |it| it.crash_on_full_index()),
-        recognizer(&[A::FatalFault], |it| it.fatal_fault_on_full_index());
+    FollowerIndexOverflow = "follower.index-overflow";
     /// A controller or broker does not keep up with the metadata log.
     QuorumReplicaLagging = "quorum.replica-lagging",
         remedy("Check that the node runs and can reach the active controller.");
@@ -302,12 +270,10 @@ causes! {
         replay(Replay::Outage(Outage::StuckFollower)),
         remedy("Fix the error, then restart the follower or move leadership to resume fetching.");
     /// A leader did not serve its partition after an I/O error while it opened its log.
-    LeaderStoppedAfterIoError = "leader.stopped-after-io-error",
-        recognizer(&[A::StuckHw, A::Unavailable], |it| it.leader_after_io_error());
+    LeaderStoppedAfterIoError = "leader.stopped-after-io-error";
     /// A leader lost its own epoch when its replica moved to another log directory.
     LeaderEpochLostInMove = "leader.epoch-lost-in-move",
-        lanes(&["lane.wrong-epoch-end.moved"]),
-        recognizer(&[A::MissingLeaderEpoch], |it| it.epoch_lost_in_move());
+        lanes(&["lane.wrong-epoch-end.moved"]);
     /// A partition had no leader, because no eligible replica was available.
     PartitionOffline = "partition.offline",
         replay(Replay::Outage(Outage::Offline)),
@@ -321,32 +287,23 @@ causes! {
 
     /// A user disappeared after a deletion and a restart.
     ScramUserLostAfterRestart = "scram.user-lost-after-restart",
-        lanes(&["lane.lost-credential"]),
-        recognizer(&[A::WrongUser], |it| it.lost_user()),
-        recognizer(&[A::WrongAnswer], |it| it.users_lost_in_restart());
+        lanes(&["lane.lost-credential"]);
     /// A timestamp lookup found nothing after DeleteRecords or compaction.
     ListOffsetsEmptyAfterDeleteRecords = "list-offsets.empty-after-delete-records",
-        lanes(&["lane.lookup-at-deleted"]),
-        recognizer(&[A::LookupAtDeleted], |_| Some(empty_lookup())),
-        recognizer(&[A::WrongLookup], |it| it.lookup_after_deletion());
+        lanes(&["lane.lookup-at-deleted"]);
     /// A timestamp lookup skipped records after a power loss.
     ListOffsetsTimeIndexLost = "list-offsets.time-index-lost",
         lanes(&[
             "lane.empty-lookup.synced-power-loss",
             "lane.wrong-lookup.synced-power-loss",
             "lane.wrong-max-timestamp.synced-power-loss",
-        ]),
-        recognizer(&[A::WrongLookup], |it| it.lookup_after_power_loss());
+        ]);
     /// A timestamp lookup missed a segment after a replica restarted cleanly and truncated its log.
-    ListOffsetsTimestampLostInTruncation = "list-offsets.timestamp-lost-in-truncation",
-        recognizer(&[A::WrongLookup], |it| it.lookup_after_truncation()),
-        recognizer(&[A::WrongAnswer], |it| it.timestamp_regained_in_restart());
+    ListOffsetsTimestampLostInTruncation = "list-offsets.timestamp-lost-in-truncation";
     /// A batch was retried after `producer.id.expiration.ms`, so the leader appended it again.
-    ProducerIdExpired = "producer.id-expired",
-        recognizer(&[A::Duplicate, A::MisnumberedBatch], |it| it.expired_producer());
+    ProducerIdExpired = "producer.id-expired";
     /// A retried batch was rejected as out of sequence after a restart.
-    ProducerRetryRejectedAfterRestart = "producer.retry-rejected-after-restart",
-        recognizer(&[A::SequenceRefused], |it| it.rejected_retry());
+    ProducerRetryRejectedAfterRestart = "producer.retry-rejected-after-restart";
     /// A lane's idempotent retry was acknowledged at the offset of other records, and the probes
     /// show no election that dropped them.
     ProducerRetryMisplaced = "producer.retry-misplaced";

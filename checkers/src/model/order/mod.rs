@@ -5,6 +5,7 @@
 //! offsets, ranks have no gaps.
 
 mod all;
+pub(crate) mod passes;
 mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +18,7 @@ use history::{
 };
 
 use crate::algorithms::ranks::Ranks;
-use crate::model::passes::{Pass, passes};
+use crate::model::order::passes::{Pass, passes};
 use crate::model::permissions::{Permission, Permissions};
 use crate::model::survival::horizon::Horizon;
 use crate::model::survival::removal::Removal;

@@ -26,8 +26,8 @@ use history::{At, LogBoundsValue, NEVER, Operation, Outcome};
 
 use super::removal::{Removal, Write};
 use super::{Absence, Evidence};
+use crate::model::order::passes::{Pass, Start};
 use crate::model::order::{PartitionOrder, ValueId};
-use crate::model::passes::{Pass, Start};
 use crate::model::permissions::Permission;
 
 /// A committed value and the operation that sent it.

@@ -1,26 +1,50 @@
-//! Periodic tasks: ISR shrinking (R6), checkpoints, retention, compaction.
+//! Starts the background tasks, and runs the periodic ones: ISR shrinking (R6), checkpoints, retention, compaction.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use replication::types::Offset;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tracing::{info, warn};
 
 use crate::blocking;
 use crate::clock;
 use crate::log::OffsetCheckpoint;
-use crate::replica::partition::Partition;
-use crate::replica::replicas::Replicas;
+use crate::replica::partition::{Outbox, Partition};
+use crate::replica::replicas::{Replicas, ReplicasContext};
 use crate::replica::store::StoreError;
+use crate::replica::{isr_requests, sync};
 
 /// Interval between `flush.ms` checks.
 const FLUSH_CHECK: Duration = Duration::from_secs(1);
 /// Interval between checks for busy logs.
 const WRITEBACK_CHECK: Duration = Duration::from_millis(250);
 
+impl Replicas {
+    /// Starts the background tasks. Logs are opened later, when metadata assigns them.
+    pub fn open(context: ReplicasContext) -> Arc<Self> {
+        let (proposals, proposed) = mpsc::unbounded_channel();
+        let (unsynced, to_sync) = mpsc::unbounded_channel();
+        let outbox = Outbox { proposals, unsynced: Some(unsynced), fatal: context.fatal.clone() };
+        tokio::spawn(sync::run(to_sync, context.fatal.clone()));
+        let times = &context.config.times;
+        tokio::spawn(isr_requests::run(
+            context.config.node,
+            proposed,
+            context.broker_epoch.clone(),
+            Arc::clone(&context.controllers),
+            times.controller_request,
+        ));
+        let replicas = Arc::new(Self::new(context, outbox));
+        if replicas.context().config.roles.broker {
+            start(&replicas);
+        }
+        replicas
+    }
+}
+
 /// Spawns the periodic tasks, which exit once `replicas` is dropped.
-pub(super) fn start(replicas: &Arc<Replicas>) {
+fn start(replicas: &Arc<Replicas>) {
     let times = &replicas.context().config.times;
     // R6: check twice per `replica.lag.time.max.ms`.
     every(times.replica_lag_max / 2, replicas, |replicas| {
@@ -31,7 +55,7 @@ pub(super) fn start(replicas: &Arc<Replicas>) {
     every(times.high_watermark_checkpoint, replicas, |replicas| {
         log_failure(
             "cannot write replication-offset-checkpoint",
-            checkpoint_high_watermarks(replicas),
+            replicas.checkpoint_high_watermarks(),
         );
     });
     every(times.recovery_point_checkpoint, replicas, |replicas| {
@@ -82,7 +106,7 @@ pub(super) fn compact(replicas: &Arc<Replicas>) {
     if has_compacted {
         log_failure(
             "cannot write cleaner-offset-checkpoint",
-            write_checkpoint(replicas, OffsetCheckpoint::CleanedTo, Partition::cleaned_to),
+            replicas.write_checkpoint(OffsetCheckpoint::CleanedTo, Partition::cleaned_to),
         );
     }
 }
@@ -110,40 +134,10 @@ fn every(period: Duration, replicas: &Arc<Replicas>, work: fn(&Arc<Replicas>)) {
     });
 }
 
-/// Checkpoints high watermarks and recovery points.
-pub(super) fn checkpoint(replicas: &Replicas) -> Result<(), StoreError> {
-    checkpoint_high_watermarks(replicas)?;
-    checkpoint_recovery_points(replicas)
-}
-
-pub(super) fn checkpoint_high_watermarks(replicas: &Replicas) -> Result<(), StoreError> {
-    write_checkpoint(replicas, OffsetCheckpoint::HighWatermark, |partition| {
-        partition.progress().high_watermark
-    })
-}
-
 pub(super) fn flush_and_checkpoint(replicas: &Arc<Replicas>) -> Result<(), StoreError> {
     for partition in replicas.all() {
         partition.sync().map_err(StoreError::broken)?;
         partition.write_producer_snapshot()?;
     }
-    checkpoint_recovery_points(replicas)
-}
-
-fn checkpoint_recovery_points(replicas: &Replicas) -> Result<(), StoreError> {
-    write_checkpoint(replicas, OffsetCheckpoint::RecoveryPoint, Partition::recovery_point)
-}
-
-fn write_checkpoint(
-    replicas: &Replicas,
-    kind: OffsetCheckpoint,
-    of: fn(&Partition) -> Offset,
-) -> Result<(), StoreError> {
-    let entry = |partition: &Arc<Partition>| {
-        // During a truncation, the replica still reports offsets that the checkpoints have lost.
-        let _tail = partition.file_locks.tail();
-        (partition.topic.to_string(), partition.id, of(partition))
-    };
-    let offsets = || replicas.all().iter().map(entry).collect();
-    replicas.context().directory.write_checkpoint(kind, offsets).map_err(StoreError::from)
+    replicas.checkpoint_recovery_points()
 }

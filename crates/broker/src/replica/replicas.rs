@@ -8,23 +8,20 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock, Weak};
 use replication::controller::topics::METADATA_LOG;
 use replication::metadata::{Image, PartitionState, Resource, Topic};
 use replication::partition::{Assignment, BrokerState};
-use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, PartitionId, TopicId};
-use tokio::sync::{mpsc, watch};
+use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionId, TopicId};
+use tokio::sync::watch;
 use tracing::{info, warn};
 
 use crate::blocking;
 use crate::config::{Config, Durability};
 use crate::fatal::Fatal;
-use crate::log::{LogDirectory, durable_dir};
+use crate::log::{LogDirectory, OffsetCheckpoint, durable_dir};
 use crate::metrics::Summary;
 use crate::net::controllers::Controllers;
 use crate::quorum::entry::Metadata;
 use crate::replica::fetcher::{FetcherContext, Fetchers};
-use crate::replica::housekeeping;
-use crate::replica::isr_requests;
 use crate::replica::partition::{Brokers, Outbox, Partition, TopicSettings};
 use crate::replica::store::{Store, StoreError};
-use crate::replica::sync;
 use crate::replica::topic_settings::topic_settings;
 
 /// The node resources that replicas use.
@@ -81,27 +78,6 @@ struct Seen {
 }
 
 impl Replicas {
-    /// Starts the background tasks. Logs are opened later, when metadata assigns them.
-    pub fn open(context: ReplicasContext) -> Arc<Self> {
-        let (proposals, proposed) = mpsc::unbounded_channel();
-        let (unsynced, to_sync) = mpsc::unbounded_channel();
-        let outbox = Outbox { proposals, unsynced: Some(unsynced), fatal: context.fatal.clone() };
-        tokio::spawn(sync::run(to_sync, context.fatal.clone()));
-        let times = &context.config.times;
-        tokio::spawn(isr_requests::run(
-            context.config.node,
-            proposed,
-            context.broker_epoch.clone(),
-            Arc::clone(&context.controllers),
-            times.controller_request,
-        ));
-        let replicas = Arc::new(Self::new(context, outbox));
-        if replicas.context.config.roles.broker {
-            housekeeping::start(&replicas);
-        }
-        replicas
-    }
-
     /// Like [`Self::open`], but leaves the messages of `outbox` and housekeeping to the caller.
     pub(super) fn new(context: ReplicasContext, outbox: Outbox) -> Self {
         let fetchers = Fetchers::new(FetcherContext {
@@ -386,13 +362,42 @@ impl Replicas {
         if let Some(reason) = self.context.fatal.current() {
             return Err(StoreError::broken(reason));
         }
-        housekeeping::checkpoint(self)?;
+        self.checkpoint()?;
         let directory = &self.context.directory;
         // Do not mark logs clean if they have not been recovered since a crash.
         if self.has_opened.load(Ordering::Relaxed) || directory.previous_epoch().is_some() {
             directory.close(epoch)?;
         }
         Ok(())
+    }
+
+    pub(super) fn checkpoint(&self) -> Result<(), StoreError> {
+        self.checkpoint_high_watermarks()?;
+        self.checkpoint_recovery_points()
+    }
+
+    pub(super) fn checkpoint_high_watermarks(&self) -> Result<(), StoreError> {
+        self.write_checkpoint(OffsetCheckpoint::HighWatermark, |partition| {
+            partition.progress().high_watermark
+        })
+    }
+
+    pub(super) fn checkpoint_recovery_points(&self) -> Result<(), StoreError> {
+        self.write_checkpoint(OffsetCheckpoint::RecoveryPoint, Partition::recovery_point)
+    }
+
+    pub(super) fn write_checkpoint(
+        &self,
+        kind: OffsetCheckpoint,
+        of: fn(&Partition) -> Offset,
+    ) -> Result<(), StoreError> {
+        let entry = |partition: &Arc<Partition>| {
+            // During a truncation, the replica still reports offsets that the checkpoints have lost.
+            let _tail = partition.file_locks.tail();
+            (partition.topic.to_string(), partition.id, of(partition))
+        };
+        let offsets = || self.all().iter().map(entry).collect();
+        self.context.directory.write_checkpoint(kind, offsets).map_err(StoreError::from)
     }
 }
 

@@ -21,5 +21,5 @@ mod trial;
 pub use case::Case;
 pub use catalog::catalog;
 pub use page::page;
-pub use table::{BugResult, Proof, text};
-pub use trial::{Settings, prove};
+pub use table::{BugResult, Proof, Settings, text};
+pub use trial::prove;

@@ -57,8 +57,8 @@ fn section(proof: &Proof) -> String {
 mod tests {
     use std::path::PathBuf;
 
+    use super::super::table::Settings;
     use super::super::table::{BugResult, Detection};
-    use super::super::trial::Settings;
     use super::*;
 
     fn proof(random: bool, after_ms: u64) -> Proof {

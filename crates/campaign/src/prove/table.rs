@@ -10,7 +10,27 @@ use serde::{Deserialize, Serialize};
 
 use super::attempt::TestKind;
 use super::case::Case;
-use super::trial::Settings;
+
+/// Options of `highwater prove`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Settings {
+    /// The names of the bugs to test, in order.
+    pub bugs: Vec<String>,
+    pub seed: u64,
+    /// Time limit for catching each bug.
+    pub budget_ms: u64,
+    /// Number of concurrent bugs or, with `random`, concurrent runs per bug.
+    pub jobs: usize,
+    /// Whether to ignore anomalies that are visible to the observer but not to clients.
+    pub black_box_only: bool,
+    /// Skip scenarios and use rounds and randomized runs, as `hunt` does.
+    pub random: bool,
+    /// Broker config overrides, as `KEY=VALUE`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub system_config: Vec<String>,
+    /// Where runs are stored.
+    pub results: PathBuf,
+}
 
 /// Options and results, as stored in `proof.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

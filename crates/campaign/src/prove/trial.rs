@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::future::pending;
 use std::ops::ControlFlow::{Break, Continue};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -13,7 +12,6 @@ use rig::internal::plan::patch::PlanPatch;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::store::newest;
-use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::info;
@@ -23,7 +21,7 @@ use super::attempt::{
     job, session_job,
 };
 use super::case::{Case, HUNT_FLAGS};
-use super::table::{Attempt, BugResult, Control, Detection, Proof};
+use super::table::{Attempt, BugResult, Control, Detection, Proof, Settings};
 use crate::hunt::Opening;
 use crate::known::KnownIssues;
 use crate::result::Outcome;
@@ -32,27 +30,6 @@ use crate::runner::{Runner, Timeout, execute, repeat_on};
 
 /// Timeout for a control run, to which the budget does not apply.
 const CONTROL_TIMEOUT: Duration = Duration::from_secs(180);
-
-/// Options of `highwater prove`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Settings {
-    /// The names of the bugs to test, in order.
-    pub bugs: Vec<String>,
-    pub seed: u64,
-    /// Time limit for catching each bug.
-    pub budget_ms: u64,
-    /// Number of concurrent bugs or, with `random`, concurrent runs per bug.
-    pub jobs: usize,
-    /// Whether to ignore anomalies that are visible to the observer but not to clients.
-    pub black_box_only: bool,
-    /// Skip scenarios and use rounds and randomized runs, as `hunt` does.
-    pub random: bool,
-    /// Broker config overrides, as `KEY=VALUE`.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub system_config: Vec<String>,
-    /// Where runs are stored.
-    pub results: PathBuf,
-}
 
 /// Tests each bug and returns the results in the order of `cases`, reusing settled results from
 /// `done`. Calls `on_result` with each new result and the proof so far. Starts no runs after an

@@ -15,6 +15,9 @@ use crate::advertised::latency_allowance;
 use crate::deadline::Deadline;
 use crate::node::{NodeSpec, OBSERVER_PORT};
 
+/// Timeout after which a broker counts as unresponsive. A healthy one responds in milliseconds.
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
+
 /// Returns a request timeout that is extended while the run is starved of CPU.
 pub(crate) const fn request_timeout(duration: Duration) -> Timeout {
     Timeout {

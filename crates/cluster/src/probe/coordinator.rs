@@ -10,9 +10,8 @@ use kafka_protocol::messages::{FindCoordinatorRequest, GroupId, OffsetFetchReque
 use wire::requests::topic_name;
 use wire::versions;
 
-use super::client::send;
+use super::client::{REQUEST_TIMEOUT, send};
 use super::identities;
-use super::view::REQUEST_TIMEOUT;
 use crate::node::{NodeName, NodeSpec};
 
 /// A kind of coordinator. The discriminant is the key type in `FindCoordinator`.

@@ -9,9 +9,9 @@ use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse
 use wire::requests::{LATEST, NO_EPOCH};
 use wire::{WireError, requests};
 
-use super::client::{send, target};
+use super::client::{REQUEST_TIMEOUT, send, target};
 use super::versions;
-use super::view::{REQUEST_TIMEOUT, Replication, View};
+use super::view::{Replication, View};
 use crate::node::{NodeName, NodeSpec};
 
 /// The offset to query.

@@ -13,9 +13,8 @@ use serde::Serialize;
 use wire::requests::topic_name;
 use wire::versions::Versions;
 
-use super::client::send_to_port;
+use super::client::{REQUEST_TIMEOUT, send_to_port};
 use super::identities::name_of;
-use super::view::REQUEST_TIMEOUT;
 use crate::node::{CONTROLLER_PORT, NodeName, NodeSpec};
 
 const VERSIONS: Versions = 0..=2;

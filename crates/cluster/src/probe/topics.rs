@@ -10,11 +10,10 @@ use kafka_protocol::messages::{CreateTopicsRequest, DeleteTopicsRequest, Metadat
 use wire::requests::topic_name;
 use wire::{WireError, requests};
 
-use super::client::send;
+use super::client::{REQUEST_TIMEOUT, send};
 use super::identities::id_of;
 use super::retries::{Retries, should_retry_write};
 use super::versions;
-use super::view::REQUEST_TIMEOUT;
 use crate::node::NodeSpec;
 use crate::not_done::NotDone;
 

@@ -4,10 +4,10 @@ use futures_util::future::join_all;
 use history::{Key, LogBoundsValue, LsoValue, TxnBatch};
 use wire::versions::Versions;
 
-use super::client::send;
+use super::client::{REQUEST_TIMEOUT, send};
 use super::log_scan::scan_log;
 use super::offsets::{LogOffset, read, request};
-use super::view::{REQUEST_TIMEOUT, View, partition_view};
+use super::view::{View, partition_view};
 use crate::batches::read_transactional;
 use crate::node::NodeSpec;
 

@@ -11,14 +11,12 @@ use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use serde::Serialize;
 use wire::{WireError, requests};
 
-use super::client::send;
+use super::client::{REQUEST_TIMEOUT, send};
 use super::identities::{self, Identities};
 use super::quorum::quorum_within;
 use super::{versions, zookeeper};
 use crate::node::{NodeName, NodeSpec};
 
-/// Timeout after which a broker counts as unresponsive. A healthy one responds in milliseconds.
-pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Shorter timeout for callers that poll frequently.
 const QUICK_TIMEOUT: Duration = Duration::from_millis(300);
 

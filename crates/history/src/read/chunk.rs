@@ -1,8 +1,5 @@
 //! A block of complete lines, parsed into columns. Chunks are parsed in parallel.
 
-use memchr::memchr;
-
-use super::fast;
 use super::line::LineError;
 use crate::clients::transactions::TxnEndValue;
 use crate::event::{Event, Kind, MicroOp, Pair, Process, Value};
@@ -71,6 +68,17 @@ pub(crate) struct RawEvent {
     pub(crate) rebalanced: Span,
 }
 
+/// The client operations that the fast path supports.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Known {
+    Send,
+    Poll,
+    Txn,
+    Assign,
+    Subscribe,
+    Crash,
+}
+
 /// Parsed lines in columnar form.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Chunk {
@@ -87,7 +95,7 @@ pub(crate) struct Chunk {
     /// Values of `f`.
     pub(crate) function_table: Names,
     /// The ids in `function_table` of the operations that the fast path has seen.
-    pub(crate) function_ids: [Option<NameId>; fast::FUNCTIONS],
+    pub(crate) function_ids: [Option<NameId>; Known::Crash as usize + 1],
     /// Errors: a code, optionally followed by ": " and a message.
     pub(crate) error_table: Names,
     /// The line count, including blank lines.
@@ -105,48 +113,11 @@ pub(crate) struct Mark {
 }
 
 impl Chunk {
-    /// Parses `text`, stopping at the first malformed line.
-    pub(crate) fn parse(text: &[u8]) -> Self {
-        let mut chunk = Self::default();
-        // These capacities suffice for a typical mix of sends and polls.
-        chunk.events.reserve(text.len() / 100);
-        chunk.ops.reserve(text.len() / 32);
-        chunk.pairs.reserve(text.len() / 32);
-        let mut rest = text;
-        while !rest.is_empty() {
-            let (line, next) = match memchr(b'\n', rest) {
-                Some(end) => (&rest[..end], &rest[end + 1..]),
-                None => (rest, &[][..]),
-            };
-            rest = next;
-            if let Err(problem) = chunk.push_line(line) {
-                chunk.failure = Some((chunk.lines, problem));
-                return chunk;
-            }
-            chunk.lines += 1;
-        }
-        chunk
-    }
-
-    fn push_line(&mut self, line: &[u8]) -> Result<(), LineError> {
-        let mark = self.mark();
-        if let Some(event) = fast::parse(line, self) {
-            self.events.push(event);
-            return Ok(());
-        }
-        self.rewind(mark);
-        if line.iter().all(u8::is_ascii_whitespace) {
-            return Ok(());
-        }
-        self.push_event(Event::from_line(line)?);
-        Ok(())
-    }
-
-    fn mark(&self) -> Mark {
+    pub(super) fn mark(&self) -> Mark {
         Mark { ops: self.ops.len(), pairs: self.pairs.len(), names: self.names.len() }
     }
 
-    fn rewind(&mut self, mark: Mark) {
+    pub(super) fn rewind(&mut self, mark: Mark) {
         self.ops.truncate(mark.ops);
         self.pairs.truncate(mark.pairs);
         self.names.truncate(mark.names);

@@ -4,7 +4,7 @@
 //! fractional number, or a `value` that precedes `f`. The caller must then roll back the columns
 //! and fall back to [`super::line`].
 
-use super::chunk::{Chunk, RawEvent, RawOp, RawValue, Span};
+use super::chunk::{Chunk, Known, RawEvent, RawOp, RawValue, Span};
 use super::samples;
 use super::scanner::Scanner;
 use crate::clients::transactions::{TXN_END, TxnEndValue};
@@ -123,20 +123,6 @@ struct Fields {
     error: Option<NameId>,
     rebalanced: Option<Span>,
 }
-
-/// The client operations that the fast path supports.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Known {
-    Send,
-    Poll,
-    Txn,
-    Assign,
-    Subscribe,
-    Crash,
-}
-
-/// The number of [`Known`] operations.
-pub(super) const FUNCTIONS: usize = Known::Crash as usize + 1;
 
 impl Known {
     const fn name(self) -> &'static str {

@@ -12,6 +12,7 @@ mod events;
 mod fast;
 mod line;
 mod observed;
+mod parse;
 mod processes;
 mod records;
 mod samples;

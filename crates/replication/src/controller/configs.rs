@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::controller::{ClusterState, ControllerError, ErrorKind, min_isr};
+use crate::controller::{ClusterState, ControllerError, ErrorKind, lowest_min_isr, min_isr};
 use crate::metadata::settings::{self, Kind, Setting};
 use crate::metadata::without_effect::is_without_effect;
 use crate::metadata::{Record, Resource};
@@ -49,7 +49,7 @@ pub fn alter(
             ErrorKind::BrokerIdNotRegistered,
             format!("broker {id} is not registered"),
         )),
-        _ if operations.iter().any(|(name, _)| name == min_isr::MIN_ISR) => {
+        _ if operations.iter().any(|(name, _)| name == lowest_min_isr::MIN_ISR) => {
             Ok(min_isr::with_partition_changes(cluster, resource, records))
         }
         _ => Ok(records),

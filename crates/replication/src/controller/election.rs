@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::controller::{ClusterState, ControllerError, ErrorKind, features, min_isr};
+use crate::controller::{ClusterState, ControllerError, ErrorKind, features, lowest_min_isr};
 use crate::metadata::settings::effective_flag;
 use crate::metadata::{PartitionChange, PartitionState, Record};
 use crate::types::{NodeId, PartitionId, Recovery};
@@ -99,7 +99,7 @@ impl<'a> PartitionChangeBuilder<'a> {
         });
         let mut isr = self.isr.clone().unwrap_or_else(|| state.isr.clone());
         let with_elr = features::has_elr(cluster.image);
-        let min_isr = min_isr::of_partition(cluster, topic, &replicas);
+        let min_isr = lowest_min_isr::of_partition(cluster, topic, &replicas);
         let (mut elr, mut last_known) = self.elr(&replicas, &isr, min_isr, with_elr);
         let elected = self.elect(cluster, election, &replicas, &isr, (&elr, &last_known));
         let mut recovery = self.recovery.unwrap_or(state.recovery);

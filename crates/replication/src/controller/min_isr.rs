@@ -3,45 +3,16 @@
 //! An ELR member has every committed record only because the leader commits nothing while its ISR
 //! is below the minimum (R19). The controller's minimum must therefore never exceed the leader's:
 //!
-//! - Brokers can have different values, so the controller uses the lowest of the partition's
-//!   replicas. Each broker reports its static value when it registers.
+//! - The controller uses the [lowest value](super::lowest_min_isr) of the partition's replicas.
 //! - The entry that lowers the minimum also clears the ELRs that it invalidates.
 //! - The entry that raises it also bumps the partition epoch. A leader that still uses the old value
 //!   then cannot shrink the ISR (R35), and commit records that the new ELR members lack.
 
 use crate::controller::election::PartitionChangeBuilder;
+use crate::controller::lowest_min_isr::{of_partition, static_value_feature};
 use crate::controller::{ClusterState, features};
-use crate::metadata::settings::{self, Source};
 use crate::metadata::{Record, Resource};
-use crate::partition::high_watermark::effective_min_isr;
 use crate::types::{NodeId, PartitionId};
-
-/// The name of the config, and of the feature by which a registration reports its static value.
-pub const MIN_ISR: &str = "min.insync.replicas";
-
-/// Returns the feature whose level is the broker's static value, or 0 if that is unknown. Unlike a
-/// config, a feature is hidden from clients, and unlike a new record, every release can read it.
-fn static_value_feature(broker: NodeId) -> String {
-    format!("{MIN_ISR}.{broker}")
-}
-
-/// Returns the smallest ISR with which any of `replicas` would commit records as the leader.
-pub(super) fn of_partition(cluster: ClusterState<'_>, topic: &str, replicas: &[NodeId]) -> usize {
-    let lowest = replicas.iter().map(|id| of_broker(cluster, topic, *id).unwrap_or(1)).min();
-    effective_min_isr(lowest.unwrap_or(1), replicas.len())
-}
-
-fn of_broker(cluster: ClusterState<'_>, topic: &str, broker: NodeId) -> Option<usize> {
-    let setting = settings::find(MIN_ISR)?;
-    let (value, source) =
-        settings::effective(cluster.image, cluster.defaults, Some(broker), topic, setting);
-    if matches!(source, Source::File | Source::Default)
-        && let Some(reported @ 1..) = cluster.image.feature(&static_value_feature(broker))
-    {
-        return usize::try_from(reported).ok();
-    }
-    value.parse().ok()
-}
 
 /// Adds the broker's static `min.insync.replicas` to the records of its registration. A broker of
 /// an earlier release reports none, and is assumed to have the controller's.
@@ -108,6 +79,7 @@ pub fn clear_stale_elrs(cluster: ClusterState<'_>) -> Vec<Record> {
 mod tests {
     use super::*;
     use crate::controller::configs::{Operation, alter};
+    use crate::controller::lowest_min_isr::MIN_ISR;
     use crate::controller::testing::{Cluster, registration};
 
     fn topic() -> Resource {

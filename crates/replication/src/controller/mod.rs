@@ -5,7 +5,7 @@
 //! | R27 fencing and unfencing | [`fencing`] |
 //! | R28 controlled shutdown | [`shutdown`] |
 //! | R29, R30 elections | [`election`] |
-//! | R30 the ELR and `min.insync.replicas` | `min_isr` |
+//! | R30 the ELR and `min.insync.replicas` | `min_isr`, `lowest_min_isr` |
 //! | R35, R36 AlterPartition | [`alter_partition`] |
 //! | registration, heartbeats, sessions | [`registration`], [`heartbeat`], [`sessions`] |
 //! | topics and replica placement | [`topics`], [`placement`] |
@@ -19,6 +19,7 @@ pub mod election;
 pub mod features;
 pub mod fencing;
 pub mod heartbeat;
+mod lowest_min_isr;
 mod min_isr;
 pub mod placement;
 pub mod producer_ids;
@@ -44,7 +45,8 @@ pub use crate::compat::controller::*;
 /// Items for the broker, which may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use super::min_isr::{MIN_ISR, clear_stale_elrs, with_static_min_isr};
+    pub use super::lowest_min_isr::MIN_ISR;
+    pub use super::min_isr::{clear_stale_elrs, with_static_min_isr};
 }
 
 /// The cluster state that is the input to every controller decision.

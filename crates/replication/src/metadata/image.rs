@@ -7,10 +7,9 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use uuid::Uuid;
 
+pub use crate::metadata::record::PartitionState;
 use crate::metadata::record::{BrokerRegistration, Listener, PartitionChange, Record, Resource};
-use crate::types::{
-    BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, Recovery, TopicId,
-};
+use crate::types::{BrokerEpoch, NodeId, PartitionId, TopicId};
 
 /// A registered broker.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -41,33 +40,6 @@ impl Broker {
     pub fn listener(&self, name: &str) -> Option<&Listener> {
         self.listeners.iter().find(|listener| listener.name == name)
     }
-}
-
-/// The committed state of a partition.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct PartitionState {
-    /// Assigned replicas, preferred leader first.
-    pub replicas: Vec<NodeId>,
-    pub isr: Vec<NodeId>,
-    pub leader: Option<NodeId>,
-    /// Incremented by every change that sets the leader.
-    pub leader_epoch: LeaderEpoch,
-    /// Incremented by every change to the partition.
-    pub partition_epoch: PartitionEpoch,
-    #[serde(default)]
-    pub recovery: Recovery,
-    /// Replicas that a reassignment adds.
-    #[serde(default)]
-    pub adding: Vec<NodeId>,
-    /// Replicas that a reassignment removes.
-    #[serde(default)]
-    pub removing: Vec<NodeId>,
-    /// Eligible leader replicas: outside the ISR, but holding all committed records (KIP-966).
-    #[serde(default)]
-    pub elr: Vec<NodeId>,
-    /// The last leader before the ISR became empty.
-    #[serde(default)]
-    pub last_known_elr: Vec<NodeId>,
 }
 
 impl PartitionState {
@@ -358,6 +330,7 @@ impl Image {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::types::{LeaderEpoch, PartitionEpoch, Recovery};
 
     const TOPIC: TopicId = TopicId(Uuid::from_u128(1));
 

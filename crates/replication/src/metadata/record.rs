@@ -4,8 +4,36 @@
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::metadata::PartitionState;
-use crate::types::{BrokerEpoch, NodeId, PartitionId, Recovery, TopicId};
+use crate::types::{
+    BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, Recovery, TopicId,
+};
+
+/// The committed state of a partition.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct PartitionState {
+    /// Assigned replicas, preferred leader first.
+    pub replicas: Vec<NodeId>,
+    pub isr: Vec<NodeId>,
+    pub leader: Option<NodeId>,
+    /// Incremented by every change that sets the leader.
+    pub leader_epoch: LeaderEpoch,
+    /// Incremented by every change to the partition.
+    pub partition_epoch: PartitionEpoch,
+    #[serde(default)]
+    pub recovery: Recovery,
+    /// Replicas that a reassignment adds.
+    #[serde(default)]
+    pub adding: Vec<NodeId>,
+    /// Replicas that a reassignment removes.
+    #[serde(default)]
+    pub removing: Vec<NodeId>,
+    /// Eligible leader replicas: outside the ISR, but holding all committed records (KIP-966).
+    #[serde(default)]
+    pub elr: Vec<NodeId>,
+    /// The last leader before the ISR became empty.
+    #[serde(default)]
+    pub last_known_elr: Vec<NodeId>,
+}
 
 /// A named address of a broker.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]

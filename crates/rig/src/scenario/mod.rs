@@ -4,7 +4,7 @@
 //! | part | file | pure |
 //! |---|---|---|
 //! | file format: cluster, steps, expected verdicts | `file.rs` | yes |
-//! | serialization | `write.rs` | yes |
+//! | parsing and serialization | `parse.rs`, `write.rs` | yes |
 //! | validation | `validate.rs` | yes |
 //! | validation and layout of `[[lane]]` tables | `lanes.rs` | yes |
 //! | all errors in a file, by line | `problems.rs` | yes |
@@ -29,6 +29,7 @@ mod lookup;
 #[cfg(test)]
 mod option_tests;
 mod outcome;
+mod parse;
 mod plan;
 mod play;
 mod poll;

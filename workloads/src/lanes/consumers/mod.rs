@@ -7,22 +7,23 @@
 mod member;
 mod messages;
 mod settle;
+mod state;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cluster::deadline::Deadline;
 use history::internal::lane::{
     ConsumerConfig, ConsumerEvent, ConsumerStep, LaneEvent, Member, MemberApi, MemberExchange,
     MemberOutcome, MemberRequest, SubscribedTopic, Subscription, TopicSelection, TopicSizes,
 };
 use kafka_protocol::ResponseError;
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use wire::{Connection, Lease, WireError, check_code, requests};
 
 use self::member::{Consumer, Response};
 use self::messages::Message;
+pub(super) use self::state::Consumers;
+use self::state::InFlight;
 use super::brokers::{MARKER, METADATA, Retry};
 use super::lane::Lane;
 use super::routes::Role;
@@ -36,37 +37,6 @@ const POLL_TIMEOUT: Duration = Duration::from_millis(50);
 const MAX_REQUESTS_PER_POLL: usize = 4;
 /// A prefix of the other topics' names, which a regular expression must match in full.
 const MISSING_TOPIC: &str = "lane-";
-
-#[derive(Default)]
-pub(super) struct Consumers {
-    is_used: bool,
-    running: BTreeMap<u8, Consumer>,
-    in_flight: BTreeMap<u8, InFlight>,
-    sizes: TopicSizes,
-    /// The members with a request that may arrive after a later one, and restore an older state.
-    timed_out: BTreeSet<u8>,
-    last_failure: Option<(MemberApi, MemberOutcome)>,
-    /// Expires when the group has been unchanged for long enough on the healed cluster.
-    quiet: Option<Deadline>,
-    /// The first group epoch on the healed cluster.
-    healed_epoch: Option<i32>,
-}
-
-struct InFlight {
-    exchange: MemberExchange,
-    task: JoinHandle<Response>,
-}
-
-impl Consumers {
-    /// Resolves a step's member.
-    fn find(&self, member: u8) -> Option<u8> {
-        self.running.range(member..).chain(&self.running).next().map(|(number, _)| *number)
-    }
-
-    fn numbers(&self) -> Vec<u8> {
-        self.running.keys().copied().collect()
-    }
-}
 
 impl Lane {
     /// Returns `None` if the step did not apply.

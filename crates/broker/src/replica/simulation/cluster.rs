@@ -261,7 +261,7 @@ impl Cluster {
         match step {
             Step::Sync { completes, .. } => return process.sync(completes),
             Step::Flush(_) => housekeeping::flush_and_checkpoint(replicas)?,
-            Step::CheckpointHighWatermark(_) => housekeeping::checkpoint_high_watermarks(replicas)?,
+            Step::CheckpointHighWatermark(_) => replicas.checkpoint_high_watermarks()?,
             Step::Compact { completes, .. } => process.compact(completes)?,
             Step::Register { is_response_lost, .. } if process.must_register => {
                 let directory = &replicas.context().directory;

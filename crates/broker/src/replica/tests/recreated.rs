@@ -168,8 +168,6 @@ async fn recreated_topic_does_not_inherit_log_start_offset() {
 async fn high_watermark_checkpoint_excludes_uncommitted_records() {
     use replication::metadata::PartitionChange;
 
-    use crate::replica::housekeeping::checkpoint;
-
     let disk = tempfile::tempdir().unwrap();
     let mut node = Node::open(&disk);
     node.create(1);
@@ -179,7 +177,7 @@ async fn high_watermark_checkpoint_excludes_uncommitted_records() {
     node.note(&Record::ChangePartition { id, change });
     node.apply();
     node.append(5);
-    checkpoint(&node.replicas).unwrap();
+    node.replicas.checkpoint().unwrap();
     let directory = &node.replicas.context().directory;
     assert_eq!(directory.checkpointed(OffsetCheckpoint::HighWatermark, "t", 0), Offset(0));
 }
@@ -246,12 +244,10 @@ async fn reassigned_replica_is_removed() {
 /// There is no leader to supply the high watermark.
 #[tokio::test]
 async fn high_watermark_is_restored_from_checkpoint() {
-    use crate::replica::housekeeping::checkpoint;
-
     let disk = tempfile::tempdir().unwrap();
     let node = Node::with(&disk, 1);
     node.append(5);
-    checkpoint(&node.replicas).unwrap();
+    node.replicas.checkpoint().unwrap();
     drop(node);
     let mut node = Node::open(&disk);
     node.create(1);

@@ -10,8 +10,9 @@ use nemesis::internal::SERVICE_FAULTS;
 use nemesis::{FaultKind, Rhythm};
 use workloads::registry::QUEUE;
 
+use super::PlanPatch;
 use super::options::NemesisOptions;
-use super::{Plan, PlanPatch};
+use crate::plan::Plan;
 use crate::process::exit::Failure;
 
 /// A producer has one request in flight per broker, so a stalled leader gets records for only as many

@@ -11,7 +11,7 @@
 //! Invariants:
 //!
 //! - An option has one name, which is both its flag and its key in a scenario's `[options]`.
-//! - Defaults are in [`Plan::default`], and help texts read them from there. `default_run.rs` has
+//! - Defaults are in `Plan::default`, and help texts read them from there. `default_run.rs` has
 //!   those that differ for a run without fault options.
 //! - Patches are merged before any is applied, so an option that depends on another, as
 //!   `--nemesis all` does on the cluster, sees its final value whichever source set it.
@@ -22,6 +22,7 @@ mod default_run;
 mod describe;
 mod files;
 pub(crate) mod options;
+mod resolve;
 mod software;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -35,22 +36,19 @@ use cluster::no_such;
 use serde::de::{self, DeserializeSeed, MapAccess};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::{Table, Value};
-use workloads::registry::QUEUE;
 
 use self::options::{
     AllowOptions, ClusterOptions, Config, ConsumerOptions, NemesisOptions, ProducerOptions,
     RunOptions, WorkloadOptions,
 };
+pub use self::resolve::resolve;
 pub use self::unused::LOAD_OPTIONS;
 pub(crate) use self::unused::is_replaced_by_steps;
 use self::value::Slot;
 pub use self::value::texts;
-use super::Plan;
-use super::app::{QUEUE_RATE_PER_S, QUEUE_TOPIC, STEERED_QUEUE_RATE_PER_S};
 use super::config_file::ConfigFile;
 use super::flag::GivenFlag;
 use super::scope::Scope;
-use super::swarm::randomize;
 use crate::process::exit::Failure;
 
 /// The former and the current key of each renamed option. Its flag has the former as an alias.
@@ -79,42 +77,6 @@ pub struct PlanPatch {
     /// The origins of the configs that were read from files.
     #[arg(skip)]
     pub config_files: Vec<ConfigFile>,
-}
-
-/// Builds and validates the plan that `patches` describe. Later patches take precedence.
-pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
-    let merged = patches.iter().fold(PlanPatch::default(), |all, patch| all.then(patch));
-    let mut patch = merged.with_files_read()?;
-    let has_app = patch.workload.app.is_some();
-    if has_app {
-        patch.workload.topics.get_or_insert_with(|| vec![QUEUE_TOPIC.to_owned()]);
-        // Keep `--swarm` from adding workloads, which test only the brokers.
-        patch.workload.workload.get_or_insert_with(|| vec![QUEUE.to_owned()]);
-        patch.workload.extra_topics.get_or_insert(false);
-        patch.nemesis.compare_after_restart.get_or_insert(false);
-    }
-    if patch.run.swarm == Some(true) {
-        patch = randomize(&patch)?.then(&patch);
-    }
-    if has_app {
-        let is_default = !patch.nemesis.chooses_faults();
-        patch.workload.rate.get_or_insert(if is_default {
-            STEERED_QUEUE_RATE_PER_S
-        } else {
-            QUEUE_RATE_PER_S
-        });
-    }
-    let mut plan = patch.draft_default_run()?;
-    if patch.run.name.is_none() {
-        let subject = match patch.workload.workload {
-            _ if has_app => "app".to_owned(),
-            // Programs find the default run by this name.
-            None => QUEUE.to_owned(),
-            Some(_) => plan.workload.replace(',', "-"),
-        };
-        plan.name = format!("{}-{subject}", plan.cluster.system);
-    }
-    plan.resolve()
 }
 
 impl PlanPatch {

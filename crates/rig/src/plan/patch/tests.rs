@@ -5,6 +5,7 @@ use cluster::Role;
 use nemesis::{FaultKind, NemesisPlan};
 
 use super::*;
+use crate::plan::Plan;
 use crate::process::exit::Exit;
 
 #[derive(Parser)]
