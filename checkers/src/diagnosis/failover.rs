@@ -43,6 +43,8 @@ pub(super) struct Failover {
     pub(super) new_leader: Option<String>,
     /// The new leader epoch and its start offset. `None` if no leader change was found.
     pub(super) epoch: Option<(i32, i64)>,
+    /// The start of the first earlier epoch that the new leader never followed.
+    pub(super) diverged_at: Option<i64>,
     /// The time at which the new epoch was first seen.
     pub(super) seen_ns: Option<u64>,
     /// The last known ISR and ELR before the election.

@@ -12,8 +12,6 @@
 
 use std::ops::RangeInclusive;
 
-use history::Probe;
-
 use super::case::Case;
 use super::finding::{Conclusion, Diagnosis};
 use super::loss_causes::{self, Mechanism};
@@ -57,10 +55,8 @@ impl Incident {
             new_leader: failover.new_leader.clone(),
             ..conclusion.into_diagnosis(loss.anomaly, Some(loss.partition))
         };
-        let epoch_start = failover.epoch.map(|(epoch, start)| {
-            let is_stale = matches!(mechanism, Mechanism::ElectedOutOfSync);
-            first_missed_epoch(probes, epoch).filter(|_| is_stale).map_or(start, |it| it.min(start))
-        });
+        let diverged_at = failover.diverged_at.filter(|_| mechanism == Mechanism::ElectedOutOfSync);
+        let epoch_start = failover.epoch.map(|(_, start)| start.min(diverged_at.unwrap_or(start)));
         Self {
             mechanism,
             broker_name: recreated_name(history, loss.partition),
@@ -153,15 +149,6 @@ impl Incident {
                 first <= *self.events.end() && *self.events.start() <= last
             })
     }
-}
-
-/// Returns the start of the first earlier epoch that the leader of `epoch` never followed. It has not
-/// truncated its log for that epoch, so its election replaces the records from there on.
-fn first_missed_epoch(probes: &[&Probe], epoch: i32) -> Option<i64> {
-    let new = probes.iter().find(|it| it.leads && it.state.leader_epoch == epoch)?;
-    let (followed, _) = new.epochs.iter().rfind(|(it, _)| *it < epoch)?;
-    let old = probes.iter().rfind(|it| it.leads && it.state.leader_epoch < epoch)?;
-    old.epochs.iter().find(|(it, _)| it > followed).map(|(_, start)| *start)
 }
 
 pub(super) fn bounds<T: Copy + Ord>(items: &[T]) -> Option<(T, T)> {

@@ -92,6 +92,7 @@ pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Opt
         old_leader: old.map(name),
         new_leader: new.map(name),
         epoch: Some((epoch, start)),
+        diverged_at: first_missed_epoch(probes, epoch),
         seen_ns: all.clone().find(|it| it.state.leader_epoch >= epoch).map(|it| it.answered_ns),
         isr: latest.map(|probe| probe.state.isr.clone()),
         elr: latest.and_then(|probe| probe.state.elr.clone()).unwrap_or_default(),
@@ -105,6 +106,15 @@ pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Opt
         events: [committed.or(old), latest, new].into_iter().flatten().map(|it| it.index).collect(),
         ..Failover::default()
     })
+}
+
+/// Returns the start of the first earlier epoch that the leader of `epoch` never followed. It has not
+/// truncated its log for that epoch, so its election replaces the records from there on.
+fn first_missed_epoch(probes: &[&Probe], epoch: i32) -> Option<i64> {
+    let new = probes.iter().find(|it| it.leads && it.state.leader_epoch == epoch)?;
+    let (followed, _) = new.epochs.iter().rfind(|(it, _)| *it < epoch)?;
+    let old = probes.iter().rfind(|it| it.leads && it.state.leader_epoch < epoch)?;
+    old.epochs.iter().find(|(it, _)| it > followed).map(|(_, start)| *start)
 }
 
 /// Returns the epochs that were sampled without an ISR, and never with a leader. Probes can still list

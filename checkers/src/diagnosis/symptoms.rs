@@ -30,7 +30,7 @@ const ORDER: &[Kind] = &[
     ReadBeforeSend,
     RealtimeOrder,
 ];
-/// The signs that a leader's producer state differs from what the producers were told.
+/// The signs that a leader's producer state differs from its earlier responses.
 const PRODUCER_STATE: &[Kind] = &[MisnumberedBatch, SequenceRefused];
 const CONTENTS: &[Kind] = &[InconsistentOffsets, ReadUncommittedHw, ReplicaDivergence];
 const TRANSACTIONS: &[Kind] = &[G1a, HangingTxn, TornTxn, ZombieWrite];

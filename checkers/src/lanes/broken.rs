@@ -34,7 +34,7 @@ pub(super) enum Detail {
     UnknownEpoch,
 }
 
-/// How a lost record disappeared, as far as the lane can tell.
+/// How a lost record disappeared, as far as the lane has observed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Fate {
     #[default]

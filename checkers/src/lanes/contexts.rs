@@ -4,6 +4,7 @@
 //! evidence of the defect's mechanism, on the record, transaction, member or partition that failed.
 //! The other contexts only describe the most unusual thing that the lane had done.
 
+use history::internal::skipped_transactional_id;
 use history::{Effect, NodeEvent, NodeLogValue};
 
 use super::broken::{Broken, Detail, Now};
@@ -164,9 +165,7 @@ impl Lane<'_> {
 
     /// Returns false if Kafka's message about a skipped marker names another transactional ID.
     fn may_be_named_in(&self, skip: &NodeLogValue) -> bool {
-        let named = skip.message.as_deref().and_then(|it| it.split_once(" markers for "));
-        let id = named.and_then(|(_, rest)| rest.split_once(", these partitions"));
-        id.is_none_or(|(id, _)| {
+        skipped_transactional_id(skip).is_none_or(|id| {
             let suffix =
                 id.strip_prefix("lane-").and_then(|it| it.strip_prefix(self.judgment.name));
             suffix

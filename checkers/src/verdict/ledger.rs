@@ -109,7 +109,7 @@ impl Ledger {
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-pub(super) const fn is_zero(count: &u64) -> bool {
+pub const fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 

@@ -94,6 +94,7 @@ pub mod internal {
         PartitionRead, ReadReplicaValue, SessionFetchValue, SessionPartition,
     };
     pub use crate::replicas::leadership::{AssignmentValue, DeposedLeaderValue};
+    pub use crate::replicas::node_log::skipped_transactional_id;
     pub use crate::run::cleanup_config::{CleanupConfig, CleanupValue};
     pub use crate::run::discovery::{DiscoveryValue, LEADER_PROBES, TrailingBytesValue};
     pub use crate::text::head_if_longer;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster::NodeName;
 use cluster::probe::CoordinatorKind;
+use cluster::{NodeName, Release};
 use history::internal::fault::StepKind;
 use history::internal::situation::Situation;
 use history::{Key, NodeEvent};
@@ -12,6 +12,7 @@ use super::condition::Condition;
 use crate::catalog::FaultKind;
 use crate::fault_step::{FaultStep, HealStep};
 use crate::faults::reconfigure::ReconfigureArgs;
+use crate::faults::restart::RestartArgs;
 use crate::partition::PartitionKind;
 use crate::selector::Selector;
 use crate::spec::Needs;
@@ -197,6 +198,16 @@ impl Step {
             Action::Inject(injection) => Some(injection.fault),
             Action::Ensure(step) => Some(step.fault_step().kind()),
             _ => None,
+        }
+    }
+
+    /// Returns true if the step restarts nodes with their initial release.
+    pub fn is_downgrade(&self) -> bool {
+        match &self.action {
+            Action::FaultStep(step) => {
+                step.args::<RestartArgs>().is_some_and(|it| it.release == Some(Release::Initial))
+            }
+            action => matches!(action, Action::Ensure(UpgradeStep::Downgrade(_))),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
-use checkers::internal::counted;
+use checkers::internal::{counted, is_zero};
 use report::internal::plain_text::shell_path;
 use serde::{Deserialize, Serialize};
 
@@ -90,11 +90,6 @@ pub(crate) struct Reported {
     pub(crate) page: Option<PathBuf>,
     pub(crate) rerun: Option<String>,
     pub(crate) known_issue_entry: Option<String>,
-}
-
-#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-const fn is_zero(count: &u64) -> bool {
-    *count == 0
 }
 
 impl Reported {

@@ -92,3 +92,9 @@ pub struct NodeLogValue {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
 }
+
+/// Returns the transactional ID that Kafka's message about a skipped marker names.
+pub fn skipped_transactional_id(skip: &NodeLogValue) -> Option<&str> {
+    let (_, rest) = skip.message.as_deref()?.split_once(" markers for ")?;
+    Some(rest.split_once(", these partitions")?.0)
+}

@@ -228,12 +228,11 @@ impl<'a> Known<'a> {
             }
             Action::Let(names, _) => self.scope.names.extend(names.iter().cloned()),
             Action::LetCoordinator(name, ..) => drop(self.scope.names.insert(name.clone())),
-            action if has_effect(Effect::ReleaseChange) => {
-                let text = action.to_string();
-                if self.is_finalized && text.contains("downgrade") {
+            _ if has_effect(Effect::ReleaseChange) => {
+                if self.is_finalized && step.is_downgrade() {
                     return Err("an upgrade cannot be rolled back after `finalize-upgrade`".into());
                 }
-                self.is_finalized |= text.ends_with("finalize-upgrade");
+                self.is_finalized |= step.fault() == Some(FaultKind::FINALIZE_UPGRADE);
             }
             _ if (has_effect(Effect::LogDirFailure) || has_effect(Effect::LogDirMove))
                 && self.log_dirs < 2 =>

@@ -49,6 +49,7 @@ pub(super) fn check(
         .filter(|(name, bounds)| predates_run(history, name, bounds.value.log_start))
         .map(|(name, _)| *name)
         .collect();
+    let elections = dropping_elections(history);
     for poll in polls {
         if poll.positions.iter().any(|(partition, position)| {
             position.unwrap_or(0) == 0 && started_later.contains(history.key(*partition))
@@ -66,8 +67,13 @@ pub(super) fn check(
             continue;
         }
         let now_ns = poll.op.completed_ns;
-        let mut positions = poll.positions.iter();
-        if positions.any(|(key, at)| was_dropped(history, history.key(*key), *at, now_ns)) {
+        // A position may be above every sample of the old leader.
+        let was_dropped = |(key, position): (&NameId, &Option<i64>)| {
+            elections.get(history.key(*key)).into_iter().flatten().any(|(seen_ns, start)| {
+                seen_ns.abs_diff(now_ns) <= RECENT_NS && position.is_none_or(|it| *start < it)
+            })
+        };
+        if poll.positions.iter().any(was_dropped) {
             continue;
         }
         let mut faults = history.faults().possible();
@@ -104,19 +110,22 @@ pub(super) fn check(
     }
 }
 
-/// Returns true if a leader that was first seen around `now_ns` started its epoch below the high
-/// watermark of its predecessor, and below `position` if that is known. The position may be above
-/// every sample of the predecessor.
-fn was_dropped(history: &History, partition: &str, position: Option<i64>, now_ns: u64) -> bool {
-    let key = history.probed.find(partition);
-    let leaders = history.probes.iter().filter(|it| it.leads && Some(it.key) == key);
-    leaders.clone().zip(leaders.skip(1)).any(|(old, new)| {
-        let limit = old.state.high_watermark.min(position.unwrap_or(i64::MAX));
-        let own = new.epochs.last().filter(|(epoch, _)| *epoch == new.state.leader_epoch);
-        new.topic_id == old.topic_id
-            && new.answered_ns.abs_diff(now_ns) <= RECENT_NS
-            && own.is_some_and(|&(epoch, start)| epoch > old.state.leader_epoch && start < limit)
-    })
+/// Returns, by partition, when each leader was first seen that started its epoch below the high
+/// watermark of its predecessor, and that start.
+fn dropping_elections(history: &History) -> BTreeMap<&str, Vec<(u64, i64)>> {
+    let (mut leaders, mut found) = (BTreeMap::new(), BTreeMap::<_, Vec<_>>::new());
+    for new in history.probes.iter().filter(|it| it.leads) {
+        let Some(old) = leaders.insert(new.key, new) else { continue };
+        if let Some(&(epoch, start)) = new.epochs.last()
+            && new.topic_id == old.topic_id
+            && epoch == new.state.leader_epoch
+            && epoch > old.state.leader_epoch
+            && start < old.state.high_watermark
+        {
+            found.entry(history.probed.get(new.key)).or_default().push((new.answered_ns, start));
+        }
+    }
+    found
 }
 
 /// Returns true if `log_start` is above 0, although every record that the run wrote is still there.
