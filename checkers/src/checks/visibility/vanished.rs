@@ -9,7 +9,8 @@
 //!
 //! Retention may have removed the records before the consumer's first one. They count as missing
 //! only if the on-disk logs rule that out. Otherwise they make the verdict unknown, unless the
-//! history permits their deletion.
+//! history permits their deletion. The run's retention rules it out too, which the ledger reports for
+//! an acknowledged record, and this checker for one that was only consumed.
 //!
 //! Values of aborted transactions are exempt, because reading them is `G1a`. So are those of
 //! indeterminate transactions in imported histories, which do not tell `read_uncommitted` consumers
@@ -83,10 +84,17 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         };
         let begin = delivered.ids.partition_point(|id| may_be_taken(order.record(*id).rank));
         let must_remain = |id: RecordId| !order.may_be_removed(order.record(id), pass.completed_ns);
-        let mut head = delivered.ids.iter().zip(&delivered.first).take(begin);
-        if delivered.before[begin] < limit
-            && head.any(|(id, line)| *line < limit && must_remain(*id))
-        {
+        let head = delivered.ids.iter().copied().zip(delivered.first.iter().copied());
+        let head = head.take(if delivered.before[begin] < limit { begin } else { 0 });
+        let mut is_undecided = false;
+        for (id, line) in head.filter(|(id, line)| *line < limit && must_remain(*id)) {
+            if is_unreported(order, order.record(id).value) {
+                gone.entry(order.record(id)).or_insert((line, pass));
+            } else {
+                is_undecided = true;
+            }
+        }
+        if is_undecided {
             findings.unknown(Class::Safety, format!(
                 "{}: a read from the beginning (index {}) started at offset {}, after previously \
                  consumed records; they were either deleted by retention or lost",
@@ -117,6 +125,13 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             example(order, record, line, pass)
         });
     }
+}
+
+/// Returns true if the retention of the run that sent `value` is known, but the ledger omits it.
+fn is_unreported(order: &PartitionOrder<'_>, value: ValueId) -> bool {
+    order.history.run_config.is_some()
+        && order.writer_op(value).is_some_and(|op| op.outcome == Outcome::Info)
+        && !is_uncommitted(order, value)
 }
 
 fn is_uncommitted(order: &PartitionOrder<'_>, value: ValueId) -> bool {
