@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | [`covers`](DefectId::covers) | the same ID, and the other names of that defect | known issues, scenarios |
 //! | [`reproduces`](DefectId::reproduces) | also what only the timing or the evidence of a run changes | `replay`, `shrink`, `bisect` |
+//! | [`variants`](DefectId::variants) | the causes among which only the moment of an election decides | findings, and their acceptance in one cell |
 
 use super::causes::{Cause, family_of};
 use crate::Class;
@@ -12,6 +13,12 @@ use crate::verdict::anomaly::AnomalyKind;
 
 /// The start of the ID of a crash, which continues with its exception and stack frames.
 pub const CRASH_PREFIX: &str = "crash:";
+
+/// The causes among which only the moment of an election decides.
+const VARIANTS: [&[Cause]; 2] = [
+    &[Cause::AcksOneIsolatedLeader, Cause::AcksOnePausedLeader, Cause::AcksOneFailoverRace],
+    &[Cause::IsrMemberLackedRecords, Cause::ElrMemberLackedRecords],
+];
 
 /// An ID by which a finding, a known issue or a scenario refers to a defect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -69,6 +76,29 @@ impl<'a> DefectId<'a> {
             || ["scenario.recovery", "nodes.keep-running"].contains(&id))
     }
 
+    /// Iterates over the other causes that this one becomes if an election comes earlier or later.
+    pub fn variants(self) -> impl Iterator<Item = Cause> {
+        let own = self.cause();
+        let sets = VARIANTS.into_iter().filter(move |it| own.is_some_and(|own| it.contains(&own)));
+        sets.flatten().copied().filter(move |it| Some(*it) != own)
+    }
+
+    /// Returns true for a cause that blames a leader without committed records, and neither a fault
+    /// nor a config. A missed sample changes which of them is diagnosed.
+    pub fn is_bad_leader(self) -> bool {
+        matches!(
+            self.cause(),
+            Some(
+                Cause::AckNotCommitted
+                    | Cause::ElectionNoEligibleReplica
+                    | Cause::ElectionOutsideIsr
+                    | Cause::ElrMemberLackedRecords
+                    | Cause::IsrMemberLackedRecords
+                    | Cause::IsrMemberLostRecords
+            )
+        )
+    }
+
     /// Returns true if a failure with the ID `found` is this defect.
     pub fn covers(self, found: DefectId<'_>) -> bool {
         match (self, found) {
@@ -87,6 +117,7 @@ impl<'a> DefectId<'a> {
                 (Some(own), Some(its), ..) => {
                     family_of(own.id()) == family_of(its.id())
                         || own.spec().refined_by.contains(&its)
+                        || self.variants().any(|it| it == its)
                 }
                 (None, None, Self::Lane(own), DefectId::Lane(its)) => {
                     rule(own).is_some_and(|it| Some(it) == rule(its))
@@ -136,6 +167,8 @@ mod tests {
             ("acks-1.isolated-leader", "acks-1.failover-race", false, true),
             ("election.outside-isr", "unclean-election", false, true),
             ("unclean-election", "election.outside-isr", false, false),
+            ("isr.member-lacked-records", "elr.member-lacked-records", false, true),
+            ("isr.member-lacked-records", "isr.member-lost-records", false, false),
             ("elr.interrupted-start", "elr.missing-log-elected", false, false),
             ("transaction.skipped-marker", "lane.hidden-record.skipped-marker", true, true),
             ("lane.hidden-record.skipped-marker", "transaction.skipped-marker", false, true),

@@ -10,7 +10,7 @@ use super::failover::Failover;
 use super::finding::{Conclusion, offset_range};
 use super::losses::{Loss, MAX_GAP_NS};
 use super::patterns::inferred;
-use super::probes::failover;
+use super::probes::{failover, unchanged_leader};
 use crate::lanes::{Fate, LostRecord, Site};
 
 /// Records of a lane that disappeared together.
@@ -18,14 +18,42 @@ pub(super) struct LaneLoss<'a> {
     pub(super) loss: Loss<'a>,
     pub(super) fate: Fate,
     pub(super) probes: Vec<&'a Probe>,
+    /// The election that dropped the records.
+    pub(super) election: Option<Failover>,
 }
 
-impl LaneLoss<'_> {
-    /// Returns the election that dropped the records. One that precedes their first attempt has only
-    /// dropped an older record at that offset.
-    pub(super) fn election(&self, history: &History) -> Option<Failover> {
-        let found = failover(history, &self.probes, &self.loss)?;
-        found.seen_ns.is_none_or(|ns| self.loss.first_sent_ns <= ns).then_some(found)
+impl<'a> LaneLoss<'a> {
+    fn new(history: &History, mut loss: Loss<'a>, fate: Fate, probes: Vec<&'a Probe>) -> Self {
+        // An election that precedes their first attempt has only dropped an older record there.
+        let find = |loss: &Loss| {
+            let found = failover(history, &probes, loss)?;
+            found.seen_ns.is_none_or(|ns| loss.first_sent_ns <= ns).then_some(found)
+        };
+        let election = find(&loss).or_else(|| {
+            loss.may_be_unsampled = fate == Fate::Missing;
+            find(&loss)
+        });
+        Self { loss, fate, probes, election }
+    }
+
+    /// Returns true if a read skipped the records in a log without compaction, for no known reason.
+    pub(super) fn is_hole(&self) -> bool {
+        self.fate == Fate::Skipped { is_compacted: false }
+            && self.election.is_none()
+            && self.uncommitted().is_none()
+    }
+
+    /// Returns a sample of the leader that shows that no election dropped the records, because it had
+    /// not committed them, or because it still led when a read did not reach them.
+    fn uncommitted(&self) -> Option<&'a Probe> {
+        let Self { loss, probes, .. } = self;
+        let leader = unchanged_leader(probes, loss).filter(|_| loss.anomaly == "lost-write")?;
+        if leader.state.high_watermark <= loss.offsets?.0 {
+            return Some(leader);
+        }
+        let missed = loss.events.iter().max().filter(|_| self.fate == Fate::Missing)?;
+        let later = probes.iter().copied().find(|it| it.leads && it.index > *missed)?;
+        (later.state.leader_epoch == leader.state.leader_epoch).then_some(later)
     }
 }
 
@@ -88,7 +116,7 @@ pub(super) fn lane_losses<'a>(history: &'a History, missed: &[Missed<'a>]) -> Ve
         };
         let ids = (history.probed.find(first.partition), history.probed.find(first.topic_id));
         let probes = history.probes.iter().filter(|it| (Some(it.key), Some(it.topic_id)) == ids);
-        LaneLoss { loss, fate: first.record.fate, probes: probes.collect() }
+        LaneLoss::new(history, loss, first.record.fate, probes.collect())
     });
     groups.filter(|it| !it.probes.is_empty()).collect()
 }
@@ -97,7 +125,12 @@ pub(super) fn lane_losses<'a>(history: &'a History, missed: &[Missed<'a>]) -> Ve
 /// `has_other_holes`, in logs without compaction.
 pub(super) fn without_election(it: &LaneLoss<'_>, has_other_holes: bool) -> Option<Conclusion> {
     let records = offset_range(it.loss.offsets?);
+    let uncommitted = it.uncommitted().filter(|_| it.fate != Fate::Retried);
     let (cause, text) = match it.fate {
+        _ if uncommitted.is_some() => (
+            Cause::AckNotCommitted,
+            format!("a broker acknowledged {records}, which the leader had not committed"),
+        ),
         Fate::Retried => (
             Cause::ProducerRetryMisplaced,
             format!("the leader acknowledged a retry at {records} instead of its first offset"),
@@ -111,5 +144,44 @@ pub(super) fn without_election(it: &LaneLoss<'_>, has_other_holes: bool) -> Opti
         }
         Fate::Missing | Fate::Deleted => return None,
     };
-    Some(inferred(cause, &text).citing(it.loss.events.iter().copied()))
+    Some(
+        inferred(cause, &text)
+            .citing(it.loss.events.iter().copied())
+            .citing(uncommitted.map(|it| it.index)),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::diagnosis::fixture::Fixture;
+
+    #[test]
+    fn record_was_not_committed_only_if_its_leader_shows_that() {
+        let skipped = Fate::Skipped { is_compacted: false };
+        for (fate, high_watermark, last_epoch, expected) in [
+            (skipped, 1, 0, Some(Cause::AckNotCommitted)),
+            (skipped, 3, 0, Some(Cause::LogRecordSkipped)),
+            (Fate::Missing, 3, 0, Some(Cause::AckNotCommitted)),
+            (Fate::Missing, 3, 1, None),
+        ] {
+            // The samples are 1 ms apart. The write precedes the second, and the read the third.
+            let mut fixture = Fixture::default();
+            fixture.leader(1, 0, 1, &[1]).wait_ms(9).leader(1, 0, 3, &[1]);
+            fixture.with("high_watermark", json!(high_watermark)).leader(1, last_epoch, 3, &[1]);
+            let history = fixture.with("epochs", json!([[0, 0]])).history();
+            let loss = Loss {
+                anomaly: "lost-write",
+                offsets: Some((1, 1)),
+                first_sent_ns: 2_000_000,
+                first_acked_ns: 3_000_000,
+                events: vec![1],
+                ..Loss::default()
+            };
+            let loss = LaneLoss::new(&history, loss, fate, history.probes.iter().collect());
+            assert_eq!(without_election(&loss, false).and_then(|it| it.cause), expected);
+        }
+    }
 }

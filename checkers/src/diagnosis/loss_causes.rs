@@ -12,7 +12,7 @@ use super::clean_shutdowns::{elected_without_log, interrupted_start};
 use super::client::early_ack;
 use super::delayed_metadata::{delayed_expansion, unseen_min_isr};
 use super::emptied_logs::truncated_when_empty;
-use super::failover::Failover;
+use super::failover::{Failover, Replication};
 use super::faults::{DISK_DAMAGE, Fault, STOPPING, broker_id, reassignments};
 use super::finding::{Basis, Conclusion, node_list};
 use super::holes::kept_by_recovery;
@@ -55,6 +55,7 @@ const RULES: &[(Rule, Mechanism)] = &[
     (unreplicated, Mechanism::Uncommitted),
     (unseen_min_isr, Mechanism::ElectedOutOfSync),
     (delayed_expansion, Mechanism::ElectedOutOfSync),
+    (acknowledged_early, Mechanism::Truncated),
     (elected_from_elr, Mechanism::ElectedOutOfSync),
     (elected_outside_isr, Mechanism::ElectedOutOfSync),
     (elected_from_isr, Mechanism::Truncated),
@@ -292,6 +293,24 @@ pub(super) fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
     )
 }
 
+/// Does not blame an eligible leader for records that its predecessor never committed.
+fn acknowledged_early(loss_case: &Case) -> Option<Conclusion> {
+    let Case { loss, failover, probes, .. } = loss_case;
+    let Replication::StalledAt(high_watermark) = failover.replication else { return None };
+    let is_early = loss_case.acks() == Acks::All
+        && loss.anomaly == "lost-write"
+        && !(loss.was_read || probes.is_empty() || failover.was_ineligible())
+        && lasting_removal(loss_case).is_none();
+    let text = format!(
+        "{} acknowledged {} with acks=all, although its high watermark stayed at \
+         {high_watermark}. {}",
+        failover.old_leader.as_ref().filter(|_| is_early)?,
+        loss_case.records(),
+        loss_case.outcome()
+    );
+    Some(Conclusion::new(Cause::AckNotCommitted, Basis::Observed, text))
+}
+
 pub(super) fn elected_from_elr(loss_case: &Case) -> Option<Conclusion> {
     let (_, start) = loss_case.failover.epoch.filter(|_| loss_case.failover.was_in_elr())?;
     let node = loss_case.new_leader();
@@ -346,10 +365,10 @@ pub(super) fn elected_outside_isr(loss_case: &Case) -> Option<Conclusion> {
     }
     let isr = node_list(failover.isr.as_ref().filter(|_| failover.was_ineligible())?);
     let config = match loss_case.allows_unclean_election() {
-        Some(enabled) => format!("unclean.leader.election.enable was {enabled}."),
-        None => {
-            "The input does not show why it was eligible; check the controller's log.".to_owned()
-        }
+        Some(true) => "The config allowed unclean elections.",
+        // The broker may have run with another value.
+        Some(false) => "The stated config has unclean.leader.election.enable=false.",
+        None => "The input does not show why it was eligible; check the controller's log.",
     };
     let text = format!(
         "{node} was not in the last known ISR {isr} and lacked {records}. {outcome} {config}"
@@ -372,8 +391,10 @@ pub(super) fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
         )
     } else if failover.had_records {
         (Cause::IsrMemberLostRecords, "it no longer had")
-    } else if must_have_had_records(loss_case) {
+    } else if loss_case.was_committed() {
         (Cause::IsrMemberLackedRecords, "it lacked the committed")
+    } else if must_have_had_records(loss_case) {
+        (Cause::IsrMemberLackedRecords, "it lacked the acknowledged")
     } else {
         return None;
     };

@@ -92,6 +92,7 @@ use occurrences::{Diagnosed, Occurrence, Origin};
 pub use probes::probes_of;
 pub use record::record_fate;
 pub use signatures::violations;
+pub use symptoms::{are_related, is_precursor};
 pub use violation::Violation;
 
 /// Returns one diagnosis for each lost range and for each other cause. Losses come first, starting

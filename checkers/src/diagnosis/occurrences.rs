@@ -21,7 +21,7 @@ use super::faults::{Fault, faults};
 use super::finding::{Basis, Conclusion};
 use super::identity::DefectId;
 use super::incident::Incident;
-use super::lane_losses::{lane_losses, without_election};
+use super::lane_losses::{LaneLoss, lane_losses, without_election};
 use super::loss_causes::Mechanism;
 use super::losses::losses;
 use super::patterns::Symptom;
@@ -127,16 +127,11 @@ impl<'a> Diagnosed<'a> {
                 ["lost-write", "read-uncommitted-hw"].into_iter().find(|a| *a == it.anomaly);
             Some((anomaly?, it.site.as_ref()?, it.example.ops.as_slice()))
         });
-        let mut losses = lane_losses(history, &missed.collect::<Vec<_>>());
-        let has_holes = losses.iter().any(|it| {
-            it.fate == Fate::Skipped { is_compacted: false } && it.election(history).is_none()
-        });
-        for it in losses.iter_mut().filter(|it| it.fate == Fate::Missing) {
-            it.loss.may_be_unsampled = it.election(history).is_none();
-        }
+        let losses = lane_losses(history, &missed.collect::<Vec<_>>());
+        let has_holes = losses.iter().any(LaneLoss::is_hole);
         let incidents = losses.iter().filter_map(|it| {
             let is_hole = has_holes && matches!(it.fate, Fate::Skipped { .. });
-            let failover = it.election(history).filter(|_| !is_hole);
+            let failover = it.election.clone().filter(|_| !is_hole);
             let is_recorded = failover.is_some() || it.fate == Fate::Deleted;
             let (loss, probes, failover) =
                 (&it.loss, it.probes.clone(), failover.unwrap_or_default());

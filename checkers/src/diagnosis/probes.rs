@@ -68,20 +68,29 @@ pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Opt
     let successors = epochs.filter(|(epoch, start)| {
         *epoch > written && *start <= offset && !leaderless.contains(epoch)
     });
-    let (epoch, start) =
-        successors.min_by_key(|(epoch, start)| (offset.abs_diff(*start), *epoch))?;
     let all = probes.iter().copied();
+    // A leader that never truncated an older record at the offset starts its epoch above it.
+    // Without a lost write, the divergence itself is the better diagnosis.
+    let diverged = all
+        .clone()
+        .filter(|it| loss.anomaly == "lost-write" && it.leads && it.state.leader_epoch > written);
+    let mut diverged = diverged.filter(|it| epoch_at(it, offset).is_some_and(|own| own < written));
+    let (epoch, start) =
+        successors.min_by_key(|(epoch, start)| (offset.abs_diff(*start), *epoch)).or_else(
+            || diverged.find_map(|it| it.epochs.last().copied().filter(|it| it.0 > written)),
+        )?;
     let leader_of =
         |epoch| all.clone().filter(move |it| it.leads && it.state.leader_epoch == epoch);
     let (old, new) = (leader_of(written).next_back(), leader_of(epoch).next());
     let before = all.clone().filter(|probe| probe.state.leader_epoch < epoch);
     // Include follower samples, in case the previous leader was never sampled. Followers learn the
-    // ISR from the controller.
+    // ISR from the controller. Not every sample of a partition epoch has its ELR.
     let latest = before
         .clone()
         .filter(|probe| new.is_none_or(|new| probe.index < new.index))
         .max_by_key(|probe| {
-            (probe.state.leader_epoch, probe.state.partition_epoch, probe.leads, probe.index)
+            let epochs = (probe.state.leader_epoch, probe.state.partition_epoch);
+            (epochs, probe.state.elr.is_some(), probe.leads, probe.index)
         });
     let mut holders = before.filter(|probe| epoch_at(probe, offset) == Some(written));
     let committed = holders.clone().find(|probe| probe.state.high_watermark > offset);
@@ -106,6 +115,15 @@ pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Opt
         events: [committed.or(old), latest, new].into_iter().flatten().map(|it| it.index).collect(),
         ..Failover::default()
     })
+}
+
+/// Returns the first sample of the leader after the records of `loss` were acknowledged, if that was
+/// elected before they were sent.
+pub(super) fn unchanged_leader<'a>(probes: &[&'a Probe], loss: &Loss) -> Option<&'a Probe> {
+    let earlier = probes.iter().filter(|it| it.answered_ns < loss.first_sent_ns);
+    let epoch = earlier.map(|it| it.state.leader_epoch).max()?;
+    let mut later = probes.iter().copied().filter(|it| it.asked_ns >= loss.first_acked_ns);
+    later.find(|it| it.leads && it.state.leader_epoch == epoch)
 }
 
 /// Returns the start of the first earlier epoch that the leader of `epoch` never followed. It has not

@@ -43,7 +43,10 @@ const REACH: &[(Kind, &[&[Kind]])] = &[
         &[&[IsrInvalid, HwViolation, AckUnderReplicated, HwRegression, LostWrite]],
     ),
     (MissingLeaderEpoch, &[CONTENTS, &[TruncationBelowHw, LostWrite, WrongLookup, StuckReplica]]),
-    (ReplicaBounds, &[&[TruncationBelowHw, HwViolation, HwRegression, FalseOutOfRange]]),
+    (
+        ReplicaBounds,
+        &[&[TruncationBelowHw, HwViolation, HwRegression, FalseOutOfRange, ReplicaDivergence]],
+    ),
     (TruncationBelowHw, &[CONTENTS, &[IsrInvalid, HwRegression, LostWrite]]),
     (IsrInvalid, &[&[HwViolation, AckUnderReplicated, HwRegression, LostWrite]]),
     (
@@ -75,6 +78,35 @@ const REACH: &[(Kind, &[&[Kind]])] = &[
     (ReadBeyondLso, &[&[G1a]]),
     (G1a, &[&[TornTxn, HangingTxn]]),
 ];
+
+fn can_produce(event: Kind, kind: Kind) -> bool {
+    REACH.iter().filter(|it| it.0 == event).flat_map(|it| it.1).any(|it| it.contains(&kind))
+}
+
+/// Returns true if two anomalies are the same violation of safety, or one can produce the other. A
+/// lost write can produce almost any, so that does not count.
+pub fn are_related(one: &str, other: &str) -> bool {
+    let leads_to = |event, kind| event != LostWrite && can_produce(event, kind);
+    Kind::named(one).zip(Kind::named(other)).is_some_and(|(one, other)| {
+        (one == other && one.class() == Class::Safety)
+            || leads_to(one, other)
+            || leads_to(other, one)
+    })
+}
+
+/// Returns true if `anomaly` shows only that the offsets of replicas disagree. Whether records are
+/// harmed then depends on the next election.
+pub fn is_precursor(anomaly: &str) -> bool {
+    const ALL: &[Kind] = &[
+        AckUnderReplicated,
+        HwRegression,
+        HwViolation,
+        IsrInvalid,
+        ReplicaBounds,
+        TruncationBelowHw,
+    ];
+    Kind::named(anomaly).is_some_and(|it| ALL.contains(&it))
+}
 
 /// One occurrence of an anomaly.
 #[derive(Clone, Debug)]
@@ -117,10 +149,6 @@ fn union<T: Copy + Ord>(a: Option<(T, T)>, b: Option<(T, T)>) -> Option<(T, T)> 
 }
 
 impl Event {
-    fn can_produce(&self, kind: Kind) -> bool {
-        REACH.iter().filter(|it| it.0 == self.kind).flat_map(|it| it.1).any(|it| it.contains(&kind))
-    }
-
     /// Without offsets, only the time shows that a violation of safety concerns the same records.
     fn is_in_time_for(&self, seen: &Seen<'_>, needs_overlap: bool) -> bool {
         self.events.zip(seen.events).is_some_and(|(own, its)| {
@@ -130,7 +158,7 @@ impl Event {
 
     fn reaches(&self, kind: Kind, seen: &Seen<'_>) -> bool {
         let shared = overlap(self.offsets, seen.offsets);
-        self.can_produce(kind)
+        can_produce(self.kind, kind)
             && shared != Some(false)
             && self.is_in_time_for(seen, shared.is_none() && self.offsets.is_some())
     }
@@ -226,7 +254,7 @@ fn leads(all: &[Seen<'_>], found: &[Attribution], events: &Events<'_>) -> BTreeM
         let distinct: BTreeMap<_, _> =
             own.iter().map(|it| ((&it.defect, it.kind.name()), it)).collect();
         for event in distinct.values() {
-            let produced = distinct.values().filter(|it| event.can_produce(it.kind));
+            let produced = distinct.values().filter(|it| can_produce(event.kind, it.kind));
             links.extend(produced.map(|it| (event.defect.as_str(), it.defect.as_str())));
         }
     }

@@ -119,6 +119,38 @@ fn election_from_empty_isr_is_not_diagnosed_as_unclean() {
 }
 
 #[test]
+fn eligible_leader_is_blamed_only_for_records_that_were_committed() {
+    assert_eq!(start("all", false).write(&[1, 2]).fail_over().cause, "ack.not-committed");
+    assert_eq!(start("all", false).commit(&[1, 2]).fail_over().cause, "isr.member-lacked-records");
+    let unsampled = start("all", false).send(1, 11).send(2, 12).fail_over();
+    assert!(unsampled.summary.contains("it lacked the acknowledged offsets"), "{unsampled:?}");
+}
+
+#[test]
+fn elr_is_taken_from_an_earlier_sample_of_the_same_partition_epoch() {
+    for (partition_epoch, cause) in [(7, "elr.member-lacked-records"), (8, "election.outside-isr")]
+    {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1]).with("partition_epoch", json!(6));
+        fixture.follower(3, 0, 1, &[1]).with("partition_epoch", json!(7)).with("elr", json!([2]));
+        fixture.follower(2, 0, 1, &[1]).with("partition_epoch", json!(partition_epoch));
+        assert_eq!(fixture.fail_over().cause, cause);
+    }
+}
+
+#[test]
+fn leader_that_kept_an_older_record_at_the_offset_has_dropped_the_committed_one() {
+    let mut fixture = start("all", false);
+    fixture.leader(1, 1, 1, &[1, 2]).send(1, 11).send(2, 12).leader(1, 1, 3, &[1, 2]);
+    fixture.with("high_watermark", json!(3)).leader(2, 2, 3, &[2]);
+    let found = fixture.with("epochs", json!([[0, 0], [2, 3]])).overwrite().diagnoses().remove(0);
+    assert_eq!(
+        (&*found.cause, found.new_leader.as_deref()),
+        ("isr.member-lacked-records", Some("n2"))
+    );
+}
+
+#[test]
 fn delayed_controller_message_explains_a_loss_only_with_its_trigger() {
     let other = "isr.member-lacked-records";
     for (action, api, from, min_isr, cause) in [
@@ -266,9 +298,11 @@ fn record_fate_reports_survival_divergence_and_missing_samples() {
         record_fate(&fixture.history(), "t-0", 1, Some(11)).map(|it| it.summary)
     };
     assert_eq!(fate(Fixture::default().send(1, 11)), None);
-    assert!(
-        fate(start("1", false).write(&[1])).unwrap().contains("n1, the last leader, still had")
-    );
+    let kept = "Offset 1 has a record of leader epoch 0 on n1, the last leader.";
+    assert_eq!(fate(start("1", false).write(&[1])).unwrap(), kept);
+    let replaced = "Offset 1 has a record of leader epoch 2 on n2, the last leader. That has \
+                    replaced one of leader epoch 0, which n1 had.";
+    assert_eq!(fate(start("1", false).write(&[1]).leader(2, 2, 3, &[2])).unwrap(), replaced);
     for (high_watermark, expected) in [(3, "n1 did not truncate"), (1, "n2 became leader")] {
         let mut fixture = start("1", false);
         fixture.write(&[1, 2]).send(1, 21).leader(2, 2, 3, &[1, 2]);

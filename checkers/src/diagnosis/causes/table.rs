@@ -112,6 +112,9 @@ causes! {
         bugs(&["KAFKA-14617", "KAFKA-18991"]);
     /// An ISR member was elected without committed records that it once had.
     IsrMemberLostRecords = "isr.member-lost-records";
+    /// Records that were acknowledged with `acks=all` were then not below the high watermark of their
+    /// leader, before any election.
+    AckNotCommitted = "ack.not-committed";
     /// Forged Fetch requests advanced the high watermark.
     IsrSpoofedFetch = "isr.spoofed-fetch";
     /// From broker logs alone: a replica was elected right after a crash, so it lacks records if
