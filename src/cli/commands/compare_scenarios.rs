@@ -59,7 +59,7 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     }
     let html = dir.join("scenarios.html");
     write_json(&dir.join("scenarios.json"), &report)?;
-    write_file(&html, &page(&report))?;
+    write_file(&html, &page(&report, &dir))?;
     let mut files = vec![format!("timelines  {}", near(&html).display())];
     let file = dir.join("differences.toml");
     // The user may have added the reasons in place.

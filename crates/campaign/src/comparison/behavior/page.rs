@@ -1,7 +1,9 @@
 //! Renders both timelines of each scenario as one self-contained HTML page.
 
+use std::path::Path;
+
 use maud::{DOCTYPE, Markup, html};
-use report::internal::page::head;
+use report::internal::page::{head, url_path};
 use report::internal::table::Text;
 
 use super::cell::{AlignedStep, Field, Status};
@@ -11,7 +13,8 @@ use super::report::{Compared, Report};
 const COLUMNS: [Field; 5] =
     [Field::Leader, Field::Isr, Field::HighWatermark, Field::LastStableOffset, Field::Result];
 
-pub fn page(report: &Report) -> String {
+/// Renders the page that is stored in `dir`.
+pub fn page(report: &Report, dir: &Path) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {
@@ -28,19 +31,24 @@ pub fn page(report: &Report) -> String {
                     span.different { "different" } " " span.undecided { "undecided" } " "
                     span.timing { "same in a rerun that let it settle" }
                 }
-                @for scenario in &report.scenarios { (section(scenario)) }
+                @for scenario in &report.scenarios { (section(scenario, dir)) }
             }
         }
     };
     page.into_string()
 }
 
-fn section(scenario: &Compared) -> Markup {
+fn section(scenario: &Compared, dir: &Path) -> Markup {
+    let links = scenario.systems.iter().zip(&scenario.runs).filter_map(|(system, run)| {
+        let page = Some(run.as_ref()?.join("report.html")).filter(|it| it.exists())?;
+        Some((system, url_path(&page.strip_prefix(dir).ok()?.to_string_lossy())))
+    });
     let ends = scenario.steps.iter().flat_map(|step| step.end_ms).flatten();
     let total_ms = ends.fold(1, u64::max);
     html! {
         details id=(scenario.scenario) open[scenario.outcome <= Outcome::Deliberate && !scenario.lines().is_empty()] {
             summary { (scenario.title()) }
+            p { @for (system, path) in links { a href={ "./" (path) } { "Run on " (system) } " " } }
             ul { @for line in scenario.lines() { li { (Text::Prose(line).html()) } } }
             @if !scenario.steps.is_empty() { div.scroll { table {
                 thead {

@@ -400,7 +400,7 @@ fn page_escapes_text_and_nothing_compared_is_not_a_success() {
     let mut report = report(steps, &built_in());
     report.scenarios[0].outcome = Outcome::Unsupported;
     report.scenarios[0].problems.push("`<x>`".to_owned());
-    let page = super::page(&report);
+    let page = super::page(&report, "".as_ref());
     assert!(page.contains("F,G,L") && !page.contains("<x>") && !page.contains("n9"), "{page}");
     assert_eq!(report.exit(), Exit::Unknown);
 }
