@@ -206,6 +206,18 @@ fn context_of_an_open_built_in_issue_is_a_mechanism() {
     }
 }
 
+/// A scenario that needs a fast host is not in the library, because three passes would retire its issue.
+#[test]
+fn every_open_built_in_issue_has_a_scenario() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut issues = known(&built_in().unwrap()).issues;
+    issues.retain(|Issue { fixed, scenario, link, .. }| {
+        let page = std::fs::read_to_string(root.join(link)).unwrap_or_default();
+        fixed.is_none() && scenario.is_none() && !page.contains("highwater scenario run ")
+    });
+    assert_eq!(issues, []);
+}
+
 #[test]
 fn upgrade_matches_the_issues_of_both_releases() {
     for (from, to, matches) in
