@@ -1,7 +1,7 @@
 //! A binary search in which a build with the defect may pass any number of attempts.
 //!
 //! A reproduction proves that a build is bad. A build is good once it has passed so many attempts
-//! that a bad one would rarely do so, at the [rate](crate::rate) measured on the bad builds. The
+//! that a bad one would rarely do so, at the [rate](crate::result::Rate) measured on the bad builds. The
 //! accepted risk is divided among the good builds that the search can meet.
 //!
 //! 1. The two ends take turns until one reproduces the defect. That decides whether the search is

@@ -102,6 +102,30 @@ pub struct Entry {
 }
 
 impl Entry {
+    /// Creates the entry of a run without findings, times or metrics.
+    pub(super) fn new(cell: &str, outcome: Outcome, command: String, run: PathBuf) -> Self {
+        Self {
+            cell: cell.to_owned(),
+            seed: 0,
+            why: Why::New,
+            outcome,
+            anomalies: Vec::new(),
+            detail: String::new(),
+            command,
+            run,
+            took_ms: 0,
+            ended_ms: 0,
+            figures: None,
+            steered: false,
+            is_scenario: false,
+            build: None,
+            configs: None,
+            experiments: None,
+            evidence: None,
+            assessment: Assessment::default(),
+        }
+    }
+
     /// Returns the entry as `policy` decides it.
     pub(super) fn decided(&self, policy: Policy<'_>) -> Self {
         let mut entry = self.clone();
@@ -247,24 +271,11 @@ impl Entry {
     /// Builds a minimal entry for tests.
     pub(crate) fn example(cell: &str, outcome: Outcome) -> Self {
         Self {
-            cell: cell.to_owned(),
             seed: 7,
             why: Why::Fresh,
-            outcome,
             anomalies: if outcome == Outcome::Failed { vec!["lost-write".into()] } else { vec![] },
-            detail: String::new(),
-            command: "highwater test --seed=7".to_owned(),
-            run: "runs/x".into(),
             took_ms: 1,
-            ended_ms: 0,
-            figures: None,
-            steered: false,
-            is_scenario: false,
-            build: None,
-            configs: None,
-            experiments: None,
-            evidence: None,
-            assessment: Assessment::default(),
+            ..Self::new(cell, outcome, "highwater test --seed=7".to_owned(), "runs/x".into())
         }
     }
 }

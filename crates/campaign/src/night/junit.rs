@@ -63,26 +63,26 @@ pub fn junit(summary: &Summary<'_>, report: &Report) -> String {
         text,
         "  <testsuite id=\"0\" package=\"highwater\" name=\"nightly\" timestamp=\"{}\" hostname=\"{}\" tests=\"{}\" failures=\"{}\" errors=\"{}\" skipped=\"{}\" time=\"{}\">\n    <properties>\n      <property name=\"seed\" value=\"{}\"/>\n    </properties>",
         // The schema requires a timestamp without a time zone.
-        escaped(summary.begun_at.split(['.', 'Z']).next().unwrap_or_default()),
-        escaped(&summary.host),
+        escaped(summary.frame.begun_at.split(['.', 'Z']).next().unwrap_or_default()),
+        escaped(&summary.frame.host),
         cases.len(),
         count(Element::Failure),
         count(Element::Error),
         count(Element::Skipped),
-        seconds(summary.spent_ms),
-        summary.seed,
+        seconds(summary.frame.spent_ms),
+        summary.frame.seed,
     );
     text.extend(cases.iter().map(case_xml));
     let _ = writeln!(
         text,
         "    <system-out>{}</system-out>\n    <system-err></system-err>\n  </testsuite>\n</testsuites>",
-        escaped(&report.text(&summary.dir, Extent::Brief))
+        escaped(&report.text(&summary.frame.dir, Extent::Brief))
     );
     text
 }
 
 fn all_cases(summary: &Summary<'_>, report: &Report) -> Vec<Case> {
-    let findings = report.findings.iter().map(|finding| finding_case(finding, &summary.dir));
+    let findings = report.findings.iter().map(|finding| finding_case(finding, &summary.frame.dir));
     let mut all: Vec<Case> = findings.collect();
     all.extend(summary.cells.iter().filter_map(cell_case));
     for untested in &summary.untested {
@@ -97,7 +97,7 @@ fn all_cases(summary: &Summary<'_>, report: &Report) -> Vec<Case> {
     let night_case = |name: String, error: Option<String>| {
         Case::new("nightly", name, error.map(|it| Problem::new(Element::Error, "incomplete", it)))
     };
-    all.extend(summary.shards.iter().map(|it| {
+    all.extend(summary.frame.shards.iter().map(|it| {
         night_case(format!("shard {}", it.shard), (!it.is_finished()).then(|| it.describe()))
     }));
     for it in &summary.too_few_situations {

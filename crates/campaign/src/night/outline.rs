@@ -24,7 +24,7 @@ pub fn progress(summary: &Summary<'_>) -> String {
     let mut document = Document::new(Format::Terminal);
     let runs = counted(summary.run_counts().total(), "run");
     let findings = counted(summary.defects.failing.0.len() as u64, "finding");
-    document.line(format!("{runs} in {}, {findings}", duration_text(summary.spent_ms)));
+    document.line(format!("{runs} in {}, {findings}", duration_text(summary.frame.spent_ms)));
     document.table(&summary.cell_table().table());
     document.finish()
 }
@@ -37,8 +37,8 @@ impl Summary<'_> {
         Report {
             status: status_of(self.outcome),
             kind: "Night".to_owned(),
-            begun_at: self.begun_at.clone(),
-            spent_ms: self.spent_ms,
+            begun_at: self.frame.begun_at.clone(),
+            spent_ms: self.frame.spent_ms,
             shortcomings: self.shortcomings(),
             builds,
             has_new_build,
@@ -64,7 +64,7 @@ impl Summary<'_> {
     /// Describes each build, and returns whether any differs from the last night that ran its cells.
     fn builds(&self) -> (Vec<(String, String)>, bool) {
         let (mut lines, mut has_changed) = (Vec::new(), false);
-        for (flags, build, cells) in self.software.iter() {
+        for (flags, build, cells) in self.frame.software.iter() {
             let builds_of = |night: &Vec<Entry>| -> BTreeSet<String> {
                 let runs = night.iter().filter(|entry| cells.contains(&entry.cell));
                 runs.filter_map(|entry| entry.build.clone()).collect()
@@ -90,10 +90,10 @@ impl Summary<'_> {
 
     fn shortcomings(&self) -> Vec<String> {
         let required = self.untested.iter().filter(|it| !it.cell.optional).count() as u64;
-        let shards = self.shards.iter().filter(|it| !it.is_finished()).count() as u64;
+        let shards = self.frame.shards.iter().filter(|it| !it.is_finished()).count() as u64;
         let has_verdict = self.tonight.iter().any(|entry| entry.outcome.is_judged());
         let all = [
-            (self.interrupted, "the night is unfinished".to_owned()),
+            (self.frame.interrupted, "the night is unfinished".to_owned()),
             (shards > 0, counted(shards, "incomplete shard")),
             (required > 0, format!("{} not tested", counted(required, "required cell"))),
             (required == 0 && !has_verdict, "no run reached a verdict".to_owned()),
@@ -112,28 +112,37 @@ impl Summary<'_> {
         for news in self.new.iter().filter(|news| news.change == Change::Slower) {
             add("slower", format!("{}: {}", news.entry.cell, news.detail));
         }
-        for issue in &self.retired {
+        for issue in &self.frame.retired {
             add("retired", format!("the known issue {issue}, because its scenario keeps passing"));
         }
-        self.shard.iter().for_each(|shard| add("shard", format!("{shard}, seed {}", self.seed)));
-        self.ignored.iter().for_each(|input| add("ignored", input.clone()));
-        self.ended_early.iter().for_each(|reason| add("ended early", reason.clone()));
-        if !self.evicted.is_empty() {
-            let runs = counted(self.evicted.len() as u64, "run");
+        self.frame
+            .shard
+            .iter()
+            .for_each(|shard| add("shard", format!("{shard}, seed {}", self.frame.seed)));
+        self.frame.ignored.iter().for_each(|input| add("ignored", input.clone()));
+        self.frame.ended_early.iter().for_each(|reason| add("ended early", reason.clone()));
+        if !self.frame.evicted.is_empty() {
+            let runs = counted(self.frame.evicted.len() as u64, "run");
             add("evicted", format!("{runs}, for lack of space (listed in driver.log)"));
         }
         notes
     }
 
     fn findings(&self) -> Vec<Reported> {
-        let mut all = Reported::list(&self.dir, &self.defects);
+        let mut all = Reported::list(&self.frame.dir, &self.defects);
         for finding in &mut all {
-            self.ledger.of(&finding.system, &finding.name).iter().for_each(|it| finding.track(it));
+            self.frame
+                .ledger
+                .of(&finding.system, &finding.name)
+                .iter()
+                .for_each(|it| finding.track(it));
         }
         // A shard has only some of the runs, so it cannot say what is absent.
-        for tracked in self.ledger.findings().into_iter().filter(|_| self.shard.is_none()) {
+        for tracked in
+            self.frame.ledger.findings().into_iter().filter(|_| self.frame.shard.is_none())
+        {
             let standing = match tracked.state() {
-                State::Fixed if tracked.state_in(&self.night).is_some() => Standing::Fixed,
+                State::Fixed if tracked.state_in(&self.frame.night).is_some() => Standing::Fixed,
                 State::Fixed | State::Accepted => continue,
                 State::New | State::Back | State::Ongoing => Standing::NotSeen,
             };
@@ -149,7 +158,7 @@ impl Summary<'_> {
     }
 
     fn not_tested(&self) -> Vec<Item> {
-        let shards = self.shards.iter().filter(|shard| !shard.is_finished());
+        let shards = self.frame.shards.iter().filter(|shard| !shard.is_finished());
         let mut items: Vec<Item> = shards.map(|shard| Item::new(shard.describe())).collect();
         items.extend(self.too_few_situations.iter().map(|it| Item::new(it.describe())));
         let (optional, required): (Vec<_>, Vec<_>) =
@@ -172,7 +181,7 @@ impl Summary<'_> {
         }
         let of_rounds = self.cells.iter().filter_map(|cell| cell.experiments.as_ref());
         let omitted: BTreeSet<_> =
-            of_rounds.flat_map(|it| &it.omitted).chain(&self.omitted).collect();
+            of_rounds.flat_map(|it| &it.omitted).chain(&self.frame.omitted).collect();
         items.extend(omitted.into_iter().map(Item::new));
         for (system, counts) in &self.situations {
             let (missed, all) = (counts.missed().len(), counts.total());
@@ -208,7 +217,10 @@ impl Summary<'_> {
             Section::new("runs without a verdict", unknown),
             section_of(&self.known_issues),
             Section::new("situations", situations),
-            Section::new("shards", self.shards.iter().map(|shard| Item::new(shard.describe()))),
+            Section::new(
+                "shards",
+                self.frame.shards.iter().map(|shard| Item::new(shard.describe())),
+            ),
         ];
         details.extend(self.pairs.iter().map(|(system, pairs)| {
             Section::new(format!("pairs that were not reached on {system}"), missing_pairs(pairs))

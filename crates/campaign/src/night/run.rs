@@ -18,7 +18,7 @@ use tracing::info;
 
 use super::agenda::{Agenda, Planned};
 use super::cell::{Cell, Kind};
-use super::entry::{Entry, SKIPPED, Why};
+use super::entry::{Entry, SKIPPED};
 use super::scratch::{Scratch, move_run};
 use super::store::Manifest;
 use super::triage::Triage;
@@ -228,26 +228,12 @@ fn open_searches(
 /// Stores the reason why `cell` is not started.
 fn skip(cell: &Cell, reason: &str, night_dir: &Path) -> anyhow::Result<Entry> {
     let reasons = [(SKIPPED.to_owned(), reason.to_owned())].into();
+    // Number the directory, because different cell names can map to the same file name.
+    let run = run_dir(SKIPPED, subdirectories(&night_dir.join("runs")).len() as u64);
     let entry = Entry {
-        cell: cell.name().to_owned(),
-        seed: 0,
-        why: Why::New,
-        outcome: Outcome::Unavailable,
-        anomalies: Vec::new(),
         detail: reason.to_owned(),
-        command: command_line(&cell.words),
-        // Number the directory, because different cell names can map to the same file name.
-        run: run_dir(SKIPPED, subdirectories(&night_dir.join("runs")).len() as u64),
-        took_ms: 0,
-        ended_ms: 0,
-        figures: None,
-        steered: false,
-        is_scenario: false,
-        build: None,
-        configs: None,
-        experiments: None,
-        evidence: None,
         assessment: Assessment { reasons, ..Assessment::default() },
+        ..Entry::new(cell.name(), Outcome::Unavailable, command_line(&cell.words), run)
     };
     let dir = night_dir.join(&entry.run);
     fs::create_dir_all(&dir).with_context(|| format!("cannot create {}", dir.display()))?;
@@ -304,32 +290,24 @@ fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
         _ if record.has_findings() => (Vec::new(), record.to_string()),
         _ => (Vec::new(), assessment.reason()),
     };
+    let command = if cell.kind == Kind::Rounds {
+        let last = last_round(&record.dir);
+        assessment.worst().map(|it| it.command(&record.dir, &last)).unwrap_or(last)
+    } else {
+        cell.command(planned.seed)
+    };
     Entry {
-        cell: cell.name().to_owned(),
         seed: planned.seed,
         why: planned.why,
-        outcome: record.outcome,
         anomalies,
         detail: message,
-        command: match cell.kind {
-            Kind::Rounds => {
-                let last = last_round(&record.dir);
-                assessment.worst().map(|it| it.command(&record.dir, &last)).unwrap_or(last)
-            }
-            _ => cell.command(planned.seed),
-        },
-        run: run_dir(cell.name(), planned.seed),
         took_ms: as_millis(record.took),
-        ended_ms: 0,
-        figures: None,
         steered: cell.is_steered,
         is_scenario: cell.kind == Kind::Scenario,
-        build: None,
-        configs: None,
-        experiments: None,
         evidence: (record.outcome != Outcome::Passed)
             .then_some(Evidence { mismatch: Some(mismatch), ..record.evidence }),
         assessment: record.assessment,
+        ..Entry::new(cell.name(), record.outcome, command, run_dir(cell.name(), planned.seed))
     }
 }
 

@@ -28,46 +28,12 @@ use crate::runner::Shard;
 pub struct Summary<'a> {
     /// The result that determines the exit code.
     pub outcome: Outcome,
-    /// Start time in UTC.
-    pub begun_at: String,
-    pub host: String,
-    pub(super) software: Builds,
-    /// What the night ran without, with the reasons.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    pub(super) omitted: BTreeSet<String>,
-    /// The nightly's directory, as shown in suggested commands.
-    #[serde(skip)]
-    pub dir: PathBuf,
-    /// Seed of the first run.
-    pub seed: u64,
-    pub budget_ms: u64,
-    /// Elapsed time, excluding the time between an interruption and its resume.
-    pub spent_ms: u64,
-    /// The reason why the nightly ended before its budget was spent.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub ended_early: Option<String>,
-    #[serde(skip)]
-    pub interrupted: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) shard: Option<Shard>,
-    /// The shards of a merged night.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) shards: Vec<ShardReport>,
-    /// The inputs that a merge did not use.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) ignored: Vec<String>,
+    #[serde(flatten)]
+    pub frame: Frame,
     /// The number of `entry.json` files, by which a merge detects an incomplete copy.
     entries: usize,
     #[serde(flatten)]
     pub defects: Defects,
-    #[serde(skip)]
-    pub(super) ledger: Ledger,
-    /// The night's id in the ledger.
-    #[serde(skip)]
-    pub(super) night: String,
-    /// The known issues that their scenarios have ruled out.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub(super) retired: Vec<String>,
     #[serde(skip)]
     pub(super) tonight: &'a [Entry],
     #[serde(skip)]
@@ -86,8 +52,6 @@ pub struct Summary<'a> {
     pub(super) too_few_situations: Vec<Shortfall<'a>>,
     /// The runs with a finding that no rerun reproduced.
     pub unconfirmed: Vec<&'a Entry>,
-    /// The runs whose history, logs and data were deleted for lack of space.
-    pub evicted: Vec<PathBuf>,
     /// Changes since earlier nightlies.
     pub new: Vec<News<'a>>,
     /// Number of earlier nightlies that were compared.
@@ -126,26 +90,48 @@ pub struct CellLine<'a> {
     pub worst: &'a Entry,
 }
 
-/// The metadata of a nightly, copied into its [`Summary`].
-#[derive(Clone, Debug, Default)]
+/// What a [`Summary`] has apart from the night's runs.
+#[derive(Clone, Debug, Default, Serialize)]
 pub struct Frame {
+    /// The nightly's directory, as shown in suggested commands.
+    #[serde(skip)]
     pub dir: PathBuf,
+    /// Start time in UTC.
     pub begun_at: String,
     pub host: String,
+    pub software: Builds,
+    /// What the night ran without, with the reasons.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub omitted: BTreeSet<String>,
+    /// Seed of the first run.
     pub seed: u64,
     pub budget_ms: u64,
+    /// Elapsed time, excluding the time between an interruption and its resume.
     pub spent_ms: u64,
+    /// The reason why the nightly ended before its budget was spent.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_early: Option<String>,
+    /// The runs whose history, logs and data were deleted for lack of space.
     pub evicted: Vec<PathBuf>,
+    #[serde(skip)]
     pub interrupted: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub shard: Option<Shard>,
+    /// The shards of a merged night.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<ShardReport>,
+    /// The inputs that a merge did not use.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ignored: Vec<String>,
+    #[serde(skip)]
     pub known: KnownIssues,
-    pub software: Builds,
-    pub omitted: BTreeSet<String>,
+    /// The night's id in the ledger.
+    #[serde(skip)]
     pub night: String,
+    #[serde(skip)]
     pub ledger: Ledger,
+    /// The known issues that their scenarios have ruled out.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub retired: Vec<String>,
 }
 
@@ -206,36 +192,20 @@ pub fn summary<'a>(
             unconfirmed: group(|entry| entry.assessment.unconfirmed.clone()),
             known: group(|entry| entry.assessment.known.clone()),
         },
-        ledger: frame.ledger,
-        night: frame.night,
-        retired: frame.retired,
         tonight,
         nights,
         known_issues: statuses(&frame.known, &tested, &assessments(tonight), &earlier),
         untested,
         entries: tonight.len(),
-        dir: frame.dir,
-        begun_at: frame.begun_at,
-        host: frame.host,
-        software: frame.software,
-        omitted: frame.omitted,
-        seed: frame.seed,
-        budget_ms: frame.budget_ms,
-        spent_ms: frame.spent_ms,
-        ended_early: frame.ended_early,
-        interrupted: frame.interrupted,
-        shard: frame.shard,
-        shards: frame.shards,
-        ignored: frame.ignored,
         classes: classes(&Vec::from_iter(tonight)),
         situations: situations(cells, tonight),
         pairs: pairs(cells, tonight),
         too_few_situations,
         unconfirmed: tonight.iter().filter(|run| !run.assessment.unconfirmed.is_empty()).collect(),
-        evicted: frame.evicted,
         new: news(tonight, nights),
         nights_before: nights.len(),
         cells: cells.iter().filter_map(|cell| line(cell, tonight)).collect(),
+        frame,
     }
 }
 
@@ -359,16 +329,16 @@ impl CellLine<'_> {
 
 impl Summary<'_> {
     pub const fn is_shard(&self) -> bool {
-        self.shard.is_some()
+        self.frame.shard.is_some()
     }
 
     /// Returns the findings that fail the night, and that no webhook has received since they appeared
     /// or came back.
     pub fn unannounced(&self) -> NewFindings {
         let mut findings = self.defects.failing.clone();
-        findings
-            .0
-            .retain(|it| !self.ledger.of(&it.system, &it.name).is_some_and(|it| it.is_announced));
+        findings.0.retain(|it| {
+            !self.frame.ledger.of(&it.system, &it.name).is_some_and(|it| it.is_announced)
+        });
         findings
     }
 }

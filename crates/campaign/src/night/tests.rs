@@ -10,11 +10,11 @@ use crate::rounds::Coverage;
 use crate::runner::Shard;
 
 fn text(summary: &Summary<'_>) -> String {
-    summary.report().text(&summary.dir, Extent::WithDetails)
+    summary.report().text(&summary.frame.dir, Extent::WithDetails)
 }
 
 fn markdown(summary: &Summary<'_>) -> String {
-    summary.report().markdown(&summary.dir)
+    summary.report().markdown(&summary.frame.dir)
 }
 
 fn junit(summary: &Summary<'_>) -> String {
@@ -249,7 +249,7 @@ fn rounds_cell_passes_only_if_an_experiment_was_judged() {
         let tonight = [Entry::of_record("highwater", record(&[])), series("{}", &[]), last];
         let summary = summary(&cells, &tonight, &[], frame());
         assert_eq!(summary.outcome, expected);
-        let brief = summary.report().text(&summary.dir, Extent::Brief);
+        let brief = summary.report().text(&summary.frame.dir, Extent::Brief);
         let is_explained = brief.contains("no round was judged");
         assert_eq!(is_explained, expected == Outcome::Unknown);
         assert_eq!(summary.cells[1].classes.is_empty(), expected == Outcome::Unknown);

@@ -39,18 +39,19 @@ impl Output {
 
     /// Reports `summary` of a night in `results`, and returns its exit code.
     pub(super) fn finish(&self, results: &Path, summary: &Summary<'_>) -> Result<Exit, Failure> {
-        let dir = &summary.dir;
+        let dir = &summary.frame.dir;
         let report = summary.report().located_in(dir);
         report.write(dir, &trend(dir, &report))?;
         let path = dir.join("junit.xml");
         fs::write(&path, junit(summary, &report))
             .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;
         // Without this file, the next invocation resumes the night.
-        if !summary.interrupted {
+        if !summary.frame.interrupted {
             write_json(&dir.join(SUMMARY_FILE), summary)?;
         }
         if let Some(webhook) = &self.webhook {
-            let headline = format!("Highwater nightly on {}: {}", summary.host, report.headline());
+            let headline =
+                format!("Highwater nightly on {}: {}", summary.frame.host, report.headline());
             let findings = summary.unannounced();
             if runtime()?.block_on(webhook.notify(&headline, &findings)) && !summary.is_shard() {
                 Ledger::update(results, |ledger| {
@@ -59,7 +60,8 @@ impl Output {
                 })?;
             }
         }
-        let hint = if summary.interrupted { "run the same command again to resume" } else { "" };
+        let hint =
+            if summary.frame.interrupted { "run the same command again to resume" } else { "" };
         match self.format {
             Format::Json => print_json(summary)?,
             Format::Human => self.console.print(&(report.text(dir, self.extent) + hint))?,
