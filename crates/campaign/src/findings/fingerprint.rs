@@ -10,7 +10,8 @@
 //! | anything else | that defect in the same cell |
 //!
 //! Whatever a defect has reached needs no fingerprint, because [`decide`](crate::result::decide) sets
-//! it aside with that defect.
+//! it aside with that defect. A defect can also occur without the election that makes it lose records, so
+//! it covers the [precursors](is_precursor) that it has had, in the same cell, unless they reach a record.
 //!
 //! A cell is the same only with the same broker configs.
 
@@ -19,7 +20,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use checkers::Class;
-use checkers::internal::diagnosis::DefectId;
+use checkers::internal::diagnosis::{DefectId, is_precursor};
 use serde::{Deserialize, Serialize};
 
 use crate::known::names_mechanism;
@@ -70,10 +71,26 @@ pub(super) struct Fingerprint {
     configs: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     seed: Option<u64>,
+    /// True if `defect` was seen only as a precursor of another one.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_precursor: bool,
 }
 
 impl Fingerprint {
-    pub(super) fn of(finding: &Finding, run: &Run<'_>) -> Self {
+    /// Returns what an acceptance of `finding` of `run` covers.
+    pub(super) fn all(finding: &Finding, run: &Run<'_>) -> impl Iterator<Item = Self> + use<> {
+        let is_symptom = finding.reached_by.is_some() || finding.diagnosis().is_some();
+        let precursor = (is_symptom && is_precursor(&finding.anomaly)).then(|| Self {
+            defect: finding.anomaly.clone(),
+            cell: Some(run.cell.into()),
+            configs: Some(run.configs.into()),
+            is_precursor: true,
+            ..Self::default()
+        });
+        finding.reached_by.is_none().then(|| Self::of(finding, run)).into_iter().chain(precursor)
+    }
+
+    fn of(finding: &Finding, run: &Run<'_>) -> Self {
         let in_cell = |it: Self| Self {
             cell: Some(run.cell.into()),
             configs: Some(run.configs.into()),
@@ -112,13 +129,26 @@ impl Fingerprint {
         }
     }
 
+    /// Returns the defect, if that was diagnosed.
+    pub(super) fn cause(&self) -> Option<DefectId<'_>> {
+        self.signature.as_deref().filter(|it| *it == self.defect).map(DefectId::parse)
+    }
+
     /// Returns true if accepting this fingerprint accepts `finding` of `run`.
     pub(super) fn covers(&self, finding: &Finding, run: &Run<'_>) -> bool {
         let Assessment { fault_kinds, root_exception, .. } = run.assessment;
         let is_same = match &self.label {
+            None if self.is_precursor => {
+                let mut reached = run.assessment.violations();
+                self.defect == finding.own_name()
+                    && !reached.any(|it| {
+                        it.reached_by.as_ref() == Some(&self.defect) && !is_precursor(&it.anomaly)
+                    })
+            }
             None => {
                 let is_explained = finding.diagnosis().is_some() || has_mechanism(finding);
-                self.defect == finding.own_name() && (is_explained || finding.anomaly != LOST_WRITE)
+                with_variants([finding.own_name()]).contains(&self.defect)
+                    && (is_explained || finding.anomaly != LOST_WRITE)
             }
             Some(label) => *label == finding.label() && names_of(finding).contains(&self.defect),
         };
@@ -136,23 +166,37 @@ impl Fingerprint {
     }
 }
 
-fn has_mechanism(finding: &Finding) -> bool {
+pub(super) fn has_mechanism(finding: &Finding) -> bool {
     finding.ids().any(DefectId::is_lane_mechanism)
 }
 
-/// Returns the names under which a ledger may have `finding`, the closest first. Earlier releases
-/// named a defect after its whole check id.
+/// Adds the variants of each of `names` after it.
+pub(super) fn with_variants(names: impl IntoIterator<Item = String>) -> Vec<String> {
+    let expand = |name: String| {
+        let variants = DefectId::parse(&name).variants().map(|it| it.to_string());
+        std::iter::once(name.clone()).chain(variants).collect::<Vec<_>>()
+    };
+    names.into_iter().flat_map(expand).collect()
+}
+
+/// Returns the names under which a ledger may have `finding`, the closest first.
 pub(super) fn names_of(finding: &Finding) -> Vec<String> {
+    [own_names(finding), with_variants([finding.defect()])].concat()
+}
+
+/// Like [`names_of`], without a defect that only lists `finding`. Earlier releases named a defect after
+/// its whole check id.
+pub(super) fn own_names(finding: &Finding) -> Vec<String> {
     let is_own = finding.symptom_of.is_none() || finding.is_companion();
     let lead = finding.reached_by.clone().or_else(|| (!is_own).then(|| finding.defect()));
     let former = (finding.is_of_lane() || finding.cause().is_none()).then(|| finding.label());
-    let own = former.into_iter().chain([finding.own_name()]);
-    lead.into_iter().chain(own).chain([finding.defect()]).collect()
+    with_variants(lead.into_iter().chain(former).chain([finding.own_name()]))
 }
 
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.label {
+            None if self.is_precursor => write!(f, "{} that harms no record", self.defect)?,
             None => write!(f, "{} and what it reaches", self.defect)?,
             Some(label) if label.starts_with(self.defect.trim_end_matches(')')) => {
                 f.write_str(label)?;

@@ -2,21 +2,23 @@
 //!
 //! A cause describes how one run lost its writes, and a broken build loses them in several ways. The
 //! causes in the cells that a build has broken completely are therefore one finding, until somebody
-//! accepts it. So are the defects that one run lists together. Any other is a finding of its own.
+//! accepts it. So are the defects that one run lists together, and those of one cell that
+//! [resemble](Tracked::resembles) each other. Any other is a finding of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Class;
 use checkers::internal::LaneSignature;
+use checkers::internal::diagnosis::{DefectId, are_related};
 use cluster::no_such;
 use rand::RngExt as _;
 use rig::internal::process::exit::Failure;
 use serde::{Deserialize, Serialize};
 use workloads::rng::stream;
 
-use super::fingerprint::{Fingerprint, Run, names_of};
+use super::fingerprint::{Fingerprint, Run, has_mechanism, names_of, own_names, with_variants};
 use super::life::{Acceptance, Example, Stamp, State, Tracked};
-use crate::known::Issue;
+use crate::known::{Issue, names_mechanism};
 use crate::result::{Finding, LOST_WRITE, Outcome, Rate, Release};
 
 /// Returns eight hexadecimal digits that are the same on every host and in every release.
@@ -53,8 +55,11 @@ impl Ledger {
     }
 
     fn position_of(&self, system: &str, names: &[String]) -> Option<usize> {
-        let is_named = |it: &Tracked, name| it.system == system && it.has_name(name);
-        names.iter().find_map(|name| self.findings.iter().position(|it| is_named(it, name)))
+        let find = |is_named: fn(&Tracked, &str) -> bool| {
+            let is_own = |it: &Tracked, name| it.system == system && is_named(it, name);
+            names.iter().find_map(|name| self.findings.iter().position(|it| is_own(it, name)))
+        };
+        find(Tracked::has_name).or_else(|| find(Tracked::has_precursor))
     }
 
     /// Returns the name under which `finding` is reported, which differs after a merge.
@@ -165,11 +170,11 @@ impl Ledger {
         run: &Run<'_>,
         finding: &Finding,
     ) {
-        let (mut names, mut name) = (names_of(finding), finding.defect());
-        if finding.is_companion() {
-            name = finding.own_name();
-            names.pop();
-        }
+        let (names, name) = if finding.is_companion() {
+            (own_names(finding), finding.own_name())
+        } else {
+            (names_of(finding), finding.defect())
+        };
         let example = Example {
             run: finding.evidence(&run.dir),
             command: finding.lane_run.is_none().then(|| run.command.to_owned()),
@@ -188,7 +193,9 @@ impl Ledger {
                 regressed_in.is_some() && it.regressed_in.as_ref() == regressed_in;
             it.system == system
                 && it.may_include(&name)
-                && (is_same_regression || partners.iter().any(|partner| it.has_name(partner)))
+                && (is_same_regression
+                    || partners.iter().any(|partner| it.has_name(partner))
+                    || it.resembles(finding, run.cell))
         };
         let position = self.position_of(system, &names).or_else(|| {
             let position = self.findings.iter().position(is_related)?;
@@ -218,20 +225,18 @@ impl Ledger {
         tracked.release = release.clone();
         tracked.class = tracked.class.min(finding.class);
         tracked.anomalies.insert(finding.anomaly.clone());
-        if finding.reached_by.is_none() {
-            tracked.fingerprints.insert(Fingerprint::of(finding, run));
-        }
+        tracked.fingerprints.extend(Fingerprint::all(finding, run));
         if example.size < tracked.example.size {
             tracked.example = example;
         }
         if finding.is_companion() {
-            self.join(system, position, &finding.defect());
+            self.join(system, position, finding.defect());
         }
     }
 
     /// Merges the finding at `position` and that of the defect `name` into the older of the two.
-    fn join(&mut self, system: &str, position: usize, name: &String) {
-        let other = self.position_of(system, std::slice::from_ref(name)).unwrap_or(position);
+    fn join(&mut self, system: &str, position: usize, name: String) {
+        let other = self.position_of(system, &with_variants([name])).unwrap_or(position);
         let (older, newer) = (position.min(other), position.max(other));
         let may_include = |a: usize, b: usize| self.findings[a].may_include(&self.findings[b].name);
         if older != newer && may_include(older, newer) && may_include(newer, older) {
@@ -329,6 +334,29 @@ impl Tracked {
     /// Returns true for its own id, and for that of a finding that was merged into it.
     pub(super) fn has_id(&self, id: &str) -> bool {
         self.id == id || self.merged.iter().any(|name| id_of(&self.system, name) == id)
+    }
+
+    fn has_precursor(&self, name: &str) -> bool {
+        !self.separate.contains(name)
+            && self.fingerprints.iter().any(|it| it.is_precursor && it.defect == name)
+    }
+
+    /// Returns true if nothing but the samples and the timing of a run in `cell` distinguishes
+    /// `finding` from this one. Two causes must both blame a bad leader, and a cause that names a
+    /// mechanism resembles nothing.
+    fn resembles(&self, finding: &Finding, cell: &str) -> bool {
+        let mut causes = self.fingerprints.iter().filter_map(Fingerprint::cause);
+        let is_alike = match finding.diagnosis() {
+            Some(own) if names_mechanism(own) => false,
+            Some(own) if causes.clone().next().is_some() => {
+                DefectId::parse(own).is_bad_leader() && causes.any(DefectId::is_bad_leader)
+            }
+            _ => self.anomalies.iter().any(|it| are_related(it, &finding.anomaly)),
+        };
+        is_alike
+            && finding.violates_safety()
+            && !(has_mechanism(finding) || names_mechanism(&self.name))
+            && self.fingerprints.iter().any(|it| it.cell.as_deref() == Some(cell))
     }
 
     /// Returns the known issues that cover the accepted occurrences, as far as any can. With `cell`,

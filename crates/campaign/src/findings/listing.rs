@@ -59,7 +59,7 @@ impl Ledger {
         for it in self.findings() {
             let Some(Acceptance { fingerprints, .. }) = &it.acceptance else { continue };
             let mut part = format!("# {}: {}\n", it.id, sanitized(&it.name));
-            if fingerprints.iter().any(|it| it.signature.is_none()) {
+            if fingerprints.iter().any(|it| it.signature.is_none() && !it.is_precursor) {
                 part.push_str("# Its occurrences without a signature cannot be known issues.\n");
             }
             if fingerprints.iter().any(|it| it.signature.is_some() && it.cell.is_some()) {
@@ -77,6 +77,11 @@ impl Tracked {
     /// Returns how often the builds with the defect have shown it, in the cells that ever did.
     fn rate(&self) -> Rate {
         Rate::sum(self.evidence().into_values().map(|(rate, _)| rate))
+    }
+
+    /// Iterates over the occurrences that `acceptance` lacks, without the precursors that came with them.
+    fn beyond<'a>(&'a self, acceptance: &'a Acceptance) -> impl Iterator<Item = &'a Fingerprint> {
+        self.fingerprints.difference(&acceptance.fingerprints).filter(|it| !it.is_precursor)
     }
 
     /// Describes the finding's past in one sentence. A new finding has none.
@@ -98,7 +103,7 @@ impl Tracked {
             (_, Some(it)) if it.until.as_str() < last.day() => {
                 format!("Its acceptance ended after {}.", it.until)
             }
-            (_, Some(it)) => match descriptions(self.fingerprints.difference(&it.fingerprints)) {
+            (_, Some(it)) => match descriptions(self.beyond(it)) {
                 new if new.is_empty() => {
                     "It is accepted, but not in a cell that passed on the previous build."
                         .to_owned()

@@ -9,9 +9,11 @@ fn ledger_of_the_first_format_is_read_completely() {
 }
 
 #[test]
-fn split_names_and_reached_findings_are_read_completely() {
+fn split_names_precursors_and_reached_findings_are_read_completely() {
     let mut stored: serde_json::Value = include_str!("findings-1.json").parse().unwrap();
     stored["findings"][0]["separate"] = serde_json::json!(["duplicate"]);
+    stored["findings"][0]["fingerprints"] =
+        serde_json::json!([{"defect": "isr-invalid", "cell": "a", "is_precursor": true}]);
     let ledger: Ledger = serde_json::from_value(stored.clone()).unwrap();
     assert_eq!(serde_json::json!(ledger), stored);
     let stored = r#"{"anomaly":"duplicate","class":"safety","example":"","symptom_of":"a.b","reached_by":"c.d"}"#;

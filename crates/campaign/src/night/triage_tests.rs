@@ -22,6 +22,7 @@ const SUITE: &str = "systems='kafka'\nscenarios='calm'\nfaults={a='',b=''}\n[[op
 const SCENARIO: &str = "kafka scenario calm";
 /// A cause that names a mechanism, which `a.b` does not.
 const MECHANISM: &str = "elr.interrupted-start";
+const ISR: &str = "isr.member-lacked-records";
 
 struct Nights {
     results: tempfile::TempDir,
@@ -179,6 +180,7 @@ fn causes_in_the_cells_that_one_build_broke_are_one_finding_until_it_is_accepted
 }
 
 #[test]
+#[allow(clippy::too_many_lines, reason = "one table")]
 fn acceptance_covers_only_occurrences_like_the_accepted_one() {
     const TIERED: &str = "lane.deleted-early.tiered-again";
     let undiagnosed = |cell, seed| Entry { seed, ..entry(cell, record(&["lost-write"])) };
@@ -211,6 +213,10 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
     };
     let duplicate = |seed, name: &str| Entry { seed, ..entry("kafka a", record(&[name])) };
     let second_loss = beside_loss(signed("lost-write", None));
+    let reached_by = Some("hw-violation".to_owned());
+    let read = Finding { reached_by, ..signed("read-uncommitted-hw", None) };
+    let harmful_precursor =
+        entry("kafka a", record_of(execution(vec![signed("hw-violation", None), read])));
     for (case, (accepted, later, is_covered)) in vec![
         (loss("kafka a", MECHANISM), loss("kafka b", MECHANISM), true),
         (loss("kafka a", "a.b"), Entry { seed: 8, ..loss("kafka a", "a.b") }, true),
@@ -241,6 +247,14 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
         (reached("duplicate"), reached("poll-skip"), true),
         (reached("duplicate"), with_symptom("duplicate"), false),
         (reached("duplicate"), duplicate(7, "duplicate"), false),
+        (reached("isr-invalid"), duplicate(8, "isr-invalid"), true),
+        (reached("isr-invalid"), duplicate(8, "hw-regression"), false),
+        (reached("isr-invalid"), elsewhere(duplicate(8, "isr-invalid")), false),
+        (loss("kafka a", "a.b"), duplicate(8, "hw-violation"), true),
+        (loss("kafka a", "a.b"), harmful_precursor, false),
+        (loss("kafka a", ISR), loss("kafka a", "elr.member-lacked-records"), true),
+        (loss("kafka a", ISR), loss("kafka b", "elr.member-lacked-records"), false),
+        (loss("kafka a", ISR), loss("kafka a", "election.outside-isr"), false),
         (duplicate(1, "duplicate"), duplicate(2, "duplicate/lane.duplicate-record.moved"), true),
         (duplicate(1, "duplicate"), elsewhere(duplicate(1, "duplicate")), false),
         (
@@ -401,6 +415,24 @@ fn split_defect_is_new_although_its_finding_was_accepted() {
     assert_eq!(report.findings[0].name, "a.b");
     let exported = Ledger::read(nights.results.path()).unwrap().export().unwrap();
     assert!(exported.contains("c.d") && !exported.contains("a.b"), "{exported}");
+}
+
+#[test]
+fn defects_of_one_cell_are_one_finding_only_if_samples_or_timing_can_explain_the_difference() {
+    let alone = |cell, anomaly| entry(cell, record(&[anomaly]));
+    for (first, second, findings) in [
+        (loss("kafka a", ISR), loss("kafka a", "election.outside-isr"), 1),
+        (loss("kafka a", ISR), loss("kafka b", "election.outside-isr"), 2),
+        (loss("kafka a", ISR), loss("kafka a", "disk.unsynced-data-lost"), 2),
+        (loss("kafka a", ISR), alone("kafka a", "isr-invalid"), 1),
+        (loss("kafka a", MECHANISM), alone("kafka a", "isr-invalid"), 2),
+        (loss("kafka a", ISR), alone("kafka a", "duplicate"), 2),
+        (alone("kafka a", "G1a"), alone("kafka a", "lso-violation"), 1),
+        (alone("kafka a", "G1a"), alone("kafka a", "offset-commit-lost"), 2),
+    ] {
+        let report = Nights::new("").run("1", vec![first, second]);
+        assert_eq!(report.findings.len(), findings, "{:?}", report.findings);
+    }
 }
 
 #[test]
