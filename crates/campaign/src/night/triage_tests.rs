@@ -420,19 +420,15 @@ fn split_defect_is_new_although_its_finding_was_accepted() {
 #[test]
 fn defects_of_one_cell_are_one_finding_only_if_samples_or_timing_can_explain_the_difference() {
     let alone = |cell, anomaly| entry(cell, record(&[anomaly]));
-    for (first, second, findings) in [
-        (loss("kafka a", ISR), loss("kafka a", "election.outside-isr"), 1),
-        (loss("kafka a", ISR), loss("kafka b", "election.outside-isr"), 2),
-        (loss("kafka a", ISR), loss("kafka a", "disk.unsynced-data-lost"), 2),
-        (loss("kafka a", ISR), alone("kafka a", "isr-invalid"), 1),
-        (loss("kafka a", MECHANISM), alone("kafka a", "isr-invalid"), 2),
-        (loss("kafka a", ISR), alone("kafka a", "duplicate"), 2),
-        (alone("kafka a", "G1a"), alone("kafka a", "lso-violation"), 1),
-        (alone("kafka a", "G1a"), alone("kafka a", "offset-commit-lost"), 2),
-    ] {
-        let report = Nights::new("").run("1", vec![first, second]);
-        assert_eq!(report.findings.len(), findings, "{:?}", report.findings);
-    }
+    let findings = |first, second| Nights::new("").run("1", vec![first, second]).findings.len();
+    assert_eq!(findings(loss("kafka a", ISR), loss("kafka a", "election.outside-isr")), 1);
+    assert_eq!(findings(loss("kafka a", ISR), loss("kafka b", "election.outside-isr")), 2);
+    assert_eq!(findings(loss("kafka a", ISR), loss("kafka a", "disk.unsynced-data-lost")), 2);
+    assert_eq!(findings(loss("kafka a", ISR), alone("kafka a", "isr-invalid")), 1);
+    assert_eq!(findings(loss("kafka a", MECHANISM), alone("kafka a", "isr-invalid")), 2);
+    assert_eq!(findings(loss("kafka a", ISR), alone("kafka a", "duplicate")), 2);
+    assert_eq!(findings(alone("kafka a", "G1a"), alone("kafka a", "lso-violation")), 1);
+    assert_eq!(findings(alone("kafka a", "G1a"), alone("kafka a", "offset-commit-lost")), 2);
 }
 
 #[test]
