@@ -101,19 +101,14 @@ def timing_dependent_findings() -> list[Claim]:
         if FINDINGS in file.get("source", []):
             run = f"scenario run docs/examples/{stem}.toml --seed 1 --system kafka"
             claims.append(Claim("findings", stem, run, results.scenario))
-    disk, retries = "disk-full-at-start", "rejected-retries"
+    disk = "disk-full-at-start"
     path = f"target/evidence/{disk}.toml"
     expect = 'kafka = { anomalies = ["lost-write"], causes = ["recovery.truncated-after-io-error"] }'
     copy = f"sed 's/^kafka.unsupported.*/{expect}/' scenarios/{disk}.toml > {path}"
-    test = "test --system kafka --pipelined-producers 4 --rate 100 --time-limit 10s"
-    test += " --nemesis-script '6s partition-one-way n1,n2,n3 from clients' --final-restart"
-    races: list[tuple[str, str, Callable[[Output], Result], str]] = [
-        (disk, f"scenario run {path} --system kafka", results.scenario, copy),
-        (retries, test, functools.partial(results.expected_anomaly, retries, "sequence-refused"), ""),
-    ]
-    for (name, run, read, setup), seed in itertools.product(races, SEEDS):
-        run += f" --seed {seed}"
-        claims.append(Claim("findings", f"{name}-{seed}", run, read, setup, is_intermittent=True))
+    for seed in SEEDS:
+        run = f"scenario run {path} --system kafka --seed {seed}"
+        name = f"{disk}-{seed}"
+        claims.append(Claim("findings", name, run, results.scenario, copy, is_intermittent=True))
     return claims
 
 

@@ -184,14 +184,6 @@ def application(name: str, anomaly: str | None, output: Output) -> Result:
     return Result(found == [anomaly] if anomaly else verdict["valid"] is True, [row])
 
 
-def expected_anomaly(name: str, anomaly: str, output: Output) -> Result:
-    verdict = output.json()
-    found = violations(verdict)
-    holds = anomaly in found
-    result = "as expected" if found == [anomaly] else f"{VERDICTS[verdict['valid']]} {names(found)}"
-    return Result(holds, [[f"`{name}`", names([anomaly]), result]])
-
-
 def causes_of(labels: list[str]) -> list[str]:
     """Returns the signatures in labels such as `stuck-hw (a.b), lost-write`, or else the anomalies."""
     parts = (part for label in labels for part in re.findall(r"([^ ,(]+)(?: \(([^)]*)\))?", label))

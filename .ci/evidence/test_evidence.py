@@ -62,8 +62,6 @@ class Evidence(unittest.TestCase):
     def test_findings_are_the_commands_of_their_pages(self):
         def subject(arguments):
             words = shlex.split(arguments.split(" --seed")[0], comments=True)
-            if words[0] == "test":
-                return " ".join(words)
             return Path(words[2]).stem if words[2].endswith(".toml") else words[2].split("/")[0]
 
         page = "".join(it.read_text() for it in ROOT.glob("docs/findings/*.md")).replace("\\\n", "")
@@ -78,12 +76,6 @@ class Evidence(unittest.TestCase):
             expect = file.get("expect", {}) | variant.get("expect", {})
             is_valid = variation["kind"] in ("control", "workaround")
             self.assertEqual("kafka" not in expect, is_valid, name)
-
-    def test_allowed_anomaly_does_not_reproduce_a_finding(self):
-        for is_allowed in (True, False):
-            verdict = {"valid": is_allowed, "anomalies": {"a": {"valid": is_allowed}}}
-            output = results.Output(json.dumps(verdict), 0, 0, 0)
-            self.assertEqual(results.expected_anomaly("n", "a", output).holds, not is_allowed)
 
     def test_speed_table_has_every_highlight(self):
         page = (ROOT / "docs/data/comparison.md").read_text()
