@@ -88,6 +88,9 @@ const fn use_of(kind: Kind) -> Use {
         Kind::Operator => Use::Checked(&crate::checks::replication::operator::CHECKER),
         Kind::System => Use::Harmless("it selects the checkers that apply"),
         Kind::TrailingBytes => Use::Harmless("it is a warning; client libraries ignore such bytes"),
+        Kind::ReportedConfigs => {
+            Use::Harmless("a difference is a warning, and the verdict follows the plan")
+        }
         Kind::Plan => Use::Harmless("it repeats the options of the run, for `replay`"),
         Kind::Interrupted => Use::Harmless("it is a warning; the ledger shows what is unverified"),
         Kind::Source | Kind::SourceInfo | Kind::SourceIds | Kind::SourceLines => {

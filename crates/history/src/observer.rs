@@ -52,6 +52,7 @@ use crate::replicas::recovery::{INTERRUPTED, RECOVERY, RecoveryValue};
 use crate::run::cleanup_config::CleanupValue;
 use crate::run::discovery::{DiscoveryValue, TrailingBytesValue};
 use crate::run::promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue};
+use crate::run::reported_configs::ReportedConfig;
 use crate::run::run_config::{PLAN, RETENTION, RUN_CONFIG, RetentionValue, RunConfigValue};
 use crate::run::shortage::{BUSY, BusyValue, SHORTAGE, ShortageValue};
 use crate::run::slo::{SLO, SloLimit};
@@ -188,6 +189,7 @@ observer_events! {
     Discovery(DiscoveryValue) = "discovery", "a description of the brokers";
     TrailingBytes(TrailingBytesValue) = "trailing-bytes", "the excess bytes of a response";
     LibraryClosing(LibraryClosingValue) = "library-closing", "a client library's final result";
+    ReportedConfigs(Vec<ReportedConfig>) = "reported-configs", "a list of topic configs";
 }
 
 impl ObserverKind {

@@ -104,6 +104,9 @@ pub trait Workload {
         None
     }
 
+    /// Called if a step that could not be completed has ended the program.
+    fn abort(&self) {}
+
     /// Called where a scenario can pause for an observation: before each step that acts, and at the
     /// end of each stage. Steps that run concurrently or react to an event are never delayed.
     async fn checkpoint(&self, _after_step: u64, _is_last: bool) {}
@@ -344,6 +347,7 @@ impl<'a> Interpreter<'a> {
     /// Ends the program because `queued` could not be completed.
     fn abort(&self, queued: &Queued<'_>, reason: String) {
         self.note(queued, Some(Err(reason)));
+        self.workload.abort();
         self.end();
     }
 

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use history::internal::CleanupConfig;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DescribeConfigsResponse;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
@@ -41,17 +40,17 @@ pub async fn effective_configs(
     read(&response).map_err(|reason| WireError::Refused { address: node.endpoint(port), reason })
 }
 
-/// Returns the retention and compaction configs that the broker `node` has for `topic`.
-pub async fn cleanup_configs(
+/// Returns the configs that the broker `node` has for `topic`, including the defaults.
+pub async fn topic_configs(
     node: &NodeSpec,
     topic: &str,
     timeout: Duration,
-) -> Result<Vec<CleanupConfig>, WireError> {
+) -> Result<BTreeMap<String, String>, WireError> {
     let (port, request) = (OBSERVER_PORT, requests::describe_topic_configs(topic, None));
     let response = send_to_port(node, port, versions::DESCRIBE_CONFIGS, &request, timeout).await?;
     let rejected = |reason| WireError::Refused { address: node.endpoint(port), reason };
     let configs = read(&response).map_err(rejected)?.into_iter();
-    Ok(configs.filter_map(|(name, config)| CleanupConfig::parse(&name, &config.value?)).collect())
+    Ok(configs.filter_map(|(name, config)| Some((name, config.value?))).collect())
 }
 
 fn read(response: &DescribeConfigsResponse) -> Result<BTreeMap<String, EffectiveConfig>, String> {

@@ -61,7 +61,7 @@ pub use wire::WireError as ProbeError;
 #[doc(hidden)]
 pub mod internal {
     pub use super::compacted_offset::check_compacted;
-    pub use super::configs::cleanup_configs;
+    pub use super::configs::topic_configs;
     pub use super::fetch_session::FetchSession;
     pub use super::leadership::LeadershipProbe;
     pub use super::log_scan::scan_log;

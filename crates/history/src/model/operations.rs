@@ -47,6 +47,7 @@ use crate::replicas::recovery::RecoveryValue;
 use crate::run::cleanup_config::CleanupValue;
 use crate::run::discovery::DiscoveryValue;
 use crate::run::promise::{ExemptValue, PromiseValue};
+use crate::run::reported_configs::ReportedConfig;
 use crate::run::run_config::{RetentionValue, RunConfigValue};
 use crate::run::shortage::{BusyValue, ShortageValue};
 use crate::run::slo::SloLimit;
@@ -380,6 +381,9 @@ pub struct History {
     /// `cleanup-config` events.
     #[doc(hidden)]
     pub cleanup_configs: Vec<At<CleanupValue>>,
+    /// The entries of `reported-configs` events.
+    #[doc(hidden)]
+    pub reported_configs: Vec<At<ReportedConfig>>,
     /// Outcomes of the closing writes. The final reads follow the last one.
     pub closing: Vec<At<ClosingValue>>,
     /// `library-closing` events.

@@ -96,6 +96,12 @@ pub(super) fn store(
             history.warnings.extend(history.discovery.insert(value).warnings());
         }
         Event::TrailingBytes(value) => history.warnings.push(value.warning()),
+        Event::ReportedConfigs(configs) => {
+            for config in configs {
+                history.warnings.extend(config.warning());
+                push(&mut history.reported_configs, at, config);
+            }
+        }
         Event::Interrupted(_) => history.warnings.push(interrupted(index, time_ns)),
         Event::Exempt(value) => history.exempt.push(value),
         Event::Broker(value) => push(&mut history.broker_events, at, value),

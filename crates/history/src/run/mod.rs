@@ -3,6 +3,7 @@
 pub(crate) mod cleanup_config;
 pub(crate) mod discovery;
 pub(crate) mod promise;
+pub(crate) mod reported_configs;
 pub(crate) mod run_config;
 pub(crate) mod shortage;
 pub(crate) mod slo;

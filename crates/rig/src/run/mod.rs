@@ -34,6 +34,7 @@ pub(crate) mod recorder;
 pub(crate) mod records;
 mod recovery;
 mod reference;
+mod reported_configs;
 mod reused_offsets;
 pub(crate) mod shared_cluster;
 mod shortages;

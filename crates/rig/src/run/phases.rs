@@ -60,6 +60,7 @@ use super::read_back::ReadBack;
 use super::records::start_verifying;
 use super::recovery::Recovery;
 use super::reference;
+use super::reported_configs;
 use super::reused_offsets;
 use super::shortages;
 use crate::plan::Plan;
@@ -219,6 +220,7 @@ impl Run<'_> {
         adapted.record_system(&cluster, self.program, &*recorder);
         let promise = promise(self.plan, &cluster);
         self.record_promises(promise.as_ref(), test.build.as_ref());
+        Box::pin(reported_configs::record(self.plan, &cluster, &*recorder)).await;
         self.host.carried.record(&*recorder);
         let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
         let mut nemesis_runner = self.nemesis_runner(&cluster, Arc::clone(&faults))?;
@@ -463,10 +465,11 @@ impl Run<'_> {
         };
         let interpreter = Interpreter::new(runner, &player, &logged, mode, plan.seed);
         let upgrade = interpreter.run(program, stopped).await;
-        // Stopping the load waits for pending sends, which must not prolong a user's outage, or an
-        // episode for the long delivery timeout of a steered run.
+        // Stopping the load waits for pending sends, which must not prolong a user's outage, an episode
+        // for the long delivery timeout of a steered run, or a scenario that has missed its state.
+        let heals_first = self.hooks.is_some() || plan.is_steered() || player.is_aborted();
         let healing = async {
-            if self.hooks.is_some() || plan.is_steered() {
+            if heals_first {
                 runner.heal_all().await;
             }
         };

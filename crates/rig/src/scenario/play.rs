@@ -1,6 +1,6 @@
 //! Executes the steps of a program that need clients or checkers.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,6 +90,7 @@ pub(crate) struct Player<'a> {
     load_ended: watch::Sender<bool>,
     /// The fatal error of a load.
     failure: RefCell<Option<Failure>>,
+    is_aborted: Cell<bool>,
     observers: &'a dyn Observers,
 }
 
@@ -149,6 +150,7 @@ impl<'a> Player<'a> {
             load_limit,
             load_ended: watch::Sender::new(false),
             failure: RefCell::default(),
+            is_aborted: Cell::new(false),
             observers,
         }
     }
@@ -167,6 +169,11 @@ impl<'a> Player<'a> {
         if let Some(sampler) = &self.sampler {
             sampler.spawn(tasks);
         }
+    }
+
+    /// Returns true if a step that could not be completed has ended the program.
+    pub(crate) const fn is_aborted(&self) -> bool {
+        self.is_aborted.get()
     }
 
     /// Waits until a load has ended, for any reason.
@@ -325,6 +332,10 @@ impl Workload for Player<'_> {
 
     fn take_reactions(&self) -> Option<String> {
         self.observers.take_reactions()
+    }
+
+    fn abort(&self) {
+        self.is_aborted.set(true);
     }
 
     async fn checkpoint(&self, after_step: u64, is_last: bool) {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::probe::internal::cleanup_configs;
+use cluster::probe::internal::topic_configs;
 use futures_util::future::try_join_all;
 use history::Key;
 use history::internal::{CleanupConfig, CleanupValue, ObserverEvent, topic_of};
@@ -60,10 +60,12 @@ impl Player<'_> {
                 for (name, topic) in topics {
                     let requested_ns = recorder.now_ns();
                     let requests =
-                        brokers.iter().map(|node| cleanup_configs(node, &name, REQUEST_TIMEOUT));
+                        brokers.iter().map(|node| topic_configs(node, &name, REQUEST_TIMEOUT));
                     // A broker that does not respond may still apply any earlier value.
                     if let Ok(responses) = try_join_all(requests).await {
-                        let configs = responses.into_iter().flatten().collect();
+                        let all = responses.iter().flatten();
+                        let configs =
+                            all.filter_map(|(name, it)| CleanupConfig::parse(name, it)).collect();
                         let report = CleanupValue::Reported { topic, requested_ns, configs };
                         recorder.record(ObserverEvent::Cleanup(report).into());
                     }
