@@ -13,8 +13,8 @@ use super::{Format, InputArgs};
 #[command(
     override_usage = "highwater explain [OPTIONS] [RUN|FILE]... [WHAT]",
     after_help = "WHAT is an anomaly (lost-write), a cause id, a partition (orders-0), an offset \
-                  (orders-0@123) or a record id (orders-0:17, or just 17). By default, each cause \
-                  is explained."
+                  (orders-0@123) or a record id (orders-0:17, or just 17). By default, the main \
+                  cause is explained."
 )]
 pub(crate) struct ExplainArgs {
     #[command(flatten)]
@@ -22,6 +22,9 @@ pub(crate) struct ExplainArgs {
     /// Results directory.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,
+    /// Explain every cause and anomaly, each with its whole timeline, as JSON output always does.
+    #[arg(long)]
+    pub(crate) all: bool,
     /// Output format.
     #[arg(long, value_enum, default_value_t)]
     pub(crate) format: Format,

@@ -2,6 +2,7 @@
 #![allow(clippy::expect_used, reason = "tests panic on failure")]
 
 mod archive;
+mod facts;
 mod formats;
 mod incidents;
 mod program;

@@ -35,7 +35,7 @@ pub(super) fn unreplicated(case: &Case) -> Option<Conclusion> {
         }
         Acks::Unknown => {
             let reason = reason_to_infer(case, has_fault)?;
-            let caveat = format!(" The input does not state acks; acks=1 is inferred {reason}.");
+            let caveat = format!("The input does not state acks; acks=1 is inferred {reason}.");
             (Basis::Inferred, "The producer appears to have used acks=1", caveat)
         }
         _ => return None,
@@ -44,10 +44,8 @@ pub(super) fn unreplicated(case: &Case) -> Option<Conclusion> {
         .old_leader
         .as_ref()
         .map_or("the leader".to_owned(), |node| format!("leader {node}"));
-    let (records, outcome) = (case.records(), case.outcome());
-    let text =
-        format!("{opening}: {leader} acknowledged {records} {}. {outcome}{caveat}", mechanism.text);
-    Some(Conclusion { basis, text, ..mechanism })
+    let text = format!("{opening}: {leader} acknowledged {} {}.", case.records(), mechanism.text);
+    Some(Conclusion { basis, text, ..mechanism }.stating(case.outcome()).adding(&caveat))
 }
 
 /// Returns true if the samples rule out a failover: the leader epoch in which the records were sent

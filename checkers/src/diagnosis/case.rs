@@ -1,18 +1,19 @@
 //! The evidence about one loss, gathered for the rules that determine its cause.
 
 use history::internal::topic_of;
-use history::{Effect, History, Probe};
+use history::{Effect, History, NEVER, Probe};
 
 use super::broker_files::broker_logs::BrokerLogs;
 use super::broker_files::incarnations;
+use super::facts::{Fact, Records, Standing, Statement};
 use super::failover::{Failover, Replication};
 use super::faults::Fault;
-use super::finding::{Basis, offset_range};
+use super::finding::Basis;
 use super::losses::Loss;
 use super::probes;
 use crate::model::replicas::COORDINATOR_TOPICS;
 
-const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
+pub(super) const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
 
 /// The producer's `acks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,12 +127,16 @@ impl<'a> Case<'a> {
         if self.failover.epoch.is_some() { Basis::Observed } else { Basis::Inferred }
     }
 
-    pub(super) fn records(&self) -> String {
-        match (self.loss.offsets, self.failover.epoch) {
-            (Some(offsets), _) => offset_range(offsets),
-            (None, Some((_, start))) => format!("any records from offset {start} on"),
-            (None, None) => "the records".to_owned(),
-        }
+    pub(super) fn records(&self) -> Records {
+        let (first, last) = self.loss.offsets.unzip();
+        let first = first.or(self.failover.epoch.map(|(_, start)| start));
+        Records { first, last, epochs: self.failover.written }
+    }
+
+    /// Returns the fact that the new leader, which had this `standing`, lacked the records.
+    pub(super) fn lacked(&self, standing: Standing) -> Fact {
+        let (leader, records) = (self.new_leader().to_owned(), self.records());
+        Statement::Lacked { leader, standing, records }.citing(self.failover.events.clone())
     }
 
     pub(super) fn new_leader(&self) -> &str {
@@ -147,15 +152,15 @@ impl<'a> Case<'a> {
         })
     }
 
-    /// Describes the leader change, or else its visible effect.
-    pub(super) fn outcome(&self) -> String {
-        self.failover.describe().unwrap_or_else(|| {
-            match self.loss.reused_by {
-                Some(_) if !self.may_have_failed_over() => "The same offsets were also assigned to other records.",
-                Some(_) => "The same offsets were later assigned to other records, which implies a leader with a shorter log.",
-                None => "The input shows no leader change that dropped them.",
+    /// Returns the leader change, or else its visible effect.
+    pub(super) fn outcome(&self) -> Fact {
+        self.failover.election_fact().unwrap_or_else(|| match self.loss.reused_by {
+            Some(send) => {
+                let may_have_failed_over = self.may_have_failed_over();
+                let reuse = Some(send.completed).filter(|it| *it != NEVER).map(u64::from);
+                Statement::OffsetsReused { may_have_failed_over }.citing(reuse)
             }
-            .to_owned()
+            None => Statement::NoElection.citing([]),
         })
     }
 }

@@ -51,12 +51,11 @@ pub(super) fn elected_without_log(loss_case: &Case) -> Option<Conclusion> {
     let (member, listing) = intact_elr_member(loss_case)?;
     let text = format!(
         "The partition's directory was removed from {node} after a clean shutdown. It was elected \
-         with an empty log, although {member} was in the ELR with {}. {}",
+         with an empty log, although {member} was in the ELR with {}.",
         loss_case.records(),
-        loss_case.outcome()
     );
     let conclusion = Conclusion::new(Cause::ElrMissingLogElected, Basis::Observed, text);
-    Some(conclusion.citing([listing.index, removal.injected().index]))
+    Some(conclusion.stating(loss_case.outcome()).citing([listing.index, removal.injected().index]))
 }
 
 /// Matches if the new leader had lost data, and an intact ELR member was stopped a second time
@@ -75,10 +74,13 @@ pub(super) fn interrupted_start(loss_case: &Case) -> Option<Conclusion> {
     }
     let text = format!(
         "{member} was in the ELR with {}, and was stopped while it started, which appears to have \
-         counted as an unclean shutdown. {node}, which had lost them, was elected instead. {}",
+         counted as an unclean shutdown. {node}, which had lost them, was elected instead.",
         loss_case.records(),
-        loss_case.outcome()
     );
     let conclusion = Conclusion::new(Cause::ElrInterruptedStart, Basis::Inferred, text);
-    Some(conclusion.citing([listing.index, second.injected().index, damage.injected().index]))
+    Some(conclusion.stating(loss_case.outcome()).citing([
+        listing.index,
+        second.injected().index,
+        damage.injected().index,
+    ]))
 }

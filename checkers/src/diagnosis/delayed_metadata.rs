@@ -37,13 +37,12 @@ pub(super) fn unseen_min_isr(loss_case: &Case) -> Option<Conclusion> {
     let (new, raised) = min_isr_at(loss.first_acked_ns).filter(|(new, _)| *new > old)?;
     let text = format!(
         "min.insync.replicas rose from {old} to {new} while the leader's metadata was delayed, so \
-         it appears to have committed {} while {} was in the ELR. {}",
+         it appears to have committed {} while {} was in the ELR.",
         loss_case.records(),
         loss_case.new_leader(),
-        loss_case.outcome()
     );
     let conclusion = Conclusion::new(Cause::ElrRaisedMinIsrUnseen, Basis::Inferred, text);
-    Some(conclusion.citing([fault.injected().index, raised]))
+    Some(conclusion.stating(loss_case.outcome()).citing([fault.injected().index, raised]))
 }
 
 pub(super) fn delayed_expansion(loss_case: &Case) -> Option<Conclusion> {
@@ -52,12 +51,12 @@ pub(super) fn delayed_expansion(loss_case: &Case) -> Option<Conclusion> {
     let delivery = fault.heal_requested.unwrap_or_else(|| fault.end());
     let text = format!(
         "An AlterPartition request arrived after its retry, and appears to have added {} to the \
-         ISR without {}. {}",
+         ISR without {}.",
         loss_case.new_leader(),
         loss_case.records(),
-        loss_case.outcome()
     );
     let conclusion = Conclusion::new(Cause::IsrDelayedExpansion, Basis::Inferred, text);
-    (delivery.time_ns < loss_case.lost_by_ns())
-        .then(|| conclusion.citing([fault.injected().index, delivery.index]))
+    (delivery.time_ns < loss_case.lost_by_ns()).then(|| {
+        conclusion.stating(loss_case.outcome()).citing([fault.injected().index, delivery.index])
+    })
 }

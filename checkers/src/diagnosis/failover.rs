@@ -1,9 +1,8 @@
 //! The leader change that dropped a range of records.
 
-use std::fmt::Write as _;
-
 use history::broker::Election;
 
+use super::facts::{Fact, Statement};
 use super::faults::broker_id;
 
 /// The position of the high watermark relative to the lost records.
@@ -11,8 +10,8 @@ use super::faults::broker_id;
 pub(super) enum Replication {
     #[default]
     Unknown,
-    /// The old leader's high watermark was still at this offset after it acknowledged the lost
-    /// records.
+    /// The old leader's high watermark was still at this offset after it acknowledged or served the
+    /// lost records.
     StalledAt(i64),
     Committed,
 }
@@ -43,6 +42,8 @@ pub(super) struct Failover {
     pub(super) new_leader: Option<String>,
     /// The new leader epoch and its start offset. `None` if no leader change was found.
     pub(super) epoch: Option<(i32, i64)>,
+    /// The leader epochs of the first and the last lost record, if samples show them.
+    pub(super) written: Option<(i32, i32)>,
     /// The start of the first earlier epoch that the new leader never followed.
     pub(super) diverged_at: Option<i64>,
     /// The time at which the new epoch was first seen.
@@ -90,16 +91,10 @@ impl Failover {
         !self.was_in_elr() && self.was_in_isr().map_or(elr_excludes, |was_in| !was_in)
     }
 
-    /// Describes the leader change in one sentence.
-    pub(super) fn describe(&self) -> Option<String> {
+    /// Returns the leader change, if one was found.
+    pub(super) fn election_fact(&self) -> Option<Fact> {
         let (epoch, start) = self.epoch?;
-        let mut text = match &self.new_leader {
-            Some(node) => format!("{node} became leader in epoch {epoch} at offset {start}"),
-            None => format!("An unidentified leader started epoch {epoch} at offset {start}"),
-        };
-        if let Some(node) = &self.truncated_by {
-            let _ = write!(text, ", and {node} truncated its log to offset {start}");
-        }
-        Some(text + ".")
+        let (leader, truncated_by) = (self.new_leader.clone(), self.truncated_by.clone());
+        Some(Statement::Elected { leader, epoch, start, truncated_by }.citing(self.events.clone()))
     }
 }

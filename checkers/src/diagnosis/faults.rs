@@ -1,8 +1,8 @@
 //! Queries over the faults and steps of a history.
 
 pub use history::internal::fault::Fault;
-use history::internal::fault::StepValue;
-use history::{At, Effect, History};
+use history::internal::fault::{MessageSide, StepValue};
+use history::{At, Effect, History, Probe};
 
 pub(super) use crate::model::downtime::{STOPPING, has_restarted};
 
@@ -18,6 +18,30 @@ pub(super) fn broker_id(node: &str) -> Option<i32> {
 /// Returns the faults that were, or may have been, injected, in the order of their requests.
 pub fn faults(history: &History) -> Vec<&Fault> {
     history.faults().possible().filter(|fault| fault.injection.is_some()).collect()
+}
+
+/// Returns false if `fault` cannot have affected the partition with these `probes`: it intercepted
+/// nothing, or only the Fetch or `AlterPartition` messages of brokers that did not lead meanwhile.
+pub fn bears_on(history: &History, fault: &Fault, probes: &[&Probe]) -> bool {
+    let Some(rule) = fault.targets.rule.as_ref().filter(|it| !it.involves_clients()) else {
+        return true;
+    };
+    if fault.heals.iter().flat_map(|it| it.evidence.values()).any(|it| it.stopped == Some(0)) {
+        return false;
+    }
+    let as_leaders = match (rule.api.as_str(), rule.side) {
+        ("Fetch", MessageSide::Responses) | ("AlterPartition", MessageSide::Requests) => &rule.from,
+        ("Fetch", MessageSide::Requests) | ("AlterPartition", MessageSide::Responses) => &rule.to,
+        _ => return true,
+    };
+    // A leader may have been elected at any time since the previous sample of one.
+    let leaders: Vec<_> = probes.iter().filter(|it| it.leads).collect();
+    let first = leaders.partition_point(|it| it.index < fault.requested.index).saturating_sub(1);
+    let last = leaders.partition_point(|it| it.index < fault.end().index);
+    let mut meanwhile = leaders.iter().take(last + 1).skip(first);
+    leaders.is_empty()
+        || meanwhile
+            .any(|it| as_leaders.iter().any(|end| end.as_str() == history.probed.get(it.node)))
 }
 
 /// Returns the ends of the scenario steps that succeeded.

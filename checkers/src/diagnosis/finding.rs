@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use super::causes::{Cause, Outage, Replay};
+use super::facts::{Fact, Statement};
+pub use super::facts::{node_list, offset_range};
 
 /// The strength of the evidence for a cause.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
@@ -38,18 +40,33 @@ pub struct Diagnosis {
     pub lost_writes: u64,
     /// The user's ids of the first and last affected records.
     pub ids: Option<(String, String)>,
-    /// The times of the first and last affected acknowledgements, since the start of the history.
+    /// When the first and last affected records were acknowledged or, for `read-uncommitted-hw`, read.
+    /// The times count from the start of the history.
     pub acknowledged_ns: Option<(u64, u64)>,
     pub old_leader: Option<String>,
     pub new_leader: Option<String>,
     /// A description of the cause in complete sentences, which says which parts were inferred.
     pub summary: String,
+    /// What `summary` states about replicas and configs.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub facts: Vec<Fact>,
+    /// The failure of a lane that shows this finding, if there is one.
+    #[serde(skip)]
+    pub lane: Option<FailedLane>,
     /// Other anomalies that this finding explains, with their counts in the whole history.
     pub consequences: BTreeMap<String, u64>,
     /// Indices of the supporting events.
     pub events: Vec<u64>,
     /// The locations of `events` in the user's files.
     pub sources: Vec<String>,
+}
+
+/// A rule that a lane has broken.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedLane {
+    pub topic: String,
+    pub partition: Option<String>,
+    pub signature: String,
 }
 
 impl Diagnosis {
@@ -76,6 +93,18 @@ impl Diagnosis {
     /// Returns the index of the last supporting event.
     pub fn last_event(&self) -> u64 {
         self.events.iter().copied().max().unwrap_or(u64::MAX)
+    }
+
+    /// Returns the index of the event by which the harm was done: the election, if there was one.
+    pub fn decisive_event(&self) -> u64 {
+        let elections =
+            self.facts.iter().filter(|it| matches!(it.statement, Statement::Elected { .. }));
+        elections.flat_map(|it| &it.events).copied().max().unwrap_or_else(|| self.last_event())
+    }
+
+    /// Returns the partition whose replicas are involved. `partition` may name a lane or a node.
+    pub fn replicated_partition(&self) -> Option<&str> {
+        self.lane.as_ref().map_or(&self.partition, |it| &it.partition).as_deref()
     }
 
     /// Returns true if the cause id describes only what happened, and not why.
@@ -112,15 +141,15 @@ impl Diagnosis {
     }
 }
 
-/// Puts the cause that lost the most writes first.
+/// Puts the cause that lost the most writes first, and an unknown one after its equals.
 pub(super) fn sort_by_loss(losses: &mut [impl Borrow<Diagnosis>]) {
     let mut totals: BTreeMap<String, u64> = BTreeMap::new();
     for it in losses.iter().map(Borrow::borrow) {
         *totals.entry(it.cause.clone()).or_default() += it.lost_writes;
     }
     losses.sort_by_cached_key(|it| {
-        let Diagnosis { cause, lost_writes, .. } = it.borrow();
-        (Reverse(totals[cause]), cause.clone(), Reverse(*lost_writes))
+        let it @ Diagnosis { cause, lost_writes, .. } = it.borrow();
+        (Reverse(totals[cause]), it.known_cause().is_none(), cause.clone(), Reverse(*lost_writes))
     });
 }
 
@@ -154,17 +183,32 @@ pub(super) struct Conclusion {
     pub(super) cause: Option<Cause>,
     pub(super) basis: Basis,
     pub(super) text: String,
+    pub(super) facts: Vec<Fact>,
     pub(super) events: Vec<u64>,
 }
 
 impl Conclusion {
     pub(super) fn new(cause: Cause, basis: Basis, text: impl Into<String>) -> Self {
-        Self { cause: Some(cause), basis, text: text.into(), events: Vec::new() }
+        Self { cause: Some(cause), basis, ..Self::unexplained(text) }
     }
 
     /// Returns a conclusion whose id will be `ANOMALY.unexplained`.
     pub(super) fn unexplained(text: impl Into<String>) -> Self {
-        Self { cause: None, basis: Basis::Unknown, text: text.into(), events: Vec::new() }
+        let (facts, events) = (Vec::new(), Vec::new());
+        Self { cause: None, basis: Basis::Unknown, text: text.into(), facts, events }
+    }
+
+    /// Appends the sentence of `fact`.
+    pub(super) fn stating(self, fact: Fact) -> Self {
+        let mut longer = self.adding(&fact.to_string()).citing(fact.events.iter().copied());
+        longer.facts.push(fact);
+        longer
+    }
+
+    /// Appends sentences that interpret the facts.
+    pub(super) fn adding(mut self, text: &str) -> Self {
+        self.text = format!("{} {text}", self.text).trim().to_owned();
+        self
     }
 
     pub(super) fn citing(mut self, events: impl IntoIterator<Item = u64>) -> Self {
@@ -179,19 +223,9 @@ impl Conclusion {
             basis: self.basis,
             partition: partition.map(str::to_owned),
             summary: self.text,
+            facts: self.facts,
             events: self.events,
             ..Diagnosis::default()
         }
     }
-}
-
-pub fn offset_range((first, last): (i64, i64)) -> String {
-    if first == last { format!("offset {first}") } else { format!("offsets {first}-{last}") }
-}
-
-/// Formats broker ids as in `[n1, n2]`.
-pub fn node_list(ids: &[i32]) -> String {
-    let mut ids = ids.to_vec();
-    ids.sort_unstable();
-    format!("[{}]", ids.iter().map(|id| format!("n{id}")).collect::<Vec<_>>().join(", "))
 }

@@ -20,6 +20,7 @@ pub(super) struct LaneLoss<'a> {
     pub(super) probes: Vec<&'a Probe>,
     /// The election that dropped the records.
     pub(super) election: Option<Failover>,
+    uncommitted: Option<&'a Probe>,
 }
 
 impl<'a> LaneLoss<'a> {
@@ -29,32 +30,32 @@ impl<'a> LaneLoss<'a> {
             let found = failover(history, &probes, loss)?;
             found.seen_ns.is_none_or(|ns| loss.first_sent_ns <= ns).then_some(found)
         };
-        let election = find(&loss).or_else(|| {
-            loss.may_be_unsampled = fate == Fate::Missing;
-            find(&loss)
-        });
-        Self { loss, fate, probes, election }
+        let mut election = find(&loss);
+        if election.is_none() && fate == Fate::Missing {
+            loss.may_be_unsampled = true;
+            election = find(&loss);
+        }
+        Self { uncommitted: uncommitted(&loss, fate, &probes), loss, fate, probes, election }
     }
 
     /// Returns true if a read skipped the records in a log without compaction, for no known reason.
     pub(super) fn is_hole(&self) -> bool {
         self.fate == Fate::Skipped { is_compacted: false }
             && self.election.is_none()
-            && self.uncommitted().is_none()
+            && self.uncommitted.is_none()
     }
+}
 
-    /// Returns a sample of the leader that shows that no election dropped the records, because it had
-    /// not committed them, or because it still led when a read did not reach them.
-    fn uncommitted(&self) -> Option<&'a Probe> {
-        let Self { loss, probes, .. } = self;
-        let leader = unchanged_leader(probes, loss).filter(|_| loss.anomaly == "lost-write")?;
-        if leader.state.high_watermark <= loss.offsets?.0 {
-            return Some(leader);
-        }
-        let missed = loss.events.iter().max().filter(|_| self.fate == Fate::Missing)?;
-        let later = probes.iter().copied().find(|it| it.leads && it.index > *missed)?;
-        (later.state.leader_epoch == leader.state.leader_epoch).then_some(later)
+/// Returns a sample of the leader that shows that no election dropped the records, because it had
+/// not committed them, or because it still led when a read did not reach them.
+fn uncommitted<'a>(loss: &Loss<'_>, fate: Fate, probes: &[&'a Probe]) -> Option<&'a Probe> {
+    let leader = unchanged_leader(probes, loss).filter(|_| loss.anomaly == "lost-write")?;
+    if leader.state.high_watermark <= loss.offsets?.0 {
+        return Some(leader);
     }
+    let missed = loss.events.iter().max().filter(|_| fate == Fate::Missing)?;
+    let later = probes.iter().copied().find(|it| it.leads && it.index > *missed)?;
+    (later.state.leader_epoch == leader.state.leader_epoch).then_some(later)
 }
 
 /// One lost record, with its anomaly and the events that show the loss.
@@ -125,7 +126,7 @@ pub(super) fn lane_losses<'a>(history: &'a History, missed: &[Missed<'a>]) -> Ve
 /// `has_other_holes`, in logs without compaction.
 pub(super) fn without_election(it: &LaneLoss<'_>, has_other_holes: bool) -> Option<Conclusion> {
     let records = offset_range(it.loss.offsets?);
-    let uncommitted = it.uncommitted().filter(|_| it.fate != Fate::Retried);
+    let uncommitted = it.uncommitted.filter(|_| it.fate != Fate::Retried);
     let (cause, text) = match it.fate {
         _ if uncommitted.is_some() => (
             Cause::AckNotCommitted,

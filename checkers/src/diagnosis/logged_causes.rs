@@ -58,7 +58,7 @@ fn last_fault<'a>(
 pub(super) fn undated_segment(loss_case: &Case, last: i64) -> Option<Conclusion> {
     let Case { history, faults, loss, .. } = loss_case;
     let later = messages(history, loss.partition).filter(|it| it.index >= loss.first_sent);
-    undated_deletion(later, history, faults, last, &loss_case.records())
+    undated_deletion(later, history, faults, last, &loss_case.records().to_string())
 }
 
 /// Finds the deletion of a segment that starts at or below offset `last`, and its trigger.

@@ -6,15 +6,16 @@ use history::{Effect, RetentionValue};
 
 use super::acks_one::unreplicated;
 use super::broker_files::early_deletions::logged_deletion;
-use super::case::{Acks, Case};
+use super::case::{Acks, Case, UNCLEAN_CONFIG};
 use super::causes::Cause;
 use super::clean_shutdowns::{elected_without_log, interrupted_start};
 use super::client::early_ack;
 use super::delayed_metadata::{delayed_expansion, unseen_min_isr};
 use super::emptied_logs::truncated_when_empty;
+use super::facts::{Standing, Statement};
 use super::failover::{Failover, Replication};
 use super::faults::{DISK_DAMAGE, Fault, STOPPING, broker_id, reassignments};
-use super::finding::{Basis, Conclusion, node_list};
+use super::finding::{Basis, Conclusion};
 use super::holes::kept_by_recovery;
 use super::logged_causes::undated_segment;
 use super::probes::recreated_name;
@@ -55,7 +56,7 @@ const RULES: &[(Rule, Mechanism)] = &[
     (unreplicated, Mechanism::Uncommitted),
     (unseen_min_isr, Mechanism::ElectedOutOfSync),
     (delayed_expansion, Mechanism::ElectedOutOfSync),
-    (acknowledged_early, Mechanism::Truncated),
+    (exposed_early, Mechanism::Truncated),
     (elected_from_elr, Mechanism::ElectedOutOfSync),
     (elected_outside_isr, Mechanism::ElectedOutOfSync),
     (elected_from_isr, Mechanism::Truncated),
@@ -66,15 +67,19 @@ pub(super) fn conclude(loss_case: &Case) -> (Conclusion, Mechanism) {
     let (conclusion, mechanism) =
         found.unwrap_or_else(|| (unexplained(loss_case), Mechanism::Truncated));
     let events = loss_case.loss.events.iter().chain(&loss_case.failover.events).copied();
-    (qualified(conclusion, &loss_case.failover).citing(events), mechanism)
+    let conclusion = qualified(conclusion, &loss_case.failover).citing(events);
+    // The cause follows the plan, so that a build with another default is not excused by it.
+    let differing = loss_case.history.reported_configs.iter().filter(|it| it.value.differs());
+    let facts = differing.map(|it| Statement::Config(it.value.clone()).citing([it.index]));
+    (facts.fold(conclusion, Conclusion::stating), mechanism)
 }
 
 /// Marks an observed cause as inferred if a step of the leader change has no line in the logs.
 pub(super) fn qualified(conclusion: Conclusion, failover: &Failover) -> Conclusion {
     match failover.unlogged {
         Some(step) if conclusion.basis == Basis::Observed => {
-            let text = format!("{} No line shows {step}.", conclusion.text);
-            Conclusion { basis: Basis::Inferred, text, ..conclusion }
+            let inferred = Conclusion { basis: Basis::Inferred, ..conclusion };
+            inferred.adding(&format!("No line shows {step}."))
         }
         _ => conclusion,
     }
@@ -99,17 +104,14 @@ fn log_start_advanced(loss_case: &Case) -> Option<Conclusion> {
     if let Some(conclusion) = logged_deletion(loss_case.logs, loss.partition, last) {
         return Some(conclusion.citing([index]));
     }
-    let text = format!("The log start offset advanced to {start}, past {}.", loss_case.records());
-    Some(if let Some(restart) = restart_with_inherited_retention(loss_case, index) {
-        let text = format!(
-            "{text} A deleted topic with the same name had a retention override, which the brokers \
-             appear to have applied to the new topic after they restarted."
-        );
-        Conclusion::new(Cause::TopicInheritedConfigs, Basis::Inferred, text)
-            .citing([restart.injected().index, index])
-    } else {
-        Conclusion::new(Cause::LogStartOffsetAdvanced, Basis::Inferred, text).citing([index])
-    })
+    let restart = restart_with_inherited_retention(loss_case, index);
+    let cause = restart.map_or(Cause::LogStartOffsetAdvanced, |_| Cause::TopicInheritedConfigs);
+    let advanced = Statement::LogStart { start, records: loss_case.records() }.citing([index]);
+    let conclusion = Conclusion::new(cause, Basis::Inferred, "").stating(advanced);
+    let Some(restart) = restart else { return Some(conclusion) };
+    let text = "A deleted topic with the same name had a retention override, which the brokers \
+                appear to have applied to the new topic after they restarted.";
+    Some(conclusion.adding(text).citing([restart.injected().index]))
 }
 
 /// Returns a restart before event `index` that could apply the retention of a deleted topic with
@@ -165,16 +167,11 @@ pub(super) fn unclean_election(loss_case: &Case) -> Option<Conclusion> {
     } else {
         return None;
     };
-    let isr = failover.isr.as_ref().filter(|_| failover.was_in_isr() == Some(false));
-    let text = format!(
-        "{evidence}: {} was outside the ISR{} and lacked {}{}. {}",
-        loss_case.new_leader(),
-        isr.map_or_else(String::new, |isr| format!(" {}", node_list(isr))),
-        loss_case.records(),
-        if loss_case.acks() == Acks::One { ", written with acks=1" } else { "" },
-        loss_case.outcome()
-    );
-    Some(Conclusion::new(Cause::UncleanElection, basis, text))
+    let isr = failover.isr.clone().filter(|_| failover.was_in_isr() == Some(false));
+    let acks = if loss_case.acks() == Acks::One { "The producer used acks=1." } else { "" };
+    let conclusion = Conclusion::new(Cause::UncleanElection, basis, format!("{evidence}."));
+    let lacked = loss_case.lacked(Standing::OutsideIsr(isr));
+    Some(conclusion.stating(lacked).adding(acks).stating(loss_case.outcome()))
 }
 
 /// Returns true if the new leader had the records, or was required to have them.
@@ -205,7 +202,7 @@ fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
         (Basis::Inferred, "appears to have removed")
     };
     let text = format!(
-        "The `{}` fault {verb} {} from the disk of {}{}. {}",
+        "The `{}` fault {verb} {} from the disk of {}{}.",
         fault.name,
         loss_case.records(),
         loss_case.new_leader(),
@@ -214,9 +211,9 @@ fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
         } else {
             ""
         },
-        loss_case.outcome()
     );
-    Some(Conclusion::new(cause, basis, text).citing([fault.injected().index]))
+    let conclusion = Conclusion::new(cause, basis, text).stating(loss_case.outcome());
+    Some(conclusion.citing([fault.injected().index]))
 }
 
 /// Attributes the loss to the disk of an eligible leader that logged a crash or an empty replica.
@@ -246,10 +243,10 @@ pub(super) fn damaged_log(loss_case: &Case) -> Option<Conclusion> {
         ),
     };
     let torn = if is_torn { " Log recovery found a corrupt segment." } else { "" };
-    let text =
-        format!("{node} {event} and was elected without {records}.{torn} {reason}. {outcome}");
+    let text = format!("{node} {event} and was elected without {records}.{torn} {reason}.");
     Some(
         Conclusion::new(cause, Basis::Inferred, text)
+            .stating(outcome)
             .citing([index])
             .citing(failover.damage.recovery),
     )
@@ -260,10 +257,9 @@ pub(super) fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
     let node =
         loss_case.failover.new_leader.as_deref().filter(|_| must_have_had_records(loss_case))?;
     if let Some(index) = loss_case.failover.damage.recovery {
-        let text = format!("Log recovery on {node} discarded {records}. {outcome}");
-        return Some(
-            Conclusion::new(Cause::RecoveryTruncatedLog, Basis::Observed, text).citing([index]),
-        );
+        let text = format!("Log recovery on {node} discarded {records}.");
+        let conclusion = Conclusion::new(Cause::RecoveryTruncatedLog, Basis::Observed, text);
+        return Some(conclusion.stating(outcome).citing([index]));
     }
     let fault =
         loss_case.faults_on(Some(node), &[Effect::DiskFull, Effect::DiskError]).find(|disk| {
@@ -284,50 +280,47 @@ pub(super) fn truncated_by_recovery(loss_case: &Case) -> Option<Conclusion> {
         })?;
     let text = format!(
         "{node} had crashed and its disk was failing (`{}`), so log recovery appears to have \
-         discarded {records}. {outcome}",
+         discarded {records}.",
         fault.name
     );
     Some(
         Conclusion::new(Cause::RecoveryTruncatedAfterIoError, Basis::Inferred, text)
+            .stating(outcome)
             .citing([fault.injected().index]),
     )
 }
 
 /// Does not blame an eligible leader for records that its predecessor never committed.
-fn acknowledged_early(loss_case: &Case) -> Option<Conclusion> {
+fn exposed_early(loss_case: &Case) -> Option<Conclusion> {
     let Case { loss, failover, probes, .. } = loss_case;
     let Replication::StalledAt(high_watermark) = failover.replication else { return None };
-    let is_early = loss_case.acks() == Acks::All
-        && loss.anomaly == "lost-write"
-        && !(loss.was_read || probes.is_empty() || failover.was_ineligible())
-        && lasting_removal(loss_case).is_none();
-    let text = format!(
-        "{} acknowledged {} with acks=all, although its high watermark stayed at \
-         {high_watermark}. {}",
-        failover.old_leader.as_ref().filter(|_| is_early)?,
-        loss_case.records(),
-        loss_case.outcome()
-    );
-    Some(Conclusion::new(Cause::AckNotCommitted, Basis::Observed, text))
+    let was_served = loss.anomaly == "read-uncommitted-hw";
+    let was_acknowledged =
+        loss_case.acks() == Acks::All && loss.anomaly == "lost-write" && !loss.was_read;
+    if !(was_served || was_acknowledged)
+        || probes.is_empty()
+        || failover.was_ineligible()
+        || lasting_removal(loss_case).is_some()
+    {
+        return None;
+    }
+    let (leader, records) = (failover.old_leader.clone()?, loss_case.records());
+    let exposed = Statement::Uncommitted { leader, high_watermark, records, was_served };
+    let cause = if was_served { Cause::FetchAboveHighWatermark } else { Cause::AckNotCommitted };
+    let conclusion = Conclusion::new(cause, Basis::Observed, "");
+    Some(conclusion.stating(exposed.citing(failover.events.clone())).stating(loss_case.outcome()))
 }
 
 pub(super) fn elected_from_elr(loss_case: &Case) -> Option<Conclusion> {
-    let (_, start) = loss_case.failover.epoch.filter(|_| loss_case.failover.was_in_elr())?;
-    let node = loss_case.new_leader();
+    loss_case.failover.epoch.filter(|_| loss_case.failover.was_in_elr())?;
     let removal = lasting_removal(loss_case).or(loss_case.failover.damage.deletion);
-    let log = if start == 0 {
-        "with an empty log".to_owned()
-    } else {
-        format!("without {}", loss_case.records())
-    };
     let (cause, reason) = match removal {
-        Some(_) => {
-            (Cause::ElrReassignedReplicaElected, ", after a reassignment had deleted its replica")
-        }
+        Some(_) => (Cause::ElrReassignedReplicaElected, "A reassignment had deleted its replica."),
         None => (Cause::ElrMemberLackedRecords, ""),
     };
-    let text = format!("{node} was elected from the ELR {log}{reason}. {}", loss_case.outcome());
-    Some(Conclusion::new(cause, Basis::Observed, text).citing(removal))
+    let conclusion = Conclusion::new(cause, Basis::Observed, "").citing(removal);
+    let lacked = conclusion.stating(loss_case.lacked(Standing::InElr));
+    Some(lacked.adding(reason).stating(loss_case.outcome()))
 }
 
 /// Returns the reassignment that removed the new leader's replica, unless the replica was in the
@@ -352,28 +345,33 @@ fn lasting_removal(loss_case: &Case) -> Option<u64> {
 }
 
 pub(super) fn elected_outside_isr(loss_case: &Case) -> Option<Conclusion> {
-    let failover = &loss_case.failover;
-    let (node, records, outcome) =
-        (loss_case.new_leader(), loss_case.records(), loss_case.outcome());
+    let Case { history, failover, .. } = loss_case;
+    let conclude = |cause, standing| {
+        let conclusion = Conclusion::new(cause, Basis::Observed, "");
+        conclusion.stating(loss_case.lacked(standing)).stating(loss_case.outcome())
+    };
     let had_no_candidate =
         failover.isr.as_ref().is_some_and(Vec::is_empty) && failover.elr.is_empty();
     if had_no_candidate || failover.election == Some(Election::LastKnownLeader) {
-        let text = format!(
-            "The ISR and ELR were empty, and {node} was elected without {records}. {outcome}"
-        );
-        return Some(Conclusion::new(Cause::ElectionNoEligibleReplica, Basis::Observed, text));
+        return Some(conclude(Cause::ElectionNoEligibleReplica, Standing::NoCandidate));
     }
-    let isr = node_list(failover.isr.as_ref().filter(|_| failover.was_ineligible())?);
-    let config = match loss_case.allows_unclean_election() {
-        Some(true) => "The config allowed unclean elections.",
+    let isr = failover.isr.clone().filter(|_| failover.was_ineligible())?;
+    let conclusion = conclude(Cause::ElectionOutsideIsr, Standing::OutsideIsr(Some(isr)));
+    let mut reported = history.reported_configs.iter().filter(|it| it.value.name == UNCLEAN_CONFIG);
+    let has_difference = reported.clone().any(|it| it.value.differs());
+    let reported = reported.find(|it| it.value.value == "false");
+    Some(match (loss_case.allows_unclean_election(), reported) {
+        // Every loss states the differences.
+        _ if has_difference => conclusion,
+        (Some(true), _) => conclusion.adding("The config allowed unclean elections."),
+        (_, Some(it)) => conclusion.stating(Statement::Config(it.value.clone()).citing([it.index])),
         // The broker may have run with another value.
-        Some(false) => "The stated config has unclean.leader.election.enable=false.",
-        None => "The input does not show why it was eligible; check the controller's log.",
-    };
-    let text = format!(
-        "{node} was not in the last known ISR {isr} and lacked {records}. {outcome} {config}"
-    );
-    Some(Conclusion::new(Cause::ElectionOutsideIsr, Basis::Observed, text))
+        (Some(false), None) => {
+            conclusion.adding("The stated config has unclean.leader.election.enable=false.")
+        }
+        (None, None) => conclusion
+            .adding("The input does not show why it was eligible; check the controller's log."),
+    })
 }
 
 pub(super) fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
@@ -385,29 +383,25 @@ pub(super) fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
             && fault.overlaps(loss_case.loss.first_sent_ns, loss_case.loss.last_acked_ns)
     });
     let (cause, reason) = if spoof.is_some() {
-        (
-            Cause::IsrSpoofedFetch,
-            "Fetch requests forged in its name had advanced the high watermark past",
-        )
+        let reason = "Fetch requests forged in its name had advanced the high watermark past them.";
+        (Cause::IsrSpoofedFetch, reason)
     } else if failover.had_records {
-        (Cause::IsrMemberLostRecords, "it no longer had")
-    } else if loss_case.was_committed() {
-        (Cause::IsrMemberLackedRecords, "it lacked the committed")
+        (Cause::IsrMemberLostRecords, "It had them earlier.")
     } else if must_have_had_records(loss_case) {
-        (Cause::IsrMemberLackedRecords, "it lacked the acknowledged")
+        let reason = match failover.replication {
+            Replication::Committed => "They had been committed.",
+            _ if loss_case.loss.anomaly == "read-uncommitted-hw" => "A consumer had received them.",
+            _ if loss_case.loss.count > 0 => "They had been acknowledged.",
+            _ if loss_case.was_committed() => "They had been committed.",
+            _ => "",
+        };
+        (Cause::IsrMemberLackedRecords, reason)
     } else {
         return None;
     };
-    let (node, records, outcome) =
-        (loss_case.new_leader(), loss_case.records(), loss_case.outcome());
-    let text = format!(
-        "{node} was in the last known ISR {}, but {reason} {records}. {outcome}",
-        node_list(isr)
-    );
-    Some(
-        Conclusion::new(cause, Basis::Observed, text)
-            .citing(spoof.map(|fault| fault.injected().index)),
-    )
+    let conclusion = Conclusion::new(cause, Basis::Observed, "");
+    let lacked = conclusion.stating(loss_case.lacked(Standing::InIsr(isr.clone()))).adding(reason);
+    Some(lacked.stating(loss_case.outcome()).citing(spoof.map(|fault| fault.injected().index)))
 }
 
 fn unexplained(loss_case: &Case) -> Conclusion {
@@ -417,14 +411,14 @@ fn unexplained(loss_case: &Case) -> Conclusion {
         } else {
             "the recorded replica state does not show why the records are missing"
         };
-    if loss_case.failover.epoch.is_some() || loss_case.loss.reused_by.is_some() {
-        let text = format!("{} Root cause unknown: {missing}.", loss_case.outcome());
-        if loss_case.failover.epoch.is_some() || loss_case.may_have_failed_over() {
-            Conclusion::new(Cause::FailoverOffsetsReused, Basis::Unknown, text)
-        } else {
-            Conclusion::unexplained(text)
-        }
-    } else {
-        Conclusion::unexplained(format!("Root cause unknown: {missing}."))
+    let unknown = format!("Root cause unknown: {missing}.");
+    if loss_case.failover.epoch.is_none() && loss_case.loss.reused_by.is_none() {
+        return Conclusion::unexplained(unknown);
     }
+    let conclusion = if loss_case.failover.epoch.is_some() || loss_case.may_have_failed_over() {
+        Conclusion::new(Cause::FailoverOffsetsReused, Basis::Unknown, "")
+    } else {
+        Conclusion::unexplained("")
+    };
+    conclusion.stating(loss_case.outcome()).adding(&unknown)
 }

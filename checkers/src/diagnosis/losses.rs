@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use crate::LostRecord;
 use crate::model::survival::expected_loss::ExpectedLosses;
 use crate::verdict::Verdict;
-use history::{History, NEVER, NameId, Operation, Outcome};
+use crate::{Example, LostRecord, times_of};
+use history::internal::fault::Moment;
+use history::{History, NEVER, NameId, OpId, Operation, Outcome};
 
 use crate::diagnosis::transaction_log::{is_transaction, logged_at};
 
@@ -30,6 +31,7 @@ pub(super) struct Loss<'a> {
     /// The index of the first record's invocation.
     pub(super) first_sent: u64,
     pub(super) first_sent_ns: u64,
+    /// When the first record was acknowledged or, for a `read-uncommitted-hw`, read.
     pub(super) first_acked_ns: u64,
     pub(super) last_acked_ns: u64,
     /// True if a consumer received any of the records.
@@ -50,17 +52,28 @@ pub(super) fn losses<'a>(history: &'a History, verdict: &Verdict) -> Vec<Loss<'a
     let mut explained = BTreeSet::new();
     let mut losses = Vec::new();
     for anomaly in ["lost-write", "inconsistent-offsets", "read-uncommitted-hw"] {
-        let mut records = match anomaly {
+        let (mut records, reads) = match anomaly {
             _ if !verdict.broken().any(|name| name == anomaly) => continue,
-            "lost-write" => crate::lost_records(history),
-            "inconsistent-offsets" => overwritten(history),
+            "lost-write" => (crate::lost_records(history), Reads::new()),
+            "inconsistent-offsets" => (overwritten(history), Reads::new()),
             _ => vanished(history, verdict, anomaly),
         };
         records.retain(|record| !explained.contains(&record.partition));
         explained.extend(records.iter().map(|record| record.partition));
-        losses.extend(group(history, anomaly, records));
+        losses.extend(group(history, anomaly, records, &reads));
     }
     losses
+}
+
+/// The first read of each record that only a consumer showed to be in the log, by its send and value.
+pub(super) type Reads = BTreeMap<(OpId, i64), Moment>;
+
+/// Returns the event that showed `record` to be in the log. The send of a record that was read may
+/// have been acknowledged much later, at another offset.
+fn exposure(history: &History, reads: &Reads, record: &LostRecord) -> Moment {
+    let send = history.op(record.send);
+    let acknowledgement = Moment { index: send.completed.into(), time_ns: send.completed_ns };
+    reads.get(&(record.send, record.value)).copied().unwrap_or(acknowledgement)
 }
 
 /// Returns the records whose offset was later acknowledged for another record. This needs no reads.
@@ -87,24 +100,31 @@ fn overwritten(history: &History) -> Vec<LostRecord> {
 }
 
 /// Returns the records in the examples of `anomaly`, which were read and then disappeared.
-fn vanished(history: &History, verdict: &Verdict, anomaly: &str) -> Vec<LostRecord> {
-    let examples = verdict.anomalies[anomaly].examples.iter();
-    let records = examples.filter_map(|example| {
+fn vanished(history: &History, verdict: &Verdict, anomaly: &str) -> (Vec<LostRecord>, Reads) {
+    let examples = &verdict.anomalies[anomaly].examples;
+    let first_event = |example: &Example| example.ops.iter().min().copied();
+    let times = times_of(history, examples.iter().filter_map(first_event));
+    let mut reads = Reads::new();
+    let records = examples.iter().filter_map(|example| {
         let partition = history.names.find(example.key.as_ref()?)?;
         let (offset, value) = (example.offsets.first().copied(), *example.values.first()?);
         let sent =
             history.logs.get(partition as usize)?.sends.iter().find(|it| it.value == value)?;
+        let read = first_event(example)
+            .and_then(|index| Some(Moment { index, time_ns: *times.get(&index)? }));
+        reads.extend(read.map(|read| ((sent.op, value), read)));
         Some(LostRecord { partition, offset, value, send: sent.op, was_read: true })
     });
-    records.collect()
+    (records.collect(), reads)
 }
 
 pub(super) fn group<'a>(
     history: &'a History,
     anomaly: &'static str,
     mut records: Vec<LostRecord>,
+    reads: &Reads,
 ) -> Vec<Loss<'a>> {
-    let acked_ns = |record: &LostRecord| history.op(record.send).completed_ns;
+    let acked_ns = |record: &LostRecord| exposure(history, reads, record).time_ns;
     records.sort_by_key(|record| (record.partition, acked_ns(record), record.offset));
     let mut losses = Vec::new();
     for records in records.chunk_by(|a, b| a.partition == b.partition) {
@@ -132,7 +152,7 @@ pub(super) fn group<'a>(
                 losses.push(Loss {
                     anomaly,
                     expected_with,
-                    ..summarize(history, &records[start..=position], &writers)
+                    ..summarize(history, &records[start..=position], &writers, reads)
                 });
                 (start, offsets) = (position + 1, BTreeSet::new());
             }
@@ -155,17 +175,26 @@ fn writers(history: &History, partition: NameId) -> Writers<'_> {
     located.collect()
 }
 
-fn summarize<'a>(history: &'a History, records: &[LostRecord], writers: &Writers<'a>) -> Loss<'a> {
+fn summarize<'a>(
+    history: &'a History,
+    records: &[LostRecord],
+    writers: &Writers<'a>,
+    reads: &Reads,
+) -> Loss<'a> {
     let (first, last) = (records[0], records[records.len() - 1]);
-    let (first_send, last_send) = (history.op(first.send), history.op(last.send));
+    let first_send = history.op(first.send);
+    let [first_exposure, last_exposure] = [first, last].map(|it| exposure(history, reads, &it));
     let offsets = records.iter().filter_map(|record| record.offset);
     let others = records.iter().flat_map(|record| {
         let same_offset = record.offset.map(|at| writers.range((at, i64::MIN)..=(at, i64::MAX)));
         same_offset.into_iter().flatten().filter(move |((_, value), _)| *value != record.value)
     });
-    let later = others.map(|(_, send)| *send).filter(|send| send.completed > first_send.completed);
+    let later = others
+        .map(|(_, send)| *send)
+        .filter(|send| u64::from(send.completed) > first_exposure.index);
     let reused_by = later.min_by_key(|send| send.completed);
-    let events = [first_send, last_send].into_iter().chain(reused_by).map(|send| send.completed);
+    let reuse = reused_by.map(|send| u64::from(send.completed));
+    let events = [first_exposure.index, last_exposure.index].into_iter().chain(reuse);
     let is_unacknowledged = |it: &LostRecord| {
         history.op(it.send).outcome != Outcome::Ok && is_transaction(history, it.send)
     };
@@ -179,12 +208,12 @@ fn summarize<'a>(history: &'a History, records: &[LostRecord], writers: &Writers
         values: (first.value, last.value),
         first_sent: first_send.invoked.into(),
         first_sent_ns: first_send.invoked_ns,
-        first_acked_ns: first_send.completed_ns,
-        last_acked_ns: last_send.completed_ns,
+        first_acked_ns: first_exposure.time_ns,
+        last_acked_ns: last_exposure.time_ns,
         was_read: records.iter().any(|record| record.was_read),
         has_acks_all: records.iter().any(|record| is_transaction(history, record.send)),
         reused_by,
         may_be_unsampled: false,
-        events: events.filter(|index| *index != NEVER).map(u64::from).collect(),
+        events: events.filter(|index| *index != u64::from(NEVER)).collect(),
     }
 }

@@ -7,6 +7,7 @@
 //! | lost records to ranges | `losses.rs`, `lane_losses.rs`, `cuts.rs` |
 //! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `faults.rs` |
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs`, `clean_shutdowns.rs`, `emptied_logs.rs` |
+//! | what a summary states about replicas and configs | `facts.rs` |
 //! | its consequences | `incident.rs` |
 //! | causes of other anomalies | `recognizers.rs`, `patterns.rs`, `injected.rs`, `divergence.rs`, `misplaced_epochs.rs`, `transactions.rs` |
 //! | causes of an application's anomalies | `application.rs` |
@@ -35,6 +36,7 @@ mod cuts;
 mod delayed_metadata;
 mod divergence;
 mod emptied_logs;
+pub mod facts;
 mod failover;
 mod faults;
 mod finding;
@@ -83,13 +85,13 @@ pub use broker_files::health::{Condition, Period, duration};
 pub use broker_files::overview;
 pub use broker_files::replica_files::{Comparison, OpenTransaction, ReplicaFiles};
 pub use causes::Cause;
-pub use faults::{Fault, faults};
-pub use finding::{Basis, Diagnosis, Severity, node_list, offset_range};
+pub use faults::{Fault, bears_on, faults};
+pub use finding::{Basis, Diagnosis, FailedLane, Severity, node_list, offset_range};
 use finding::{Conclusion, Risk, sort_by_loss};
 use history_lines::{cited_by_line, source_of};
 pub use identity::{CRASH_PREFIX, DefectId, breaks_cluster, defect_name};
 use occurrences::{Diagnosed, Occurrence, Origin};
-pub use probes::probes_of;
+pub use probes::{epoch_in, probes_of};
 pub use record::record_fate;
 pub use signatures::violations;
 pub use symptoms::{are_related, is_precursor};
@@ -130,10 +132,17 @@ fn diagnose_others(
     losses: &mut [Diagnosis],
 ) -> Vec<Diagnosis> {
     let (mut found, mut causes) = (Vec::new(), BTreeSet::new());
-    for Occurrence { anomaly, example, origin, .. } in occurrences {
+    for Occurrence { anomaly, example, site, origin } in occurrences {
+        let lane = site.zip(example.check.clone()).map(|(site, signature)| FailedLane {
+            topic: site.topic,
+            partition: site.partition,
+            signature,
+        });
         let conclusion = match origin {
             Origin::Incident(at) => {
-                if losses[at].anomaly != anomaly {
+                if losses[at].anomaly == anomaly {
+                    losses[at].lane = losses[at].lane.take().or(lane);
+                } else {
                     let count = verdict.anomalies[anomaly].count;
                     losses[at].consequences.insert(anomaly.to_owned(), count);
                 }
@@ -149,6 +158,7 @@ fn diagnose_others(
             format!("{} {}", cited_by_line(&example.text, &example.ops), diagnosis.summary)
                 .trim_end()
                 .into();
+        diagnosis.lane = lane;
         if let (None, Some(check)) = (diagnosis.known_cause(), &example.check) {
             diagnosis.cause.clone_from(check);
         }

@@ -32,8 +32,12 @@ pub(super) fn contains(probe: &Probe, offset: i64) -> bool {
 
 /// Looks up the leader epoch of `offset` in the sampled replica's epoch cache.
 pub(super) fn epoch_at(probe: &Probe, offset: i64) -> Option<i32> {
-    let started = probe.epochs.iter().take_while(|(_, start)| *start <= offset);
-    started.last().map(|(epoch, _)| *epoch).filter(|_| contains(probe, offset))
+    epoch_in(&probe.epochs, offset).filter(|_| contains(probe, offset))
+}
+
+/// Looks up the leader epoch of `offset` in a list of epochs and their start offsets.
+pub fn epoch_in(epochs: &[(i32, i64)], offset: i64) -> Option<i32> {
+    epochs.iter().take_while(|(_, start)| *start <= offset).last().map(|(epoch, _)| *epoch)
 }
 
 /// Returns the leader epoch in which the lost record at `offset` was written.
@@ -61,7 +65,7 @@ fn written_epoch(probes: &[&Probe], loss: &Loss, offset: i64) -> Option<i32> {
 
 /// Finds the leader epoch that started without the lost records.
 pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Option<Failover> {
-    let (offset, _) = loss.offsets?;
+    let (offset, last) = loss.offsets?;
     let written = written_epoch(probes, loss, offset)?;
     let epochs = probes.iter().flat_map(|probe| probe.epochs.iter().copied());
     let leaderless = leaderless_epochs(probes);
@@ -96,11 +100,14 @@ pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Opt
     let committed = holders.clone().find(|probe| probe.state.high_watermark > offset);
     let stalled =
         old.filter(|old| old.asked_ns >= loss.first_acked_ns && old.state.high_watermark <= offset);
+    let latest_epoch = holders.clone().filter_map(|probe| epoch_in(&probe.epochs, last)).max();
     let name = |probe: &Probe| history.probed.get(probe.node).to_owned();
     Some(Failover {
         old_leader: old.map(name),
         new_leader: new.map(name),
         epoch: Some((epoch, start)),
+        // Without a sample of the record, `written` is only the last epoch that was seen before it.
+        written: latest_epoch.map(|latest| (written, latest)),
         diverged_at: first_missed_epoch(probes, epoch),
         seen_ns: all.clone().find(|it| it.state.leader_epoch >= epoch).map(|it| it.answered_ns),
         isr: latest.map(|probe| probe.state.isr.clone()),

@@ -123,7 +123,10 @@ fn eligible_leader_is_blamed_only_for_records_that_were_committed() {
     assert_eq!(start("all", false).write(&[1, 2]).fail_over().cause, "ack.not-committed");
     assert_eq!(start("all", false).commit(&[1, 2]).fail_over().cause, "isr.member-lacked-records");
     let unsampled = start("all", false).send(1, 11).send(2, 12).fail_over();
-    assert!(unsampled.summary.contains("it lacked the acknowledged offsets"), "{unsampled:?}");
+    assert!(
+        unsampled.summary.contains("lacked offsets 1-2. They had been acknowledged."),
+        "{unsampled:?}"
+    );
 }
 
 #[test]
@@ -1233,5 +1236,28 @@ fn interrupted_start_explains_a_loss_only_if_the_member_was_stopped_before_it_se
         }
         let cause = fixture.inject(second, "n1", 2).inject("replace-disk", "n2", 3).elect_empty();
         assert_eq!(cause == "elr.interrupted-start", is_found, "{second} {has_served}: {cause}");
+    }
+}
+
+#[test]
+fn consumed_record_is_diagnosed_from_its_read_although_a_retry_is_acknowledged_later() {
+    for (high_watermark, cause) in
+        [(1, "fetch.above-high-watermark"), (2, "isr.member-lacked-records")]
+    {
+        let mut fixture = start("all", false);
+        fixture.push(11, "invoke", "send", json!([["send", "t-0", 11]])).read(&[10, 11]);
+        fixture.leader(1, 0, 2, &[1, 2]).with("high_watermark", json!(high_watermark));
+        fixture.leader(2, 2, 1, &[2]).send(1, 21);
+        fixture.push(11, "ok", "send", json!([["send", "t-0", [2, 11]]]));
+        let history = fixture.history();
+        let key = Some("t-0".to_owned());
+        let example =
+            Example { key, offsets: vec![1], values: vec![11], ops: vec![6], ..Example::default() };
+        let found =
+            Anomaly { valid: Validity::False, examples: vec![example], ..Anomaly::default() };
+        let anomalies = [("read-uncommitted-hw".to_owned(), found)].into();
+        let found = diagnose(&history, &Verdict { anomalies, ..Verdict::default() }).remove(0);
+        assert_eq!(found.cause, cause);
+        assert!(found.summary.contains("offset 1 of leader epoch 0"), "{found:?}");
     }
 }

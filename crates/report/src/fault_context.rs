@@ -26,8 +26,12 @@ pub(crate) fn from_requests(history: &History, windows: &[FaultWindow]) -> Vec<F
 
 /// Formats a fault with its target, as in `kill n1`.
 pub(crate) fn name(window: &FaultWindow) -> String {
-    let fault = display_name(&window.fault);
-    match &window.target {
+    name_with_target(&window.fault, window.target.as_deref())
+}
+
+pub(crate) fn name_with_target(fault: &str, target: Option<&str>) -> String {
+    let fault = display_name(fault);
+    match target {
         None => fault.to_owned(),
         // Its target is a whole step, which histories store in the former words.
         Some(step) if fault == "intercept" => {

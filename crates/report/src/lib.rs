@@ -36,9 +36,9 @@ pub mod internal {
     }
     pub mod explain {
         pub use crate::explain::{
-            Basis, Context, Diagnosed, Diagnosis, Explanation, config_citation, diagnose,
-            diagnose_run, diagnose_with_configs, explain, explanation_report, overview_report,
-            subjects,
+            Basis, Context, Diagnosed, Diagnosis, Explanation, Screenful, config_citation,
+            diagnose, diagnose_run, diagnose_with_configs, explain, explanation_report,
+            overview_report, subjects,
         };
     }
     pub mod figures {

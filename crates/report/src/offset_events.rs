@@ -6,13 +6,14 @@ use std::str::FromStr;
 
 use checkers::internal::diagnosis::history_lines::source_of;
 use checkers::internal::diagnosis::transaction_log::is_transaction;
-use checkers::internal::diagnosis::{node_list, probes_of};
+use checkers::internal::diagnosis::{epoch_in, node_list, probes_of};
 use history::internal::PartitionName;
 use history::internal::fault::{Fault, FaultEvent, FaultPhase, FaultValue};
 use history::source::Origin;
 use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
 
 use crate::application_events::{Selection, application_events, id_at, is_input};
+use crate::fault_context::name_with_target;
 use crate::plain_text::sanitized;
 use crate::timeline_event::OffsetEvent;
 use crate::transaction_events::{end_event, log_events};
@@ -86,8 +87,12 @@ pub fn events_at(history: &History, at: &PartitionOffset) -> Option<Vec<OffsetEv
     }
     for disk in history.disks.iter().filter(|disk| history.probed.get(disk.key) == partition) {
         let (start, end) = (disk.value.log_start, disk.value.log_end);
-        let has = if (start..end).contains(&at.offset) { "spans" } else { "lacks" };
-        let text = format!("final log on disk {has} this offset: log start {start}, log end {end}");
+        let has = match epoch_in(&disk.value.epochs, at.offset) {
+            _ if !(start..end).contains(&at.offset) => "lacks this offset".to_owned(),
+            Some(epoch) => format!("spans this offset in leader epoch {epoch}"),
+            None => "spans this offset".to_owned(),
+        };
+        let text = format!("final log on disk {has}: log start {start}, log end {end}");
         events.push(OffsetEvent::new(disk.index, history.duration_ns, &disk.value.node, text));
     }
     let lines = events.iter().map(|event| event.line);
@@ -146,8 +151,8 @@ pub(crate) fn fault_event(history: &History, event: &Note) -> Option<OffsetEvent
     Some(OffsetEvent::new(event.index, event.time_ns, "nemesis", text))
 }
 
-fn label(fault: &Fault) -> String {
-    format!("{} {}", fault.name, fault.describe_targets().unwrap_or_default()).trim_end().to_owned()
+pub(crate) fn label(fault: &Fault) -> String {
+    name_with_target(&fault.name, fault.describe_targets().as_deref())
 }
 
 /// Describes the result of an injection or heal.
@@ -155,9 +160,9 @@ fn describe_result(name: &str, value: FaultValue) -> String {
     let FaultValue { outcome, of, targets, .. } = value;
     let list = targets.listed().map(|names| names.join(", "));
     let moved = targets.key.zip(targets.to).map(|(key, to)| format!("{key} to {}", to.join(", ")));
-    let target = list.or(targets.messages).or(moved).unwrap_or_default();
+    let target = list.or(targets.messages).or(moved);
     let outcome = outcome.map(|outcome| format!(": {outcome}")).unwrap_or_default();
-    of.unwrap_or_else(|| format!("{name} {target}")) + &outcome
+    of.unwrap_or_else(|| name_with_target(name, target.as_deref())) + &outcome
 }
 
 /// Names the client of `op`. The process numbers of imported logs mean nothing to the user.

@@ -1,23 +1,27 @@
 //! `highwater explain`: the cause and timeline of a finding, record or partition.
 
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
 use campaign::internal::findings::{Located, locate};
 use campaign::internal::known::candidates;
 use checkers::Validity;
 use checkers::internal::diagnosis::overview::{Overview, overview};
 use history::History;
 use report::internal::explain::{
-    self, Context, Diagnosis, Explanation, diagnose, explanation_report, overview_report, subjects,
+    self, Context, Diagnosis, Explanation, Screenful, diagnose, explanation_report,
+    overview_report, subjects,
 };
-use report::internal::plain_text::sanitized;
+use report::internal::plain_text::{sanitized, shell_path};
 use report::internal::terminal::{headline, warnings};
 use rig::internal::process::console::print;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::run::input::Input;
-use rig::internal::run::store::RunDir;
+use rig::internal::run::store::{RunDir, near};
 use serde::Serialize;
 
 use super::stored::print_json;
-use crate::cli::{ExplainArgs, Format, campaigns};
+use crate::cli::{ExplainArgs, Format, GivenFlag, campaigns, given_flags};
 
 const NO_VERDICT: &str = "do not show which writes were acknowledged";
 
@@ -65,6 +69,66 @@ pub(super) fn overview_of(
     found.map(|it| Ok(Overview { candidates: candidates(&it)?, ..it })).transpose()
 }
 
+/// Returns what precedes and what follows the explanations.
+fn frame(input: &Input, overview: Option<&Overview>) -> (String, String) {
+    let Input { history, verdict, .. } = input;
+    let warnings = Some(warnings(verdict)).filter(|it| !it.is_empty());
+    let warnings = warnings.map(|it| format!("\n{it}")).unwrap_or_default();
+    match overview.map(|it| (it, overview_report(it))) {
+        Some((overview, summary)) if history.operations.is_empty() => {
+            let files =
+                if overview.examined.has_broker_files { "broker files" } else { "these logs" };
+            (summary, format!("\nThe verdict is unknown: {files} {NO_VERDICT}.\n{warnings}"))
+        }
+        Some((_, summary)) if !summary.is_empty() => {
+            (format!("{}\n\n{summary}", headline(verdict)), warnings)
+        }
+        _ => (format!("{}\n", headline(verdict)), warnings),
+    }
+}
+
+/// Says why there is nothing to explain, or how to select something.
+fn without_subject(input: &Input, overview: Option<&Overview>) -> String {
+    let Input { history, verdict, .. } = input;
+    if let Some(overview) = overview.filter(|_| history.operations.is_empty()) {
+        let named = overview.partitions.iter().map(|it| &it.partition);
+        let logged = history.broker_events.iter().filter_map(|it| it.value.partition.as_ref());
+        let hint = |name: &String| {
+            format!("\nTo see a timeline, add a partition ({}).\n", sanitized(name))
+        };
+        named.chain(logged).next().map(hint).unwrap_or_default()
+    } else if input.run_dir.is_some() && history.operations.is_empty() {
+        "The workload never started; see driver.log in the run directory.\n".to_owned()
+    } else if verdict.valid == Validity::Unknown {
+        format!(
+            "No violations found; `highwater show` lists the missing evidence.\n{}",
+            hint(history)
+        )
+    } else {
+        format!("No violations found.\n{}", hint(history))
+    }
+}
+
+/// Names the flag that shows everything, and the command that reduces `main` if it is a violation.
+fn next_steps(input: &Input, paths: &[PathBuf], main: &Explanation) -> String {
+    let mut text = "\nAdd --all for every cause and its whole timeline.\n".to_owned();
+    let is_violation = |name: &&String| input.verdict.broken().any(|it| it == *name);
+    let anomaly = main.subject.anomaly.as_ref().filter(is_violation);
+    let Some(anomaly) = anomaly.filter(|_| paths.iter().all(|it| it.as_os_str() != "-")) else {
+        return text;
+    };
+    let run = input.run_dir.as_ref().map(|it| vec![near(it.path())]);
+    let mut words: Vec<_> =
+        run.as_deref().unwrap_or(paths).iter().map(|it| shell_path(it)).collect();
+    let flags = given_flags(std::env::args_os());
+    let flags = flags.iter().filter(|it| it.name != "format").flat_map(GivenFlag::words);
+    words.extend(flags.map(|it| shell_path(Path::new(&it))));
+    let own = main.subject.diagnoses.first().filter(|it| it.anomaly == *anomaly);
+    let target = own.and_then(Diagnosis::known_cause).map_or(anomaly.as_str(), |it| it.id());
+    let _ = writeln!(text, "Next: highwater shrink {} --anomaly {target}", words.join(" "));
+    text
+}
+
 /// Prints an explanation of each selected subject.
 ///
 /// # Errors
@@ -81,6 +145,7 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
         }
         .map(|()| Exit::Valid);
     }
+    let paths = input.paths.clone();
     let (input, mut finding) = input.load_finding(&args.results)?;
     if let Some((id, run)) = selector.as_ref().zip(input.run_dir.as_ref())
         && let Some(found) = locate(&args.results, id, Some(RunDir::open(run.path().to_owned())))?
@@ -101,44 +166,30 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
             own.or_else(|| subjects.iter().position(|it| it.anomaly.as_ref() == Some(&anomaly)));
         subjects = own.map(|at| vec![subjects.remove(at)]).unwrap_or(subjects);
     }
+    // Whoever selects a partition or a record wants its whole timeline.
+    let is_brief = args.format == Format::Human
+        && !args.all
+        && subjects.first().is_some_and(|it| it.anomaly.is_some());
+    subjects.truncate(if is_brief { 1 } else { usize::MAX });
     let explanations: Vec<_> =
         subjects.into_iter().map(|it| explain::explain(&context, it)).collect();
     let overview = if selector.is_none() { overview_of(&input, Some(&diagnoses))? } else { None };
     if args.format == Format::Json {
         print_json(&entries(explanations, overview))?;
     } else {
-        let summary = overview.as_ref().map(overview_report).unwrap_or_default();
-        let has_only_broker_files = overview.is_some() && history.operations.is_empty();
-        let mut body = if !explanations.is_empty() {
-            explanation_report(&explanations, history.source.info.started_ns)
-        } else if has_only_broker_files {
-            let named = overview.iter().flat_map(|it| &it.partitions).map(|it| &it.partition);
-            let logged = history.broker_events.iter().filter_map(|it| it.value.partition.as_ref());
-            let hint = |name: &String| {
-                format!("\nTo see a timeline, add a partition ({}).\n", sanitized(name))
-            };
-            named.chain(logged).next().map(hint).unwrap_or_default()
-        } else if input.run_dir.is_some() && history.operations.is_empty() {
-            "The workload never started; see driver.log in the run directory.\n".to_owned()
-        } else if verdict.valid == Validity::Unknown {
-            format!(
-                "No violations found; `highwater show` lists the missing evidence.\n{}",
-                hint(history)
-            )
-        } else {
-            format!("No violations found.\n{}", hint(history))
+        let (head, mut tail) = frame(&input, overview.as_ref());
+        let started_ns = history.source.info.started_ns;
+        let body = match explanations.first() {
+            Some(main) if is_brief => {
+                tail += &next_steps(&input, &paths, main);
+                let others = selector.is_none().then_some((verdict, &diagnoses[..]));
+                let other_lines = if overview.is_some() { 0 } else { head.lines().count() };
+                Screenful { main, others, started_ns }.text(other_lines + tail.lines().count())
+            }
+            Some(_) => explanation_report(&explanations, started_ns),
+            None => without_subject(&input, overview.as_ref()),
         };
-        let head = if has_only_broker_files {
-            let has_brokers = overview.as_ref().is_some_and(|it| it.examined.has_broker_files);
-            let files = if has_brokers { "broker files" } else { "these logs" };
-            body.extend(["\nThe verdict is unknown: ", files, " ", NO_VERDICT, ".\n"]);
-            summary
-        } else if summary.is_empty() {
-            format!("{}\n", headline(verdict))
-        } else {
-            format!("{}\n\n{summary}", headline(verdict))
-        };
-        print(format!("{head}{body}\n{}", warnings(verdict)).trim_end())?;
+        print(format!("{head}{body}{tail}").trim_end())?;
     }
     // The process is about to exit, and dropping a million operations takes longer than the
     // explanation itself.

@@ -297,7 +297,7 @@ fn crashed_leader(case: &Case) -> Option<Conclusion> {
 fn unexplained(case: &Case, truncation: Option<&Truncation>) -> Conclusion {
     let own = truncation
         .map(|it| format!("{} truncated its log to offset {}.", it.event.value.node, it.offset));
-    let action = case.failover.describe().or(own).unwrap_or_default();
+    let action = case.failover.election_fact().map(|it| it.to_string()).or(own).unwrap_or_default();
     let committed =
         truncation.and_then(|it| Some((it.offset, it.high_watermark?.saturating_sub(1))));
     let (cause, basis) = match truncation {
@@ -305,7 +305,7 @@ fn unexplained(case: &Case, truncation: Option<&Truncation>) -> Conclusion {
         None => (Cause::FailoverOffsetsReused, Basis::Unknown),
     };
     let meaning = if case.was_committed() {
-        let offsets = committed.map_or_else(|| case.records(), offset_range);
+        let offsets = committed.map_or_else(|| case.records().to_string(), offset_range);
         format!("That is below the high watermark: the committed {offsets} were discarded.")
     } else {
         format!("The logs do not show whether {} had been acknowledged.", case.records())

@@ -115,6 +115,9 @@ causes! {
     /// Records that were acknowledged with `acks=all` were then not below the high watermark of their
     /// leader, before any election.
     AckNotCommitted = "ack.not-committed";
+    /// A consumer received records that were then not below the high watermark of their leader, and an
+    /// election dropped them.
+    FetchAboveHighWatermark = "fetch.above-high-watermark";
     /// Forged Fetch requests advanced the high watermark.
     IsrSpoofedFetch = "isr.spoofed-fetch";
     /// From broker logs alone: a replica was elected right after a crash, so it lacks records if

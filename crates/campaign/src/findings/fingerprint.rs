@@ -80,22 +80,19 @@ impl Fingerprint {
     /// Returns what an acceptance of `finding` of `run` covers.
     pub(super) fn all(finding: &Finding, run: &Run<'_>) -> impl Iterator<Item = Self> + use<> {
         let is_symptom = finding.reached_by.is_some() || finding.diagnosis().is_some();
-        let precursor = (is_symptom && is_precursor(&finding.anomaly)).then(|| Self {
-            defect: finding.anomaly.clone(),
-            cell: Some(run.cell.into()),
-            configs: Some(run.configs.into()),
-            is_precursor: true,
-            ..Self::default()
+        let precursor = (is_symptom && is_precursor(&finding.anomaly)).then(|| {
+            let defect = finding.anomaly.clone();
+            Self { defect, is_precursor: true, ..Self::default() }.in_cell(run)
         });
         finding.reached_by.is_none().then(|| Self::of(finding, run)).into_iter().chain(precursor)
     }
 
+    fn in_cell(self, run: &Run<'_>) -> Self {
+        Self { cell: Some(run.cell.into()), configs: Some(run.configs.into()), ..self }
+    }
+
     fn of(finding: &Finding, run: &Run<'_>) -> Self {
-        let in_cell = |it: Self| Self {
-            cell: Some(run.cell.into()),
-            configs: Some(run.configs.into()),
-            ..it
-        };
+        let in_cell = |it: Self| it.in_cell(run);
         let by_name = Self { defect: finding.own_name(), ..Self::default() };
         if let Some(cause) = finding.diagnosis() {
             let own = Self { signature: Some(cause.to_owned()), ..by_name };

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use checkers::internal::counted;
 use history::History;
 use history::internal::head_if_longer;
-use history::internal::lane::{LaneEvent, LogRead, Outcome, Reply, Request, TxnRequest, Write};
+use history::internal::lane::{
+    GroupRequest, LaneEvent, LogRead, Outcome, Reply, Request, TxnRequest, Write,
+};
 use serde::Serialize;
 
 use crate::timeline_event::OffsetEvent;
@@ -63,6 +65,13 @@ fn describe_write(Write { request, outcome, broker, .. }: &Write) -> String {
         }
         Request::Txn(TxnRequest::End { txn, commit }) => {
             format!("{} transaction {}", if *commit { "commits" } else { "aborts" }, txn.number)
+        }
+        Request::Group(GroupRequest::Commit { partition, value, txn, .. }) => {
+            let txn = txn.map(|it| format!(" in transaction {}", it.number)).unwrap_or_default();
+            format!("commits offset {} for partition {partition}{txn}", value.offset)
+        }
+        Request::DeleteRecords { partition, before } => {
+            format!("deletes the records of partition {partition} before offset {before}")
         }
         _ => format!("requests {}", json(request)),
     };

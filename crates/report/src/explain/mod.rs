@@ -13,6 +13,7 @@
 //! | `citation.rs` | cites times and lines | yes |
 //! | `headline.rs` | words its first sentences | yes |
 //! | `text.rs` | formats explanations for the terminal | yes |
+//! | `screen.rs` | fits the main finding and its symptoms on one screen | yes |
 
 mod broker_events;
 mod citation;
@@ -22,6 +23,7 @@ mod health;
 mod lane_events;
 mod node_logs;
 mod overview;
+mod screen;
 mod subject;
 mod text;
 mod timeline;
@@ -36,6 +38,7 @@ use history::History;
 pub use overview::overview_report;
 pub(crate) use overview::{Limits, Screen};
 use rig::internal::run::store::RunDir;
+pub use screen::Screenful;
 use serde::Serialize;
 pub(crate) use subject::Subject;
 pub use subject::subjects;
@@ -92,6 +95,10 @@ pub struct Explanation {
     pub timeline: Vec<Entry>,
 }
 
+fn is_of_commits(anomaly: &str) -> bool {
+    ["fenced-commit", "offset-commit-ahead", "offset-commit-lost"].contains(&anomaly)
+}
+
 pub fn explain(context: &Context, subject: Subject) -> Explanation {
     let cause_of = |diagnosis: &Diagnosis| Cause {
         sentence: diagnosis.summary.trim_end_matches('.').to_owned(),
@@ -106,6 +113,10 @@ pub fn explain(context: &Context, subject: Subject) -> Explanation {
             (None, _) if subject.application_id.is_some() => {
                 let id = subject.application_id.as_deref().unwrap_or_default();
                 (application_record_fate(context.history, id).as_ref().map(cause_of), None)
+            }
+            // The offset of a commit says nothing about the record there.
+            (None, Some(_)) if subject.anomaly.as_deref().is_some_and(is_of_commits) => {
+                (None, None)
             }
             (None, Some(record)) => {
                 match record_fate(context.history, &record.partition, record.offset, record.value) {

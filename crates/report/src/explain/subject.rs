@@ -150,7 +150,12 @@ impl Resolver<'_> {
             (None, Some((partition, (offset, _)))) if first.ids.is_some() => {
                 self.of_offset(partition, offset)
             }
-            (None, _) => Subject { partition: first.partition.clone(), ..Subject::default() },
+            // A verdict stores only some of the examples.
+            (None, _) => {
+                let (text, partition) = (first.summary.clone(), first.partition.clone());
+                let text = if first.is_informative() { String::new() } else { text };
+                Subject { text, partition, ..Subject::default() }
+            }
         };
         Subject { diagnoses: group.to_vec(), anomaly: Some(first.anomaly.clone()), ..subject }
     }
@@ -173,8 +178,14 @@ impl Resolver<'_> {
     fn of_example(&self, example: &Example) -> Subject {
         let partition = example.key.clone().filter(|name| !name.is_empty());
         let record = partition.as_ref().and_then(|partition| {
-            let by_value = example.values.iter().find_map(|value| self.of_value(partition, *value));
-            by_value.or_else(|| Some(self.of_offset(partition, *example.offsets.first()?)))
+            // A value can be at several offsets, of which the example means one.
+            let named = records(self.history, partition).find(|(offset, value)| {
+                example.values.first() == Some(value) && example.offsets.first() == Some(offset)
+            });
+            let named = named.map(|(offset, value)| self.of_record(partition, offset, Some(value)));
+            let by_value = || example.values.iter().find_map(|it| self.of_value(partition, *it));
+            let by_offset = || Some(self.of_offset(partition, *example.offsets.first()?));
+            named.or_else(by_value).or_else(by_offset)
         });
         Subject {
             text: example.text.clone(),

@@ -1,6 +1,6 @@
 //! Formats diagnoses and explanations for the terminal.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use checkers::internal::diagnosis::history_lines::cited_by_line;
@@ -8,6 +8,8 @@ use checkers::internal::diagnosis::{Basis, Diagnosis};
 use chrono::DateTime;
 
 use super::Explanation;
+use super::subject::Subject;
+use super::timeline::Entry;
 use crate::plain_text::{sanitized, wrapped};
 
 /// The number of further ranges listed for one cause, unless all are requested.
@@ -33,11 +35,12 @@ pub(crate) fn diagnosis_report(diagnoses: &[Diagnosis], all: bool) -> String {
         if shown < others.len() {
             lines.push(format!("and {} more ranges", others.len() - shown));
         }
-        let consequences: BTreeMap<_, _> = group.iter().flat_map(|it| &it.consequences).collect();
+        // The counts are those of the whole history, to which other causes may have contributed.
+        let consequences: BTreeSet<_> =
+            group.iter().flat_map(|it| it.consequences.keys()).collect();
         if !consequences.is_empty() {
-            let counts: Vec<_> =
-                consequences.iter().map(|(name, count)| format!("{name} x {count}")).collect();
-            lines.push(format!("consequences: {}", counts.join(", ")));
+            let names: Vec<_> = consequences.into_iter().map(String::as_str).collect();
+            lines.push(format!("consequences: {}", names.join(", ")));
         }
         for line in lines {
             let _ = writeln!(text, "{}", wrapped(&line, 4));
@@ -58,7 +61,7 @@ fn distinct(sources: &[String]) -> String {
 pub fn explanation_report(explanations: &[Explanation], started_ns: Option<i64>) -> String {
     let mut text = String::new();
     for (position, explanation) in explanations.iter().enumerate() {
-        let Explanation { subject, cause, missing, .. } = explanation;
+        let Explanation { subject, timeline, .. } = explanation;
         let mut earlier = explanations[..position].iter().map(|it| &it.subject);
         let mut reported = earlier.clone().flat_map(|it| &it.diagnoses);
         if subject.anomaly.is_some() && reported.any(|it| subject.diagnoses.first() == Some(it)) {
@@ -66,30 +69,46 @@ pub fn explanation_report(explanations: &[Explanation], started_ns: Option<i64>)
         }
         // Broker logs can show the same cause in thousands of partitions.
         let has_records = subject.diagnoses.iter().any(|it| it.ids.is_some());
-        let findings = diagnosis_report(&subject.diagnoses, has_records);
-        let sentence = cause.as_ref().map(|cause| &cause.sentence).or(missing.as_ref());
-        if let Some(anomaly) = &subject.anomaly
-            && (findings.is_empty() || subject.diagnoses[0].anomaly != *anomaly)
-        {
-            let _ = writeln!(
-                text,
-                "\n{}",
-                wrapped(&format!("{anomaly}: {}", cited_by_line(&subject.text, &subject.cited)), 2)
-            );
-        }
-        if let Some(sentence) = sentence.filter(|_| findings.is_empty()) {
-            let _ = writeln!(text, "\n{}", wrapped(&format!("{sentence}."), 2));
-        }
-        text.push_str(&findings);
+        text += &statement(explanation, &diagnosis_report(&subject.diagnoses, has_records));
         if subject.record.is_none() || earlier.all(|it| it.record != subject.record) {
-            text.push_str(&timeline_table(explanation, started_ns));
+            text += &timeline_table(subject, timeline, timeline.len(), started_ns);
         }
     }
     text
 }
 
-fn timeline_table(explanation: &Explanation, started_ns: Option<i64>) -> String {
-    let Explanation { subject, timeline, .. } = explanation;
+/// Formats what happened to the subject. `findings` has its causes, if any is informative.
+pub(super) fn statement(explanation: &Explanation, findings: &str) -> String {
+    let Explanation { subject, cause, missing, .. } = explanation;
+    let mut text = String::new();
+    if let Some(anomaly) = &subject.anomaly
+        && (findings.is_empty() || subject.diagnoses[0].anomaly != *anomaly)
+    {
+        let example = cited_by_line(&subject.text, &subject.cited);
+        let _ = writeln!(text, "\n{}", wrapped(&format!("{anomaly}: {example}"), 2));
+    }
+    let sentence = cause.as_ref().map(|cause| &cause.sentence).or(missing.as_ref());
+    if let Some(sentence) = sentence.filter(|_| findings.is_empty()) {
+        let _ = writeln!(text, "\n{}", wrapped(&format!("{sentence}."), 2));
+    }
+    text + findings
+}
+
+/// Formats a time of a timeline, without its date.
+pub(super) fn clock(time_ns: i64, started_ns: Option<i64>) -> String {
+    match started_ns.map(|start| DateTime::from_timestamp_nanos(start.saturating_add(time_ns))) {
+        Some(time) => time.format("%H:%M:%S%.3f").to_string(),
+        None => format!("{:.3} s", time_ns as f64 / 1e9),
+    }
+}
+
+/// Formats `timeline`, which is a selection from `total` events.
+pub(super) fn timeline_table(
+    subject: &Subject,
+    timeline: &[Entry],
+    total: usize,
+    started_ns: Option<i64>,
+) -> String {
     let Some(partition) = subject.partition.as_ref().filter(|_| !timeline.is_empty()) else {
         return String::new();
     };
@@ -97,26 +116,23 @@ fn timeline_table(explanation: &Explanation, started_ns: Option<i64>) -> String 
         Some(id) => format!("@{}, id {id}", record.offset),
         None => format!("@{}", record.offset),
     });
+    let shown = timeline.len();
+    let share = if shown < total { format!("{shown} of {total} events; ") } else { String::new() };
     let mut text = format!(
-        "\nTimeline of {} (* marks evidence)\n",
+        "\nTimeline of {} ({share}* marks evidence)\n",
         sanitized(&format!("{partition}{record}"))
     );
     let location_width = timeline.iter().map(|it| it.location.len()).max().unwrap_or(0).min(200);
     let actor_width = timeline.iter().map(|it| it.actor.len()).max().unwrap_or(0).min(200);
     let mut day = None;
     for entry in timeline {
-        let time = match started_ns
-            .map(|start| DateTime::from_timestamp_nanos(start.saturating_add(entry.time_ns)))
-        {
-            _ if !entry.timed => "-".to_owned(),
-            Some(time) => {
-                if day.replace(time.date_naive()) != Some(time.date_naive()) {
-                    let _ = writeln!(text, "  {} UTC", time.date_naive());
-                }
-                time.format("%H:%M:%S%.3f").to_string()
-            }
-            None => format!("{:.3} s", entry.time_ns as f64 / 1e9),
-        };
+        let date = started_ns.filter(|_| entry.timed).map(|start| {
+            DateTime::from_timestamp_nanos(start.saturating_add(entry.time_ns)).date_naive()
+        });
+        if let Some(date) = date.filter(|date| day.replace(*date) != Some(*date)) {
+            let _ = writeln!(text, "  {date} UTC");
+        }
+        let time = if entry.timed { clock(entry.time_ns, started_ns) } else { "-".to_owned() };
         let line = format!(
             "{} {time:>12}  {:<location_width$}  {:<actor_width$}  {}",
             if entry.cited { '*' } else { ' ' },
@@ -131,8 +147,8 @@ fn timeline_table(explanation: &Explanation, started_ns: Option<i64>) -> String 
 
 #[cfg(test)]
 mod tests {
-    use super::super::subject::{Record, Subject};
-    use super::super::timeline::Entry;
+    use super::super::subject::Record;
+    use super::super::timeline::Role;
     use super::*;
 
     #[test]
@@ -160,6 +176,7 @@ mod tests {
                 actor: "n1".into(),
                 description: "\x1b[2J".into(),
                 cited: false,
+                role: Role::Detail,
             }],
         };
         let all = [("a", Some(7)), ("b", None), ("c", Some(7)), ("d", None)].map(explanation);

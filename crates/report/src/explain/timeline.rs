@@ -6,7 +6,7 @@ use std::path::Path;
 
 use checkers::internal::Verdict;
 use checkers::internal::diagnosis::history_lines::source_of;
-use checkers::internal::diagnosis::{Basis, events_of, probes_of};
+use checkers::internal::diagnosis::{Basis, Diagnosis, bears_on, events_of, probes_of};
 use checkers::{FaultWindow, times_of};
 use history::History;
 use history::source::Origin;
@@ -20,7 +20,7 @@ use super::{broker_events, node_logs};
 use crate::application_events::{Selection, application_events};
 use crate::fault_context::from_requests;
 use crate::offset_events::{
-    PartitionOffset, events_at, fault_event, log, sample_event, send_events,
+    PartitionOffset, events_at, fault_event, label, log, sample_event, send_events,
 };
 use crate::timeline_event::OffsetEvent;
 use crate::transaction_events::cited_events;
@@ -75,6 +75,25 @@ pub struct Entry {
     pub description: String,
     /// True if the finding cites this event as evidence.
     pub(crate) cited: bool,
+    #[serde(skip)]
+    pub(super) role: Role,
+}
+
+/// What an entry contributes to a timeline that has no room for all.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    /// It starts a fault that can have affected the partition before the harm was done.
+    Fault {
+        label: String,
+        end_ns: Option<i64>,
+    },
+    /// It changes the partition's state before the harm was done.
+    Change,
+    /// It decides what a cited request of a lane means.
+    Request,
+    /// It is a later change, or concerns the subject's record.
+    Context,
+    Detail,
 }
 
 /// Returns the events that concern `subject`, in chronological order.
@@ -92,8 +111,10 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     let is_of_application = diagnosis.map_or(subject.application_id.is_some(), |it| {
         it.cause.starts_with("application.") && it.basis == Basis::Observed
     });
-    let mut events = leader_changes(history, partition, &window, &cited);
+    let replicated = diagnosis.and_then(Diagnosis::replicated_partition).unwrap_or(partition);
+    let mut events = leader_changes(history, replicated, &window, &cited);
     events.retain(|_| !is_of_application);
+    let mut changes: BTreeSet<u64> = events.iter().map(|it| it.line - 1).collect();
     events.extend(
         history
             .nemesis
@@ -134,6 +155,7 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     for (position, event) in logged.into_iter().enumerate() {
         untimed.extend(event.value.wall_ns.is_none().then_some(event.index));
         if subject.anomaly.is_none() || near.contains(&position) || cited.contains(&event.index) {
+            changes.insert(event.index);
             let text = broker_events::describe_cited(&event.value.change);
             events.extend(
                 text.map(|text| {
@@ -145,6 +167,9 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
 
     let by_index: BTreeMap<u64, OffsetEvent> =
         events.into_iter().map(|it| (it.line - 1, it)).collect();
+    let decisive_event = diagnosis.map(Diagnosis::decisive_event).or(cited.last().copied());
+    let causes = Causes { history, decisive_event: decisive_event.unwrap_or(u64::MAX), changes };
+    let mut roles = causes.roles(replicated, &by_index, &cited);
     let entries = by_index.into_iter().map(|(index, event)| Entry {
         time_ns: i64::try_from(event.time_ns).unwrap_or(i64::MAX),
         timed: !untimed.contains(&index) && !history.source.origin(index).has(Origin::UNTIMED),
@@ -153,14 +178,56 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
         actor: event.actor,
         description: event.description,
         cited: cited.contains(&index),
+        role: roles.remove(&index).unwrap_or(Role::Detail),
     });
     let node_window = if subject.record.is_some() { &log_window } else { &window };
     let mut entries: Vec<_> = entries.collect();
     if !is_of_application {
-        entries.extend(node_log_entries(context, partition, node_window));
+        entries.extend(node_log_entries(context, replicated, node_window));
     }
     entries.sort_by_key(|entry| entry.time_ns);
     entries
+}
+
+/// What decides the roles of a timeline's events.
+struct Causes<'a> {
+    history: &'a History,
+    decisive_event: u64,
+    /// The indices of the events that change the partition's state.
+    changes: BTreeSet<u64>,
+}
+
+impl Causes<'_> {
+    fn roles(
+        &self,
+        partition: &str,
+        events: &BTreeMap<u64, OffsetEvent>,
+        cited: &BTreeSet<u64>,
+    ) -> BTreeMap<u64, Role> {
+        let Self { history, decisive_event, changes } = self;
+        let of_nemesis: BTreeSet<u64> = history.nemesis.iter().map(|it| it.index).collect();
+        let others = events.keys().filter(|index| !of_nemesis.contains(index)).map(|index| {
+            let is_cause = changes.contains(index) && index <= decisive_event;
+            let is_request = history.lanes.binary_search_by_key(index, |it| it.index).is_ok();
+            let role = if is_cause { Role::Change } else { Role::Context };
+            (*index, if is_request { Role::Request } else { role })
+        });
+        let probes = probes_of(history, partition);
+        let faults = history.all_faults().possible().filter_map(|fault| {
+            let (requested, injected) = (fault.requested.index, fault.injected().index);
+            let is_cited = cited.contains(&injected);
+            // A slow fault acts from its request on.
+            let index =
+                if events.contains_key(&requested) && !is_cited { requested } else { injected };
+            let is_cause = requested <= *decisive_event && bears_on(history, fault, &probes);
+            let end_ns = fault.heal_requested.and_then(|it| i64::try_from(it.time_ns).ok());
+            let is_plain = fault.is_verified() && fault.id.is_some() && fault.targets.key.is_none();
+            let role =
+                if is_plain { Role::Fault { label: label(fault), end_ns } } else { Role::Change };
+            (is_cause || is_cited).then_some((index, role))
+        });
+        others.chain(faults).collect()
+    }
 }
 
 /// Returns the time range of a timeline. It ends shortly after the last of `events`, and extends
@@ -226,6 +293,7 @@ fn node_log_entries(
             actor: node.clone(),
             description: line.text,
             cited: false,
+            role: Role::Detail,
         }));
     }
     entries.retain(|entry| window.contains(&u64::try_from(entry.time_ns).unwrap_or(0)));
