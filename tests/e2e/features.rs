@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use libtest_mimic::Trial;
 use serde_json::Value;
 
-use crate::driver::{highwater, json, output_text};
+use crate::driver::{highwater, json, output_text, wrapped_broker};
 use crate::evidence::TestDir;
 use crate::needs::Need::{Kafka, Maven, Namespaces, OneCore};
 use crate::needs::trial;
@@ -15,6 +15,11 @@ pub(crate) fn trials() -> Vec<Trial> {
     let kafka = [Namespaces, Kafka, Maven];
     vec![
         trial("features::shrink_removes_irrelevant_steps", &[Namespaces, OneCore], shrink),
+        trial(
+            "features::build_with_another_default_is_explained_and_sliced",
+            &[Namespaces, OneCore],
+            other_default,
+        ),
         trial("features::kafka_serves_records_from_remote_storage", &kafka, tiered_storage),
         trial("features::kafka_survives_a_failed_log_directory", &kafka, log_directories),
         trial("features::kafka_keeps_records_across_an_upgrade", &kafka, upgrade),
@@ -59,6 +64,32 @@ fn shrink() {
     let small = fs::read_to_string(&file).expect("a scenario");
     assert!(small.contains("replace-disk") && !small.contains("pause"), "{small}");
     assert_eq!(run(&dir, &["scenario", "run", &file], 0)[0]["outcome"], "as-expected");
+}
+
+fn other_default() {
+    let dir = TestDir::new();
+    let lax = r#"[ -f "$3" ] && sed -i -e '/^unclean.leader/d' -e '1i unclean.leader.election.enable=true' "$3""#;
+    let system = wrapped_broker(dir.path(), lax);
+    let flags = "test --controllers=1 --time-limit=12s --rate=100 --partitions=3 --seed=1 \
+                 --topic-config=min.insync.replicas=1 --system";
+    let script = "--nemesis-script=1s stop n2+n3 as f; 6s kill n1 as k; 7s heal f; 11s heal k";
+    run(&dir, &flags.split_whitespace().chain([&system, script]).collect::<Vec<_>>(), 1);
+    let history = dir.path().join("latest/history.jsonl").display().to_string();
+
+    let explained = output_text(&highwater(&["explain", &history]));
+    assert!(
+        explained.lines().count() <= 50 && explained.contains("Next: highwater shrink"),
+        "{explained}"
+    );
+    let words = explained.split_whitespace().collect::<Vec<_>>().join(" ");
+    let reported = "n1, n2, n3 reported unclean.leader.election.enable=true for orders, payments, but \
+                    the plan has false";
+    assert_eq!(words.matches(reported).count(), 2, "in the cause and as a warning: {explained}");
+
+    let file = dir.path().join("slice.toml").display().to_string();
+    fs::write(&file, highwater(&["shrink", &history, "--print-scenario"]).stdout).expect("a file");
+    let result = run(&dir, &["scenario", "run", &file, "--system", &system], 0);
+    assert_eq!(result[0]["outcome"], "as-expected", "{result}");
 }
 
 fn tiered_storage() {

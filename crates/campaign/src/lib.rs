@@ -77,9 +77,9 @@ pub mod internal {
     }
     pub mod replay {
         pub use crate::replay::{
-            Attempts, ClusterTrials, Criteria, Hypothesis, Minimized, Parameter, Summary, Tally,
-            Trials, headline, infer, is_fault, minimize, override_acks, recorded_steps,
-            suspected_episodes, to_scenario,
+            Attempts, ClusterTrials, Criteria, Hypothesis, Minimized, Parameter, Recording,
+            Summary, Tally, Trials, commented, headline, infer, minimize, override_acks,
+            recorded_steps, suspected_episodes, title, to_scenario,
         };
         pub use crate::result::{Target, is_same_cause};
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use history::internal::lane::MIX;
+use history::internal::lane::{LanePlan, MIX};
 
 use super::LANE_BROKER_CONFIGS;
 use super::generator::generate_mix;
@@ -18,6 +18,12 @@ use crate::workload::{Clients, Recovered, Workload};
 
 /// Longer runs stretch their phases, because each check of a read costs as much as its whole log.
 const MAX_PHASES: u64 = 150;
+
+/// Returns the lanes of a run's mix. A longer run has the same lanes with more phases.
+pub fn mix_lanes(seed: u64, time_limit_ms: u64) -> Vec<LanePlan> {
+    let phases = (time_limit_ms / PHASE_MS).clamp(1, MAX_PHASES);
+    generate_mix(seed, phases.try_into().unwrap_or(1))
+}
 
 pub(crate) struct Mix;
 
@@ -35,8 +41,7 @@ impl Workload for Mix {
     }
 
     fn clients(&self, context: &Context, seed: u64) -> Box<dyn Clients> {
-        let phases = (context.plan.time_limit_ms / PHASE_MS).clamp(1, MAX_PHASES);
-        let mut lanes = Lanes::new(context, generate_mix(seed, phases.try_into().unwrap_or(1)));
+        let mut lanes = Lanes::new(context, mix_lanes(seed, context.plan.time_limit_ms));
         lanes.preset = Some(MIX);
         Box::new(MixClients(lanes))
     }

@@ -64,6 +64,7 @@ pub(crate) use generator::{ADMIN, GROUPS, LOG, LanePreset};
 pub use generator::{LASTING_LANES, aim_lanes, generate_lanes, generate_lasting_lane};
 pub use lasting::{PastEvents, events_to_carry};
 pub(crate) use mix::Mix;
+pub use mix::mix_lanes;
 pub use runner::Lanes;
 pub(crate) use share::Share;
 pub use share::{SHARE, SHARE_BROKER_CONFIGS, add_share_steps};

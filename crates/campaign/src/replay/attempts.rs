@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::ops::ControlFlow::{Break, Continue};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use checkers::internal::diagnosis::Cause;
 use history::History;
 use rig::internal::plan::Plan;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store;
+use rig::internal::run::store::{self, RunDir};
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
@@ -33,6 +33,10 @@ pub struct Tally {
 }
 
 impl Tally {
+    pub const fn attempts(self) -> u32 {
+        self.conclusive + self.inconclusive
+    }
+
     /// Returns the 95% confidence interval of the reproduction rate (Wilson 1927).
     pub fn interval(self) -> (f64, f64) {
         let n = f64::from(self.conclusive);
@@ -63,6 +67,26 @@ pub struct Results {
     pub causes: BTreeMap<String, u32>,
     /// The number of attempts with findings other than the target, keyed by those findings.
     pub other_findings: BTreeMap<String, u32>,
+    pub(super) runs: Vec<(Attempt, RunDir)>,
+}
+
+/// When attempts are killed.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Limits {
+    /// An attempt that takes longer is inconclusive.
+    pub(super) each: Option<Duration>,
+    /// An attempt that has not ended by then is not counted.
+    pub(super) deadline: Option<Instant>,
+}
+
+impl Limits {
+    fn time_left(self) -> Option<Duration> {
+        self.deadline.map(|it| it.saturating_duration_since(Instant::now()))
+    }
+
+    fn has_expired(self) -> bool {
+        self.time_left() == Some(Duration::ZERO)
+    }
 }
 
 /// Runs plans and compares their results with a target.
@@ -85,17 +109,17 @@ impl Attempts<'_> {
         dir: &Path,
         is_decided: impl Fn(Tally) -> bool,
     ) -> Result<Results, Failure> {
-        let mut results =
-            self.run_each(vec![(plans.collect(), dir.to_owned())], None, is_decided).await?;
+        let series = vec![(plans.collect(), dir.to_owned())];
+        let mut results = self.run_each(series, Limits::default(), is_decided).await?;
         Ok(results.pop().unwrap_or_default())
     }
 
-    /// Like [`Self::run`] for several series of plans, which share the jobs. An attempt that
-    /// exceeds `limit` is killed, and is inconclusive.
+    /// Like [`Self::run`] for several series of plans, which share the jobs. They take turns, so
+    /// that the first result of each can spare its other attempts.
     pub(super) async fn run_each(
         &self,
         series: Vec<(Vec<Plan>, PathBuf)>,
-        limit: Option<Duration>,
+        limits: Limits,
         is_decided: impl Fn(Tally) -> bool,
     ) -> Result<Vec<Results>, Failure> {
         let mut results: Vec<Results> = series.iter().map(|_| Results::default()).collect();
@@ -103,13 +127,21 @@ impl Attempts<'_> {
         let attempts = series.iter().enumerate().flat_map(|(index, (plans, dir))| {
             (1_u32..).zip(plans).map(move |(number, plan)| ((index, number), plan, dir))
         });
-        let jobs =
-            attempts.filter(|((index, _), ..)| !decided[*index].get()).map(|(tag, plan, dir)| {
-                let mut job = plan_job(plan, dir.join(tag.1.to_string()))?;
-                job.timeout = limit.map_or(job.timeout, Timeout::Budget);
-                Ok((tag, job))
-            });
+        let mut attempts: Vec<_> = attempts.collect();
+        attempts.sort_by_key(|((_, number), ..)| *number);
+        let is_due = |index: usize| !decided[index].get() && !limits.has_expired();
+        let jobs = attempts.into_iter().filter(|((index, _), ..)| is_due(*index));
+        let jobs = jobs.map(|(tag, plan, dir)| {
+            let mut job = plan_job(plan, dir.join(tag.1.to_string()))?;
+            let limit = limits.each.into_iter().chain(limits.time_left()).min();
+            let limit = limit.filter(|it| *it < job.timeout.wall_time());
+            job.timeout = limit.map_or(job.timeout, Timeout::Budget);
+            Ok((tag, job))
+        });
         repeat(jobs, self.jobs, self.interrupts, |(index, number), record| {
+            if limits.has_expired() {
+                return Ok(Break(()));
+            }
             if record.outcome == Outcome::Unavailable {
                 return Err(Failure::unavailable(record.last_line));
             }
@@ -139,17 +171,20 @@ impl Attempts<'_> {
             is_shown
         } else {
             let mut findings = run.and_then(|run| all_findings(&run).ok()).unwrap_or_default();
+            let is_shown = self.target.is_shown_in(&findings);
             findings.retain(|it| self.target.anomalies.contains(&it.anomaly));
             for finding in &findings {
                 let cause = finding.diagnosis().filter(|it| Cause::from_id(it).is_some());
                 found.causes.extend(cause.or(finding.check.as_deref()).map(str::to_owned));
                 found.anomalies.push(finding.anomaly.clone());
             }
-            findings.iter().any(|it| self.target.is_shown_by(it))
+            is_shown
         };
         let cause = found.causes.first().cloned();
         let tally = &mut results.tally;
-        match Attempt::of(record, is_reproduced) {
+        let attempt = Attempt::of(record, is_reproduced);
+        results.runs.extend(store::newest(&record.dir).map(|run| (attempt, run)));
+        match attempt {
             Attempt::Reproduced => {
                 tally.reproduced += 1;
                 results.slowest = results.slowest.max(Some(record.took));

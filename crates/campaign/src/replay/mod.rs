@@ -9,8 +9,12 @@
 //! | `hypothesis.rs`, `unhealthy.rs`, `steps.rs` | derive steps from the diagnosis | yes |
 //! | `outages.rs` | derives steps from broker logs | yes |
 //! | `convert.rs` | converts a plan to a scenario | yes |
+//! | `starts.rs` | constructs the scenarios from which `shrink` starts | yes |
+//! | `executed.rs`, `slice.rs` | rewrite the steps of an episode for one partition | yes |
+//! | `lane_slice.rs` | varies a failed lane | yes |
 //! | `removal.rs`, `reduce.rs` | generate candidates with fewer steps, and with fewer settings | yes |
-//! | `search.rs` | decides which candidates to try and accept | yes |
+//! | `search.rs`, `trial.rs` | decide which candidates to try and accept | yes |
+//! | `regression.rs`, `comments.rs` | turn the result into a test, and explain its steps | yes |
 //! | `observed.rs` | decides whether a run shows an outage | yes |
 //! | `summary.rs` | states the result of a replay | yes |
 //! | `attempts.rs` | repeats a run and counts reproductions | no |
@@ -18,29 +22,39 @@
 
 mod aliases;
 mod attempts;
+mod comments;
 mod convert;
+mod executed;
 mod faults;
 #[cfg(test)]
 mod fixtures;
 mod hypothesis;
 mod infer;
+mod lane_slice;
 mod observed;
 mod outages;
 mod recorded;
 mod reduce;
+mod regression;
 mod removal;
 mod search;
 mod shrink;
+mod slice;
+mod starts;
 mod steps;
 mod summary;
+mod trial;
 mod unhealthy;
 
 pub use attempts::{Attempts, Tally};
+pub use comments::commented;
 pub use convert::{override_acks, to_scenario};
 pub use hypothesis::Hypothesis;
 pub use infer::{Parameter, infer};
 pub use recorded::{recorded_steps, suspected_episodes};
-pub use removal::is_fault;
-pub use search::{Criteria, Minimized, Trials, minimize};
+pub use regression::title;
+pub use search::{Criteria, Minimized, minimize};
 pub use shrink::ClusterTrials;
+pub use starts::Recording;
 pub use summary::{Summary, headline};
+pub use trial::Trials;

@@ -26,9 +26,9 @@ pub struct Recorded {
 
 /// A partition's leader and ISR, as reported by the leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct State {
-    leader: String,
-    isr: BTreeSet<String>,
+pub(super) struct State {
+    pub(super) leader: String,
+    pub(super) isr: BTreeSet<String>,
 }
 
 /// Returns the steps of a run that had steps, and otherwise derives them from its fault events,
@@ -176,7 +176,7 @@ fn from_faults(history: &History, partition: &Key, replicas: u32) -> Recorded {
 }
 
 /// Returns the first sample of the leader and ISR that were current at `time_ns`.
-fn latest_change<'a>(leaders: &[&'a Probe], time_ns: u64) -> Option<&'a Probe> {
+pub(super) fn latest_change<'a>(leaders: &[&'a Probe], time_ns: u64) -> Option<&'a Probe> {
     let earlier = leaders.iter().copied().filter(|probe| probe.answered_ns < time_ns);
     let newest = earlier.clone().max_by_key(|probe| (probe.state.leader_epoch, probe.index))?;
     let epoch = earlier.filter(|probe| probe.state.leader_epoch == newest.state.leader_epoch);
@@ -184,7 +184,12 @@ fn latest_change<'a>(leaders: &[&'a Probe], time_ns: u64) -> Option<&'a Probe> {
 }
 
 /// Returns the conditions that hold `now` and did not `before`.
-fn changes(partition: &Key, aliases: &Aliases, before: &State, now: &State) -> Vec<Condition> {
+pub(super) fn changes(
+    partition: &Key,
+    aliases: &Aliases,
+    before: &State,
+    now: &State,
+) -> Vec<Condition> {
     let leader = Vec::from_iter(Some(&now.leader).filter(|leader| **leader != before.leader));
     let changes = [
         (Condition::LeaderIs as fn(_, _) -> _, aliases.all(leader)),

@@ -23,9 +23,13 @@ pub(super) const HOST_OPTIONS: [&str; 11] = [
     "ready-limit",
     "seed",
 ];
-/// The options that decide how a run is observed and checked, not what happens in it.
-const CHECKING_OPTIONS: [&str; 5] =
-    ["allow", "slo", "recovery-limit", "probe-interval", "probe-jitter"];
+/// The options that decide how a run is observed and checked, or which nodes its steps mean.
+const CHECKING_OPTIONS: [&str; 6] =
+    ["allow", "slo", "recovery-limit", "probe-interval", "probe-jitter", "fixed-placement"];
+/// The node configs for which the timeouts of the steps were chosen.
+pub(super) const TIMING_CONFIGS: [&str; 3] =
+    ["broker.heartbeat.interval.ms", "broker.session.timeout.ms", "replica.lag.time.max.ms"];
+pub(super) const SEEDED_BUGS: &str = "seeded.bugs";
 
 /// The time for which an application runs before and after its only fault. The first exceeds the
 /// default `auto.commit.interval.ms`. It is not a round number, because the load starts just after
@@ -34,6 +38,10 @@ const WAITS_AROUND_FAULT: [Duration; 2] = [Duration::from_millis(6_700), Duratio
 
 fn is_reducible(option: &str) -> bool {
     !HOST_OPTIONS.contains(&option) && !CHECKING_OPTIONS.contains(&option)
+}
+
+fn is_reducible_config(name: &str) -> bool {
+    name != SEEDED_BUGS && !TIMING_CONFIGS.contains(&name)
 }
 
 /// Returns a scenario for each distinct fault on an instance or a service, with only that fault.
@@ -83,7 +91,8 @@ pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
             one.topic.partitions = one.topic.partitions.min(highest + 1);
         }
     });
-    if program.has_load() {
+    // A slice has little load already, and less would only make it unreliable.
+    if program.has_load() && scenario.options.cluster.fixed_placement != Some(true) {
         add("90% of the load".into(), &|one| {
             one.load.rate = (one.load.rate / 10.0).max(20.0).min(one.load.rate);
         });
@@ -93,7 +102,7 @@ pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
     }
     // Try removing all config overrides at once, which saves many trials if they are irrelevant.
     add("the config overrides".into(), &|one| {
-        one.cluster.settings.retain(|name, _| name == "seeded.bugs");
+        one.cluster.settings.retain(|name, _| !is_reducible_config(name));
         one.topic.settings.clear();
         one.producer.retain(|name, _| name == "acks");
         one.consumer.clear();
@@ -105,7 +114,7 @@ pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
     for option in scenario.options.entries().keys() {
         add(format!("the option {option}"), &|one| retain(one, &|name| name != option));
     }
-    for name in scenario.cluster.settings.keys().filter(|name| *name != "seeded.bugs") {
+    for name in scenario.cluster.settings.keys().filter(|name| is_reducible_config(name)) {
         add(format!("the node config {name}"), &|one| drop(one.cluster.settings.remove(name)));
     }
     for name in scenario.topic.settings.keys() {

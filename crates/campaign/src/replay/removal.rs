@@ -27,7 +27,7 @@ const NEEDED: f64 = 0.999;
 const UNLIKELY: f64 = 0.02;
 
 /// Returns true if a step injects a fault or reassigns a partition.
-pub fn is_fault(step: &Step) -> bool {
+pub(super) fn is_fault(step: &Step) -> bool {
     step.fault().is_some() || matches!(step.action, Action::Reassign(..))
 }
 
@@ -40,9 +40,20 @@ fn bound_names(step: &Step) -> Option<&[String]> {
     }
 }
 
+/// Returns true for a wait that shows that a fault took effect, and so goes only with that fault.
+const fn is_bound(step: &Step) -> bool {
+    match step.action {
+        Action::Await(Condition::Intercepted(_), _) => true,
+        Action::Await(Condition::Fenced(_) | Condition::Alive(_), _) => step.follows,
+        _ => false,
+    }
+}
+
 /// Returns the probability that `step` is needed, before any attempt.
 fn prior(step: &Step) -> f64 {
     match &step.action {
+        _ if is_bound(step) => 0.0,
+        Action::Lanes(..) | Action::LanesWithin(..) => 1.0,
         // A binding goes once it is unused, and no anomaly occurs without the load.
         Action::Let(..) | Action::LetCoordinator(..) | Action::Load(true) => 1.0,
         // The final read depends on a step that turns retention off.
@@ -55,7 +66,7 @@ fn prior(step: &Step) -> f64 {
 }
 
 /// Returns true if `step` has no meaning without the fault of `earlier`.
-fn refers_to(step: &Step, earlier: &Step) -> bool {
+pub(super) fn refers_to(step: &Step, earlier: &Step) -> bool {
     match (&step.action, &earlier.action) {
         (Action::Heal(id), _) => earlier.id == Some(*id),
         (Action::HealStep(heal), Action::FaultStep(fault)) => match &heal.what {
@@ -117,8 +128,38 @@ pub(super) struct Candidate(Positions);
 
 impl Removal {
     pub(super) fn new(steps: Vec<Step>) -> Self {
-        let probabilities = steps.iter().map(prior).collect();
+        let mut probabilities: Vec<_> = steps.iter().map(prior).collect();
+        // Without these, the faults race with the clients' start, and the clients' end takes long.
+        if let [first, second, ..] = &steps[..]
+            && first.action == Action::Load(true)
+            && matches!(second.action, Action::Await(Condition::Reached(..), _))
+        {
+            probabilities[1] = 1.0;
+            probabilities[steps.len() - 1] = 1.0;
+        }
+        // A candidate without the steps that decide the last election often passes by luck.
+        if let [earlier @ .., wait, _] = &steps[..]
+            && matches!(
+                wait.action,
+                Action::Await(Condition::LeaderIs(..) | Condition::LeaderIsNot(..), _)
+            )
+            && probabilities.last().is_some_and(|it| *it > NEEDED)
+        {
+            let heals = earlier.iter().rev().take_while(|it| matches!(it.action, Action::Heal(_)));
+            probabilities[earlier.len() - heals.count()..].fill(1.0);
+        }
         Self { steps, probabilities, removed: Positions::new(), failed: Vec::new() }
+    }
+
+    /// Keeps the steps that `is_kept`, without trying them.
+    pub(super) fn keeping(mut self, is_kept: impl Fn(&Step) -> bool) -> Self {
+        for (step, probability) in self.steps.iter().zip(&mut self.probabilities) {
+            // It must still go with the step that it follows.
+            if is_kept(step) && !step.follows && !is_bound(step) {
+                *probability = 1.0;
+            }
+        }
+        self
     }
 
     /// Returns up to `count` disjoint candidates, largest first. Returns none if every step is needed.
@@ -137,6 +178,7 @@ impl Removal {
         let is_open = |it: &usize| self.probabilities[*it] < NEEDED && !taken.contains(it);
         // No step depends on the last ones.
         let mut open: Vec<usize> = (0..self.steps.len()).rev().filter(is_open).collect();
+        open.retain(|it| !is_bound(&self.steps[*it]));
         open.sort_by(|one, other| self.probabilities[*one].total_cmp(&self.probabilities[*other]));
         let (mut chosen, mut best) = (Positions::new(), 0.0);
         for position in open {

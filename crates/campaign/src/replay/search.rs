@@ -1,23 +1,40 @@
-//! Delta debugging of a nondeterministic failure.
+//! Finds a small scenario for a nondeterministic failure.
 //!
-//! A few attempts screen each candidate. Some candidates pass by luck, so the smallest is confirmed
-//! with new attempts. If that fails, the search falls back to the next larger one.
+//! 1. It takes the most reliable start of the first tier that reproduces the failure.
+//! 2. If that has many lanes, it keeps the shortest that failed, and shrinks it with the shrinker of
+//!    rounds. Each of those attempts tries many candidates on one cluster.
+//! 3. It removes actions, then sleeps and waits, and then settings. A few attempts screen each candidate.
+//! 4. Some candidates pass by luck, so it confirms the smallest with new attempts, as the test that
+//!    will be written. If that fails, it falls back to the next larger one.
+//!
+//! Invariant: no reduction starts unless the budget also has room for the confirmation.
 
 use std::collections::BTreeSet;
 
+use checkers::internal::counted;
+use history::internal::lane::{LanePlan, Step as LaneStep};
+use nemesis::internal::{Action, Program, Step};
 use rig::internal::process::exit::Failure;
 use rig::internal::scenario::Scenario;
 use tracing::info;
 
 use super::attempts::Tally;
+use super::lane_slice::{named, without_empty_phases};
 use super::reduce::{reductions, single_application_faults};
-use super::removal::Removal;
+use super::regression::{Draft, requiring};
+use super::removal::{Removal, is_fault};
+use super::trial::{Purpose, Trial, TrialResult, Trials};
+use crate::rounds::Shrinker;
 
 /// The fraction of the initial reproduction rate that a reduction must keep.
 const RETAINED_RATE: f64 = 0.9;
 /// The same with an application. A crash loses nothing just after a flush, so one crash never
 /// reaches the rate of a run with many.
 const RETAINED_RATE_WITH_APP: f64 = 0.7;
+/// A test this short keeps its sleeps and waits, because they make it reliable.
+const SHORT_STEPS: usize = 10;
+/// The most attempts in a row that only simplify a lane's steps. They drop one record at a time.
+const MAX_SIMPLIFICATIONS: u32 = 3;
 
 /// The attempt counts and the minimum reproduction rate for accepting a candidate.
 #[derive(Clone, Copy, Debug)]
@@ -27,277 +44,287 @@ pub struct Criteria {
     pub min_rate: f64,
 }
 
-/// A series of attempts with one candidate. It may end as soon as too few attempts remain to reach
-/// `required` reproductions.
-#[derive(Clone, Copy, Debug)]
-pub struct Trial {
-    pub(super) purpose: Purpose,
-    pub(super) attempts: u32,
-    pub(super) required: u32,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Purpose {
-    Baseline,
-    /// A quick test of a reduced candidate. It does not measure a rate, so it ends after `required`
-    /// reproductions.
-    Screening,
-    Confirmation,
-}
-
-impl Trial {
-    fn new(purpose: Purpose, attempts: u32, rate: f64) -> Self {
-        let required = (1..attempts).find(|count| f64::from(*count) / f64::from(attempts) >= rate);
-        Self { purpose, attempts, required: required.unwrap_or(attempts) }
-    }
-
-    pub(super) fn is_decided(self, tally: Tally) -> bool {
-        tally.conclusive - tally.reproduced + tally.inconclusive > self.attempts - self.required
-            || self.purpose == Purpose::Screening && self.accepts(tally)
-    }
-
-    pub(super) const fn accepts(self, tally: Tally) -> bool {
-        tally.reproduced >= self.required
-    }
-}
-
-/// Runs the candidates of a search.
-pub trait Trials {
-    /// Runs the attempts of `trial` on each of `scenarios`. Returns `None` if the user interrupted
-    /// the search.
-    fn run(
-        &mut self,
-        scenarios: &[Scenario],
-        trial: Trial,
-    ) -> impl Future<Output = Result<Option<Vec<Tally>>, Failure>>;
-
-    /// Returns the number of attempts that can run at once.
-    fn jobs(&self) -> usize;
-
-    /// Returns true if there is no time for another reduction.
-    fn is_over_budget(&self) -> bool;
-}
-
 /// The result of a search.
 #[derive(Debug)]
 pub struct Minimized {
     pub scenario: Scenario,
-    /// `None` if the search was interrupted before the scenario was confirmed.
+    /// `None` if the search ended before the scenario was confirmed. It may have ended the
+    /// confirmation early.
     pub confirmation: Option<Tally>,
+    /// True if a correct broker passed the steps.
+    pub has_reference: bool,
+    /// False if the budget or the user ended the search.
+    pub is_complete: bool,
 }
 
-/// Minimizes the first of `starts` that reproduces the incident. Returns `None` if none does.
+/// Minimizes a start of the first of `tiers` that reproduces the incident. Returns `None` if none does.
 pub async fn minimize(
-    starts: Vec<Scenario>,
+    tiers: Vec<Vec<Scenario>>,
     criteria: Criteria,
     trials: &mut impl Trials,
 ) -> Result<Option<Minimized>, Failure> {
-    let Criteria { screening_attempts, confirming_attempts, min_rate } = criteria;
-    for start in starts {
-        info!("trying: {} ({} steps)", start.title, start.steps.lines().count());
-        let baseline = Trial::new(Purpose::Baseline, screening_attempts, min_rate);
-        let Some(tally) = run_one(trials, &start, baseline).await? else { break };
-        if !baseline.accepts(tally) {
-            continue;
-        }
-        let initial_rate = f64::from(tally.reproduced) / f64::from(screening_attempts);
+    let mut search = Search { criteria, trials, accepted: Vec::new(), is_complete: true };
+    for tier in tiers {
+        let Some((start, tally)) = search.start(tier).await? else { continue };
+        let initial_rate = f64::from(tally.reproduced) / f64::from(tally.attempts());
         let has_app = start.options.workload.app.is_some();
         let retained = if has_app { RETAINED_RATE_WITH_APP } else { RETAINED_RATE };
-        let rate = min_rate.max(retained * initial_rate);
-        // If a candidate must always reproduce, a few attempts reject most that do not.
-        let is_reliable = tally.reproduced == screening_attempts && !has_app;
-        let attempts =
-            if is_reliable { screening_attempts.div_ceil(2) } else { screening_attempts };
-        let screening = Trial::new(Purpose::Screening, attempts, rate);
-        let mut search = Search { accepted: vec![start.clone()], best: start, screening, trials };
-        search.reduce().await?;
-        let mut accepted = search.accepted;
-        while let Some(scenario) = accepted.pop() {
-            info!("confirming a scenario of {} steps", scenario.steps.lines().count());
-            let rate = if accepted.is_empty() { min_rate } else { rate };
-            let trial = Trial::new(Purpose::Confirmation, confirming_attempts, rate);
-            let confirmation = run_one(trials, &scenario, trial).await?;
-            if confirmation.is_none_or(|tally| trial.accepts(tally)) {
-                return Ok(Some(Minimized { scenario, confirmation }));
-            }
-            info!("not confirmed; falling back");
+        let rate = criteria.min_rate.max(retained * initial_rate);
+        search.accepted = vec![start];
+        search.reduce(Trial::new(Purpose::Screening, criteria.screening_attempts, rate)).await?;
+        if let Some(found) = search.confirm(rate).await? {
+            return Ok(Some(found));
         }
     }
     Ok(None)
 }
 
-async fn run_one(
-    trials: &mut impl Trials,
-    scenario: &Scenario,
-    trial: Trial,
-) -> Result<Option<Tally>, Failure> {
-    Ok(trials.run(std::slice::from_ref(scenario), trial).await?.and_then(|mut it| it.pop()))
+fn with_steps(scenario: &Scenario, steps: Vec<Step>) -> Scenario {
+    Scenario { steps: Program { steps }.to_string(), ..scenario.clone() }
+}
+
+fn steps_of(scenario: &Scenario) -> Vec<Step> {
+    scenario.parsed_steps().unwrap_or_default()
 }
 
 struct Search<'a, T> {
+    criteria: Criteria,
+    trials: &'a mut T,
     /// The start, followed by each reduction that passed the screening.
     accepted: Vec<Scenario>,
-    best: Scenario,
-    screening: Trial,
-    trials: &'a mut T,
+    is_complete: bool,
 }
 
 impl<T: Trials> Search<'_, T> {
-    async fn reduce(&mut self) -> Result<(), Failure> {
-        let width = (self.trials.jobs() / self.screening.attempts.max(1) as usize).max(1);
-        for batch in single_application_faults(&self.best).chunks(width) {
-            match self.screen(batch).await? {
+    /// Returns the number of candidates that keep the jobs busy. Most are rejected within two attempts.
+    fn width(&self) -> usize {
+        (self.trials.jobs() / self.criteria.screening_attempts.clamp(1, 2) as usize).max(1)
+    }
+
+    fn best(&self) -> Scenario {
+        self.accepted.last().cloned().unwrap_or_default()
+    }
+
+    /// Returns true if the confirmation and its reference run still fit after `attempts`.
+    fn can_afford(&mut self, attempts: usize) -> bool {
+        let reserved = self.criteria.confirming_attempts as usize + self.trials.jobs();
+        self.is_complete &= self.trials.has_time_for(attempts + reserved);
+        self.is_complete
+    }
+
+    async fn run_one(&mut self, scenario: &Scenario, trial: Trial) -> Result<TrialResult, Failure> {
+        Ok(self.trials.run(std::slice::from_ref(scenario), trial).await?.pop().unwrap_or_default())
+    }
+
+    /// Returns the first scenario of `tier` that always reproduces, or else the one that does most often.
+    async fn start(
+        &mut self,
+        mut tier: Vec<Scenario>,
+    ) -> Result<Option<(Scenario, Tally)>, Failure> {
+        if let [lanes] = &tier[..]
+            && lanes.lane.len() > 1
+            && !self.trials.has_ended()
+        {
+            tier = self.shrink_lane(lanes.clone()).await?;
+        }
+        let Criteria { screening_attempts, min_rate, .. } = self.criteria;
+        let baseline = Trial::new(Purpose::Baseline, screening_attempts.div_ceil(2), min_rate);
+        let mut best: Option<(Scenario, Tally)> = None;
+        for batch in tier.chunks(self.width()) {
+            if self.trials.has_ended()
+                || best.as_ref().is_some_and(|it| it.1.reproduced == baseline.attempts)
+            {
+                break;
+            }
+            for start in batch {
+                info!(
+                    "trying: {} ({})",
+                    start.title,
+                    counted(steps_of(start).len() as u64, "step")
+                );
+            }
+            for (start, result) in batch.iter().zip(self.trials.run(batch, baseline).await?) {
+                let TrialResult { tally, satisfied, .. } = result;
+                if baseline.accepts(tally)
+                    && best.as_ref().is_none_or(|it| it.1.reproduced < tally.reproduced)
+                {
+                    let required =
+                        satisfied.map(|it| with_steps(start, requiring(steps_of(start), &it)));
+                    best = Some((required.unwrap_or_else(|| start.clone()), tally));
+                }
+            }
+        }
+        Ok(best)
+    }
+
+    /// Returns the starts that remain of a scenario with many lanes: one with the smallest lane that
+    /// fails, or the scenario itself if it reproduces in no lane, or none.
+    async fn shrink_lane(&mut self, mut scenario: Scenario) -> Result<Vec<Scenario>, Failure> {
+        info!("trying: {} ({} lanes)", scenario.title, scenario.lane.len());
+        let trial = Trial::once(Purpose::Lanes);
+        let TrialResult { tally, failed_lanes, .. } = self.run_one(&scenario, trial).await?;
+        let failed = scenario.lane.iter().filter(|it| failed_lanes.contains(&it.name));
+        let Some(lane) = failed.min_by_key(|it| it.phases.iter().flatten().count()).cloned() else {
+            return Ok(Vec::from_iter(trial.accepts(tally).then_some(scenario)));
+        };
+        let mut smaller = vec![lane.phases.clone()];
+        let (mut shrinker, mut simplifications) =
+            (Shrinker::new(lane.phases.clone(), LaneStep::simpler), 0);
+        // The baseline of the result needs a turn too.
+        while !shrinker.is_done()
+            && simplifications < MAX_SIMPLIFICATIONS
+            && self.can_afford(2 * self.trials.jobs())
+        {
+            let before = shrinker.step_count();
+            info!("trying variations of a lane of {before} steps");
+            scenario.lane = named(&lane.name, shrinker.candidates());
+            let failed = self.run_one(&scenario, trial).await?.failed_lanes;
+            shrinker.advance(
+                &scenario.lane.iter().map(|it| failed.contains(&it.name)).collect::<Vec<_>>(),
+            );
+            simplifications = if shrinker.step_count() < before { 0 } else { simplifications + 1 };
+            smaller.push(shrinker.lane().clone());
+        }
+        // The smallest may have failed by luck, or only beside the others.
+        smaller.dedup_by_key(|phases| phases.iter().flatten().count());
+        smaller.pop();
+        smaller.push(shrinker.finish());
+        let alone = |phases| {
+            let mut lane = LanePlan { phases, ..lane.clone() };
+            let steps = without_empty_phases(steps_of(&scenario), &mut lane);
+            Scenario { lane: vec![lane], ..with_steps(&scenario, steps) }
+        };
+        Ok(smaller.into_iter().rev().map(alone).collect())
+    }
+
+    async fn reduce(&mut self, screening: Trial) -> Result<(), Failure> {
+        let width = self.width();
+        for batch in single_application_faults(&self.best()).chunks(width) {
+            match self.screen(batch, screening).await? {
                 None => return Ok(()),
                 Some(results) if results.contains(&true) => break,
                 Some(_) => {}
             }
         }
-        let mut removal = Removal::new(self.best.parsed_steps().unwrap_or_default());
-        while let candidates @ [_, ..] = &removal.next(width)[..] {
-            let batch = candidates.iter().map(|candidate| {
-                let steps = removal.program(candidate).to_string();
-                (removal.describe(candidate), Scenario { steps, ..self.best.clone() })
-            });
-            let Some(results) = self.screen(&batch.collect::<Vec<_>>()).await? else {
+        let is_pause = |step: &Step| matches!(step.action, Action::Wait(_) | Action::Await(..));
+        let actions = Removal::new(steps_of(&self.best())).keeping(is_pause);
+        self.remove(actions, screening, |_| false).await?;
+        let is_short = |it: &Scenario| Draft::new(steps_of(it)).length() <= SHORT_STEPS;
+        let pauses = Removal::new(steps_of(&self.best())).keeping(is_fault);
+        self.remove(pauses, screening, is_short).await?;
+        // A reduction of the settings that failed once rarely succeeds later.
+        let mut rejected = BTreeSet::new();
+        loop {
+            let open = reductions(&self.best()).into_iter().filter(|it| !rejected.contains(&it.0));
+            let batch: Vec<_> = open.take(width).collect();
+            if batch.is_empty() {
+                return Ok(());
+            }
+            let Some(results) = self.screen(&batch, screening).await? else { return Ok(()) };
+            rejected.extend(batch.into_iter().zip(results).filter(|it| !it.1).map(|it| it.0.0));
+        }
+    }
+
+    /// Removes steps until none can go, or until the best scenario `is_done`.
+    async fn remove(
+        &mut self,
+        mut removal: Removal,
+        screening: Trial,
+        is_done: fn(&Scenario) -> bool,
+    ) -> Result<(), Failure> {
+        loop {
+            let (best, candidates) = (self.best(), removal.next(self.width()));
+            if candidates.is_empty() || is_done(&best) {
+                return Ok(());
+            }
+            let batch = candidates
+                .iter()
+                .map(|it| (removal.describe(it), with_steps(&best, removal.program(it).steps)));
+            let Some(results) = self.screen(&batch.collect::<Vec<_>>(), screening).await? else {
                 return Ok(());
             };
-            removal.record(candidates, &results);
+            removal.record(&candidates, &results);
         }
-        let mut rejected = BTreeSet::new();
-        let mut candidates = reductions(&self.best);
-        while !candidates.is_empty() {
-            let batch: Vec<_> = candidates.drain(..width.min(candidates.len())).collect();
-            let Some(results) = self.screen(&batch).await? else { break };
-            rejected.extend(batch.into_iter().zip(&results).filter(|it| !it.1).map(|it| it.0.0));
-            if results.contains(&true) {
-                // A reduction that failed once rarely succeeds later, so it is retried last.
-                candidates = reductions(&self.best);
-                candidates.sort_by_key(|(removed, _)| rejected.contains(removed));
-            }
-        }
-        Ok(())
     }
 
     /// Returns whether each candidate passed, and adopts the first that did. Returns `None` if the
     /// search must end.
-    async fn screen(&mut self, batch: &[(String, Scenario)]) -> Result<Option<Vec<bool>>, Failure> {
-        if self.trials.is_over_budget() {
-            info!("the time budget is used up; run the same command again to resume");
+    async fn screen(
+        &mut self,
+        batch: &[(String, Scenario)],
+        screening: Trial,
+    ) -> Result<Option<Vec<bool>>, Failure> {
+        if !self.can_afford(batch.len().max(screening.attempts as usize)) {
             return Ok(None);
         }
         let valid: Vec<_> =
             batch.iter().enumerate().filter(|it| it.1.1.validate().is_ok()).collect();
         let scenarios: Vec<_> = valid.iter().map(|it| it.1.1.clone()).collect();
-        let Some(tallies) = self.trials.run(&scenarios, self.screening).await? else {
-            return Ok(None);
-        };
         let mut results = vec![false; batch.len()];
-        for ((index, (removed, _)), tally) in valid.into_iter().zip(tallies) {
+        for ((index, (removed, _)), it) in
+            valid.into_iter().zip(self.trials.run(&scenarios, screening).await?)
+        {
             info!(
                 "without {removed}: {} of {} attempts reproduced it",
-                tally.reproduced, tally.conclusive
+                it.tally.reproduced,
+                it.tally.attempts()
             );
-            results[index] = self.screening.accepts(tally);
+            results[index] = screening.accepts(it.tally);
         }
-        if let Some(index) = results.iter().position(|it| *it) {
-            self.best = batch[index].1.clone();
-            self.accepted.push(self.best.clone());
-        }
+        self.accepted.extend(results.iter().position(|it| *it).map(|index| batch[index].1.clone()));
         Ok(Some(results))
+    }
+
+    /// Returns the smallest accepted scenario whose test keeps `rate`. If the search ends first,
+    /// returns the smallest that had the minimum rate in the attempts that it got.
+    async fn confirm(&mut self, rate: f64) -> Result<Option<Minimized>, Failure> {
+        let Criteria { confirming_attempts, min_rate, .. } = self.criteria;
+        let mut passable = None;
+        while let Some(reduced) = self.accepted.pop() {
+            let (scenario, has_reference) = self.as_test(&reduced).await?;
+            info!("confirming a scenario of {}", counted(steps_of(&scenario).len() as u64, "step"));
+            let rate = if self.accepted.is_empty() { min_rate } else { rate };
+            let trial = Trial::new(Purpose::Confirmation, confirming_attempts, rate);
+            let tally = self.run_one(&scenario, trial).await?.tally;
+            let is_passable = tally.reproduced > 0
+                && Trial::new(trial.purpose, tally.attempts(), min_rate).accepts(tally);
+            let has_ended = self.trials.has_ended();
+            let is_complete = self.is_complete && !has_ended;
+            let found = Minimized {
+                scenario,
+                confirmation: is_passable.then_some(tally),
+                has_reference,
+                is_complete,
+            };
+            if trial.accepts(tally) {
+                return Ok(Some(found));
+            } else if has_ended {
+                let passable = passable.map(|it| Minimized { is_complete, ..it });
+                return Ok(Some(passable.unwrap_or(found)));
+            }
+            info!("not confirmed; falling back");
+            passable = passable.or(is_passable.then_some(found));
+        }
+        Ok(passable)
+    }
+
+    /// Returns `reduced` with the waits that a test can require, and true if a correct broker passed it.
+    async fn as_test(&mut self, reduced: &Scenario) -> Result<(Scenario, bool), Failure> {
+        let draft = Draft::new(steps_of(reduced));
+        let optional = with_steps(reduced, draft.optional());
+        let mut satisfied = None;
+        if optional.validate().is_ok() && !self.trials.has_ended() {
+            info!("running the steps on a correct broker");
+            satisfied = self.run_one(&optional, Trial::once(Purpose::Reference)).await?.satisfied;
+        }
+        let test = with_steps(reduced, draft.finish(satisfied.as_ref()));
+        Ok(if test.validate().is_ok() {
+            (test, satisfied.is_some())
+        } else {
+            (reduced.clone(), false)
+        })
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use futures_util::FutureExt as _;
-
-    use super::super::fixtures::scenario;
-    use super::*;
-
-    const RECORDED: &str = "load on\npartition n1 from n2\npause n3\nkill n1";
-
-    /// Maps steps to the percentage of attempts that reproduce, or to an interrupt.
-    struct Model(fn(&str, Purpose) -> Option<u32>);
-
-    impl Trials for Model {
-        async fn run(
-            &mut self,
-            scenarios: &[Scenario],
-            trial: Trial,
-        ) -> Result<Option<Vec<Tally>>, Failure> {
-            let tally = |percent| Tally {
-                reproduced: trial.attempts * percent / 100,
-                conclusive: trial.attempts,
-                inconclusive: 0,
-            };
-            Ok(scenarios.iter().map(|it| self.0(&it.steps, trial.purpose).map(tally)).collect())
-        }
-
-        fn jobs(&self) -> usize {
-            4
-        }
-
-        fn is_over_budget(&self) -> bool {
-            false
-        }
-    }
-
-    fn search(starts: &[&str], model: fn(&str, Purpose) -> Option<u32>) -> Option<Minimized> {
-        let criteria = Criteria { screening_attempts: 4, confirming_attempts: 10, min_rate: 0.5 };
-        let starts = starts.iter().copied().map(scenario).collect();
-        minimize(starts, criteria, &mut Model(model)).now_or_never().unwrap().unwrap()
-    }
-
-    #[test]
-    fn reliable_scenario_is_not_reduced_to_a_flaky_one() {
-        let found = search(&[RECORDED], |steps, _| {
-            Some(if steps.contains("partition") { 100 } else { 50 })
-        });
-        assert_eq!(found.unwrap().scenario.steps, "load on\npartition n1 from n2");
-    }
-
-    #[test]
-    fn one_crash_of_an_application_is_kept_although_it_sometimes_loses_nothing() {
-        let mut start = scenario("load on\nkill app1\nstart app1\nkill app2\nstart app2");
-        start.options.workload.app = Some("app.toml".into());
-        let mut model = Model(|steps, _| Some([0, 80, 100][steps.matches("kill").count()]));
-        let criteria = Criteria { screening_attempts: 4, confirming_attempts: 10, min_rate: 0.5 };
-        let found = minimize(vec![start], criteria, &mut model).now_or_never().unwrap().unwrap();
-        assert_eq!(found.unwrap().scenario.steps.matches("kill").count(), 1);
-    }
-
-    #[test]
-    fn search_falls_back_to_larger_candidate_if_confirmation_fails() {
-        let found = search(&[RECORDED], |steps, purpose| {
-            Some(if purpose != Purpose::Confirmation || steps.contains("partition") {
-                100
-            } else {
-                80
-            })
-        });
-        assert_eq!(found.unwrap().scenario.steps, "load on\npartition n1 from n2");
-    }
-
-    #[test]
-    fn recorded_steps_are_used_only_if_the_hypothesis_fails() {
-        let starts = ["stop n2", RECORDED];
-        assert_eq!(search(&starts, |_, _| Some(100)).unwrap().scenario.steps, "stop n2");
-        let found = search(&starts, |steps, _| Some(if steps.contains("kill") { 50 } else { 0 }));
-        assert_eq!(found.unwrap().scenario.steps, "load on\nkill n1");
-        assert!(search(&starts, |_, _| Some(25)).is_none());
-    }
-
-    #[test]
-    fn interrupted_search_returns_its_result_as_unconfirmed() {
-        let found = search(&[RECORDED], |_, purpose| (purpose == Purpose::Baseline).then_some(100));
-        assert_eq!(found.unwrap().confirmation, None);
-    }
-
-    #[test]
-    fn confirmation_ends_early_only_when_it_cannot_pass() {
-        let trial = Trial::new(Purpose::Confirmation, 10, 0.9);
-        assert!(!trial.is_decided(Tally { reproduced: 9, conclusive: 9, inconclusive: 0 }));
-        assert!(!trial.is_decided(Tally { reproduced: 0, conclusive: 1, inconclusive: 0 }));
-        assert!(trial.is_decided(Tally { reproduced: 0, conclusive: 1, inconclusive: 1 }));
-    }
-}
+mod tests;

@@ -1,22 +1,29 @@
 //! Runs the candidates of `shrink` on real clusters, and stores the results so that it can resume.
 
-use std::collections::BTreeMap;
-use std::fs;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use rig::internal::plan::Plan;
+use checkers::internal::FailedLaneCheck;
+use history::History;
 use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::{Expectation, Plan};
 use rig::internal::process::exit::Failure;
 use rig::internal::run::build::Build;
-use rig::internal::run::store::{read_json, write_json};
+use rig::internal::run::store::{RunDir, read_json, write_json};
 use rig::internal::scenario::Scenario;
 use serde::{Deserialize, Serialize};
+use tracing::info;
 
-use super::attempts::{Attempts, Results, Tally};
-use super::reduce::HOST_OPTIONS;
-use super::search::{Purpose, Trial, Trials};
+use super::attempts::{Attempts, Limits, Results};
+use super::reduce::{HOST_OPTIONS, SEEDED_BUGS, TIMING_CONFIGS};
+use super::regression::Satisfied;
+use super::trial::{Purpose, Trial, TrialResult, Trials};
+use crate::result::{Attempt, Target, is_same_cause};
 
+/// The configs that can make a correct broker lose records.
+const UNSAFE_CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
 const STATE_FILE: &str = "shrink.json";
 
 /// The stored state of a search. The trial results are enough to resume it, because the search is
@@ -27,7 +34,7 @@ struct State {
     /// The TOML source of the smallest scenario. Only earlier releases store it.
     #[serde(skip_serializing_if = "Option::is_none")]
     best: Option<String>,
-    trials: BTreeMap<String, Tally>,
+    trials: BTreeMap<String, TrialResult>,
     /// The build on which the trials ran. Earlier releases do not store it.
     #[serde(skip_serializing_if = "Option::is_none")]
     build: Option<Build>,
@@ -48,18 +55,23 @@ pub struct ClusterTrials<'a> {
     flags: PlanPatch,
     dir: PathBuf,
     state: State,
-    started: Instant,
-    budget: Duration,
-    /// The duration of the slowest attempt that reproduced.
+    /// `None` if the budget is too large for the clock.
+    deadline: Option<Instant>,
+    /// The duration of the slowest reproduction, in the last trial that had one.
     slowest: Option<Duration>,
 }
 
 impl<'a> ClusterTrials<'a> {
     /// Starts or resumes the search in `dir`, on the system, backend and client of `plan`.
-    pub fn new(attempts: Attempts<'a>, plan: &Plan, dir: PathBuf, budget: Duration) -> Self {
+    pub fn new(
+        attempts: Attempts<'a>,
+        plan: &Plan,
+        dir: PathBuf,
+        deadline: Option<Instant>,
+    ) -> Self {
         let flags = PlanPatch::of(plan).filtered(|name, _| HOST_OPTIONS.contains(&name));
         let state = read_json(&dir.join(STATE_FILE)).unwrap_or_default();
-        Self { attempts, flags, dir, state, started: Instant::now(), budget, slowest: None }
+        Self { attempts, flags, dir, state, deadline, slowest: None }
     }
 
     /// Discards the stored results if they are those of another build.
@@ -77,6 +89,69 @@ impl<'a> ClusterTrials<'a> {
     pub fn reset(&self) -> Result<(), Failure> {
         Ok(write_json(&self.dir.join(STATE_FILE), &State::default())?)
     }
+
+    /// Returns the plans of a trial. A scenario file stores no seed, so each attempt gets another.
+    fn plans(&self, scenario: &Scenario, trial: Trial, number: u64) -> Result<Vec<Plan>, Failure> {
+        let plan = match trial.purpose {
+            Purpose::Reference if self.attempts.target.outage().is_some() => None,
+            Purpose::Reference => reference_plan(scenario),
+            _ => Some(scenario.plan(&self.flags)?),
+        };
+        let seeded = |plan: &Plan, attempt| {
+            plan.with_seed(plan.seed ^ ((number << 16) + u64::from(attempt)))
+        };
+        Ok(plan
+            .iter()
+            .flat_map(|plan| (0..trial.attempts).map(move |it| seeded(plan, it)))
+            .collect())
+    }
+
+    /// Reads from the stored runs what `purpose` needs besides their tally.
+    fn result(&self, Results { tally, runs, .. }: &Results, purpose: Purpose) -> TrialResult {
+        let of = |wanted: Attempt| runs.iter().filter(move |it| it.0 == wanted).map(|it| &it.1);
+        let counted = match purpose {
+            Purpose::Baseline => Some(Attempt::Reproduced),
+            Purpose::Reference => Some(Attempt::Passed),
+            Purpose::Lanes | Purpose::Screening | Purpose::Confirmation => None,
+        };
+        let satisfied = counted.into_iter().flat_map(of).filter_map(satisfied_steps);
+        let verdicts = of(Attempt::Reproduced).filter_map(|run| run.read_verdict().ok()?);
+        let Target { anomalies, defects } = self.attempts.target;
+        let is_target = |it: &FailedLaneCheck| {
+            anomalies.contains(&it.anomaly)
+                && (defects.is_empty() || defects.iter().any(|id| is_same_cause(id, &it.check)))
+        };
+        let lanes = verdicts.flat_map(|it| it.lanes);
+        let failed = lanes.filter(|lane| lane.failures.iter().any(is_target));
+        TrialResult {
+            tally: *tally,
+            satisfied: satisfied.reduce(|all, next| &all & &next),
+            failed_lanes: failed.map(|lane| lane.name).collect::<BTreeSet<_>>(),
+        }
+    }
+}
+
+fn satisfied_steps(run: &RunDir) -> Option<Satisfied> {
+    let history = History::read(File::open(run.history()).ok()?).ok()?;
+    let steps = history.faults().steps.iter().filter(|it| it.value.is_satisfied());
+    Some(steps.filter_map(|it| it.value.number).collect())
+}
+
+/// Returns the plan of `scenario` on the in-repo broker, without seeded bugs and unsafe configs.
+fn reference_plan(scenario: &Scenario) -> Option<Plan> {
+    let mut safe = scenario.clone();
+    let is_safe = |name: &str| name != SEEDED_BUGS && !UNSAFE_CONFIGS.contains(&name);
+    safe.cluster.settings.retain(|name, _| is_safe(name));
+    safe.topic.settings.retain(|name, _| is_safe(name));
+    safe.producer.remove("acks");
+    safe.options = safe.options.filtered(|name, _| name != "acks" && !HOST_OPTIONS.contains(&name));
+    // Another system may have configs that this broker rejects.
+    let mut plain = safe.clone();
+    plain.cluster.settings.retain(|name, _| TIMING_CONFIGS.contains(&name.as_str()));
+    let plan = [safe, plain].iter().find_map(|it| it.plan(&PlanPatch::default()).ok())?;
+    let expected = scenario.expectation(&plan.cluster, &plan.client);
+    (scenario.options.workload.app.is_none() && !matches!(expected, Expectation::Unsupported(_)))
+        .then_some(plan)
 }
 
 impl Trials for ClusterTrials<'_> {
@@ -84,7 +159,7 @@ impl Trials for ClusterTrials<'_> {
         &mut self,
         scenarios: &[Scenario],
         trial: Trial,
-    ) -> Result<Option<Vec<Tally>>, Failure> {
+    ) -> Result<Vec<TrialResult>, Failure> {
         let system = self.flags.cluster.system.as_deref().unwrap_or_default();
         let (mut ids, mut new, mut series) = (Vec::new(), Vec::new(), Vec::new());
         for scenario in scenarios {
@@ -92,42 +167,51 @@ impl Trials for ClusterTrials<'_> {
                 format!("{} on {system}, {trial:?}\n{}", self.attempts.target, scenario.to_toml()?);
             if !self.state.trials.contains_key(&id) && !ids.contains(&id) {
                 let number = (self.state.trials.len() + new.len()) as u64;
-                let (plan, dir) =
-                    (scenario.plan(&self.flags)?, self.dir.join(format!("candidate-{number}")));
-                // Vary the seed between attempts. A scenario file stores no seed, so it must
-                // reproduce the anomaly with any seed.
-                let plans = (0..trial.attempts).map(|attempt| {
-                    plan.with_seed(plan.seed ^ ((number << 16) + u64::from(attempt)))
-                });
-                series.push((plans.collect(), dir.clone()));
+                let dir = self.dir.join(format!("candidate-{number}"));
+                series.push((self.plans(scenario, trial, number)?, dir.clone()));
                 new.push((id.clone(), dir));
             }
             ids.push(id);
         }
         // A candidate that lacks a needed step often waits for a timeout that the others never reach.
-        let limit = self.slowest.filter(|_| trial.purpose == Purpose::Screening);
-        let limit = limit.map(|slowest| slowest * 3 / 2);
-        let results =
-            self.attempts.run_each(series, limit, |tally| trial.is_decided(tally)).await?;
-        let is_stopped = self.attempts.interrupts.is_stopped();
-        for ((id, dir), Results { tally, slowest, .. }) in new.into_iter().zip(results) {
-            self.slowest = self.slowest.max(slowest);
-            if !trial.accepts(tally) && tally.inconclusive == 0 {
+        let each = self.slowest.filter(|_| trial.purpose == Purpose::Screening).map(|it| it * 2);
+        let limits = Limits { each, deadline: self.deadline };
+        let results = match self.attempts.run_each(series, limits, |it| trial.is_decided(it)).await
+        {
+            Err(failure) if trial.purpose == Purpose::Reference => {
+                info!("the in-repo broker cannot run the scenario: {failure}");
+                Vec::new()
+            }
+            results => results?,
+        };
+        self.slowest = results.iter().filter_map(|it| it.slowest).max().or(self.slowest);
+        let mut found = BTreeMap::new();
+        for ((id, dir), results) in new.into_iter().zip(&results) {
+            found.insert(id, self.result(results, trial.purpose));
+            let is_rejected = !trial.accepts(results.tally) && results.tally.inconclusive == 0;
+            if is_rejected && trial.purpose != Purpose::Reference {
                 // Ignore errors: leftover files only use disk space.
                 let _ = fs::remove_dir_all(&dir);
             }
-            self.state.trials.extend((!is_stopped).then_some((id, tally)));
+        }
+        // A trial that was cut short is repeated when the search resumes.
+        if !self.has_ended() {
+            self.state.trials.append(&mut found);
         }
         write_json(&self.dir.join(STATE_FILE), &self.state)?;
-        Ok(ids.iter().map(|id| self.state.trials.get(id).copied()).collect())
+        let result = |id| self.state.trials.get(id).or(found.get(id)).cloned().unwrap_or_default();
+        Ok(ids.iter().map(result).collect())
     }
 
     fn jobs(&self) -> usize {
         self.attempts.jobs
     }
 
-    fn is_over_budget(&self) -> bool {
-        self.started.elapsed() > self.budget
+    fn has_time_for(&self, attempts: usize) -> bool {
+        let rounds = u32::try_from(attempts.div_ceil(self.jobs())).unwrap_or(u32::MAX);
+        let needed = self.slowest.unwrap_or_default().saturating_mul(rounds);
+        let left = self.deadline.map(|it| it.saturating_duration_since(Instant::now()));
+        !self.attempts.interrupts.is_stopped() && left.is_none_or(|left| needed < left)
     }
 }
 

@@ -42,6 +42,18 @@ impl Target {
             && (self.anomalies.is_empty() || self.anomalies.contains(&finding.anomaly))
     }
 
+    /// Returns true if a run's `findings` show the target. Samples can miss the event on one partition,
+    /// so an anomaly without a diagnosis also counts if another finding has the cause.
+    pub(crate) fn is_shown_in(&self, findings: &[Finding]) -> bool {
+        let has = |part: Self, is_wanted: fn(&Finding) -> bool| {
+            findings.iter().any(|it| is_wanted(it) && part.is_shown_by(it))
+        };
+        let cause = Self { anomalies: Vec::new(), defects: self.defects.clone() };
+        has(self.clone(), |_| true)
+            || (has(Self::of_anomalies(self.anomalies.clone()), |it| it.diagnosis().is_none())
+                && has(cause, |it| it.diagnosis().is_some()))
+    }
+
     /// Returns the unhealthy state that a run must show, if the target is not an anomaly.
     pub fn outage(&self) -> Option<Outage> {
         match Cause::from_id(self.defects.first()?)?.spec().replay {
@@ -108,6 +120,19 @@ mod tests {
             let target =
                 Target { anomalies: vec!["lost-write".into()], defects: vec![defect.into()] };
             assert_eq!(target.is_shown_by(&signed(name, cause)), expected, "{defect}, {cause:?}");
+        }
+    }
+
+    #[test]
+    fn undiagnosed_anomaly_reproduces_only_beside_the_cause() {
+        let (cause, other) = (Some("election.outside-isr"), Some("disk.unsynced-data-lost"));
+        let defects = cause.into_iter().map(str::to_owned).collect();
+        let target = Target { anomalies: vec!["lost-write".into()], defects };
+        for (of_loss, of_other, expected) in
+            [(None, cause, true), (None, other, false), (other, cause, false)]
+        {
+            let findings = [signed("lost-write", of_loss), signed("hw-regression", of_other)];
+            assert_eq!(target.is_shown_in(&findings), expected, "{of_loss:?}, {of_other:?}");
         }
     }
 }

@@ -90,6 +90,15 @@ impl<T: Clone> Shrinker<T> {
         self.stage = Stage::Single(edits(&self.lane, self.simpler));
     }
 
+    pub(crate) const fn lane(&self) -> &Phases<T> {
+        &self.lane
+    }
+
+    /// Returns the number of steps of the smallest lane so far.
+    pub(crate) fn step_count(&self) -> usize {
+        self.lane.iter().map(Vec::len).sum()
+    }
+
     pub(crate) fn finish(self) -> Phases<T> {
         self.lane
     }

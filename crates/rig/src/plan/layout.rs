@@ -50,6 +50,14 @@ impl ClusterPlan {
 }
 
 impl Plan {
+    /// Returns the replicas of `partition` in the order of election, if the plan assigns them.
+    #[doc(hidden)]
+    pub fn assigned_replicas(&self, partition: &str) -> Option<Vec<NodeName>> {
+        let index = self.queue.keys().iter().position(|key| key.as_str() == partition)?;
+        let count = self.replication_factor as usize;
+        self.cluster.varied_partitions.then(|| self.cluster.replicas(index, count))
+    }
+
     /// Returns the relative send rate of each partition, or nothing if all have the same.
     pub(crate) fn traffic(&self) -> Vec<u32> {
         let count = if self.cluster.varied_partitions { self.queue.keys().len() } else { 0 };

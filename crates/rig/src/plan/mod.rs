@@ -86,7 +86,8 @@ pub struct ClusterPlan {
     pub fixed_placement: bool,
     /// Give the partitions different replica orders and traffic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) varied_partitions: bool,
+    #[doc(hidden)]
+    pub varied_partitions: bool,
     /// Path of an unpacked Kafka distribution.
     pub kafka_home: Option<PathBuf>,
     /// Kafka container image for the Docker backend.

@@ -113,7 +113,8 @@ impl Plan {
         })
     }
 
-    pub(super) fn has_fast_nodes(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_fast_nodes(&self) -> bool {
         self.cluster.system.tuning().tolerates_short_timeouts && !self.slow_nodes
     }
 

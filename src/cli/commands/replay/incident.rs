@@ -44,6 +44,8 @@ pub(super) struct Incident<'a> {
     pub(super) input: Input,
     pub(super) target: Target,
     pub(super) diagnosis: Option<Diagnosis>,
+    /// All diagnoses of the input.
+    pub(super) findings: Vec<Diagnosis>,
     /// The known causes of the target.
     pub(super) causes: Vec<String>,
     /// The recorded or inferred plan, without overrides.
@@ -57,6 +59,7 @@ pub(super) struct Incident<'a> {
 }
 
 /// One way to reproduce an incident.
+#[derive(Clone)]
 pub(super) struct Replay {
     pub(super) plan: Plan,
     /// The scenario to run, or `None` if the faults follow a timed schedule.
@@ -176,6 +179,7 @@ impl<'a> Incident<'a> {
             input,
             target,
             diagnosis,
+            findings,
             causes,
             original,
             parameters,
@@ -196,9 +200,10 @@ impl<'a> Incident<'a> {
         self.args.jobs.map_or_else(|| default_jobs(plan.cluster.system).min(cpus()), usize::from)
     }
 
-    /// Returns the jobs of a search, which measures no rate and so can load the host fully.
+    /// Returns the jobs of a search, which can load the host fully. It screens with pairs of attempts.
     pub(super) fn search_jobs(&self, plan: &Plan) -> usize {
-        self.args.jobs.map_or_else(|| default_jobs(plan.cluster.system), usize::from)
+        let pairs = default_jobs(plan.cluster.system) / 2;
+        self.args.jobs.map_or((2 * pairs).max(1), usize::from)
     }
 
     pub(super) fn default_trigger(&self) -> By {
@@ -289,8 +294,13 @@ impl<'a> Incident<'a> {
         })
     }
 
+    /// Returns the recorded or inferred plan with the user's flags.
+    pub(super) fn own_plan(&self) -> Result<Plan, Failure> {
+        self.overridden(self.original.clone())
+    }
+
     fn by_condition(&self) -> Result<Replay, Failure> {
-        let plan = self.overridden(self.original.clone())?;
+        let plan = self.own_plan()?;
         let recorded = recorded_steps(&self.original, &self.input.history, &self.partition(&plan));
         let replay = self.with_recorded(plan, recorded.program, "Recorded faults".to_owned())?;
         Ok(Replay { unsupported: recorded.unsupported, ..replay })
@@ -302,7 +312,7 @@ impl<'a> Incident<'a> {
         let first = found.flat_map(|it| &it.examples).min_by_key(|example| example.ops.first());
         let events = self.diagnosis.as_ref().map(|it| &it.events).filter(|it| !it.is_empty());
         let evidence = events.or(first.map(|it| &it.ops)).map_or(&[][..], Vec::as_slice);
-        let plan = self.overridden(self.original.clone())?;
+        let plan = self.own_plan()?;
         let mut scenarios = Vec::new();
         for program in suspected_episodes(&self.original, &self.input.history, evidence) {
             let (title, mut plan) = ("Recorded episode with the evidence".to_owned(), plan.clone());

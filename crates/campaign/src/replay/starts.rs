@@ -1,0 +1,289 @@
+//! Constructs the scenarios from which `shrink` starts, out of a run's diagnoses.
+//!
+//! Each has one partition, one kind of traffic and the faults of one or two episodes. They come in
+//! tiers, likeliest first. The search runs a tier's scenarios side by side.
+
+use checkers::internal::Verdict;
+use checkers::internal::diagnosis::{Cause, Diagnosis, FailedLane};
+use checkers::times_of;
+use cluster::NodeName;
+use cluster::relay::ClientAction;
+use history::History;
+use history::internal::lane::{LanePlan, MIX};
+use nemesis::Selector;
+use nemesis::internal::steps::InterceptArgs;
+use nemesis::internal::{Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
+use rig::internal::plan::Plan;
+use rig::internal::scenario::Scenario;
+use workloads::internal::LANE_BROKER_CONFIGS;
+
+use super::convert::to_scenario;
+use super::executed::{Episode, Executed, episodes};
+use super::lane_slice::{lane_of, with_faults, without_faults};
+use super::removal::is_fault;
+use super::slice::{PROBE_INTERVAL_MS, Site, Slicer, TOPIC, partition, with_late_fetch};
+use super::steps::send;
+
+/// The most occurrences that are sliced, and the most scenarios in a tier.
+const MAX_SITES: usize = 8;
+const MAX_STARTS: usize = 6;
+/// The records that a partition has before the first fault, and in a scenario without any.
+const FIRST_RECORDS: usize = 10;
+const CALM_RECORDS: usize = 200;
+/// Operations per second, half of which are sends.
+const RATE_PER_S: f64 = 100.0;
+const MAX_PRODUCERS: u32 = 3;
+const MAX_CONSUMERS: u32 = 2;
+
+/// A recorded run, and the defect to reproduce.
+pub struct Recording<'a> {
+    /// The plan for the new runs. It has the layout and the seed of the recorded one.
+    pub plan: &'a Plan,
+    pub history: &'a History,
+    pub verdict: &'a Verdict,
+    /// The diagnoses with the defect's cause, the main one first.
+    pub diagnoses: &'a [&'a Diagnosis],
+}
+
+/// The steps for one site.
+struct Slice<'a> {
+    partition: &'a str,
+    /// The former names of n1, n2 and so on.
+    replicas: Vec<String>,
+    steps: Vec<Step>,
+}
+
+impl Recording<'_> {
+    /// Returns the first lane that shows the defect.
+    pub fn failed_lane(&self) -> Option<&FailedLane> {
+        self.diagnoses.iter().find_map(|it| it.lane.as_ref())
+    }
+
+    /// Returns the tiers. A scenario's own steps say more than its history, so it has none.
+    pub fn starts(&self) -> Vec<Vec<Scenario>> {
+        let Self { plan, diagnoses, .. } = self;
+        let has_other_faults = plan.cluster.app.is_some() || plan.cluster.upgrade.is_some();
+        if plan.scenario.is_some() || has_other_faults || diagnoses.is_empty() {
+            return Vec::new();
+        }
+        let (sites, episodes) = (self.sites(), episodes(self.history));
+        let [likely, others] = self.slices(&sites, &episodes);
+        let of_lanes = self.of_lanes(&likely);
+        let [mut likely, mut others] =
+            [likely, others].map(|it| it.iter().map(|it| self.under_load(it)).collect::<Vec<_>>());
+        let calm =
+            self.scenario(vec![Action::Load(true).into(), written(CALM_RECORDS)], RATE_PER_S);
+        let is_of_election = diagnoses[0].new_leader.is_some();
+        if is_of_election {
+            others.push(calm)
+        } else {
+            likely.insert(0, calm)
+        }
+        // Any traffic loses its records in a bad election, but other defects may need the lane's.
+        let mut tiers = vec![likely, others];
+        let needs_lane = !is_of_election && diagnoses.iter().all(|it| it.lane.is_some());
+        match diagnoses[0].known_cause() {
+            None if needs_lane => tiers = of_lanes,
+            _ if needs_lane => drop(tiers.splice(..0, of_lanes)),
+            _ => tiers.extend(of_lanes),
+        }
+        distinct(tiers)
+    }
+
+    /// Returns the occurrences, those on the workload's own partitions first.
+    fn sites(&self) -> Vec<Site<'_>> {
+        let Self { history, verdict, diagnoses, .. } = *self;
+        let mut found: Vec<_> = diagnoses
+            .iter()
+            .filter_map(|it| {
+                let (old_leader, new_leader) = (it.old_leader.as_deref(), it.new_leader.as_deref());
+                let site = Site {
+                    partition: it.replicated_partition()?,
+                    old_leader,
+                    new_leader,
+                    ..Site::default()
+                };
+                Some((site, *it.events.first()?, it.decisive_event()))
+            })
+            .collect();
+        // Without a cause, one diagnosis stands for all occurrences.
+        let main = diagnoses.first().filter(|it| it.known_cause().is_none() && it.lane.is_none());
+        let examples =
+            main.and_then(|it| verdict.anomalies.get(&it.anomaly)).map(|it| &it.examples);
+        found.extend(examples.into_iter().flatten().filter_map(|it| {
+            let site = Site { partition: it.key.as_deref()?, ..Site::default() };
+            Some((site, *it.ops.iter().min()?, *it.ops.iter().max()?))
+        }));
+        found.retain(|(site, ..)| history.probed.find(site.partition).is_some());
+        found.sort_by_key(|(site, ..)| history.names.find(site.partition).is_none());
+        found.truncate(MAX_SITES);
+        let times = times_of(history, found.iter().flat_map(|it| [it.1, it.2]));
+        let time = |index| times.get(&index).copied().unwrap_or(u64::MAX);
+        let timed = |(site, first, decisive)| Site {
+            first_ns: time(first),
+            decisive_ns: time(decisive),
+            ..site
+        };
+        found.into_iter().map(timed).collect()
+    }
+
+    /// Returns the slices that end with the harm, and those that start earlier or end later.
+    fn slices<'a>(&self, sites: &[Site<'a>], episodes: &[Episode]) -> [Vec<Slice<'a>>; 2] {
+        // The final reads prove a loss, but not when it happened.
+        let faults = self.history.faults().possible();
+        let end_ns = faults.map(|it| it.last().time_ns).max().unwrap_or(0);
+        let during = |time_ns: u64| episodes.iter().rposition(|it| it[0].start_ns <= time_ns);
+        let (mut likely, mut others) = (Vec::new(), Vec::new());
+        for site in sites {
+            let is_timed = site.decisive_ns <= end_ns || site.new_leader.is_some();
+            let last = during(site.decisive_ns).filter(|_| is_timed);
+            let first = during(site.first_ns).filter(|_| site.first_ns <= end_ns);
+            let until_harm = |steps: &[Executed]| -> Vec<Executed> {
+                steps.iter().take_while(|it| it.start_ns <= site.decisive_ns).cloned().collect()
+            };
+            // These do not end with the election, and so must not wait for it.
+            let untimed = Site { new_leader: None, ..site.clone() };
+            let whole = |episode: &Episode| self.slice(&untimed, episode);
+            let elsewhere = match first {
+                Some(first) if last != Some(first) => &episodes[first..=first],
+                None if last.is_none() => episodes,
+                _ => &[],
+            };
+            let Some(last) = last else {
+                likely.extend(elsewhere.iter().flat_map(whole));
+                continue;
+            };
+            likely.extend(self.slice(site, &until_harm(&episodes[last])));
+            others.extend(elsewhere.iter().chain([&episodes[last]]).flat_map(whole));
+            let both = episodes[last.saturating_sub(1)..=last].concat();
+            others.extend(self.slice(site, &until_harm(&both)));
+        }
+        [likely, others]
+    }
+
+    /// Returns the slice of `executed`, after one with a late fetch if the loss may need that.
+    fn slice<'a>(&self, site: &Site<'a>, executed: &[Executed]) -> Vec<Slice<'a>> {
+        let start_ns = executed.first().map_or(0, |it| it.start_ns);
+        let Some(slicer) = Slicer::new(self.plan, self.history, site, start_ns) else {
+            return Vec::new();
+        };
+        let (replicas, succession) = (slicer.replicas.clone(), slicer.succession());
+        let steps = slicer.slice(executed);
+        let late = succession.and_then(|it| with_late_fetch(&steps, it));
+        let all = late.into_iter().chain([steps]).filter(|it| it.iter().any(is_fault));
+        all.map(|steps| Slice { partition: site.partition, replicas: replicas.clone(), steps })
+            .collect()
+    }
+
+    fn under_load(&self, slice: &Slice<'_>) -> Scenario {
+        // Steps write only to a partition that the workload leaves idle.
+        let start = if slice.steps.iter().any(|it| matches!(it.action, Action::Send { .. })) {
+            vec![send(FIRST_RECORDS, &partition())]
+        } else {
+            vec![Action::Load(true).into(), written(FIRST_RECORDS)]
+        };
+        let steps = [start, slice.steps.clone()].concat();
+        Scenario { about: origin(slice), ..self.scenario(steps, self.rate_per_s(slice)) }
+    }
+
+    /// A follower behind a slow link catches up only at the rate that its partition had.
+    fn rate_per_s(&self, slice: &Slice<'_>) -> f64 {
+        let Self { plan, history, .. } = self;
+        let is_delay = |step: &Step| {
+            let Action::FaultStep(fault) = &step.action else { return false };
+            fault
+                .args::<InterceptArgs>()
+                .is_some_and(|it| matches!(it.action, ClientAction::Delay(_)))
+        };
+        let log = history.names.find(slice.partition).and_then(|it| history.logs.get(it as usize));
+        match log.filter(|_| slice.steps.iter().any(is_delay)) {
+            Some(log) => (2e3 * log.sends.len() as f64 / plan.time_limit_ms as f64)
+                .ceil()
+                .clamp(1.0, RATE_PER_S),
+            None => RATE_PER_S,
+        }
+    }
+
+    /// Returns the tiers with variations of the failed lane: without faults, and in each of `slices`.
+    fn of_lanes(&self, slices: &[Slice<'_>]) -> Vec<Vec<Scenario>> {
+        let Some((failed, lane)) = self
+            .failed_lane()
+            .and_then(|it| Some((it, lane_of(self.plan, self.history, &it.topic)?)))
+        else {
+            return Vec::new();
+        };
+        let scenario = |(steps, lane): (Vec<Step>, Vec<LanePlan>)| {
+            let mut scenario = Scenario { lane, ..self.scenario(steps, RATE_PER_S) };
+            let configs = LANE_BROKER_CONFIGS
+                .iter()
+                .filter_map(|it| self.plan.cluster.system_config.get_key_value(it.0));
+            scenario
+                .cluster
+                .settings
+                .extend(configs.map(|(name, value)| (name.clone(), value.clone())));
+            scenario
+        };
+        let own = slices.iter().filter(|it| failed.partition.as_deref() == Some(it.partition));
+        let faulty =
+            own.chain(slices).take(2).map(|it| vec![scenario(with_faults(&lane, &it.steps))]);
+        [vec![scenario(without_faults(&lane))]].into_iter().chain(faulty).collect()
+    }
+
+    /// Returns the scenario of `steps` on the cluster of the plan, with one partition.
+    fn scenario(&self, steps: Vec<Step>, rate_per_s: f64) -> Scenario {
+        let mut plan = self.plan.clone();
+        (plan.cluster.varied_partitions, plan.cluster.fixed_placement) = (false, true);
+        let is_of_mix =
+            |name: &String, value: &String| LANE_BROKER_CONFIGS.contains(&(name, value));
+        plan.cluster.system_config.retain(|name, value| !is_of_mix(name, value));
+        plan.workload =
+            plan.workload.split(',').filter(|it| *it != MIX).collect::<Vec<_>>().join(",");
+        plan.probing.interval_ms = plan.probing.interval_ms.min(PROBE_INTERVAL_MS);
+        let queue = &mut plan.queue;
+        (queue.topics, queue.partitions_per_topic) = (vec![TOPIC.to_owned()], 1);
+        (queue.rate_per_s, queue.poll_share) = (rate_per_s, 0.5);
+        queue.producers = queue.producers.min(MAX_PRODUCERS);
+        queue.consumers = queue.consumers.min(MAX_CONSUMERS);
+        let cause = self.diagnoses.first().and_then(|it| it.known_cause());
+        let (title, about) = ("Slice of the recording".to_owned(), cause.map(Cause::meaning));
+        let about = about.unwrap_or("Reduced from a recorded run.").to_owned();
+        Scenario { title, about, ..to_scenario(&plan, &Program { steps }) }
+    }
+}
+
+/// Returns the wait for the first `count` records.
+fn written(count: usize) -> Step {
+    let (leader, offset) = (vec![Selector::Node(NodeName::new(1))], count.try_into().unwrap_or(1));
+    let reached = Condition::Reached(OffsetKind::HighWatermark, partition(), leader, offset);
+    Action::Await(reached, DEFAULT_TIMEOUT).may_fail()
+}
+
+fn origin(slice: &Slice<'_>) -> String {
+    let names: Vec<_> = (1..=slice.replicas.len()).map(|id| format!("n{id}")).collect();
+    format!(
+        "n1 leads {} at first. Its replicas {} stand for those of {} in the recorded run: {}.",
+        partition(),
+        names.join(", "),
+        slice.partition,
+        slice.replicas.join(", ")
+    )
+}
+
+/// Drops the scenarios that are invalid or repeat an earlier one, and limits each tier.
+fn distinct(tiers: Vec<Vec<Scenario>>) -> Vec<Vec<Scenario>> {
+    let (mut seen, mut all) = (Vec::new(), Vec::new());
+    for tier in tiers {
+        let new = tier.into_iter().filter(|it| {
+            let identity = (it.steps.clone(), it.lane.clone());
+            let is_new = !seen.contains(&identity) && it.validate().is_ok();
+            seen.push(identity);
+            is_new
+        });
+        all.push(new.take(MAX_STARTS).collect::<Vec<_>>());
+    }
+    all.retain(|tier| !tier.is_empty());
+    all
+}
+
+#[cfg(test)]
+mod tests;

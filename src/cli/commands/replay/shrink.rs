@@ -1,0 +1,277 @@
+//! `highwater shrink`.
+
+use std::path::{Path, PathBuf};
+use std::time::Instant;
+
+use campaign::internal::replay::{
+    Attempts, ClusterTrials, Criteria, Minimized, Recording, Tally, Target, Trials as _, commented,
+    headline, minimize, title,
+};
+use campaign::internal::write_file;
+use checkers::internal::counted;
+use checkers::internal::diagnosis::Diagnosis;
+use rig::internal::plan::Plan;
+use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::interrupt::Interrupts;
+use rig::internal::process::quoting::shell_path;
+use rig::internal::run::store::{RunDir, can_store_in, near};
+use rig::internal::scenario::{Expectation, Scenario};
+use serde_json::json;
+
+use super::builds::Builds;
+use super::incident::{Incident, Replay};
+use super::{console, preview};
+use crate::cli::commands::runtime;
+use crate::cli::commands::stored::print_json;
+use crate::cli::{By, Format, ShrinkArgs};
+
+/// What a search has left.
+struct Searched {
+    found: Option<Minimized>,
+    /// The reason why it ended early, if it did.
+    ended_by: Option<End>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum End {
+    Budget,
+    Interrupt,
+}
+
+/// Minimizes an incident and writes the result as a scenario file.
+pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failure> {
+    let started = Instant::now();
+    let incident = load_for_shrink(args)?;
+    let flags = &args.incident.test;
+    let target = &incident.target.narrowed(incident.diagnosis.as_ref());
+    let recorded =
+        incident.replay(if incident.needs_hypothesis() { By::Diagnosis } else { By::Condition })?;
+    // Ignore the error: a scenario derived from the diagnosis only speeds up the search, which can
+    // also start from the recorded steps.
+    let guided = incident.replay(By::Diagnosis).ok().filter(|_| recorded.hypothesis.is_none());
+    let (mut tiers, searched) =
+        starts(&incident, target, guided.as_ref().and_then(|it| it.scenario.clone()))?;
+    let first = guided.as_ref().unwrap_or(&recorded);
+    let scenario = tiers.iter().flatten().next().or(first.scenario.as_ref()).cloned();
+    if preview(&incident, &Replay { scenario, ..first.clone() })? {
+        return Ok(Exit::Valid);
+    }
+    can_store_in(&flags.results)?;
+    let builds = Builds::identify("shrink", &incident, &recorded.plan)?;
+    // A fixed directory per input lets a later invocation resume the search.
+    let source = incident.input.run_dir.as_ref().map_or(&*incident.input.path, RunDir::path);
+    let source = source.canonicalize().unwrap_or_else(|_| source.to_owned());
+    let dir = flags.results.join("shrink").join(source.file_name().unwrap_or_default());
+    write_file(&dir.join("plan.json"), &json!(recorded.plan).to_string())?;
+    let (console, plan) = (console(&incident, &dir)?, &recorded.plan);
+    let Searched { found, ended_by } = runtime()?.block_on(async {
+        let interrupts = &Interrupts::watch()?;
+        let attempts = Attempts { target: &searched, jobs: incident.search_jobs(plan), interrupts };
+        let deadline = started.checked_add(args.budget);
+        let mut trials = ClusterTrials::new(attempts, plan, dir.clone(), deadline);
+        trials.set_build(&builds.replayed);
+        let last = [trials.resumed(), recorded.scenario.clone()];
+        tiers.extend(last.into_iter().flatten().map(|it| vec![it]));
+        let criteria = Criteria {
+            screening_attempts: args.attempts.into(),
+            confirming_attempts: args.confirm.into(),
+            min_rate: args.min_rate,
+        };
+        let found = minimize(tiers, criteria, &mut trials).await?;
+        let is_complete = found.as_ref().map_or_else(|| !trials.has_ended(), |it| it.is_complete);
+        if is_complete {
+            trials.reset()?;
+        }
+        let end = if interrupts.is_stopped() { End::Interrupt } else { End::Budget };
+        Ok::<_, Failure>(Searched { found, ended_by: (!is_complete).then_some(end) })
+    })?;
+    let steps_before = recorded.scenario.as_ref().map(step_count);
+    let tally = found.as_ref().and_then(|it| it.confirmation);
+    let files = found.as_ref().map(|it| write_files(args, (target, plan), it, &dir)).transpose()?;
+    let (text, regression_test) = files.unzip();
+    let (file, regression_test) =
+        (text.as_ref().map(|_| args.scenario.display().to_string()), regression_test.flatten());
+    if flags.output.format == Format::Json {
+        print_json(&json!({
+            "anomalies": target.anomalies,
+            "cause": target.defects.first(),
+            "scenario": file,
+            "regression_test": regression_test.as_deref().map(Path::to_string_lossy),
+            "confirmation": tally,
+            "steps_before": steps_before,
+            "steps_after": found.as_ref().map(|it| step_count(&it.scenario)),
+            "lane_steps": found.as_ref().map(|it| lane_step_count(&it.scenario)),
+            "passes_on_correct_broker": found.as_ref().map(|it| it.has_reference),
+            "ended_by_budget": ended_by == Some(End::Budget),
+            "recorded_build": builds.recorded,
+            "replayed_build": builds.replayed,
+            "same_build": builds.are_same(),
+        }))?;
+    } else {
+        let mut lines = Vec::from_iter(text);
+        lines.extend(result_lines(args, target, &Searched { found, ended_by }, steps_before));
+        lines.extend(builds.lines());
+        lines.extend(regression_test.iter().map(|path| {
+            format!("Regression test, which fails until the bug is fixed: {}", shell_path(path))
+        }));
+        // Scripts take the last line for the scenario's path.
+        lines.extend(
+            file.map(|it| format!("The scenario above, which expects the anomaly, is in\n{it}")),
+        );
+        console.print(&lines.join("\n"))?;
+    }
+    Ok(if tally.is_some() { Exit::Valid } else { Exit::Unknown })
+}
+
+/// Returns the tiers of scenarios that precede the whole recording, and what their attempts must show.
+fn starts(
+    incident: &Incident<'_>,
+    target: &Target,
+    guided: Option<Scenario>,
+) -> Result<(Vec<Vec<Scenario>>, Target), Failure> {
+    let (main, input) = (incident.diagnosis.as_ref(), &incident.input);
+    let is_other = |it: &&Diagnosis| main.is_some_and(|main| main.cause == it.cause && main != *it);
+    let diagnoses: Vec<_> =
+        main.into_iter().chain(incident.findings.iter().filter(is_other)).collect();
+    let (plan, history, verdict) = (&incident.own_plan()?, &input.history, &input.verdict);
+    let recording = Recording { plan, history, verdict, diagnoses: &diagnoses };
+    let mut tiers = if incident.is_inferred() { Vec::new() } else { recording.starts() };
+    tiers.splice(..0, guided.map(|it| vec![it]));
+    tiers.extend(incident.suspected_episodes(target)?.into_iter().map(|it| vec![it]));
+    // A lane's failure has its cause only where its partitions are probed.
+    let mut searched = target.clone();
+    let signature = recording.failed_lane().map(|it| it.signature.clone());
+    searched
+        .defects
+        .extend(signature.filter(|it| !target.defects.is_empty() && !target.defects.contains(it)));
+    Ok((tiers, searched))
+}
+
+fn step_count(scenario: &Scenario) -> u64 {
+    scenario.parsed_steps().map_or(0, |it| it.len() as u64)
+}
+
+fn lane_step_count(scenario: &Scenario) -> u64 {
+    scenario.lane.iter().flat_map(|it| &it.phases).flatten().count() as u64
+}
+
+/// Writes the scenario and, if it is confirmed, its regression test. Returns the scenario's text and
+/// the test's path.
+fn write_files(
+    args: &ShrinkArgs,
+    (target, plan): (&Target, &Plan),
+    found: &Minimized,
+    dir: &Path,
+) -> Result<(String, Option<PathBuf>), Failure> {
+    let steps = found.scenario.parsed_steps().map_err(Failure::internal)?;
+    let mut scenario = Scenario {
+        title: title(target, &steps),
+        steps: commented(&steps, &found.scenario.lane),
+        ..found.scenario.clone()
+    };
+    let mut regression_test = None;
+    if target.outage().is_none() {
+        if let Some(tally) = found.confirmation {
+            let path = args.regression_test.clone().unwrap_or_else(|| dir.join("regression.toml"));
+            write_file(&path, &as_regression_test(&scenario, target, tally).to_toml()?)?;
+            regression_test = Some(near(&path));
+        }
+        let expected = Expectation::anomalies(target.anomalies.clone());
+        scenario.expect.insert(plan.cluster.system.portable_name(), expected);
+    }
+    let text = scenario.to_toml()?;
+    write_file(&args.scenario, &text)?;
+    Ok((text, regression_test))
+}
+
+fn result_lines(
+    args: &ShrinkArgs,
+    target: &Target,
+    searched: &Searched,
+    before: Option<u64>,
+) -> Vec<String> {
+    let ending = match searched.ended_by {
+        None => "The search is complete.",
+        Some(End::Budget) => "The budget ended the search; the same command resumes it.",
+        Some(End::Interrupt) => "The search was interrupted; the same command resumes it.",
+    };
+    let Some(found) = &searched.found else {
+        let advice = "Lower --min-rate and raise --attempts, or try `highwater replay --by time`.";
+        return vec![format!(
+            "No scenario reproduced {target} in at least {:.0}% of its attempts. {}",
+            args.min_rate * 100.0,
+            if searched.ended_by.is_some() { ending } else { advice }
+        )];
+    };
+    let lane = match lane_step_count(&found.scenario) {
+        0 => String::new(),
+        count => format!(", and {} in its lane", counted(count, "request")),
+    };
+    let before = before.map(|it| format!(" of the {it} that were recorded")).unwrap_or_default();
+    let mut lines =
+        vec![format!("{}{before}{lane}. {ending}", counted(step_count(&found.scenario), "step"))];
+    lines.push(
+        found
+            .confirmation
+            .map_or_else(|| "The scenario is not confirmed.".to_owned(), |it| headline(target, it)),
+    );
+    if target.outage().is_none() {
+        lines.push(String::from(if found.has_reference {
+            "The in-repo broker with safe configs passes these steps, and reaches each state that they require."
+        } else {
+            "No correct broker has passed these steps, so they require only that the faults take effect."
+        }));
+    }
+    lines
+}
+
+fn load_for_shrink(args: &ShrinkArgs) -> Result<Incident<'_>, Failure> {
+    let min_rate = args.min_rate;
+    if !(min_rate > 0.0 && min_rate <= 1.0) {
+        return Err(Failure::usage(format!(
+            "--min-rate (--share) must be greater than 0 and at most 1, got {min_rate}"
+        )));
+    }
+    if args.regression_test.as_ref() == Some(&args.scenario) {
+        return Err(Failure::usage("--regression-test and --scenario name the same file"));
+    }
+    let incident = Incident::load(&args.incident)?;
+    if args.regression_test.is_some() && incident.target.outage().is_some() {
+        return Err(Failure::usage(format!(
+            "--regression-test: {} violates no guarantee, so no test can fail on it",
+            incident.target
+        )));
+    }
+    Ok(incident)
+}
+
+/// Returns a scenario that expects a valid verdict of every system.
+fn as_regression_test(scenario: &Scenario, target: &Target, tally: Tally) -> Scenario {
+    let about = format!(
+        "Regression test. With the bug, {} of {} runs had {target}. {}",
+        tally.reproduced, tally.conclusive, scenario.about
+    );
+    let mut test = Scenario { about: about.trim_end().to_owned(), ..scenario.clone() };
+    test.expect.clear();
+    test
+}
+
+#[cfg(test)]
+mod tests {
+    use rig::internal::plan::system::SystemKind;
+
+    use super::*;
+
+    #[test]
+    fn regression_test_expects_a_valid_verdict_and_states_its_rate() {
+        let text = "title = 'a'\nabout = 'b'\nsteps = 'kill n1'\n\
+                    expect.highwater.anomalies = ['lost-write']";
+        let shrunk = Scenario::parse("s", text).unwrap();
+        let target = Target::of_anomalies(vec!["lost-write".to_owned()]);
+        let tally = Tally { reproduced: 9, conclusive: 10, inconclusive: 0 };
+        let text = as_regression_test(&shrunk, &target, tally).to_toml().unwrap();
+        let written = Scenario::parse("s", &text).unwrap();
+        assert_eq!(written.expected(SystemKind::Highwater), Expectation::Valid);
+        assert!(written.about.contains("9 of 10 runs had lost-write"), "{text}");
+    }
+}
