@@ -207,7 +207,7 @@ impl Conclusion {
 
     /// Appends sentences that interpret the facts.
     pub(super) fn adding(mut self, text: &str) -> Self {
-        self.text = format!("{} {text}", self.text).trim().to_owned();
+        format!("{} {text}", self.text).trim().clone_into(&mut self.text);
         self
     }
 

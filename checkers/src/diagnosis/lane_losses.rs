@@ -138,11 +138,14 @@ pub(super) fn without_election(it: &LaneLoss<'_>, has_other_holes: bool) -> Opti
         ),
         Fate::Skipped { is_compacted: true } if !has_other_holes => (
             Cause::CleanerRemovedLiveRecord,
-            format!("the cleaner removed {records} without a later record of the same key"),
+            format!(
+                "the cleaner removed records at {records}, which no later record of their keys replaces"
+            ),
         ),
-        Fate::Skipped { .. } => {
-            (Cause::LogRecordSkipped, format!("the log has a hole at {records}, or Fetch skips it"))
-        }
+        Fate::Skipped { .. } => (
+            Cause::LogRecordSkipped,
+            format!("the log lacks records at {records}, or Fetch skips them"),
+        ),
         Fate::Missing | Fate::Deleted => return None,
     };
     Some(

@@ -12,7 +12,7 @@ use super::removal::refers_to;
 
 /// Formats `steps` with a comment above each. `lanes` are those of their scenario.
 pub fn commented(steps: &[Step], lanes: &[LanePlan]) -> String {
-    let lines = steps.iter().enumerate().map(|(position, step)| {
+    let entries = steps.iter().enumerate().map(|(position, step)| {
         let what = describe(step, &steps[..position], lanes);
         let comment = match &step.start {
             Start::When(condition, _) => format!("Once {}, {what}", state(condition)),
@@ -20,7 +20,7 @@ pub fn commented(steps: &[Step], lanes: &[LanePlan]) -> String {
         };
         format!("# {}.\n{step}", comment.replace(char::is_control, " "))
     });
-    lines.collect::<Vec<_>>().join("\n")
+    entries.collect::<Vec<_>>().join("\n")
 }
 
 /// Capitalizes a sentence, unless it starts with the name of a node or a topic.
@@ -79,7 +79,7 @@ fn describe(step: &Step, earlier: &[Step], lanes: &[LanePlan]) -> String {
         }
         Action::Track => "run the next steps beside those of the other tracks".to_owned(),
         Action::Join => "wait for all tracks".to_owned(),
-        action => format!("run `{action}`; see `highwater scenario help`"),
+        action => format!("run `{action}`; see `highwater scenario guide`"),
     }
 }
 

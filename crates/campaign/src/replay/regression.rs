@@ -69,7 +69,7 @@ impl Draft {
 
     /// Returns the number of steps in the test, if a correct broker satisfies all.
     pub(super) fn length(self) -> usize {
-        folded(self.0.into_iter().map(|it| it.0).collect()).len()
+        folded(&self.0.into_iter().map(|it| it.0).collect::<Vec<_>>()).len()
     }
 
     /// Returns the steps for a correct broker, which may not reach every state.
@@ -92,7 +92,7 @@ impl Draft {
             let may_fail = step.may_fail || (is_wait(&step) && !is_reached);
             (origin == Origin::Reduced || is_reached).then_some(Step { may_fail, ..step })
         });
-        folded(steps.collect())
+        folded(&steps.collect::<Vec<_>>())
     }
 }
 
@@ -125,12 +125,12 @@ fn effect_of(steps: &[Step], position: usize) -> Option<(Step, RangeInclusive<us
 
 /// Makes each required wait the condition of the next step, joins adjacent sleeps, and drops the
 /// IDs and `then` prefixes that have become redundant.
-fn folded(steps: Vec<Step>) -> Vec<Step> {
+fn folded(steps: &[Step]) -> Vec<Step> {
     let is_referenced = |id: u64| {
         steps.iter().any(|it| it.action == Action::Heal(id) || it.start == Start::With(id))
     };
     let mut all: Vec<Step> = Vec::new();
-    for step in &steps {
+    for step in steps {
         if let Some(Step { action: Action::Wait(earlier), follows: false, .. }) = all.last_mut()
             && let Step { action: Action::Wait(time), start: Start::Next, follows: false, .. } =
                 step

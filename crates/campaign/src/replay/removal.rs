@@ -53,9 +53,12 @@ const fn is_bound(step: &Step) -> bool {
 fn prior(step: &Step) -> f64 {
     match &step.action {
         _ if is_bound(step) => 0.0,
-        Action::Lanes(..) | Action::LanesWithin(..) => 1.0,
-        // A binding goes once it is unused, and no anomaly occurs without the load.
-        Action::Let(..) | Action::LetCoordinator(..) | Action::Load(true) => 1.0,
+        // A binding goes once it is unused, and no anomaly occurs without the traffic.
+        Action::Let(..)
+        | Action::LetCoordinator(..)
+        | Action::Load(true)
+        | Action::Lanes(..)
+        | Action::LanesWithin(..) => 1.0,
         // The final read depends on a step that turns retention off.
         Action::Configure(_, name, value) if name == "retention.ms" && value == "-1" => 1.0,
         _ if is_fault(step) => 0.4,

@@ -165,7 +165,7 @@ impl<T: Trials> Search<'_, T> {
         let TrialResult { tally, failed_lanes, .. } = self.run_one(&scenario, trial).await?;
         let failed = scenario.lane.iter().filter(|it| failed_lanes.contains(&it.name));
         let Some(lane) = failed.min_by_key(|it| it.phases.iter().flatten().count()).cloned() else {
-            return Ok(Vec::from_iter(trial.accepts(tally).then_some(scenario)));
+            return Ok(trial.accepts(tally).then_some(scenario).into_iter().collect());
         };
         let mut smaller = vec![lane.phases.clone()];
         let (mut shrinker, mut simplifications) =

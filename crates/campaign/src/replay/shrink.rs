@@ -146,9 +146,9 @@ fn reference_plan(scenario: &Scenario) -> Option<Plan> {
     safe.producer.remove("acks");
     safe.options = safe.options.filtered(|name, _| name != "acks" && !HOST_OPTIONS.contains(&name));
     // Another system may have configs that this broker rejects.
-    let mut plain = safe.clone();
-    plain.cluster.settings.retain(|name, _| TIMING_CONFIGS.contains(&name.as_str()));
-    let plan = [safe, plain].iter().find_map(|it| it.plan(&PlanPatch::default()).ok())?;
+    let mut portable = safe.clone();
+    portable.cluster.settings.retain(|name, _| TIMING_CONFIGS.contains(&name.as_str()));
+    let plan = [safe, portable].iter().find_map(|it| it.plan(&PlanPatch::default()).ok())?;
     let expected = scenario.expectation(&plan.cluster, &plan.client);
     (scenario.options.workload.app.is_none() && !matches!(expected, Expectation::Unsupported(_)))
         .then_some(plan)

@@ -85,8 +85,9 @@ impl<'a> Slicer<'a> {
             nodes.iter().map(ToString::to_string).collect()
         } else {
             // A follower has the first ISR from the controller, which lists it in replica order.
-            let full =
-                probes.iter().filter(|it| it.state.isr.len() == plan.replication_factor as usize);
+            // A lane's topic can have fewer replicas than the plan's.
+            let count = probes.iter().map(|it| it.state.isr.len()).max().filter(|it| *it > 0)?;
+            let full = probes.iter().filter(|it| it.state.isr.len() == count);
             let first = full.min_by_key(|it| (it.state.partition_epoch, it.leads))?;
             first.state.isr.iter().map(|id| format!("n{id}")).collect()
         };

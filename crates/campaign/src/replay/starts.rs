@@ -10,6 +10,7 @@ use cluster::NodeName;
 use cluster::relay::ClientAction;
 use history::History;
 use history::internal::lane::{LanePlan, MIX};
+use history::internal::topic_of;
 use nemesis::Selector;
 use nemesis::internal::steps::InterceptArgs;
 use nemesis::internal::{Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
@@ -27,6 +28,8 @@ use super::steps::send;
 /// The most occurrences that are sliced, and the most scenarios in a tier.
 const MAX_SITES: usize = 8;
 const MAX_STARTS: usize = 6;
+/// The most slices in which a lane is tried. Each takes one run.
+const MAX_LANE_TIERS: usize = 12;
 /// The records that a partition has before the first fault, and in a scenario without any.
 const FIRST_RECORDS: usize = 10;
 const CALM_RECORDS: usize = 200;
@@ -75,9 +78,9 @@ impl Recording<'_> {
             self.scenario(vec![Action::Load(true).into(), written(CALM_RECORDS)], RATE_PER_S);
         let is_of_election = diagnoses[0].new_leader.is_some();
         if is_of_election {
-            others.push(calm)
+            others.push(calm);
         } else {
-            likely.insert(0, calm)
+            likely.insert(0, calm);
         }
         // Any traffic loses its records in a bad election, but other defects may need the lane's.
         let mut tiers = vec![likely, others];
@@ -93,19 +96,21 @@ impl Recording<'_> {
     /// Returns the occurrences, those on the workload's own partitions first.
     fn sites(&self) -> Vec<Site<'_>> {
         let Self { history, verdict, diagnoses, .. } = *self;
-        let mut found: Vec<_> = diagnoses
-            .iter()
-            .filter_map(|it| {
-                let (old_leader, new_leader) = (it.old_leader.as_deref(), it.new_leader.as_deref());
-                let site = Site {
-                    partition: it.replicated_partition()?,
-                    old_leader,
-                    new_leader,
-                    ..Site::default()
-                };
+        let mut found = Vec::new();
+        for it in diagnoses {
+            let (old_leader, new_leader) = (it.old_leader.as_deref(), it.new_leader.as_deref());
+            // A lane's failed wait names no partition, so any of its own may have been stuck.
+            let is_of_lane =
+                |name: &&str| it.lane.as_ref().is_some_and(|it| it.topic == topic_of(name));
+            let partitions = match it.replicated_partition() {
+                Some(partition) => vec![partition],
+                None => history.probed.iter().filter(is_of_lane).collect(),
+            };
+            found.extend(partitions.into_iter().filter_map(|partition| {
+                let site = Site { partition, old_leader, new_leader, ..Site::default() };
                 Some((site, *it.events.first()?, it.decisive_event()))
-            })
-            .collect();
+            }));
+        }
         // Without a cause, one diagnosis stands for all occurrences.
         let main = diagnoses.first().filter(|it| it.known_cause().is_none() && it.lane.is_none());
         let examples =
@@ -119,12 +124,12 @@ impl Recording<'_> {
         found.truncate(MAX_SITES);
         let times = times_of(history, found.iter().flat_map(|it| [it.1, it.2]));
         let time = |index| times.get(&index).copied().unwrap_or(u64::MAX);
-        let timed = |(site, first, decisive)| Site {
+        let with_times = |(site, first, decisive)| Site {
             first_ns: time(first),
             decisive_ns: time(decisive),
             ..site
         };
-        found.into_iter().map(timed).collect()
+        found.into_iter().map(with_times).collect()
     }
 
     /// Returns the slices that end with the harm, and those that start earlier or end later.
@@ -183,7 +188,11 @@ impl Recording<'_> {
             vec![Action::Load(true).into(), written(FIRST_RECORDS)]
         };
         let steps = [start, slice.steps.clone()].concat();
-        Scenario { about: origin(slice), ..self.scenario(steps, self.rate_per_s(slice)) }
+        let mut scenario = self.scenario(steps, self.rate_per_s(slice));
+        let count = u32::try_from(slice.replicas.len()).ok();
+        let other = count.filter(|it| *it != self.plan.replication_factor);
+        scenario.topic.replication_factor = other.or(scenario.topic.replication_factor);
+        Scenario { about: origin(slice), ..scenario }
     }
 
     /// A follower behind a slow link catches up only at the rate that its partition had.
@@ -224,8 +233,10 @@ impl Recording<'_> {
             scenario
         };
         let own = slices.iter().filter(|it| failed.partition.as_deref() == Some(it.partition));
-        let faulty =
-            own.chain(slices).take(2).map(|it| vec![scenario(with_faults(&lane, &it.steps))]);
+        let faulty = own
+            .chain(slices)
+            .take(MAX_LANE_TIERS)
+            .map(|it| vec![scenario(with_faults(&lane, &it.steps))]);
         [vec![scenario(without_faults(&lane))]].into_iter().chain(faulty).collect()
     }
 

@@ -45,6 +45,7 @@ fn describe(event: &LaneEvent) -> String {
     match event {
         LaneEvent::Write(write) => describe_write(write),
         LaneEvent::Log(read) => describe_read(read),
+        LaneEvent::Unmet { state, .. } => format!("stops waiting: {state}"),
         _ => json(event),
     }
 }

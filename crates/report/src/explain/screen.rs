@@ -58,6 +58,12 @@ impl Screenful<'_> {
             let more = further_ranges(group).map(|it| format!(", {it}")).unwrap_or_default();
             Symptom { name: format!("cause {}", group[0].cause), detail: group[0].extent() + &more }
         });
+        // The main anomaly gets no line of its own, but other rules may have reported it too.
+        let is_other_rule = |it: &&Diagnosis| {
+            !it.is_informative() && !is_main(it) && subject.anomaly.as_ref() == Some(&it.anomaly)
+        };
+        let rules = diagnoses.iter().filter(is_other_rule);
+        let rules = rules.map(|it| Symptom { name: it.cause.clone(), detail: it.summary.clone() });
         let mut anomalies: Vec<_> = verdict.anomalies.iter().collect();
         anomalies.retain(|(name, it)| {
             it.valid == Validity::False && subject.anomaly.as_ref() != Some(name)
@@ -70,7 +76,7 @@ impl Screenful<'_> {
                 detail: example.unwrap_or_default(),
             }
         });
-        causes.chain(anomalies).collect()
+        causes.chain(rules).chain(anomalies).collect()
     }
 }
 
@@ -88,12 +94,7 @@ fn cause_block(diagnoses: &[Diagnosis]) -> String {
 }
 
 fn further_ranges(group: &[Diagnosis]) -> Option<String> {
-    let others = group.get(1..).filter(|it| !it.is_empty())?;
-    let ranges = counted(others.len() as u64, "more range");
-    Some(match others.iter().map(|it| it.lost_writes).sum() {
-        0 => format!("and {ranges}"),
-        lost => format!("and {ranges} with {} lost", counted(lost, "write")),
-    })
+    (group.len() > 1).then(|| format!("and {}", counted(group.len() as u64 - 1, "more range")))
 }
 
 /// Selects the evidence, and then the faults and changes that are closest to it. A fault's line says
@@ -139,7 +140,7 @@ fn symptom_lines(symptoms: &[Symptom], room: usize) -> String {
     }
     let room = room.saturating_sub(HEADING.lines().count());
     let fitting = if symptoms.len() <= room { room } else { room.saturating_sub(LINES_OF_NAMES) };
-    let (described, named) = symptoms.split_at(fitting.min(symptoms.len()));
+    let (described, others) = symptoms.split_at(fitting.min(symptoms.len()));
     let mut text = HEADING.to_owned();
     for Symptom { name, detail } in described {
         let line = sanitized(&format!("{name}: {detail}"));
@@ -150,8 +151,8 @@ fn symptom_lines(symptoms: &[Symptom], room: usize) -> String {
         };
         let _ = writeln!(text, "  {line}");
     }
-    if !named.is_empty() {
-        let names: Vec<_> = named.iter().map(|it| it.name.as_str()).collect();
+    if !others.is_empty() {
+        let names: Vec<_> = others.iter().map(|it| it.name.as_str()).collect();
         let _ = writeln!(text, "{}", wrapped(&names.join(", "), 2));
     }
     text

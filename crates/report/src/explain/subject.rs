@@ -146,6 +146,13 @@ impl Resolver<'_> {
                 }
             });
         let subject = match (example, first.partition.as_ref().zip(first.offsets)) {
+            // An example may be any record of the range, and cites events that its cause does not need.
+            (_, Some((partition, _)))
+                if first.lane.is_some() || (first.ids.is_some() && !first.facts.is_empty()) =>
+            {
+                let text = example.map(|it| it.text.clone()).unwrap_or_default();
+                Subject { text, ..self.of_first_record(partition, first) }
+            }
             (Some(example), _) => self.of_example(example),
             (None, Some((partition, (offset, _)))) if first.ids.is_some() => {
                 self.of_offset(partition, offset)
@@ -158,6 +165,17 @@ impl Resolver<'_> {
             }
         };
         Subject { diagnoses: group.to_vec(), anomaly: Some(first.anomaly.clone()), ..subject }
+    }
+
+    fn of_first_record(&self, partition: &str, loss: &Diagnosis) -> Subject {
+        let values = loss.ids.iter().flat_map(|(id, _)| self.history.source.values_of(id));
+        let values: Vec<_> = values.collect();
+        let mut all = records(self.history, partition);
+        match all.find(|(offset, value)| values.contains(value) && loss.covers(partition, *offset))
+        {
+            Some((offset, value)) => self.of_record(partition, offset, Some(value)),
+            None => Subject { partition: Some(partition.to_owned()), ..Subject::default() },
+        }
     }
 
     fn of_anomaly(&self, name: &str) -> Option<Subject> {

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use checkers::internal::Verdict;
 use checkers::internal::diagnosis::history_lines::source_of;
-use checkers::internal::diagnosis::{Basis, Diagnosis, bears_on, events_of, probes_of};
+use checkers::internal::diagnosis::{Basis, Diagnosis, bears_on, events_of, node_list, probes_of};
 use checkers::{FaultWindow, times_of};
 use history::History;
 use history::source::Origin;
@@ -165,8 +165,8 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
         }
     }
 
-    let by_index: BTreeMap<u64, OffsetEvent> =
-        events.into_iter().map(|it| (it.line - 1, it)).collect();
+    let all = other_evidence(history, &cited).chain(events);
+    let by_index: BTreeMap<u64, OffsetEvent> = all.map(|it| (it.line - 1, it)).collect();
     let decisive_event = diagnosis.map(Diagnosis::decisive_event).or(cited.last().copied());
     let causes = Causes { history, decisive_event: decisive_event.unwrap_or(u64::MAX), changes };
     let mut roles = causes.roles(replicated, &by_index, &cited);
@@ -187,6 +187,21 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     }
     entries.sort_by_key(|entry| entry.time_ns);
     entries
+}
+
+/// Returns an event for each cited `AlterPartition` request and wait, which belong to no record.
+fn other_evidence(history: &History, cited: &BTreeSet<u64>) -> impl Iterator<Item = OffsetEvent> {
+    let changes = history.isr_changes.iter().filter(|it| cited.contains(&it.index)).map(|it| {
+        let isr: Vec<_> = it.value.isr.iter().map(|(id, _)| *id).collect();
+        let (isr, change) = (node_list(&isr), &it.value);
+        let text = format!("asks {} for the ISR {isr}: {}", change.controller, change.answer);
+        OffsetEvent::new(it.index, it.time_ns, &change.by, text)
+    });
+    let waits = history.waits.iter().filter(|it| cited.contains(&it.index)).map(|it| {
+        let subject = it.value.step.as_ref().unwrap_or(&it.value.check);
+        OffsetEvent::new(it.index, it.time_ns, "observer", format!("stops waiting for `{subject}`"))
+    });
+    changes.chain(waits)
 }
 
 /// What decides the roles of a timeline's events.
@@ -231,14 +246,18 @@ impl Causes<'_> {
 }
 
 /// Returns the time range of a timeline. It ends shortly after the last of `events`, and extends
-/// back over preceding faults that are at most [`GAP_NS`] apart.
+/// back over the preceding faults while they are at most [`GAP_NS`] apart.
 fn window(
     history: &History,
     events: &[u64],
     faults: &[FaultWindow],
 ) -> Option<RangeInclusive<u64>> {
     let times = times_of(history, events.iter().copied());
-    let (mut from, last) = (*times.values().min()?, *times.values().max()?);
+    let (first, last) = (*times.values().min()?, *times.values().max()?);
+    // A state can stay stuck long after the faults that caused it.
+    let is_calm = faults.iter().all(|fault| fault.end_ns < first || last < fault.start_ns);
+    let healed = faults.iter().map(|fault| fault.end_ns).filter(|end_ns| *end_ns < first).max();
+    let mut from = healed.filter(|_| is_calm).unwrap_or(first);
     while let Some(earlier) = faults
         .iter()
         .filter(|fault| fault.start_ns < from && fault.end_ns.saturating_add(GAP_NS) >= from)
@@ -317,5 +336,6 @@ mod tests {
         assert_eq!(of(&[]), 30_000_000_000..=31_000_000_000);
         let faults = [fault(1, 2), fault(10, 15), fault(18, 29), fault(40, 50)];
         assert_eq!(of(&faults), 10_000_000_000..=31_000_000_000);
+        assert_eq!(of(&faults[..2]), 10_000_000_000..=31_000_000_000);
     }
 }

@@ -77,6 +77,33 @@ fn name_of(finding: Located, diagnoses: &[Diagnosis]) -> Option<String> {
     finding.cause.filter(is_cause).or(finding.anomaly)
 }
 
+/// Run directories are shared, so a command in `test.json` runs only if the user gives it again.
+fn reject_stored_commands(
+    plan: &Plan,
+    args: &IncidentArgs,
+    given: &[GivenFlag],
+    name: &str,
+) -> Result<(), Failure> {
+    if matches!(plan.client, ClientChoice::Exec(_))
+        && !given.iter().any(|flag| flag.name == "client")
+    {
+        return Err(Failure::usage(format!(
+            "{name} was recorded with --client exec:COMMAND, and stored commands are never run; \
+             pass --client with that command or with another client"
+        )));
+    }
+    if let Some(app) = &plan.cluster.app
+        && args.test.patch.workload.app.is_none()
+    {
+        return Err(Failure::usage(format!(
+            "{name} tested an application, and stored commands are never run; confirm it with \
+             --app {}",
+            printable(&app.file.to_string_lossy())
+        )));
+    }
+    Ok(())
+}
+
 impl<'a> Incident<'a> {
     pub(super) fn load(args: &'a IncidentArgs) -> Result<Self, Failure> {
         if args.test.patch.run.swarm.is_some() || args.test.plan.is_some() {
@@ -150,26 +177,7 @@ impl<'a> Incident<'a> {
         let system = system_text(cluster.system, &cluster.version);
         let choice = SystemChoice::for_backend(&system, home, cluster.backend)?;
         (cluster.version, cluster.kafka_home) = (choice.version, choice.kafka_home);
-        // Run directories are shared too, so a command in `test.json` is not trusted either.
-        if matches!(original.client, ClientChoice::Exec(_))
-            && !given.iter().any(|flag| flag.name == "client")
-        {
-            return Err(Failure::usage(format!(
-                "{} was recorded with --client exec:COMMAND, and stored commands are never run; \
-                 pass --client with that command or with another client",
-                input.name
-            )));
-        }
-        if let Some(app) = &original.cluster.app
-            && args.test.patch.workload.app.is_none()
-        {
-            return Err(Failure::usage(format!(
-                "{} tested an application, and stored commands are never run; confirm it with \
-                 --app {}",
-                input.name,
-                printable(&app.file.to_string_lossy())
-            )));
-        }
+        reject_stored_commands(&original, args, &given, &input.name)?;
         let patch = args.test.patch.with_files_read_for(&original)?;
         let causes = known_causes(&target, diagnosis.as_ref(), &findings);
         Ok(Self {

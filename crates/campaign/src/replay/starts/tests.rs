@@ -38,9 +38,9 @@ fn hold(time_ms: u64, leader: &str) -> Vec<Value> {
         .concat()
 }
 
-/// Returns the steps of the first tier for a run that ends with the election of n1 in place of n2.
-fn first_tier(mut events: Vec<Value>) -> Vec<Vec<String>> {
-    events.extend([probe(1, 2, true, &[2, 1, 3]), probe(9_000, 1, true, &[1])]);
+/// Returns the first tier for a run that ends with the election of n1 in place of n2.
+fn first_starts(replicas: &[u32], mut events: Vec<Value>) -> Vec<Scenario> {
+    events.extend([probe(1, 2, true, replicas), probe(9_000, 1, true, &[1])]);
     events.sort_by_key(|it| it["time"].as_u64());
     let (history, elected) = (&history(events.clone()), events.len() as u64 - 1);
     let statement = Statement::Elected { leader: None, epoch: 1, start: 0, truncated_by: None };
@@ -54,7 +54,11 @@ fn first_tier(mut events: Vec<Value>) -> Vec<Vec<String>> {
         ..Diagnosis::default()
     };
     let (plan, verdict) = (&resolve(&[&patch("--controllers 1")]).unwrap(), &Verdict::default());
-    let tier = Recording { plan, history, verdict, diagnoses: &[&diagnosis] }.starts().remove(0);
+    Recording { plan, history, verdict, diagnoses: &[&diagnosis] }.starts().remove(0)
+}
+
+fn first_tier(events: Vec<Value>) -> Vec<Vec<String>> {
+    let tier = first_starts(&[2, 1, 3], events);
     assert!(tier.iter().all(|it| it.topic.partitions == 1 && it.load.workloads.is_empty()));
     tier.iter().map(|it| it.steps.lines().skip(2).map(str::to_owned).collect()).collect()
 }
@@ -98,6 +102,14 @@ fn race_with_a_timed_crash_gets_a_late_fetch() {
     let plain = ["try kill n1", "try await leader of t-0 is not n1 within 8s", "heal"];
     let late = ["try hold responses Fetch from n1 to n2", "sleep 400ms"];
     assert_eq!(found, [[&late[..], &plain].concat(), plain.into()]);
+}
+
+#[test]
+fn slice_has_as_many_replicas_as_its_partition_had() {
+    let kill = injected(5_000, "kill", r#""nodes":["n2"]"#);
+    let start = first_starts(&[2, 1], vec![kill]).remove(0);
+    assert_eq!(start.topic.replication_factor, Some(2));
+    assert!(start.steps.contains("try kill n1"), "{}", start.steps);
 }
 
 #[test]
