@@ -101,13 +101,21 @@ pub(super) fn failover(history: &History, probes: &[&Probe], loss: &Loss) -> Opt
     let stalled =
         old.filter(|old| old.asked_ns >= loss.first_acked_ns && old.state.high_watermark <= offset);
     let latest_epoch = holders.clone().filter_map(|probe| epoch_in(&probe.epochs, last)).max();
+    // Without a sample of the record, `written` is only the last epoch that was seen before it. It is
+    // certain if no replica was behind it, and no epoch lies between it and the new one.
+    let had_reached = |node| {
+        let mut own = all.clone().filter(|it| it.node == node);
+        own.any(|it| it.answered_ns < loss.first_sent_ns && it.state.leader_epoch == written)
+    };
+    let nodes: BTreeSet<_> = all.clone().map(|it| it.node).collect();
+    let only_epoch =
+        (epoch - 1 == written && nodes.into_iter().all(had_reached)).then_some(written);
     let name = |probe: &Probe| history.probed.get(probe.node).to_owned();
     Some(Failover {
         old_leader: old.map(name),
         new_leader: new.map(name),
         epoch: Some((epoch, start)),
-        // Without a sample of the record, `written` is only the last epoch that was seen before it.
-        written: latest_epoch.map(|latest| (written, latest)),
+        written: latest_epoch.or(only_epoch).map(|latest| (written, latest)),
         diverged_at: first_missed_epoch(probes, epoch),
         seen_ns: all.clone().find(|it| it.state.leader_epoch >= epoch).map(|it| it.answered_ns),
         isr: latest.map(|probe| probe.state.isr.clone()),

@@ -1261,3 +1261,17 @@ fn consumed_record_is_diagnosed_from_its_read_although_a_retry_is_acknowledged_l
         assert!(found.summary.contains("offset 1 of leader epoch 0"), "{found:?}");
     }
 }
+
+#[test]
+fn unsampled_record_has_an_epoch_only_if_no_other_is_possible() {
+    for (has_follower, elected, is_known) in [(true, 1, true), (true, 2, false), (false, 1, false)]
+    {
+        let mut fixture = start("1", false);
+        if has_follower {
+            fixture.follower(2, 0, 1, &[1, 2]);
+        }
+        fixture.send(1, 11).send(2, 12).leader(2, elected, 1, &[2]);
+        let found = fixture.overwrite().diagnoses().remove(0);
+        assert_eq!(found.summary.contains("of leader epoch 0"), is_known, "{found:?}");
+    }
+}
