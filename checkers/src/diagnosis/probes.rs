@@ -1,6 +1,6 @@
 //! Reconstructs a leader change from samples of replica state.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::PartitionName;
 use history::{History, Probe};
@@ -150,11 +150,30 @@ fn first_missed_epoch(probes: &[&Probe], epoch: i32) -> Option<i64> {
     old.epochs.iter().find(|(it, _)| it > followed).map(|(_, start)| *start)
 }
 
-/// Returns the epochs that were sampled without an ISR, and never with a leader. Probes can still list
-/// them, because `OffsetForLeaderEpoch` echoes any epoch below a replica's first.
+/// Returns the epochs without a leader. Probes can still list them, because `OffsetForLeaderEpoch` echoes
+/// any epoch below a replica's first.
+///
+/// Such an epoch was sampled without an ISR, or an empty follower of a later leader began to list it,
+/// although no leader ever did. The second kind passes while no broker can be sampled.
 pub(super) fn leaderless_epochs(probes: &[&Probe]) -> BTreeSet<i32> {
     let epochs = |is_wanted: fn(&Probe) -> bool| -> BTreeSet<i32> {
         probes.iter().filter(|it| is_wanted(it)).map(|it| it.state.leader_epoch).collect()
     };
-    &epochs(|it| it.state.isr.is_empty()) - &epochs(|it| it.leads)
+    let listed = |probe: &Probe| probe.epochs.iter().map(|it| it.0).collect::<BTreeSet<_>>();
+    let (led, mut previous) = (epochs(|it| it.leads), BTreeMap::new());
+    let mut echoed = BTreeSet::new();
+    for probe in probes {
+        let current = probe.state.leader_epoch;
+        let before =
+            previous.insert(probe.node, *probe).filter(|it| it.state.leader_epoch == current);
+        if before.is_some_and(|it| it.epochs.is_empty()) && led.contains(&current) {
+            echoed.extend(listed(probe).into_iter().filter(|it| *it < current));
+        }
+    }
+    let of_leaders = probes
+        .iter()
+        .filter(|it| it.leads && !echoed.is_empty())
+        .flat_map(|it| listed(it))
+        .collect();
+    &(&epochs(|it| it.state.isr.is_empty()) | &(&echoed - &of_leaders)) - &led
 }

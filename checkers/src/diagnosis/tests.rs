@@ -1189,6 +1189,18 @@ fn with_elr_member(fault: &str) -> Fixture {
 }
 
 #[test]
+fn epoch_that_only_an_empty_follower_begins_to_list_has_no_leader() {
+    for (before, leader) in [(json!([]), Some("n2")), (json!([[1, 0]]), None)] {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).leader(2, 2, 0, &[2]).with("epochs", json!([[2, 0]]));
+        fixture.follower(3, 2, 0, &[2]).with("epochs", before.clone());
+        fixture.follower(3, 2, 0, &[2]).with("epochs", json!([[1, 0]]));
+        let found = fixture.send(0, 20).send(1, 21).read(&[20, 21]).diagnoses().remove(0);
+        assert_eq!(found.new_leader.as_deref(), leader, "{before}");
+    }
+}
+
+#[test]
 fn missing_log_explains_a_loss_only_after_clean_shutdowns() {
     for (member, leader, removes_log, is_found) in [
         ("stop", "stop", true, true),

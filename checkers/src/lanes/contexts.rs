@@ -150,7 +150,10 @@ impl Lane<'_> {
             Rule::UncommittedRecord | Rule::HiddenRecord | Rule::HangingTransaction => {
                 (self.topic, broken.partition)
             }
-            Rule::UncommittedOffset | Rule::LostTxnOffset => (OFFSETS_TOPIC, None),
+            // Without its marker, an offset stays pending, and a stable OffsetFetch keeps failing.
+            Rule::UncommittedOffset | Rule::LostTxnOffset | Rule::StuckCoordinator => {
+                (OFFSETS_TOPIC, None)
+            }
             _ => return false,
         };
         let of_txn = broken.subject.txn.and_then(|it| self.transactions.marker_period(it));

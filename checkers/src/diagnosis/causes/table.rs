@@ -347,6 +347,7 @@ causes! {
             "lane.hanging-transaction.skipped-marker",
             "lane.hidden-record.skipped-marker",
             "lane.lost-txn-offset.skipped-marker",
+            "lane.stuck-coordinator.skipped-marker",
             "lane.uncommitted-offset.skipped-marker",
             "lane.uncommitted-record.skipped-marker",
         ]);

@@ -43,6 +43,23 @@ fn skipped_marker_explains_only_an_earlier_record_of_its_partition() {
 }
 
 #[test]
+fn skipped_marker_explains_a_stuck_coordinator_only_in_the_offsets_topic_and_for_its_lane() {
+    let skip = |partition: &str, id: &str| {
+        let message = format!("transaction markers for {id}, these partitions are likely deleted");
+        json!({"node-log": {"node": "n1", "event": "skipped-marker", "line": 7, "partition": partition, "message": message}})
+    };
+    let unmet = json!({"unmet": {"goal": "coordinators", "expiry": "elapsed", "state": ""}});
+    for (logged, context) in [
+        (skip("__consumer_offsets-1", "lane-x"), ".skipped-marker"),
+        (skip("__consumer_offsets-1", "lane-y"), ""),
+        (skip("t-0", "lane-x"), ""),
+    ] {
+        let found = ids(&json!([sleep(1), logged, unmet]));
+        assert_eq!(found, [format!("lane.stuck-coordinator{context}")], "{logged}");
+    }
+}
+
+#[test]
 fn skipped_marker_explains_only_the_transaction_that_was_ending() {
     let skip = |id: &str| {
         let message = format!("transaction markers for {id}, these partitions are likely deleted");
