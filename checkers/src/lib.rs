@@ -105,8 +105,7 @@ pub mod internal {
     pub use crate::verdict::Verdict;
     pub use crate::verdict::anomaly::{definition_of, is_of_commits};
     pub use crate::verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
-    pub use crate::verdict::ledger::counted;
-    pub use crate::verdict::ledger::is_zero;
+    pub use crate::verdict::ledger::{counted, first_of, is_zero, listed};
     pub use crate::verdict::pairs::Pairs;
     pub use crate::windows::{CheckedWindow, check_in_windows};
 

@@ -113,6 +113,21 @@ pub const fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
+/// Returns the first `max` of `items`, and then the number of the others as `and N more`.
+pub fn first_of(items: impl IntoIterator<Item = impl ToString>, max: usize) -> Vec<String> {
+    let mut items = items.into_iter();
+    let mut first: Vec<_> = items.by_ref().take(max).map(|it| it.to_string()).collect();
+    first.extend(Some(items.count()).filter(|more| *more > 0).map(|it| format!("and {it} more")));
+    first
+}
+
+/// Joins [`first_of`] as in `a, b and 3 more`.
+pub fn listed(items: impl IntoIterator<Item = impl ToString>, max: usize) -> String {
+    let mut first = first_of(items, max);
+    let rest = first.split_off(max.min(first.len()));
+    [first.join(", ")].into_iter().chain(rest).collect::<Vec<_>>().join(" ")
+}
+
 /// Formats `count` with `noun` in the singular or the plural.
 pub fn counted(count: u64, noun: &str) -> String {
     match count {

@@ -14,9 +14,6 @@ use crate::logs::timeline::Timeline;
 use crate::options::Options;
 use crate::source::{Source, file_error};
 
-/// The format of a file that was skipped. Its only reason for skipped rows applies to the file,
-/// and has a first line if the file is text.
-pub const SKIPPED: &str = "skipped";
 const CLIENT_TEXT: &str = "client log";
 
 pub(crate) struct Incident<'a> {
@@ -173,7 +170,7 @@ impl<'a> Incident<'a> {
             let reason = error.reason.split([';', ':']).next().unwrap_or_default();
             SourceFile {
                 name: error.file.clone(),
-                format: SKIPPED.to_owned(),
+                format: SourceFile::SKIPPED.to_owned(),
                 skipped: [(
                     reason.to_owned(),
                     SkippedRows { count: 0, first_line: is_text.then_some(1) },

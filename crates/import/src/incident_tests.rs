@@ -6,7 +6,7 @@ use std::io::{Cursor, Write as _};
 use history::History;
 use history::broker::BrokerChange;
 
-use crate::internal::{SKIPPED, convert_with_progress};
+use crate::internal::convert_with_progress;
 use crate::{ImportError, Input, Options, Source, convert};
 
 const RECORDS: &[u8] = b"event,topic,partition,offset,value\nack,t,0,0,a\n";
@@ -91,7 +91,7 @@ fn unrelated_file_is_skipped_unless_it_is_named() {
         b"log4j.logger.kafka.log.LogCleaner=INFO\n",
     ] {
         let history = import(zip(&[("other", bytes), ("server.log", LOG)])).unwrap();
-        assert_eq!(formats(&history), [("in/server.log", "broker log"), ("in/other", SKIPPED)]);
+        assert_eq!(formats(&history), [("in/server.log", "broker log"), ("in/other", "skipped")]);
         assert!(import(bytes).is_err() && import(zip(&[("other", bytes)])).is_err());
     }
 }

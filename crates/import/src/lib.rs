@@ -52,7 +52,6 @@ pub mod internal {
     pub use crate::broker::shared::{java_phrases, kafka_node_events, log_messages};
     pub use crate::conversion::convert_with_progress;
     pub use crate::ids::json_ids;
-    pub use crate::incident::SKIPPED;
     pub use crate::options::LogKind;
 }
 

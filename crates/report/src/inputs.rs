@@ -3,7 +3,6 @@
 use std::fmt::Write as _;
 
 use history::source::{SourceFile, SourceInfo, printable};
-use import::internal::SKIPPED;
 
 /// More files of one format than this are summarized, unless they have records.
 const MAX_LISTED: usize = 2;
@@ -22,7 +21,7 @@ pub fn inputs_report(info: &SourceInfo) -> String {
     }
     for format in formats {
         let files: Vec<&SourceFile> = info.files.iter().filter(|it| it.format == format).collect();
-        if format == SKIPPED {
+        if format == SourceFile::SKIPPED {
             list_skipped(&mut text, &files);
         } else if files.len() > MAX_LISTED && !RECORD_FORMATS.contains(&format) {
             let name = format!("{} and {} more", printable(&files[0].name), files.len() - 1);

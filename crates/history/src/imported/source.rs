@@ -41,6 +41,18 @@ pub struct SourceInfo {
     pub client_logs: Option<ClientLogs>,
 }
 
+impl SourceFile {
+    /// The format of a file that was skipped. Its only reason for skipped rows applies to the file, and
+    /// has a first line if the file is text.
+    #[doc(hidden)]
+    pub const SKIPPED: &str = "skipped";
+
+    #[doc(hidden)]
+    pub fn is_skipped(&self) -> bool {
+        self.format == Self::SKIPPED
+    }
+}
+
 /// A summary of the rows and columns that were imported from one file.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

@@ -121,7 +121,7 @@ fn event(finding: &ClientFinding, episodes: &[Episode], is_rebalancing: bool) ->
         Symptom::CoordinatorUnavailable => format!("{who} had no coordinator{times}"),
         Symptom::FetchFailed => format!("{who} failed to fetch{times}"),
         Symptom::Disconnected => format!("{who} lost a connection{times}"),
-        Symptom::Rebalancing => format!("{who} was told to join again{times}"),
+        Symptom::Rebalancing => format!("{who} had to rejoin for a rebalance{times}"),
         Symptom::Rebalanced => format!("{who} was rejoined{times}"),
     }
 }

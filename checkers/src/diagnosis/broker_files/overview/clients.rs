@@ -176,7 +176,7 @@ fn is_alarm(it: &ClientComplaint) -> Option<bool> {
     })
 }
 
-/// Returns true if an eviction came after its process was told to join again, and before it did.
+/// Returns true if an eviction came after its process had to rejoin for a rebalance, and before it did.
 fn follows_rebalance((event, eviction): Episode, episodes: &[Episode]) -> bool {
     if eviction.symptom != Symptom::Evicted {
         return false;

@@ -192,7 +192,7 @@ pub fn overview(history: &History, diagnoses: &[Diagnosis]) -> Option<Overview> 
     overview.examined.has_logs |= has_log;
     overview.examined.has_broker_files |= has_log;
     overview.examined.client_logs = client_logs;
-    let skipped = history.source.info.files.iter().filter(|it| it.format == "skipped");
+    let skipped = history.source.info.files.iter().filter(|it| it.is_skipped());
     let texts = skipped.filter(|it| it.skipped.values().any(|rows| rows.first_line.is_some()));
     overview.examined.skipped_text = texts.map(|it| it.name.clone()).collect();
     let names: BTreeSet<&str> = logs.partitions.keys().chain(losses.keys()).copied().collect();
