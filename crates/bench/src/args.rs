@@ -75,7 +75,7 @@ pub struct BenchArgs {
     /// Otherwise the heap, garbage collector and JIT compilers are tuned for short runs.
     #[arg(long)]
     pub(crate) stock_jvm: bool,
-    /// Unpacked Kafka distribution to use.
+    /// Kafka distribution, archive or checkout to use.
     ///
     /// The directory must contain libs/. Defaults to `KAFKA_HOME`, unless `kafka:VERSION` selects a
     /// different version.

@@ -171,6 +171,7 @@ pub mod internal {
         }
     }
     pub mod systems {
-        pub use crate::systems::{SystemDir, SystemFlag};
+        pub use crate::systems::kafka_image::allow_pulls_for_plans;
+        pub use crate::systems::{SystemDir, SystemFlag, set_own_commit};
     }
 }

@@ -26,6 +26,7 @@ mod engine;
 mod engine_error;
 mod gate;
 mod image_build;
+mod image_files;
 mod images;
 mod labels;
 mod launcher;
@@ -40,6 +41,8 @@ pub use base::{BASE_IMAGE_VARIABLE, BASE_TAG, BaseSource, ensure_base};
 pub use engine::{Engine, EngineInfo};
 pub use engine_error::EngineError;
 pub use image_build::{ImageInfo, Progress, inspect_image};
+#[doc(hidden)]
+pub use image_files::ImageFiles;
 pub use images::{ImageChoice, build_broker_images, build_images, ensure_image};
 pub use labels::Lifetime;
 #[doc(hidden)]

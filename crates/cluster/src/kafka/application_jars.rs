@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::build::KafkaBuild;
 use super::cache::{self, Missing, Project};
 
 const POM: &str = include_str!("../../docker/kafka/applications-pom.xml");
@@ -25,8 +26,9 @@ impl ApplicationJars {
         kafka_home: Option<&Path>,
         progress: &mut dyn FnMut(&str),
     ) -> Result<PathBuf, String> {
-        if let Some(libs) = kafka_home.map(|home| home.join("libs")) {
-            return libs.canonicalize().map_err(|error| format!("{}: {error}", libs.display()));
+        if let Some(home) = kafka_home {
+            let build = KafkaBuild::locate(home);
+            return build.map(|it| it.libs).map_err(|it| format!("{}: {it}", home.display()));
         }
         let (name, artifact, substitutes) = match self {
             Self::Streams => ("Kafka Streams", "kafka-streams", &[][..]),

@@ -1,9 +1,9 @@
 //! Builds a JVM class data sharing (CDS) archive to speed up broker startup.
 //!
 //! The archive is built once per Kafka distribution and JVM, by starting and stopping one broker.
-//! With it, three brokers start in two thirds of the time and use little more than half the CPU
-//! time (see `docs/kafka.md`). The JVM validates the archive against its class path and ignores it
-//! on a mismatch, so a stale archive is harmless. If none can be built, brokers start without one.
+//! The JVM validates the archive against its class path and ignores it on a mismatch, so a stale
+//! archive is harmless. If none can be built, brokers start without one. Each takes about 50 MB, so
+//! building one removes those that are no longer used.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -21,6 +21,8 @@ use super::jvm::{HEAP, JVM, LOG_CONFIG};
 use crate::host::netns::NetworkNamespace;
 use crate::netlink;
 
+/// The start of the names of the archives in the cache, and of their failure markers.
+pub(super) const PREFIX: &str = "classes-";
 /// Startup timeout. A single broker starts in 2 to 4 s on an idle host.
 const START_TIMEOUT: Duration = Duration::from_secs(90);
 /// Shutdown timeout, which includes about 3 s for writing the archive.
@@ -77,12 +79,12 @@ impl Recipe<'_> {
     }
 
     fn archive(&self, dir: &Path) -> PathBuf {
-        dir.join(format!("classes-{}.jsa", self.fingerprint()))
+        dir.join(format!("{PREFIX}{}.jsa", self.fingerprint()))
     }
 
     /// Returns the path of the marker file that records why the build failed.
     fn note(&self, dir: &Path) -> PathBuf {
-        dir.join(format!("classes-{}.failed", self.fingerprint()))
+        dir.join(format!("{PREFIX}{}.failed", self.fingerprint()))
     }
 
     /// Looks up the archive in `dir`.

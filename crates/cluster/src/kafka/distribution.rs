@@ -1,18 +1,21 @@
-//! Locates a Kafka distribution in the Maven download cache, a local directory or a Docker image.
+//! Locates a Kafka distribution in the Maven download cache, a local build or a Docker image.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::archive::{ArchiveState, Recipe};
+use super::archive::{self, ArchiveState, Recipe};
+use super::build::KafkaBuild;
 use super::cache;
 use super::cache::Missing;
 use super::error::DistributionError;
+use super::jars::jars_in;
 use super::java::find_java;
+use super::unpacked::{mark_used, remove_unused};
 use crate::host::programs::is_executable;
 use crate::namespaces::sandbox;
 
-/// Classifiers of the jars that Kafka's build produces beside the broker's.
-const CLASSIFIERS: [&str; 6] = ["test", "tests", "fixtures", "sources", "javadoc", "scaladoc"];
+/// The directory with the jars in the images of Apache and Strimzi, of Confluent, and of Bitnami.
+pub const IMAGE_JAR_DIRS: [&str; 3] =
+    ["/opt/kafka/libs", "/usr/share/java/kafka", "/opt/bitnami/kafka/libs"];
 
 /// Kafka's jars and a JVM, with paths as the nodes see them.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -92,42 +95,44 @@ impl Distribution {
     ) -> Result<(PathBuf, String), DistributionError> {
         let missing =
             |reason: String| DistributionError::Kafka { version: version.to_owned(), reason };
-        let libs = if let Some(home) = kafka_home {
-            home.join("libs")
+        let build = if let Some(home) = kafka_home {
+            let build = KafkaBuild::locate(home).and_then(|it| it.check_complete().map(|()| it));
+            build.map_err(|reason| missing(format!("{}: {reason}", home.display())))?
         } else {
             let cache = cache::dir().map_err(missing)?;
-            cache::jars(&cache, version, progress).map_err(|why| match why {
+            let libs = cache::jars(&cache, version, progress).map_err(|why| match why {
                 Missing::Release(reason) => {
                     DistributionError::NoRelease { version: version.to_owned(), reason }
                 }
                 Missing::Download(reason) => missing(reason),
-            })?
+            })?;
+            KafkaBuild::in_dir(&libs)
+                .map_err(|reason| missing(format!("{}: {reason}", libs.display())))?
         };
-        let libs =
-            libs.canonicalize().map_err(|error| missing(format!("{}: {error}", libs.display())))?;
-        let found = match versions_in(&libs).as_slice() {
-            [found] => return Ok((libs, found.clone())),
-            [] => "no kafka_2.13-*.jar or kafka_2.12-*.jar".to_owned(),
-            several => format!("several broker jars ({})", several.join(", ")),
-        };
-        Err(missing(format!("{found} found in {}", libs.display())))
+        Ok((build.libs, build.version))
     }
 
-    /// Returns the version of the unpacked distribution at `kafka_home`, if it has a broker jar.
+    /// Returns the version of the build at `kafka_home`, if it has a broker jar.
     pub fn version_at(kafka_home: &Path) -> Option<String> {
-        versions_in(&kafka_home.join("libs")).pop()
+        KafkaBuild::locate(kafka_home).ok().map(|build| build.version)
     }
 
     pub(super) fn is_in_image(&self) -> bool {
-        self.classpath == Self::in_image(&self.version).classpath
+        self.classpath.strip_suffix("/*").is_some_and(|dir| IMAGE_JAR_DIRS.contains(&dir))
     }
 
     /// The distribution inside an image: jars in `/opt/kafka/libs`, `java` on the PATH.
     pub fn in_image(version: &str) -> Self {
+        Self::in_image_dir(version, IMAGE_JAR_DIRS[0])
+    }
+
+    /// Like [`Self::in_image`], with the jars in one of [`IMAGE_JAR_DIRS`].
+    #[doc(hidden)]
+    pub fn in_image_dir(version: &str, dir: &str) -> Self {
         Self {
             version: version.to_owned(),
             java: "java".to_owned(),
-            classpath: "/opt/kafka/libs/*".to_owned(),
+            classpath: format!("{dir}/*"),
             jvm_flags: Vec::new(),
             needs: Vec::new(),
         }
@@ -141,71 +146,26 @@ fn archive_of(recipe: &Recipe<'_>, progress: &mut dyn FnMut(&str)) -> Option<Pat
             let _lock = cache::lock(&cache, progress).ok()?;
             // Another run may have built the archive while this one waited for the lock.
             match recipe.known(&cache) {
-                ArchiveState::Nothing => return recipe.make(&cache, progress),
+                ArchiveState::Nothing => {
+                    remove_unused(&cache, archive::PREFIX);
+                    return recipe.make(&cache, progress);
+                }
                 known => known,
             }
         }
         known => known,
     };
     match found {
-        ArchiveState::Archive(archive) => Some(archive),
+        ArchiveState::Archive(archive) => Some(archive).inspect(|it| mark_used(it)),
         ArchiveState::BuildFailed | ArchiveState::Nothing => None,
     }
 }
 
-/// Every jar of `libs`, sorted by name.
-fn jars_in(libs: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(libs).into_iter().flatten().flatten();
-    let mut jars: Vec<PathBuf> = entries
-        .map(|entry| entry.path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "jar"))
-        .collect();
-    jars.sort();
-    jars
-}
-
-fn versions_in(libs: &Path) -> Vec<String> {
-    let version = |jar: &PathBuf| Some(broker_version(jar.file_name()?.to_str()?)?.to_owned());
-    jars_in(libs).iter().filter_map(version).collect()
-}
-
-/// Extracts the version from the name of the broker's jar, `kafka_SCALA-VERSION.jar`.
-fn broker_version(jar: &str) -> Option<&str> {
-    let (scala, version) = jar.strip_prefix("kafka_")?.strip_suffix(".jar")?.split_once('-')?;
-    let is_number = |text: &str| text.starts_with(|c: char| c.is_ascii_digit());
-    let has_classifier = CLASSIFIERS.contains(&version.rsplit('-').next()?);
-    (is_number(scala) && is_number(version) && !has_classifier).then_some(version)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
-
-    #[test]
-    fn version_is_taken_from_broker_jar() {
-        let dir = tempfile::tempdir().unwrap();
-        for name in ["kafka-clients-9.9.jar", "kafka_2.13-4.1.1-test.jar", "kafka_2.13-4.1.1.jar"] {
-            fs::write(dir.path().join(name), "").unwrap();
-        }
-        assert_eq!(versions_in(dir.path()), ["4.1.1"]);
-    }
-
-    #[test]
-    fn snapshot_and_vendor_versions_are_accepted_without_classifier() {
-        for version in ["3.7.2", "4.5.0-SNAPSHOT", "7.6.1-ccs", "3.7.0.redhat-00007"] {
-            assert_eq!(broker_version(&format!("kafka_2.12-{version}.jar")), Some(version));
-            assert_eq!(broker_version(&format!("kafka_2.13-{version}-test-sources.jar")), None);
-        }
-    }
-
-    #[test]
-    fn jars_are_sorted_and_other_files_are_skipped() {
-        let dir = tempfile::tempdir().unwrap();
-        for name in ["b.jar", "a.jar", "a.jar.asc", "README"] {
-            fs::write(dir.path().join(name), "").unwrap();
-        }
-        assert_eq!(jars_in(dir.path()), [dir.path().join("a.jar"), dir.path().join("b.jar")]);
-    }
 
     #[test]
     fn empty_kafka_home_error_lists_all_ways_to_get_kafka() {

@@ -16,8 +16,8 @@ pub enum DistributionError {
     /// Kafka's jars could not be found or downloaded.
     #[error(
         "Kafka {version} is unavailable: {reason}. Either (1) install Maven (Debian: apt-get \
-         install maven) to download it; (2) point --kafka-home or KAFKA_HOME at an unpacked \
-         distribution; or (3) use an image: --backend docker --kafka-image \
+         install maven) to download it; (2) point --kafka-home or KAFKA_HOME at a \
+         distribution or a built checkout; or (3) use an image: --backend docker --kafka-image \
          apache/kafka:{version}"
     )]
     Kafka { version: String, reason: String },

@@ -12,7 +12,7 @@ use crate::kafka::agent::FailpointAgent;
 use crate::kafka::config::settings;
 use crate::kafka::coverage::{COVERAGE_DIR, CoverageAgent};
 use crate::kafka::distribution::Distribution;
-use crate::kafka::jvm::{HEAP, JVM, LOG_CONFIG, LOG4J1_CONFIG, STOCK};
+use crate::kafka::jvm::{HEAP, JVM, JvmOptions, STOCK};
 use crate::node::{CONTROLLER_PORT, Launch, NodeSpec};
 use crate::node_logs::log_patterns;
 use crate::system::{ClockSource, System, SystemError, SystemOptions};
@@ -42,6 +42,7 @@ pub struct Kafka {
     faketime: Option<PathBuf>,
     agent: Option<FailpointAgent>,
     coverage: Option<CoverageAgent>,
+    jvm: JvmOptions,
 }
 
 impl Kafka {
@@ -85,8 +86,15 @@ impl Kafka {
         let find =
             || if distribution.is_in_image() { Ok(debian_faketime()) } else { find_faketime() };
         let faketime = options.own_clocks.then(find).transpose()?;
-        let cluster_id = cluster_id(seed);
-        Ok(Self { distribution, options, cluster_id, faketime, agent: None, coverage: None })
+        let (cluster_id, jvm) = (cluster_id(seed), JvmOptions::default());
+        Ok(Self { distribution, options, cluster_id, faketime, agent: None, coverage: None, jvm })
+    }
+
+    /// Gives the nodes the user's JVM flags and log levels.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_jvm(self, jvm: JvmOptions) -> Self {
+        Self { jvm, ..self }
     }
 
     /// Makes the nodes load `agent`, if there is one.
@@ -207,8 +215,9 @@ impl System for Kafka {
                 reason,
             })?;
         }
-        write(Self::log_config_file(node), LOG_CONFIG)?;
-        write(Self::log4j1_config_file(node), LOG4J1_CONFIG)
+        let [log4j2, log4j1] = self.jvm.log_configs();
+        write(Self::log_config_file(node), log4j2)?;
+        write(Self::log4j1_config_file(node), log4j1)
     }
 
     fn capabilities(&self) -> &[Capability] {
@@ -248,9 +257,12 @@ impl System for Kafka {
         let coverage = self.coverage.iter().flat_map(|_| CoverageAgent::jvm_flags());
         let agents: Vec<_> =
             coverage.chain(self.agent.as_ref().map(|_| FailpointAgent::jvm_flag(node))).collect();
-        let flags: Vec<&str> =
-            flags.iter().copied().chain(agents.iter().map(String::as_str)).collect();
-        let launch = self.java(node, &flags, "kafka.Kafka", &[&config]);
+        let flags = flags.iter().copied().chain(agents.iter().map(String::as_str));
+        let flags: Vec<&str> = flags.chain(self.jvm.effective_flags()).collect();
+        let mut launch = self.java(node, &flags, "kafka.Kafka", &[&config]);
+        let agents = self.jvm.flags.iter().filter_map(|flag| JvmOptions::agent_of(flag));
+        // Any other agent can only be part of an image.
+        launch.read_only.extend(agents.filter(|it| it.exists()).map(Path::to_owned));
         match &self.faketime {
             Some(library) if self.distribution.is_in_image() => {
                 with_faketime(launch, node, library)

@@ -4,6 +4,7 @@ mod agent;
 mod application_jars;
 mod archive;
 mod bounded;
+mod build;
 mod cache;
 mod config;
 mod coverage;
@@ -11,12 +12,14 @@ mod defaults;
 mod distribution;
 mod error;
 mod failpoints;
+mod jars;
 mod java;
 mod jvm;
 mod kraft;
 mod program;
 mod remote_faults;
 mod tiered;
+mod unpacked;
 
 pub use defaults::{Default as SettingDefault, FAULT_FRIENDLY};
 pub use distribution::Distribution;
@@ -36,9 +39,12 @@ pub mod internal {
     pub use super::agent::FailpointAgent;
     pub use super::application_jars::ApplicationJars;
     pub use super::bounded::output as output_within;
+    pub use super::build::{KafkaBuild, add_jar};
     pub use super::cache::dir as cache_dir;
     pub use super::coverage::{COVERAGE_DIR, CoverageAgent, area_of};
+    pub use super::distribution::IMAGE_JAR_DIRS;
     pub use super::failpoints::{Edge, Failpoint, FailpointAction, FailpointJournal, MethodName};
+    pub use super::jvm::JvmOptions;
     pub use super::kraft::DYNAMIC_QUORUM;
     pub use super::remote_faults::{FAULTY_REMOTE_STORAGE, RemoteRule};
 }

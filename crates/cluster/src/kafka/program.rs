@@ -1,4 +1,4 @@
-//! Compiles a Java program against a Kafka release, and caches the result.
+//! Compiles a Java program against a release or a build of Kafka, and caches the result.
 
 use std::ffi::OsString;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
@@ -7,10 +7,12 @@ use std::process::Command;
 use std::time::Duration;
 use std::{fs, io};
 
-use super::bounded;
+use super::build::KafkaBuild;
 use super::cache::{self, Missing, Project};
 use super::error::DistributionError;
+use super::jars::{artifact, name_of};
 use super::java::{MIN_JAVA, find_java};
+use super::{DEFAULT_VERSION, bounded};
 
 const COMPILE_TIMEOUT: Duration = Duration::from_secs(300);
 
@@ -53,6 +55,12 @@ pub(super) struct Compiled {
 }
 
 impl Compiled {
+    fn command(&self) -> Command {
+        let mut command = Command::new(&self.java);
+        command.arg("-cp").arg(self.classpath());
+        command
+    }
+
     pub(super) fn classpath(&self) -> OsString {
         let mut classpath = OsString::from(&self.classes);
         for jar in &self.jars {
@@ -71,15 +79,40 @@ impl JavaProgram {
         kafka_version: &str,
         progress: &mut dyn FnMut(&str),
     ) -> Result<Command, ProgramError> {
-        let compiled = self.compiled(kafka_version, progress)?;
-        let mut command = Command::new(&compiled.java);
-        command.arg("-cp").arg(compiled.classpath());
-        Ok(command)
+        self.compiled(kafka_version, progress).map(|it| it.command())
+    }
+
+    /// Like [`Self::build`], with Kafka's jars from `build`.
+    #[doc(hidden)]
+    pub fn build_with(
+        &self,
+        build: &KafkaBuild,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<Command, ProgramError> {
+        self.compiled_with(build, progress).map(|it| it.command())
     }
 
     pub(super) fn compiled(
         &self,
         kafka_version: &str,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<Compiled, ProgramError> {
+        self.compiled_from(kafka_version, None, progress)
+    }
+
+    /// Maven may not have the version of `build`, so the other jars are those of the default release.
+    pub(super) fn compiled_with(
+        &self,
+        build: &KafkaBuild,
+        progress: &mut dyn FnMut(&str),
+    ) -> Result<Compiled, ProgramError> {
+        self.compiled_from(DEFAULT_VERSION, Some(build), progress)
+    }
+
+    fn compiled_from(
+        &self,
+        kafka_version: &str,
+        build: Option<&KafkaBuild>,
         progress: &mut dyn FnMut(&str),
     ) -> Result<Compiled, ProgramError> {
         let (java, java_version) = find_java()?;
@@ -93,14 +126,25 @@ impl JavaProgram {
                     Missing::Download(reason) => ProgramError::Download(reason),
                 }
             })?;
-        let classes =
-            libs.with_file_name(format!("classes-{}", fingerprint((self.sources, java_version))));
-        let jars = fs::read_dir(&libs)?.map(|jar| Ok(jar?.path())).collect::<io::Result<_>>()?;
+        let mut name = format!("classes-{}", fingerprint((self.sources, java_version)));
+        let mut jars: Vec<PathBuf> =
+            fs::read_dir(&libs)?.map(|jar| Ok(jar?.path())).collect::<io::Result<_>>()?;
+        if let Some(build) = build {
+            // The builds of one version share the classes, since they have the same public API.
+            name = format!("{name}-{}", fingerprint(&build.version));
+            let own = |jar: PathBuf| match artifact(name_of(&jar)) {
+                Some(id) if id.starts_with("kafka") => build.jar_of(id),
+                _ => Some(jar),
+            };
+            jars = jars.into_iter().filter_map(own).collect();
+        }
+        let classes = libs.with_file_name(name);
         let compiled = Compiled { java, classes, jars };
         if !compiled.classes.is_dir() {
             let _lock = cache::lock(&cache, progress).map_err(io::Error::other)?;
             if !compiled.classes.is_dir() {
-                progress(&format!("compiling against {} {kafka_version}", self.name));
+                let version = build.map_or(kafka_version, |it| &it.version);
+                progress(&format!("compiling against {} {version}", self.name));
                 let scratch = cache::scratch_dir(&cache)?;
                 self.compile(&compiled.java, &compiled.classpath(), scratch.path())?;
                 // Rename atomically, so that an interrupted compilation is never used.

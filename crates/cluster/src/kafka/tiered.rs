@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use super::DEFAULT_VERSION;
+use super::build::KafkaBuild;
 use super::cache::{self, Missing, Project};
+use super::kraft::apache_release;
 use super::remote_faults::PLUGIN;
 
 const POM: &str = include_str!("../../docker/kafka/tiered-storage-pom.xml");
@@ -56,14 +59,33 @@ impl TieredStorage {
         Err(format!("Maven has no kafka-storage test jar for {version}"))
     }
 
+    /// Takes the plugin from `build`. Without one there, it comes from the release with the same major
+    /// and minor version, or from the default one if that is older. Blocks.
+    #[doc(hidden)]
+    pub fn of_build(build: &KafkaBuild, progress: &mut dyn FnMut(&str)) -> Result<Self, String> {
+        let jars: Vec<_> =
+            build.storage_test_jars().iter().map(|it| it.display().to_string()).collect();
+        if !jars.is_empty() {
+            return Ok(Self { class_path: jars.join(":") });
+        }
+        Self::resolve(&nearest_release(&build.version), progress).map_err(|reason| {
+            format!("{reason}. The build can supply kafka-storage's test jar itself: copy it into libs/, or in a checkout run `./gradlew :storage:testFixturesJar` (`testJar` before 4.4)")
+        })
+    }
+
     /// Adds the plugin that injects faults, compiling it on first use. Blocks.
     #[doc(hidden)]
     pub fn with_faults(
         self,
         version: &str,
+        build: Option<&KafkaBuild>,
         progress: &mut dyn FnMut(&str),
     ) -> Result<Self, String> {
-        let classes = PLUGIN.compiled(version, progress).map_err(|it| it.to_string())?.classes;
+        let compiled = match build {
+            Some(build) => PLUGIN.compiled_with(build, progress),
+            None => PLUGIN.compiled(version, progress),
+        };
+        let classes = compiled.map_err(|it| it.to_string())?.classes;
         Ok(Self { class_path: format!("{}:{}", self.class_path, classes.display()) })
     }
 
@@ -79,5 +101,32 @@ impl TieredStorage {
         ];
         let fixed = BROKER_CONFIGS.map(|(name, value)| (name, value.to_owned()));
         fixed.into_iter().chain(own).map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}
+
+/// Returns the release of Apache Kafka whose plugin suits a build of `version`.
+fn nearest_release(version: &str) -> String {
+    match apache_release(version) {
+        Some(own) if Some(own) > apache_release(DEFAULT_VERSION) => DEFAULT_VERSION.to_owned(),
+        _ if version.split('.').all(|it| it.parse::<u32>().is_ok()) => version.to_owned(),
+        Some((major, minor)) => format!("{major}.{minor}.0"),
+        None => DEFAULT_VERSION.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn build_without_a_release_takes_the_plugin_of_its_branch() {
+        for (version, expected) in [
+            ("3.9.1", "3.9.1"),
+            ("4.1.3-SNAPSHOT", "4.1.0"),
+            ("7.9.2-ccs", "3.9.0"),
+            ("99.0.0-SNAPSHOT", DEFAULT_VERSION),
+        ] {
+            assert_eq!(nearest_release(version), expected);
+        }
     }
 }

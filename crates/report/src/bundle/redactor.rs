@@ -60,6 +60,9 @@ impl Redactor {
         for path in cluster.kafka_home.iter().chain(&cluster.program).chain(upgrade) {
             self.add(&path.to_string_lossy(), PATH);
         }
+        for option in cluster.jvm_options.iter().filter(|option| option.contains('/')) {
+            self.add(option, PATH);
+        }
         let app_dir = cluster.app.as_ref().and_then(|app| app.file.parent());
         if let Some(dir) = app_dir.filter(|dir| dir.is_absolute()) {
             self.add(&dir.to_string_lossy(), PATH);

@@ -8,6 +8,9 @@ use cluster::no_such;
 use serde::{Deserialize, Serialize};
 use workloads::QueuePlan;
 
+use super::ClusterPlan;
+use crate::systems::SystemFlag;
+
 /// The oldest kafka-clients release that has every API that the Java driver uses.
 const MIN_JAVA_CLIENT: [u32; 3] = [2, 5, 0];
 
@@ -91,6 +94,22 @@ impl fmt::Display for ClientChoice {
 impl ClientChoice {
     pub const fn is_built_in(&self) -> bool {
         matches!(self, Self::Librdkafka)
+    }
+
+    /// Returns the Java client that suits `cluster`: that of its Kafka, or else the default one.
+    pub(crate) fn java_for(cluster: &ClusterPlan) -> Self {
+        // Maven has no client with the version of a snapshot or of a vendor.
+        let is_available = cluster.system.accepts(SystemFlag::Version)
+            && (cluster.has_own_build() || !cluster.version.contains('-'));
+        let own = cluster.version.clone().try_into().ok().filter(|_| is_available);
+        Self::Java(own.unwrap_or_else(|| JavaVersion(DEFAULT_VERSION.to_owned())))
+    }
+
+    /// Returns true if this is the Java client of the user's build, which has the same version.
+    pub(crate) fn is_of_build(&self, cluster: &ClusterPlan) -> bool {
+        // The plan in a history has no paths.
+        let is_own = cluster.has_own_build() || cluster.version.contains('-');
+        is_own && matches!(self, Self::Java(it) if it.0 == cluster.version)
     }
 
     /// Validates the config overrides as far as possible without starting a client driver.

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use cluster::kafka::internal::{DYNAMIC_QUORUM, FAULTY_REMOTE_STORAGE};
-use cluster::kafka::{Distribution, TIERED_TOPIC_CONFIGS, apache_release};
+use cluster::kafka::internal::{DYNAMIC_QUORUM, FAULTY_REMOTE_STORAGE, KafkaBuild};
+use cluster::kafka::{TIERED_TOPIC_CONFIGS, apache_release};
 use cluster::{NodeName, log_dir_configs};
 use history::{Capability, Effect};
 use nemesis::FaultKind;
@@ -59,7 +59,7 @@ impl Features {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpgradePlan {
     pub version: String,
-    /// An unpacked Kafka distribution, or an executable with the in-repo broker.
+    /// A build of Kafka, or an executable with the in-repo broker.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<PathBuf>,
     /// Return to the initial release instead of finalizing.
@@ -91,11 +91,7 @@ impl UpgradePlan {
         } else if cluster.system.accepts(SystemFlag::KafkaHome) {
             let home =
                 Path::new(text).canonicalize().map_err(|error| invalid(error.to_string()))?;
-            let version = Distribution::version_at(&home);
-            (
-                version.ok_or_else(|| invalid("libs/ has no Kafka broker jar".to_owned()))?,
-                Some(home),
-            )
+            (KafkaBuild::locate(&home).map_err(invalid)?.version, Some(home))
         } else {
             let program = executable(Path::new(text)).map_err(|it| invalid(it.to_owned()))?;
             (cluster.version.clone(), Some(program))

@@ -89,13 +89,21 @@ pub struct ClusterPlan {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub varied_partitions: bool,
-    /// Path of an unpacked Kafka distribution.
+    /// Path of a Kafka distribution, its archive, or a checkout.
     pub kafka_home: Option<PathBuf>,
     /// Kafka container image for the Docker backend.
     pub kafka_image: Option<String>,
-    /// Log filter for the in-repo broker, or `None` for its default.
+    /// Log filter for the nodes, or `None` for their default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_log: Option<String>,
+    /// Further options for the JVM of each node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub jvm_options: Vec<String>,
+    /// The user's name for the build.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub build_label: Option<String>,
     /// Timeout for cluster startup.
     pub ready_limit_ms: u64,
     /// Node capabilities that the planned faults require. Serialized as `fittings` for
@@ -304,7 +312,7 @@ impl ClusterPlan {
         Ok(upgrade.transpose()?.unwrap_or(false) || own)
     }
 
-    fn software(&self) -> Software<'_> {
+    pub(crate) fn software(&self) -> Software<'_> {
         Software {
             version: &self.version,
             backend: self.backend,
@@ -316,6 +324,7 @@ impl ClusterPlan {
             failpoints: self.failpoints,
             coverage: self.coverage,
             node_log: self.node_log.as_deref(),
+            jvm_options: &self.jvm_options,
         }
     }
 
@@ -356,6 +365,8 @@ impl Default for ClusterPlan {
             kafka_home: None,
             kafka_image: None,
             node_log: None,
+            jvm_options: Vec::new(),
+            build_label: None,
             ready_limit_ms: 120_000,
             node_needs: BTreeSet::new(),
             client_proxies: false,

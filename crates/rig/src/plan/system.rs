@@ -1,14 +1,16 @@
 //! Selects the system under test, its build, and the backend that runs its nodes.
 //!
 //! A system is named `NAME[:VERSION][@BUILD]` or `./DIR`. BUILD is the path of an executable or of
-//! an unpacked distribution, whichever the system runs, or `docker://IMAGE`.
+//! a build of Kafka, whichever the system runs, or `docker://IMAGE`.
 
 use std::path::{Path, PathBuf};
 
+use cluster::kafka::internal::KafkaBuild;
 use cluster::kafka::{Distribution, apache_release};
 use cluster::no_such;
 
 use crate::process::exit::Failure;
+use crate::systems::kafka_image::KafkaImage;
 pub use crate::systems::{BackendKind, SystemKind};
 use crate::systems::{SystemDir, SystemFlag};
 
@@ -40,6 +42,25 @@ fn tagged_version(image: &str) -> Option<&str> {
     (is_release && semver::Version::parse(tag).is_ok()).then_some(tag)
 }
 
+/// Returns the version of Kafka in `image`, which must be of the release that the user has `named`.
+///
+/// While the image is not available, its tag may serve as a guess, which the installation checks.
+pub(crate) fn image_version(image: &str, named: Option<&String>) -> Result<Option<String>, String> {
+    match KafkaImage::version(image).map_err(|failure| failure.message)? {
+        Some(found) if named.is_some_and(|it| apache_release(it) != apache_release(&found)) => {
+            Err(format!("the image contains Kafka {found}"))
+        }
+        None => Ok(tagged_version(image).filter(|_| named.is_none()).map(str::to_owned)),
+        found => Ok(found),
+    }
+}
+
+/// Expands a leading `~`, which a shell leaves alone after the `@`.
+fn expand_home(path: &str) -> PathBuf {
+    let expanded = Path::new(path).strip_prefix("~").ok().zip(std::env::home_dir());
+    expanded.map_or_else(|| path.into(), |(rest, home)| home.join(rest))
+}
+
 /// Parses `highwater`, `kafka`, `kafka:4.1.1` or `./DIR`.
 fn parse_release(text: &str) -> Result<(SystemKind, String), Failure> {
     // A misspelled name before a build is no directory.
@@ -48,6 +69,20 @@ fn parse_release(text: &str) -> Result<(SystemKind, String), Failure> {
         && !SystemDir::exists(text)
     {
         parse_release(release)?;
+    }
+    let path = Path::new(text);
+    let is_kafka = || {
+        path.extension().is_some_and(|it| it == "tgz")
+            || (path.is_dir() && KafkaBuild::locate(path).is_ok())
+    };
+    if path.exists()
+        && !SystemDir::exists(text)
+        && SystemKind::ALL.iter().all(|it| it.name() != text)
+        && is_kafka()
+    {
+        return Err(Failure::usage(format!(
+            "`{text}` is a build of Kafka; did you mean `kafka@{text}`?"
+        )));
     }
     if text.contains('/') || matches!(text, "." | ".." | "system.toml") {
         let system = SystemKind::from_directory(text)?;
@@ -90,7 +125,7 @@ fn parse_release(text: &str) -> Result<(SystemKind, String), Failure> {
     Ok((system, version.to_owned()))
 }
 
-/// An unpacked Kafka distribution that a command may use instead of the Maven cache.
+/// A build of Kafka that a command may use instead of the Maven cache.
 #[derive(Clone, Debug)]
 pub enum KafkaHome {
     /// From `--kafka-home`. A conflict with `kafka:VERSION` is an error.
@@ -114,7 +149,7 @@ impl KafkaHome {
 pub struct SystemChoice {
     pub system: SystemKind,
     pub version: String,
-    /// The unpacked distribution to run, or `None` for the Maven cache.
+    /// The build of Kafka to run, or `None` for the Maven cache.
     pub kafka_home: Option<PathBuf>,
     /// The executable with the in-repo broker, or `None` for this one.
     pub program: Option<PathBuf>,
@@ -174,26 +209,26 @@ impl SystemChoice {
             }
             Some("") => return Err(format!("expected an image after {IMAGE_SCHEME}")),
             Some(image) => {
-                if let Some(tag) = tagged_version(image).filter(|_| !names_version) {
-                    tag.clone_into(&mut self.version);
+                if let Some(version) = image_version(image, names_version.then_some(&self.version))?
+                {
+                    self.version = version;
                 }
                 self.image = Some(image.to_owned());
             }
             None if system.accepts(SystemFlag::Program) => {
-                self.program = Some(executable(build.as_ref())?);
+                self.program = Some(executable(&expand_home(build))?);
             }
             None => {
-                let Ok(home) = Path::new(build).canonicalize() else {
+                let Ok(home) = expand_home(build).canonicalize() else {
                     return Err(if build.starts_with(|c: char| c.is_ascii_digit()) {
                         format!("no such directory; did you mean `{system}:{build}`?")
                     } else {
                         format!("no such directory; for an image, use {system}@{IMAGE_SCHEME}IMAGE")
                     });
                 };
-                let installed =
-                    Distribution::version_at(&home).ok_or("libs/ has no Kafka broker jar")?;
+                let installed = KafkaBuild::locate(&home)?.version;
                 if names_version && installed != self.version {
-                    return Err(format!("the directory contains Kafka {installed}"));
+                    return Err(format!("the build contains Kafka {installed}"));
                 }
                 (self.version, self.kafka_home) = (installed, Some(home));
             }

@@ -78,6 +78,12 @@ pub fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
         ));
     }
     preflight::cluster(plan)?;
+    let prepared = install(plan)?;
+    Auxiliary::locate(plan)?;
+    Ok(prepared)
+}
+
+pub(super) fn install(plan: &ClusterPlan) -> Result<Prepared, Failure> {
     let in_namespaces = plan.backend == BackendKind::Namespaces;
     let installation = plan.install()?;
     let image = installation.image().filter(|_| !in_namespaces);
@@ -85,7 +91,6 @@ pub fn prepare(plan: &ClusterPlan) -> Result<Prepared, Failure> {
         return Err(Failure::usage(format!("{} needs --backend namespaces", plan.system)));
     }
     let upgrade = plan.upgraded().map(|plan| plan.install()).transpose()?;
-    Auxiliary::locate(plan)?;
     Ok(Prepared { installation, upgrade, image, extensions: Extensions::default() })
 }
 

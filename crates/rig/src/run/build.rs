@@ -24,8 +24,18 @@ pub struct Build {
     /// The ID of the container image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub image: Option<String>,
+    /// The commit that the software records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub commit: Option<String>,
+    /// The value of `--build-label`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub label: Option<String>,
     #[serde(skip)]
     pub(super) files: Vec<PathBuf>,
+    #[serde(skip)]
+    pub(super) files_to_copy: Vec<(PathBuf, PathBuf)>,
 }
 
 impl Build {
@@ -45,14 +55,34 @@ impl Build {
             }
     }
 
-    /// Like [`Self::is_same`] for a build of which only the displayed form was stored.
+    /// Returns the version and the hashes, which campaigns store to recognize the build. Unlike the
+    /// displayed form, it does not change with a label.
+    #[doc(hidden)]
+    pub fn identity(&self) -> String {
+        Self { commit: None, label: None, ..self.clone() }.to_string()
+    }
+
+    /// Returns the name by which Git may know the build's source.
+    #[doc(hidden)]
+    pub fn revision(&self) -> Option<&str> {
+        self.commit.as_deref().or(self.label.as_deref())
+    }
+
+    /// Returns each file that a copy of the build needs, and its path below the copy's. Empty for a
+    /// release, an image or a `system.toml`.
+    #[doc(hidden)]
+    pub fn files_to_copy(&self) -> &[(PathBuf, PathBuf)] {
+        &self.files_to_copy
+    }
+
+    /// Like [`Self::is_same`] for a build of which only the [identity](Self::identity) was stored.
     #[doc(hidden)]
     pub fn is_shown_as(&self, shown: &str) -> bool {
-        let files = Self { image: None, ..self.clone() }.to_string();
+        let files = Self { image: None, ..self.clone() }.identity();
         let has_same_files = shown.strip_prefix(&files).is_some_and(|image| {
             image.is_empty() || (self.image.is_none() && image.starts_with(IMAGE))
         });
-        shown == self.to_string() || (self.sha256.is_some() && has_same_files)
+        shown == self.identity() || (self.sha256.is_some() && has_same_files)
     }
 
     /// Returns the `--system` value of this build, if this host has run it and still has its files.
@@ -76,7 +106,19 @@ impl fmt::Display for Build {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hash = self.sha256.iter().map(|hash| format!(", sha256:{hash:.12}"));
         let image = self.image.iter().map(|id| format!("{IMAGE}{id:.19}"));
-        let text: String = [self.version.clone()].into_iter().chain(hash).chain(image).collect();
+        let label = self
+            .label
+            .iter()
+            .filter(|it| self.commit.as_ref().is_none_or(|commit| !it.starts_with(commit)));
+        let label = label.map(|label| format!(", {label}"));
+        let commit = self.commit.iter().map(|commit| format!(", commit {commit:.12}"));
+        let text: String = [self.version.clone()]
+            .into_iter()
+            .chain(label)
+            .chain(commit)
+            .chain(hash)
+            .chain(image)
+            .collect();
         // A history may come from anyone.
         f.write_str(&sanitized(&text))
     }
@@ -91,9 +133,10 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, "abc").unwrap();
         let files = vec![file.path().to_owned()];
-        let build =
-            Build { version: "x 1".into(), sha256: hash(&files).unwrap(), image: None, files };
-        assert_eq!(build.to_string(), "x 1, sha256:ba7816bf8f01");
+        let (sha256, commit) = (hash(&files).unwrap(), Some("0123456789abcdef".into()));
+        let build = Build { version: "x 1".into(), sha256, commit, files, ..Build::default() };
+        assert_eq!(build.to_string(), "x 1, commit 0123456789ab, sha256:ba7816bf8f01");
+        assert_eq!(build.identity(), "x 1, sha256:ba7816bf8f01");
         assert!(!build.has_changed());
         std::fs::write(&file, "abd").unwrap();
         assert!(build.has_changed());

@@ -12,8 +12,10 @@ use workloads::thread::on_thread;
 
 use crate::plan::client::{ClientChoice, JavaVersion};
 use crate::plan::share_groups::has_share_groups;
+use crate::plan::{ClusterPlan, Plan};
 use crate::process::console::print_notice;
 use crate::process::exit::Failure;
+use crate::systems::own_kafka_build;
 
 macro_rules! java_sources {
     ($($name:literal),*) => {
@@ -54,13 +56,18 @@ const JAVA_ARGUMENTS: &[&str] = &[
 ///
 /// The Java driver is downloaded and compiled on first use, so call this once before entering the
 /// sandbox, which has no network.
-pub fn prepare(client: &ClientChoice) -> Result<Option<Command>, Failure> {
+pub fn prepare(client: &ClientChoice, cluster: &ClusterPlan) -> Result<Option<Command>, Failure> {
     match client {
         ClientChoice::Librdkafka => Ok(None),
         ClientChoice::Java(JavaVersion(version)) => {
             let count = JAVA_DRIVER.sources.len() - usize::from(!has_share_groups(version));
             let driver = JavaProgram { sources: &JAVA_DRIVER.sources[..count], ..JAVA_DRIVER };
-            let mut command = driver.build(version, &mut print_notice).map_err(|error| {
+            let build = client.is_of_build(cluster).then(|| own_kafka_build(cluster.software()));
+            let command = match build.transpose()?.flatten() {
+                Some(build) => driver.build_with(&build, &mut print_notice),
+                None => driver.build(version, &mut print_notice),
+            };
+            let mut command = command.map_err(|error| {
                 let message = format!("--client {client}: {error}");
                 match error {
                     ProgramError::NoRelease(_) => Failure::usage(message),
@@ -88,11 +95,11 @@ pub fn prepare(client: &ClientChoice) -> Result<Option<Command>, Failure> {
 
 /// Starts the driver, if `client` needs one. Its stderr goes to `client.log` in `run_dir`.
 pub(crate) async fn start(
-    client: &ClientChoice,
+    Plan { client, cluster, .. }: &Plan,
     run_dir: &Path,
     recorder: Arc<dyn Record>,
 ) -> Result<Option<Arc<ClientDriver>>, Failure> {
-    let Some(command) = prepare(client)? else { return Ok(None) };
+    let Some(command) = prepare(client, cluster)? else { return Ok(None) };
     let path = run_dir.join("client.log");
     let log = File::create(&path)
         .map_err(|error| Failure::internal(format!("cannot create {}: {error}", path.display())))?;

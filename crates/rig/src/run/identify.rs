@@ -4,7 +4,7 @@ use cluster::BackendError;
 use cluster::docker::{Engine, ImageChoice, ensure_image};
 use tracing::warn;
 
-use super::bring_up::{Prepared, prepare};
+use super::bring_up::{Prepared, install, prepare};
 use super::build::Build;
 use super::build_hashes::{BuildHashes, hash};
 use crate::plan::ClusterPlan;
@@ -19,8 +19,17 @@ impl Build {
     /// # Errors
     /// Fails if the host cannot run the software.
     pub fn of(plan: &ClusterPlan) -> Result<Self, Failure> {
-        let prepared = prepare(plan)?;
-        let mut build = Self::of_files(plan, &prepared)?;
+        Self::of_prepared(plan, &prepare(plan)?)
+    }
+
+    /// Like [`Self::of`], on a host that need not be able to run a cluster.
+    #[doc(hidden)]
+    pub fn installed(plan: &ClusterPlan) -> Result<Self, Failure> {
+        Self::of_prepared(plan, &install(plan)?)
+    }
+
+    fn of_prepared(plan: &ClusterPlan, prepared: &Prepared) -> Result<Self, Failure> {
+        let mut build = Self::of_files(plan, prepared)?;
         if let Some(choice) = &prepared.image {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             let runtime = runtime
@@ -60,7 +69,17 @@ impl Build {
         if let Some(version) = prepared.installation.reported_version() {
             exact.version = version;
         }
-        Ok(Self { version: exact.label(), sha256, image: None, files })
+        // An upgrade has two builds, and so no single commit or copy.
+        let single = Some(&prepared.installation).filter(|_| plan.upgrade.is_none());
+        Ok(Self {
+            version: exact.label(),
+            sha256,
+            image: None,
+            commit: single.and_then(|it| it.commit()),
+            label: plan.build_label.clone(),
+            files,
+            files_to_copy: single.map(|it| it.files_to_copy()).unwrap_or_default(),
+        })
     }
 }
 

@@ -366,8 +366,7 @@ impl Run<'_> {
     }
 
     async fn start_client_driver(&self) -> Result<Option<Arc<ClientDriver>>, Failure> {
-        let (client, dir) = (&self.plan.client, self.stored.path());
-        match client_driver::start(client, dir, self.recorder.clone()).await? {
+        match client_driver::start(self.plan, self.stored.path(), self.recorder.clone()).await? {
             Some(driver) if self.plan.has_transactions() && !driver.has_transactions() => {
                 Err(Failure::usage(format!(
                     "--client: this run uses transactions, which need the driver features \

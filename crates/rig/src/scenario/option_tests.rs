@@ -14,7 +14,7 @@ use crate::plan::patch::{PlanPatch, resolve};
 const SAMPLES: &str = "system=kafka backend=docker brokers=4 controllers=3 stock-timeouts stock-jvm \
     system-config=num.io.threads=3 node-log=broker=debug follower-reads zones=3 ready-limit=9s \
     upgrade-to=highwater upgrade-to=highwater+rollback system=kafka+log-dirs=2 \
-    system=kafka+coverage \
+    system=kafka+coverage system=kafka+jvm-option=-ea build-label=x \
     system=kafka+tiered-storage workload=log time-limit=77s warm-up=1s rate=7 poll-share=0.5 \
     topics=x partitions=7 replication-factor=2 topic-config=flush.ms=7 producers=7 consumers=7 \
     pipelined-producers=1 vary-records=99 extra-topics client=java acks=1 idempotence=false \

@@ -49,6 +49,7 @@ fn programs(patch: &PlanPatch) -> impl Iterator<Item = &'static str> {
         ("upgrade-to", !cluster.upgrade_to.iter().all(is_built_in)),
         ("kafka-home", cluster.kafka_home.is_some()),
         ("kafka-image", cluster.kafka_image.is_some()),
+        ("jvm-option", cluster.jvm_option.is_some()),
         ("program", cluster.program.is_some()),
         ("app", patch.workload.app.is_some()),
         ("client", matches!(patch.workload.client, Some(ClientChoice::Exec(_)))),

@@ -12,6 +12,7 @@ use cluster::{NodeName, Role, System, SystemOptions};
 use history::Capability;
 use nemesis::Needs;
 use tokio::runtime::Runtime;
+use tracing_subscriber::filter::Targets;
 
 use super::kafka_configs::{self, ConfigError};
 use super::software::{BackendKind, Software};
@@ -89,6 +90,11 @@ pub trait Definition: Sync {
         kafka_configs::check_topic_config(name, value)
     }
 
+    /// Validates the value of `--node-log`.
+    fn check_log_filter(&self, _filter: &Targets) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Validates the name of a broker config override.
     fn check_broker_config(&self, _name: &str) -> Result<(), ConfigError> {
         Ok(())
@@ -163,6 +169,17 @@ pub trait Installation: Debug + Send + Sync {
         None
     }
 
+    /// Returns the commit from which the software was built, if it records that. Blocks the thread.
+    fn commit(&self) -> Option<String> {
+        None
+    }
+
+    /// Returns each file that a copy of the build needs, and its path below the one that selects that
+    /// copy. Empty if the rig cannot copy the build, or can download it again.
+    fn files_to_copy(&self) -> Vec<(PathBuf, PathBuf)> {
+        Vec::new()
+    }
+
     /// Returns the versions of the system and its runtime, by name, to be stored with the run.
     fn versions(&self) -> BTreeMap<String, String> {
         BTreeMap::new()
@@ -187,6 +204,7 @@ pub enum SystemFlag {
     KafkaHome,
     KafkaImage,
     NodeLog,
+    JvmOption,
     FollowerReads,
     LogDirs,
     TieredStorage,
@@ -202,6 +220,7 @@ impl SystemFlag {
             Self::KafkaHome => "--kafka-home",
             Self::KafkaImage => "--kafka-image",
             Self::NodeLog => "--node-log",
+            Self::JvmOption => "--jvm-option",
             Self::FollowerReads => "--follower-reads",
             Self::LogDirs => "--log-dirs",
             Self::TieredStorage => "--tiered-storage",

@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fs, io};
 
@@ -28,6 +28,14 @@ use crate::process::exit::Failure;
 
 /// Timeout for `highwater --version`.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
+
+static OWN_COMMIT: OnceLock<&str> = OnceLock::new();
+
+/// Records the commit of this executable. Only the top crate knows it, so that a new commit does not
+/// rebuild the others.
+pub fn set_own_commit(commit: &'static str) {
+    OWN_COMMIT.get_or_init(|| commit);
+}
 
 pub(super) struct InRepoBroker;
 
@@ -140,16 +148,24 @@ impl Executable {
         })
     }
 
-    /// Runs `--version`, unless the file is a script, which may expect only a broker's arguments.
-    fn query_version(&self) -> Option<String> {
+    fn is_current(&self) -> bool {
+        Self::current().is_ok_and(|current| current.0 == self.0)
+    }
+
+    /// Returns the output for `arguments`, unless the file is a script, which may expect only those
+    /// that start a broker.
+    fn query(&self, arguments: &[&str]) -> Option<String> {
         let mut magic = [0; 4];
         fs::File::open(&self.0).ok()?.read_exact(&mut magic).ok()?;
         if magic != *b"\x7fELF" {
             return None;
         }
-        let output = output_within(Command::new(&self.0).arg("--version"), VERSION_TIMEOUT).ok()?;
-        let text = String::from_utf8(output.stdout).ok()?;
-        Some(text.lines().next()?.strip_prefix("highwater ")?.to_owned())
+        let output = output_within(Command::new(&self.0).args(arguments), VERSION_TIMEOUT).ok()?;
+        String::from_utf8(output.stdout).ok()
+    }
+
+    fn query_version(&self) -> Option<String> {
+        Some(self.query(&["--version"])?.lines().next()?.strip_prefix("highwater ")?.to_owned())
     }
 
     /// Links or copies the executable into `dir`, so that restarted nodes run the same binary even
@@ -191,8 +207,22 @@ impl Installation for Executable {
     }
 
     fn reported_version(&self) -> Option<String> {
-        let is_current = Self::current().is_ok_and(|current| current.0 == self.0);
-        (!is_current).then(|| self.query_version().unwrap_or_else(|| "(unknown version)".into()))
+        (!self.is_current())
+            .then(|| self.query_version().unwrap_or_else(|| "(unknown version)".into()))
+    }
+
+    fn commit(&self) -> Option<String> {
+        if self.is_current() {
+            return OWN_COMMIT.get().map(|it| (*it).to_owned());
+        }
+        // The output is `highwater-broker VERSION (COMMIT)`.
+        let text = self.query(&["broker", "--version"])?;
+        let commit = text.trim_end().strip_suffix(')')?.rsplit_once('(')?.1;
+        commit.bytes().all(|it| it.is_ascii_hexdigit()).then(|| commit.to_owned())
+    }
+
+    fn files_to_copy(&self) -> Vec<(PathBuf, PathBuf)> {
+        vec![(self.0.clone(), PathBuf::new())]
     }
 
     fn image(&self) -> Option<ImageChoice> {

@@ -1,23 +1,26 @@
-//! Apache Kafka, from the Maven cache, an unpacked distribution or a container image.
+//! Apache Kafka, from the Maven cache, a build on this host or a container image.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_images};
-use cluster::kafka::internal::{CoverageAgent, FailpointAgent};
+use cluster::kafka::internal::{CoverageAgent, FailpointAgent, JvmOptions, KafkaBuild};
 use cluster::kafka::{
-    DEFAULT_VERSION, Distribution, DistributionError, Kafka, TieredStorage, check_clock_support,
-    find_java,
+    DEFAULT_VERSION, Distribution, DistributionError, Kafka, TieredStorage, apache_release,
+    check_clock_support, find_java,
 };
 use cluster::{BackendError, System};
 use history::Capability;
 use nemesis::Needs;
 use tokio::runtime::Runtime;
 use tracing::info;
+use tracing::level_filters::LevelFilter;
+use tracing_subscriber::filter::Targets;
 
 use super::definition::{Definition, Installation, Setup, SystemFlag};
 use super::kafka_configs::{self, ConfigError};
+use super::kafka_image::KafkaImage;
 use super::software::{BackendKind, Software};
 use super::tuning::Tuning;
 use crate::process::console::print_notice;
@@ -45,42 +48,42 @@ impl Definition for ApacheKafka {
         let coverage = software.coverage.then(|| CoverageAgent::resolve(&mut log)).transpose();
         let coverage =
             coverage.map_err(|error| Failure::unavailable(format!("--coverage: {error}")))?;
-        if software.backend == BackendKind::Docker {
-            let image = match software.kafka_image {
-                Some(image) => ImageChoice::Named(image.to_owned()),
-                None => ImageChoice::Kafka(software.version.to_owned()),
-            };
-            let distribution = Distribution::in_image(software.version);
-            return Ok(Arc::new(Installed {
-                distribution,
-                image: Some(image),
-                tiered_storage: None,
-                agent,
-                coverage,
-            }));
-        }
-        match Distribution::resolve(software.version, software.kafka_home, &mut log) {
-            Ok(distribution) => {
-                let plugin = || match TieredStorage::resolve(&distribution.version, &mut log) {
-                    Ok(it) if software.remote_faults => {
-                        it.with_faults(&distribution.version, &mut log)
-                    }
-                    result => result,
-                };
-                let tiered_storage = software.tiered_storage.then(plugin).transpose();
-                let tiered_storage = tiered_storage.map_err(|reason| {
-                    Failure::unavailable(format!("--tiered-storage: {reason}"))
-                })?;
-                Ok(Arc::new(Installed {
-                    distribution,
-                    image: None,
-                    tiered_storage,
-                    agent,
-                    coverage,
-                }))
+        let (distribution, image, build) = match (software.backend, software.kafka_image) {
+            (BackendKind::Docker, Some(image)) => {
+                let KafkaImage { dir, build } = KafkaImage::read(image)?;
+                if apache_release(&build.version) != apache_release(software.version) {
+                    return Err(Failure::usage(format!(
+                        "the image {image} contains Kafka {}, but the plan is for {}",
+                        build.version, software.version
+                    )));
+                }
+                let distribution = Distribution::in_image_dir(&build.version, &dir);
+                (distribution, Some(ImageChoice::Named(image.to_owned())), Some(build))
             }
-            Err(error) => Err(failure(&error)),
-        }
+            (BackendKind::Docker, None) => {
+                let image = ImageChoice::Kafka(software.version.to_owned());
+                (Distribution::in_image(software.version), Some(image), None)
+            }
+            (BackendKind::Namespaces, _) => {
+                let resolved =
+                    Distribution::resolve(software.version, software.kafka_home, &mut log);
+                (resolved.map_err(|error| failure(&error))?, None, own_build(software)?)
+            }
+        };
+        let plugin = || {
+            let plugin = match &build {
+                Some(build) => TieredStorage::of_build(build, &mut log)?,
+                None => TieredStorage::resolve(&distribution.version, &mut log)?,
+            };
+            if !software.remote_faults {
+                return Ok(plugin);
+            }
+            plugin.with_faults(&distribution.version, build.as_ref(), &mut log)
+        };
+        let tiered_storage = (software.tiered_storage && image.is_none()).then(plugin).transpose();
+        let tiered_storage = tiered_storage
+            .map_err(|reason| Failure::unavailable(format!("--tiered-storage: {reason}")))?;
+        Ok(Arc::new(Installed { distribution, image, build, tiered_storage, agent, coverage }))
     }
 
     fn check_download(&self, software: Software<'_>) -> Result<bool, Failure> {
@@ -96,6 +99,8 @@ impl Definition for ApacheKafka {
             SystemFlag::Version,
             SystemFlag::KafkaHome,
             SystemFlag::KafkaImage,
+            SystemFlag::NodeLog,
+            SystemFlag::JvmOption,
             SystemFlag::FollowerReads,
             SystemFlag::LogDirs,
             SystemFlag::TieredStorage,
@@ -113,6 +118,10 @@ impl Definition for ApacheKafka {
             "producer.id.expiration.check.interval.ms",
         ];
         Tuning { background_configs, ..Tuning::CONSERVATIVE }
+    }
+
+    fn check_log_filter(&self, filter: &Targets) -> Result<(), String> {
+        log_levels(filter).map(drop)
     }
 
     fn check_broker_config(&self, name: &str) -> Result<(), ConfigError> {
@@ -140,6 +149,32 @@ impl Definition for ApacheKafka {
     }
 }
 
+/// Returns the user's build that `software` runs, if it is not a release from Maven.
+pub(crate) fn own_build(software: Software<'_>) -> Result<Option<KafkaBuild>, Failure> {
+    match (software.kafka_image, software.kafka_home) {
+        (Some(image), _) => KafkaImage::read(image).map(|it| Some(it.build)),
+        (None, Some(home)) => KafkaBuild::locate(home)
+            .map(Some)
+            .map_err(|reason| Failure::unavailable(format!("{}: {reason}", home.display()))),
+        (None, None) => Ok(None),
+    }
+}
+
+/// Converts a filter such as `kafka.cluster=debug` to loggers and their levels.
+fn log_levels(filter: &Targets) -> Result<Vec<(Option<String>, String)>, String> {
+    let root = filter.default_level().map(|level| (None, level));
+    let levels = root.into_iter().chain(filter.iter().map(|(logger, level)| (Some(logger), level)));
+    let is_name = |it: &str| it.chars().all(|c| c.is_ascii_alphanumeric() || "._$".contains(c));
+    let convert = |(logger, level): (Option<&str>, LevelFilter)| match logger {
+        Some(name) if !is_name(name) => Err(format!("`{name}` is not the name of a Java logger")),
+        _ if level < LevelFilter::INFO => Err(format!(
+            "{level} would hide messages that the checkers read; use info, debug or trace"
+        )),
+        _ => Ok((logger.map(str::to_owned), level.to_string().to_uppercase())),
+    };
+    levels.map(convert).collect()
+}
+
 /// Reports a slow step of an installation. Logging is not initialized outside the sandbox.
 pub(super) fn report_progress(text: &str) {
     if tracing::dispatcher::has_been_set() { info!("{text}") } else { print_notice(text) }
@@ -156,6 +191,8 @@ fn failure(error: &DistributionError) -> Failure {
 struct Installed {
     distribution: Distribution,
     image: Option<ImageChoice>,
+    /// `None` for a release from Maven, and for the rig's image of one.
+    build: Option<KafkaBuild>,
     tiered_storage: Option<TieredStorage>,
     agent: Option<FailpointAgent>,
     coverage: Option<CoverageAgent>,
@@ -169,7 +206,11 @@ impl Installation for Installed {
             configs.append(&mut setup.options.overrides);
             setup.options.overrides = configs;
         }
-        let kafka = Kafka::new(self.distribution.clone(), setup.options, setup.seed)?;
+        let filter = setup.software.node_log.map(|it| it.parse().map_err(|_| it.to_owned()));
+        let log_levels = filter.map_or(Ok(Vec::new()), |it| log_levels(&it?));
+        let log_levels = log_levels.map_err(|it| Failure::usage(format!("--node-log: {it}")))?;
+        let jvm = JvmOptions { flags: setup.software.jvm_options.to_vec(), log_levels };
+        let kafka = Kafka::new(self.distribution.clone(), setup.options, setup.seed)?.with_jvm(jvm);
         Ok(Box::new(kafka.with_agent(self.agent.clone()).with_coverage(self.coverage.clone())))
     }
 
@@ -182,6 +223,15 @@ impl Installation for Installed {
         self.image.clone()
     }
 
+    fn commit(&self) -> Option<String> {
+        self.build.as_ref()?.commit()
+    }
+
+    fn files_to_copy(&self) -> Vec<(PathBuf, PathBuf)> {
+        let build = self.build.as_ref().filter(|_| self.image.is_none());
+        build.map(KafkaBuild::files_to_copy).unwrap_or_default()
+    }
+
     fn versions(&self) -> BTreeMap<String, String> {
         let mut versions =
             BTreeMap::from([("kafka".to_owned(), self.distribution.version.clone())]);
@@ -191,5 +241,19 @@ impl Installation for Installed {
             versions.insert("java".to_owned(), format!("{version} ({})", path.display()));
         }
         versions
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn log_filter_may_only_add_messages() {
+        let levels = |text: &str| log_levels(&text.parse().unwrap());
+        let expected = [(None, "DEBUG".into()), (Some("kafka.cluster".into()), "TRACE".into())];
+        assert_eq!(levels("kafka.cluster=trace,debug").unwrap(), expected);
+        assert!(levels("kafka=warn").unwrap_err().contains("would hide messages"));
+        assert!(levels("a b=debug").unwrap_err().contains("not the name"));
     }
 }

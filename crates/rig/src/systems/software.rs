@@ -20,6 +20,7 @@ pub struct Software<'a> {
     pub(crate) failpoints: bool,
     pub(crate) coverage: bool,
     pub(crate) node_log: Option<&'a str>,
+    pub(crate) jvm_options: &'a [String],
 }
 
 /// The backend that runs the nodes.

@@ -15,6 +15,7 @@ use super::options::{
     allowed,
 };
 use crate::plan::app::AppPlan;
+use crate::plan::client::ClientChoice;
 use crate::plan::config_file::{Recipient, expand};
 use crate::plan::durations::{millis, millis_or_zero, small_millis};
 use crate::plan::features::UpgradePlan;
@@ -70,7 +71,11 @@ impl PlanPatch {
 
     fn apply_options(&self, mut plan: Plan) -> Result<Plan, Failure> {
         plan.config_files.extend_from_slice(&self.config_files);
+        let had_own_client = plan.client.is_of_build(&plan.cluster);
         self.cluster.apply(&mut plan.cluster)?;
+        if had_own_client && !plan.client.is_of_build(&plan.cluster) {
+            plan.client = ClientChoice::java_for(&plan.cluster);
+        }
         self.workload.apply(&mut plan)?;
         self.producer.apply(&mut plan.queue.producer)?;
         self.consumer.apply(&mut plan)?;
@@ -127,6 +132,8 @@ impl ClusterOptions {
         set(&mut plan.coverage, self.coverage.as_ref());
         if let Some(filter) = &self.node_log {
             plan.system.check_flag(SystemFlag::NodeLog)?;
+            let checked = plan.system.definition().check_log_filter(filter);
+            checked.map_err(|reason| Failure::usage(format!("--node-log: {reason}")))?;
             plan.node_log = Some(filter.to_string());
         }
         set_ms(&mut plan.ready_limit_ms, "--ready-limit", self.ready_limit, millis)?;

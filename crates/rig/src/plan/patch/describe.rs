@@ -87,6 +87,9 @@ fn cluster(plan: &ClusterPlan) -> ClusterOptions {
         kafka_home: plan.kafka_home.clone(),
         kafka_image: plan.kafka_image.clone(),
         node_log: plan.node_log.as_ref().and_then(|filter| filter.parse().ok()),
+        jvm_option: Some(plan.jvm_options.clone()).filter(|it| !it.is_empty()),
+        // A scenario outlives the build.
+        build_label: None,
         follower_reads: Some(plan.features.follower_reads),
         log_dirs: Some(plan.features.log_dirs.unwrap_or(1)),
         zones: Some(plan.features.zones.unwrap_or(1)),

@@ -30,8 +30,8 @@ options! {
         /// System under test: highwater, kafka, kafka:VERSION or ./DIR.
         ///
         /// The highwater system is the in-repo broker. DIR describes any other in a system.toml.
-        /// Append a build to test that one: `highwater@EXECUTABLE`, `kafka@DISTRIBUTION` or
-        /// `kafka@docker://IMAGE`.
+        /// Append a build to test that one: `highwater@EXECUTABLE`, `kafka@PATH` or
+        /// `kafka@docker://IMAGE`. PATH is a distribution, its .tgz, or a built checkout.
         #[arg(long, value_name = "NAME[:VERSION]")]
         system: String,
         /// Backend that runs the nodes.
@@ -67,18 +67,24 @@ options! {
         /// A run or a hunt then reports the share of its branches. This is the default of a night.
         #[arg(long, num_args = 0..=1, default_missing_value = "true", value_name = "BOOL")]
         coverage: bool,
-        /// Unpacked Kafka distribution to use.
+        /// Kafka distribution, archive or checkout to use.
         ///
-        /// The directory must contain libs/. Defaults to `KAFKA_HOME`, unless `kafka:VERSION`
-        /// selects a different version. With this flag, a different version is an error.
+        /// Defaults to `KAFKA_HOME`, unless `kafka:VERSION` selects a different version. With this
+        /// flag, a different version is an error.
         #[arg(long, value_name = "DIR")]
         kafka_home: PathBuf,
         /// Image for the docker backend, e.g. apache/kafka:4.1.1.
         #[arg(long, value_name = "IMAGE")]
         kafka_image: String,
-        /// Log filter for the in-repo broker, e.g. broker=debug.
+        /// Log levels of the nodes, e.g. broker=debug, or kafka.cluster=debug on Kafka.
         #[arg(long, value_name = "FILTER")]
         node_log: Targets,
+        /// Add an option to the JVM of each Kafka node, e.g. -ea (repeatable).
+        #[arg(long, value_name = "OPTION", allow_hyphen_values = true)]
+        jvm_option: Vec<String>,
+        /// Name the build in reports, e.g. by its commit.
+        #[arg(long, value_name = "TEXT")]
+        build_label: String,
         /// Let consumers read from followers (KIP-392).
         ///
         /// Gives each broker its own rack, and spreads the consumers over the racks.
@@ -99,8 +105,8 @@ options! {
         tiered_storage: bool,
         /// Release to upgrade the nodes to, one at a time.
         ///
-        /// Takes kafka:VERSION, highwater (this build), or the path of an unpacked Kafka
-        /// distribution or of a highwater executable. A path must contain a slash. A test then
+        /// Takes kafka:VERSION, highwater (this build), or the path of a build of Kafka
+        /// or of a highwater executable. A path must contain a slash. A test then
         /// raises metadata.version. In a scenario, steps control the upgrade.
         #[arg(long, value_name = "NAME[:VERSION]|PATH")]
         upgrade_to: String,

@@ -1,14 +1,19 @@
 //! Applies the options that select a system, its build and its backend.
 
+use cluster::kafka::internal::JvmOptions;
+use cluster::security::is_secret;
+
 use super::PlanPatch;
 use super::options::ClusterOptions;
 use crate::plan::ClusterPlan;
 use crate::plan::system::{
     BackendKind, IMAGE_SCHEME, KafkaHome, SystemChoice, SystemKind, conflict, executable,
-    parse_system, split_build, system_text,
+    image_version, parse_system, split_build, system_text,
 };
 use crate::process::exit::Failure;
 use crate::systems::SystemFlag;
+
+const MAX_LABEL_CHARS: usize = 100;
 
 impl ClusterOptions {
     pub(super) fn apply_software(&self, plan: &mut ClusterPlan) -> Result<(), Failure> {
@@ -31,9 +36,30 @@ impl ClusterOptions {
             (plan.system, plan.version) = (choice.system, choice.version);
             (plan.kafka_home, plan.kafka_image) = (choice.kafka_home, choice.image);
             (plan.program, plan.node_log, plan.upgrade) = (choice.program, None, None);
-            plan.coverage = false;
+            (plan.coverage, plan.build_label) = (false, None);
+            if !plan.system.accepts(SystemFlag::JvmOption) {
+                plan.jvm_options.clear();
+            }
         }
-        plan.kafka_image = self.kafka_image.clone().or(plan.kafka_image.take());
+        if let Some(image) = &self.kafka_image {
+            if plan.system.accepts(SystemFlag::KafkaImage) {
+                let is_named = self.system.as_ref().is_some_and(|it| it.contains(':'));
+                let version = image_version(image, is_named.then_some(&plan.version));
+                let version =
+                    version.map_err(|it| Failure::usage(format!("--kafka-image: {it}")))?;
+                plan.version = version.unwrap_or_else(|| plan.version.clone());
+            }
+            plan.kafka_image = Some(image.clone());
+        }
+        if let Some(options) = &self.jvm_option {
+            plan.system.check_flag(SystemFlag::JvmOption)?;
+            let checked = options.iter().try_for_each(|it| check_jvm_option(it, plan.backend));
+            checked.map_err(|reason| Failure::usage(format!("--jvm-option: {reason}")))?;
+            plan.jvm_options.clone_from(options);
+        }
+        if let Some(label) = &self.build_label {
+            plan.build_label = Some(checked_label(label)?);
+        }
         if let Some(path) = &self.program {
             let invalid =
                 |reason| Failure::usage(format!("--program {}: {reason}", path.display()));
@@ -53,9 +79,40 @@ impl ClusterOptions {
     }
 }
 
+fn check_jvm_option(option: &str, backend: BackendKind) -> Result<(), String> {
+    let property = option.strip_prefix("-D").and_then(|it| it.split_once('='));
+    let is_missing = |agent: &std::path::Path| {
+        !agent.is_absolute() || (backend == BackendKind::Namespaces && !agent.is_file())
+    };
+    match property {
+        Some((name, _)) if is_secret(name) => {
+            Err(format!("-D{name} may be a credential, and the options are stored with the run"))
+        }
+        _ if !option.starts_with('-') => Err(format!("`{option}` does not start with `-`")),
+        None if option.contains(" -") => Err("give each option a flag of its own".to_owned()),
+        _ if JvmOptions::agent_of(option).is_some_and(is_missing) => {
+            Err(format!("`{option}` must name an existing file by its absolute path"))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A label appears in lines of reports, and as a revision in `git bisect start`.
+fn checked_label(label: &str) -> Result<String, Failure> {
+    let label = label.trim();
+    let is_valid = (1..=MAX_LABEL_CHARS).contains(&label.chars().count())
+        && !label.starts_with('-')
+        && !label.contains(char::is_control);
+    is_valid.then(|| label.to_owned()).ok_or_else(|| {
+        Failure::usage(format!(
+            "--build-label: expected one line of 1 to {MAX_LABEL_CHARS} characters that does not start with `-`"
+        ))
+    })
+}
+
 impl PlanPatch {
-    /// Returns this patch for each of `systems`. `--program` and `--kafka-image` go only to the
-    /// systems that accept them. If none does, all get them, and their plans are rejected.
+    /// Returns this patch for each of `systems`. `--program`, `--kafka-image` and `--jvm-option` go
+    /// only to the systems that accept them. If none does, all get them, and their plans are rejected.
     pub fn for_systems(&self, systems: &[String]) -> Result<Vec<Self>, Failure> {
         let kinds = systems.iter().map(|system| Ok(parse_system(system)?.0));
         let kinds = kinds.collect::<Result<Vec<SystemKind>, Failure>>()?;
@@ -65,6 +122,7 @@ impl PlanPatch {
             patch.cluster.system = Some(system.clone());
             patch.cluster.program.take_if(|_| !keeps(SystemFlag::Program));
             patch.cluster.kafka_image.take_if(|_| !keeps(SystemFlag::KafkaImage));
+            patch.cluster.jvm_option.take_if(|_| !keeps(SystemFlag::JvmOption));
             patch
         });
         Ok(patches.collect())
@@ -72,6 +130,14 @@ impl PlanPatch {
 }
 
 impl ClusterPlan {
+    /// Returns false for a release that the rig downloads.
+    #[doc(hidden)]
+    pub fn has_own_build(&self) -> bool {
+        !self.system.accepts(SystemFlag::Version)
+            || self.kafka_home.is_some()
+            || self.kafka_image.is_some()
+    }
+
     /// Returns the `--system` value that selects this system and build on this host.
     #[doc(hidden)]
     pub fn system_value(&self) -> String {
@@ -129,6 +195,7 @@ mod tests {
     #[test]
     fn missing_or_conflicting_build_is_rejected() {
         let home = distribution("4.0.0");
+        fs::create_dir(home.path().join("empty")).unwrap();
         for (flags, expected) in [
             ("highwater@./missing", "not an executable file"),
             ("highwater@", "not an executable file"),
@@ -136,7 +203,14 @@ mod tests {
             ("highwater@/bin/sh --program /bin/sh", "cannot be combined with --program"),
             ("kafka@4.1.1", "did you mean `kafka:4.1.1`?"),
             ("kafka@apache/kafka:4.1.1", "kafka@docker://IMAGE"),
-            ("kafka@/", "no Kafka broker jar"),
+            ("kafka@HOME/empty", "no Kafka broker jar"),
+            ("HOME", "did you mean `kafka@"),
+            ("highwater --jvm-option -ea", "--jvm-option needs --system kafka"),
+            ("kafka --jvm-option ea", "does not start with `-`"),
+            ("kafka --jvm-option -javaagent:a.jar", "absolute path"),
+            ("kafka --jvm-option -Dssl.key.password=x", "may be a credential"),
+            ("kafka --node-log warn", "would hide messages"),
+            ("kafka --build-label=-x", "--build-label: expected one line"),
             ("kafka:4.1.1@HOME", "contains Kafka 4.0.0"),
             ("kafka@HOME --kafka-home HOME", "cannot be combined with --kafka-home"),
             ("kafka@HOME --backend docker", "highwater image build"),
@@ -146,6 +220,24 @@ mod tests {
             let flags = flags.replace("HOME", &home.path().to_string_lossy());
             let error = plan(&format!("--system {flags}")).unwrap_err().message;
             assert!(error.contains(expected), "{flags}: {error}");
+        }
+    }
+
+    #[test]
+    fn java_client_of_a_build_follows_the_system() {
+        let home = distribution("4.5.0-SNAPSHOT");
+        for (client, system, expected) in [
+            ("java:4.5.0-SNAPSHOT", "kafka:4.1.1", "java:4.1.1".to_owned()),
+            (
+                "java:4.5.0-SNAPSHOT",
+                "highwater",
+                format!("java:{}", cluster::kafka::DEFAULT_VERSION),
+            ),
+            ("java:3.9.1", "kafka:4.1.1", "java:3.9.1".to_owned()),
+        ] {
+            let own = plan(&format!("--system kafka@{} --client {client}", home.path().display()));
+            let moved = patch(&format!("--system {system}")).apply(own.unwrap()).unwrap();
+            assert_eq!(moved.client.to_string(), expected, "{system}");
         }
     }
 

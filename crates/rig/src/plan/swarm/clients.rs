@@ -15,7 +15,6 @@ use super::draw::Draw;
 use crate::plan::ClusterPlan;
 use crate::plan::client::{ClientChoice, JavaVersion};
 use crate::plan::patch::PlanPatch;
-use crate::systems::{SystemFlag, SystemKind};
 
 const TRANSACTIONS_PROBABILITY: f64 = 0.35;
 /// The probability that a run with transactions, and without other targets, targets a coordinator.
@@ -57,23 +56,24 @@ impl Draw<'_> {
             && !self.given.fixes_client()
             && (self.environment.has_java)()
         {
-            self.add(Choice::JavaClient(java_version(self.system, &self.environment.version)));
+            self.add(Choice::JavaClient(self.environment.java_client.clone()));
         }
     }
 }
 
-/// Returns the version of the Java client that suits a system, or `None` for the default.
-fn java_version(system: SystemKind, version: &str) -> Option<JavaVersion> {
-    // Test the client of the same Apache Kafka release, which other versions do not name.
-    let is_release = system.accepts(SystemFlag::KafkaHome) && !version.contains('-');
-    version.to_owned().try_into().ok().filter(|_| is_release)
+/// Returns the version of the Java client that suits `cluster`, or `None` for the default.
+pub(super) fn java_version(cluster: &ClusterPlan) -> Option<JavaVersion> {
+    match ClientChoice::java_for(cluster) {
+        ClientChoice::Java(version) if version.0 == cluster.version => Some(version),
+        _ => None,
+    }
 }
 
 impl PlanPatch {
     /// Returns the client driver that some seeds choose on this host.
     pub fn optional_client(&self, cluster: &ClusterPlan) -> Option<ClientChoice> {
         (self.run.swarm == Some(true) && !self.fixes_client() && has_java())
-            .then(|| java(java_version(cluster.system, &cluster.version)))
+            .then(|| java(java_version(cluster)))
     }
 
     /// Returns true if the user chose the client library, or set configs for the default one.

@@ -30,6 +30,7 @@ use nemesis::FaultKind;
 use self::choice::Choice;
 use self::draw::Draw;
 pub(super) use self::timeouts::{CLASSIC_CONFIGS, CONSUMER_PROTOCOL_SESSIONS};
+use crate::plan::client::JavaVersion;
 use crate::plan::patch::PlanPatch;
 use crate::plan::system::SystemKind;
 use crate::plan::{ClusterPlan, all_faults, fresh_seed};
@@ -44,6 +45,8 @@ struct Environment {
     faults: Vec<FaultKind>,
     /// Starts a JVM, and so is called only if the seed chooses the Java client.
     has_java: fn() -> bool,
+    /// The version of that client, or `None` for the default.
+    java_client: Option<JavaVersion>,
 }
 
 /// Returns the options that the seed chooses for those that `given` leaves open.
@@ -57,6 +60,7 @@ pub(super) fn randomize(given: &PlanPatch) -> Result<PlanPatch, Failure> {
     }
     let environment = Environment {
         system: cluster.system,
+        java_client: clients::java_version(&cluster),
         version: cluster.version,
         faults: all_faults(&equipped).0,
         has_java: clients::has_java,

@@ -18,6 +18,7 @@ fn draw(seed: u64, environment: &Environment, given: &str) -> PlanPatch {
 
 fn environment() -> Environment {
     Environment {
+        java_client: None,
         system: SystemKind::Highwater,
         version: String::new(),
         has_java: || true,
@@ -140,7 +141,8 @@ fn transactions_and_the_java_client_are_chosen_where_they_can_run() {
         (0..60).map(|seed| words(&draw(seed, environment, given)) + " ").collect()
     };
     let (system, version) = (SystemKind::Kafka, "3.9.1".to_owned());
-    let drawn = all(&Environment { system, version, ..environment() }, "");
+    let java_client = version.clone().try_into().ok();
+    let drawn = all(&Environment { system, version, java_client, ..environment() }, "");
     for expected in ["queue,txn", "queue,eos", "txn-coordinator", "--client=java:3.9.1"] {
         assert!(drawn.contains(expected), "{expected}");
     }

@@ -78,10 +78,8 @@ fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
         (1..=120).contains(&name.len())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-/".contains(c))
     };
-    let mut names = names.into_iter().map(|name| if is_identifier(name) { name } else { "?" });
-    let first = names.by_ref().take(MAX_NAMES).collect::<Vec<_>>().join(", ");
-    match names.count() {
-        0 => first,
-        more => format!("{first} and {more} more"),
-    }
+    checkers::internal::listed(
+        names.into_iter().map(|name| if is_identifier(name) { name } else { "?" }),
+        MAX_NAMES,
+    )
 }

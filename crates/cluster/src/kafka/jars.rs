@@ -1,0 +1,72 @@
+//! Lists jars, and parses their names: `ARTIFACT-VERSION[-CLASSIFIER].jar`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+/// The last words of the classifiers that Kafka's build uses.
+const CLASSIFIERS: [&str; 6] = ["test", "tests", "fixtures", "sources", "javadoc", "scaladoc"];
+
+/// Returns every jar of `dir`, sorted by name. A link to another one of them is omitted.
+pub(super) fn jars_in(dir: &Path) -> Vec<PathBuf> {
+    let is_alias = |jar: &Path| jar.read_link().is_ok_and(|it| it.components().count() == 1);
+    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
+    let mut jars: Vec<PathBuf> = entries
+        .map(|entry| entry.path())
+        .filter(|path| path.extension().is_some_and(|it| it == "jar") && !is_alias(path))
+        .collect();
+    jars.sort();
+    jars
+}
+
+/// Returns the last component of `path`, or nothing if that is not UTF-8.
+pub(super) fn name_of(path: &Path) -> &str {
+    path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
+}
+
+/// Splits a name before the first word that starts with a digit.
+fn split(jar: &str) -> Option<(&str, &str)> {
+    let stem = jar.strip_suffix(".jar")?;
+    let starts_version = |at: &usize| stem[at + 1..].starts_with(|c: char| c.is_ascii_digit());
+    let at = stem.match_indices('-').map(|(at, _)| at).find(starts_version)?;
+    Some((&stem[..at], &stem[at + 1..]))
+}
+
+pub(super) fn artifact(jar: &str) -> Option<&str> {
+    split(jar).map(|(artifact, _)| artifact)
+}
+
+/// Returns the last word of the classifier, if the jar has one.
+pub(super) fn classifier(jar: &str) -> Option<&str> {
+    split(jar)?.1.rsplit('-').next().filter(|word| CLASSIFIERS.contains(word))
+}
+
+/// Extracts the version from the name of the broker's jar, `kafka_SCALA-VERSION.jar`.
+pub(super) fn broker_version(jar: &str) -> Option<&str> {
+    let (artifact, version) = split(jar)?;
+    let has_scala = artifact.strip_prefix("kafka_")?.starts_with(|c: char| c.is_ascii_digit());
+    (has_scala && classifier(jar).is_none()).then_some(version)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshot_and_vendor_versions_are_accepted_without_classifier() {
+        for version in ["3.7.2", "4.5.0-SNAPSHOT", "7.6.1-ccs", "3.7.0.redhat-00007"] {
+            assert_eq!(broker_version(&format!("kafka_2.12-{version}.jar")), Some(version));
+            assert_eq!(broker_version(&format!("kafka_2.13-{version}-test-sources.jar")), None);
+            assert_eq!(broker_version(&format!("kafka-clients-{version}.jar")), None);
+        }
+    }
+
+    #[test]
+    fn jars_are_sorted_and_other_files_and_aliases_are_skipped() {
+        let dir = tempfile::tempdir().unwrap();
+        for name in ["b.jar", "a.jar", "a.jar.asc", "README"] {
+            fs::write(dir.path().join(name), "").unwrap();
+        }
+        std::os::unix::fs::symlink("a.jar", dir.path().join("alias.jar")).unwrap();
+        assert_eq!(jars_in(dir.path()), [dir.path().join("a.jar"), dir.path().join("b.jar")]);
+    }
+}
