@@ -23,7 +23,7 @@ const DEFAULT_READY_TIMEOUT_MS: u64 = 30_000;
 
 /// Flags that configure the rig's own nodes, or affect more than the run's topics and groups.
 const OWN_CLUSTER_FLAGS: &str = "system backend brokers controllers system-config stock-timeouts \
-    stock-jvm coverage kafka-home kafka-image node-log keep-data swarm plan final-election follower-reads \
+    stock-jvm coverage kafka-home kafka-image node-log jvm-option build-label keep-data swarm plan final-election follower-reads \
     zones log-dirs tiered-storage upgrade-to program app rollback nemesis-trigger";
 const FAULT_FLAGS: &str = "nemesis nemesis-script nemesis-interval nemesis-rhythm pause-writes \
                            target network-partition final-restart";

@@ -37,6 +37,9 @@ pub(crate) struct BisectArgs {
     /// Defaults to one per CPU, or one per four CPUs for Kafka.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) jobs: Option<u16>,
+    /// Add an option to the JVM of each Kafka node (repeatable).
+    #[arg(long, value_name = "OPTION", allow_hyphen_values = true)]
+    pub(crate) jvm_option: Vec<String>,
     /// Results directory.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,

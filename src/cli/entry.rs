@@ -9,12 +9,18 @@ use cluster::namespaces::sandbox;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::parent::end_with_parent;
 use rig::internal::process::screen;
+use rig::internal::systems::{allow_pulls_for_plans, set_own_commit};
 
-use super::{Cli, commands, help, supervisor, tips};
+use super::{COMMIT, Cli, commands, help, supervisor, tips};
+
+/// The flags with which a command downloads nothing.
+const PREVIEW_FLAGS: [&str; 3] = ["--dry-run", "--print-plan", "--print-scenario"];
 
 /// Runs the command in the process arguments.
 pub fn main() -> ExitCode {
-    commands::bisect::exit_code_for_git(run_process(run_command_line))
+    // `git bisect run` would take the exit code of a panic for a bad commit.
+    let code = std::panic::catch_unwind(|| run_process(run_command_line));
+    commands::bisect::exit_code_for_git(code.unwrap_or_else(|_| Exit::Internal.into()))
 }
 
 /// Runs `program` and prints its failure, unless the rig started this process as a helper.
@@ -27,6 +33,9 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
                 Exit::Unavailable.into()
             }
         };
+    }
+    if COMMIT != "unknown" {
+        set_own_commit(COMMIT);
     }
     cluster::internal::run_launcher_if_requested();
     cluster::serve_disk_image_if_requested();
@@ -50,7 +59,12 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
 
 pub(super) fn run_command_line() -> Result<Exit, Failure> {
     match Cli::try_parse() {
-        Ok(cli) => commands::dispatch(cli),
+        Ok(cli) => {
+            if !std::env::args_os().any(|word| PREVIEW_FLAGS.iter().any(|it| word == *it)) {
+                allow_pulls_for_plans();
+            }
+            commands::dispatch(cli)
+        }
         Err(error) => {
             let is_long = std::env::args_os().any(|it| it == "--help" || it == "help");
             let command = if is_long { help::long_command() } else { help::command() };

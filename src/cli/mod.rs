@@ -48,7 +48,7 @@ pub(crate) use self::given::given_flags;
 pub(crate) use self::histories::{CheckArgs, ExportArgs, ImportArgs};
 pub(crate) use self::hunt::HuntArgs;
 pub(crate) use self::input::InputArgs;
-pub(crate) use self::nightly::{MergeArgs, NightlyArgs, NightlyCommand};
+pub(crate) use self::nightly::{FetchArgs, MergeArgs, NightlyArgs, NightlyCommand};
 pub(crate) use self::prove::ProveArgs;
 pub(crate) use self::replay::{By, IncidentArgs, ReplayArgs, ShrinkArgs};
 pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};
@@ -57,6 +57,12 @@ pub(crate) use self::test::TestArgs;
 pub(crate) use bench::internal::{AgainstArgs, BenchArgs};
 pub(crate) use rig::internal::plan::flag::GivenFlag;
 pub(crate) use rig::internal::process::output::{Format, OutputArgs};
+
+/// The commit from which this executable was built, or `unknown`.
+const COMMIT: &str = env!("HIGHWATER_COMMIT");
+/// The rig reads the commit of another build from this text.
+const BROKER_VERSION: &str =
+    concat!(env!("CARGO_PKG_VERSION"), " (", env!("HIGHWATER_COMMIT"), ")");
 
 /// Injects faults into Kafka-compatible clusters and checks their guarantees.
 #[derive(Debug, Parser)]
@@ -130,6 +136,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Cluster(ClusterCommand),
     /// Run one node of the in-repo broker until SIGTERM or SIGINT.
+    #[command(version = BROKER_VERSION)]
     Broker(BrokerArgs),
     /// Build the images of the docker backend.
     #[command(subcommand)]
@@ -241,7 +248,7 @@ pub(crate) struct ImageBuildArgs {
     /// System to build for: highwater, kafka, or kafka:VERSION.
     #[arg(long, default_value = "kafka", value_name = "NAME[:VERSION]")]
     pub(crate) system: String,
-    /// Unpacked Kafka distribution to use.
+    /// Kafka distribution, archive or checkout to use.
     ///
     /// The directory must contain libs/. Defaults to `KAFKA_HOME`, unless `kafka:VERSION` selects a
     /// different version.

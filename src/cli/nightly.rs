@@ -45,9 +45,13 @@ pub(crate) struct NightlyArgs {
     /// Override a config on every node in every run (repeatable).
     #[arg(long, value_name = "KEY=VALUE|@FILE", value_parser = secrets::parse_config)]
     pub(crate) system_config: Vec<String>,
-    /// Disk quota for runs that did not pass.
+    /// Name the suite's own builds in reports, e.g. by their commit.
+    #[arg(long, value_name = "TEXT")]
+    pub(crate) build_label: Option<String>,
+    /// Disk quota for runs that did not pass, and for the builds that are kept for bisection.
     ///
     /// Shared by all nightlies. Runs with only known findings are evicted first, then the oldest.
+    /// The builds take at most half.
     #[arg(long, default_value = "10GiB", value_name = "SIZE", value_parser = size)]
     pub(crate) keep: u64,
     /// Start a new nightly instead of resuming an unfinished one.
@@ -86,11 +90,24 @@ pub(crate) enum NightlyCommand {
     /// Print the built-in known-issues file.
     KnownIssues,
     /// Download the systems and clients of a suite, so that it can run offline.
-    Fetch {
-        /// Suite file (default: the built-in suite).
-        #[arg(value_name = "SUITE.toml")]
-        suite: Option<PathBuf>,
-    },
+    Fetch(FetchArgs),
+}
+
+/// Arguments of `nightly fetch`.
+#[derive(Debug, Args)]
+pub(crate) struct FetchArgs {
+    /// Suite file (default: the built-in suite).
+    #[arg(value_name = "SUITE.toml")]
+    pub(crate) suite: Option<PathBuf>,
+    /// Also keep the suite's own builds in DIR/nightly, for the nights there to bisect.
+    #[arg(long, value_name = "DIR")]
+    pub(crate) results: Option<PathBuf>,
+    /// Name those builds in reports, e.g. by their commit.
+    #[arg(long, value_name = "TEXT", requires = "results")]
+    pub(crate) build_label: Option<String>,
+    /// The nights' disk quota, of which the builds take at most half.
+    #[arg(long, default_value = "10GiB", value_name = "SIZE", value_parser = size, requires = "results")]
+    pub(crate) keep: u64,
 }
 
 /// Arguments of `nightly merge`.

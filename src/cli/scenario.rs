@@ -8,7 +8,7 @@ use rig::internal::plan::patch::PlanPatch;
 use super::{Format, OutputArgs};
 
 /// The options that the help of `scenario run` lists. The others usually belong in the file.
-const LISTED_OPTIONS: &str = "system backend system-config node-log kafka-home upgrade-to program \
+const LISTED_OPTIONS: &str = "system backend system-config node-log jvm-option kafka-home upgrade-to program \
     seed jobs results probe-interval probe-jitter client allow recovery-limit keep-data quiet \
     verbose format";
 

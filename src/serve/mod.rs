@@ -81,6 +81,8 @@ fn router(site: Arc<Site>) -> Router {
         .route("/night/{*path}", get(night))
         .route("/findings", get(findings))
         .route("/findings.json", get(findings_json))
+        .route("/finding/{id}", get(finding))
+        .route("/finding/{id}/{file}", get(regression_test))
         .route("/compare", get(compare))
         .route("/compare.json", get(compare_json))
         .layer(from_fn_with_state(Arc::clone(&site), guard))
@@ -134,6 +136,28 @@ async fn night(State(site): State<Arc<Site>>, AtPath(name): AtPath<String>) -> R
 
 async fn findings(State(site): State<Arc<Site>>) -> Response {
     shown(move || nights::findings(site.rows.results())).await
+}
+
+async fn finding(State(site): State<Arc<Site>>, AtPath(id): AtPath<String>) -> Response {
+    match spawn_blocking(move || nights::finding(site.rows.results(), &id)).await {
+        Ok(Ok(page)) => page.map_or_else(gone, |page| Html(page).into_response()),
+        Ok(Err(failure)) => problem(&failure.message),
+        Err(error) => problem(&error.to_string()),
+    }
+}
+
+/// Serves the test of a finding under any name, which a browser then gives to the download.
+async fn regression_test(
+    State(site): State<Arc<Site>>,
+    AtPath((id, _)): AtPath<(String, String)>,
+) -> Response {
+    let read = move || {
+        Ledger::read(site.rows.results()).ok()?.find(&id).ok()?.regression_test(site.rows.results())
+    };
+    let text = spawn_blocking(read).await.ok().flatten();
+    text.map_or_else(gone, |text| {
+        ([(header::CONTENT_TYPE, "application/toml")], text).into_response()
+    })
 }
 
 async fn findings_json(State(site): State<Arc<Site>>) -> Response {

@@ -3,8 +3,10 @@
 use std::path::Path;
 
 use campaign::internal::findings::Ledger;
-use campaign::internal::night::{stored_report, trend};
-use campaign::internal::reporting::{Links, Point, page_body, status_label};
+use campaign::internal::night::{night_names, stored_report, trend};
+use campaign::internal::reporting::{
+    FindingLinks, Links, Point, finding_body, page_body, status_label,
+};
 use maud::{Markup, html};
 use report::internal::table::Text;
 use rig::internal::process::exit::Failure;
@@ -23,6 +25,7 @@ pub(super) fn night(dir: &Path, name: &str) -> Option<String> {
     let links = Links {
         run: &|it| address("run", &format!("{own}/{}", it.parent().unwrap_or(it).display())),
         night: &|night| Some(address("night", &format!("{store}/{night}"))),
+        finding: &|id| address("finding", id),
     };
     let body = html! {
         (page_body(&report, dir, &trend(dir, &report), &links))
@@ -37,22 +40,28 @@ pub(super) fn night(dir: &Path, name: &str) -> Option<String> {
 
 /// Renders the ledger of `results`.
 pub(super) fn findings(results: &Path) -> Result<String, Failure> {
-    let table = Ledger::read(results)?.table(|finding, name| {
-        let dir = results.join(finding.run());
-        let run = store::find(&dir, &dir.to_string_lossy()).ok();
-        let path = run.as_ref().and_then(|run| run.path().strip_prefix(results).ok());
-        path.map_or(name.into(), |it| {
-            Text::Link(name.to_owned(), address("run", &it.to_string_lossy()))
-        })
-    });
-    let body = html! {
-        @if table.is_empty() { p { "No night has had a finding." } }
-        @else {
-            (table.html())
-            p.faint { "A name links to the smallest run that had the finding. For more, use " code { "highwater findings show ID" } "." }
-        }
-    };
+    let table = Ledger::read(results)?
+        .table(|it, name| Text::Link(name.to_owned(), address("finding", &it.id)));
+    let body = html! { @if table.is_empty() { p { "No night has had a finding." } } @else { (table.html()) } };
     Ok(page("Findings", false, &body))
+}
+
+/// Renders the finding `id` of `results`. Returns `None` if there is none.
+pub(super) fn finding(results: &Path, id: &str) -> Result<Option<String>, Failure> {
+    let ledger = Ledger::read(results)?;
+    let Ok(finding) = ledger.find(id) else { return Ok(None) };
+    let (dir, nights) = (results.join(finding.run()), night_names(results));
+    let run = store::find(&dir, &dir.to_string_lossy()).ok();
+    let run = run.as_ref().and_then(|run| run.path().strip_prefix(results).ok());
+    let links = FindingLinks {
+        run: run.map(|it| address("run", &it.to_string_lossy())),
+        test: finding
+            .regression_test(results)
+            .map(|_| address("finding", &format!("{0}/{0}.toml", finding.id))),
+        night: &|id| nights.get(id).map(|name| address("night", &format!("nightly/{name}"))),
+    };
+    let body = finding_body(finding, &near(results), &links);
+    Ok(Some(page(&format!("Finding {}", finding.title()), false, &body)))
 }
 
 /// Renders the grid of suite cells by night. `points` has an element for each night.

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use campaign::internal::comparison::{Comparison, Row};
-use campaign::internal::reporting::STYLE;
+use campaign::internal::reporting::{STYLE, inert};
 use maud::{DOCTYPE, Markup, html};
 use report::internal::page::{head, url_path};
 use report::internal::table::{Table, Text};
@@ -11,7 +11,7 @@ use report::internal::table::{Table, Text};
 use super::rows::{Filter, RunRow, counts};
 
 pub(super) fn page(title: &str, refresh: bool, body: &Markup) -> String {
-    html! {
+    inert(html! {
         (DOCTYPE)
         html lang="en" {
             head {
@@ -23,8 +23,7 @@ pub(super) fn page(title: &str, refresh: bool, body: &Markup) -> String {
                 main { h1 { (title) } (body) }
             }
         }
-    }
-    .into_string()
+    })
 }
 
 /// Renders a page with a single message.

@@ -1,4 +1,4 @@
-//! Follows one defect through four nights and a bisection.
+//! Follows one defect through nights, a bisection and a baseline.
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpListener;
@@ -23,6 +23,8 @@ cluster = { brokers = 1, controllers = 0 }
 "#;
 
 const SUITE: &str = "systems = 'highwater@./build'\nscenarios = 'restart.toml'";
+
+const DAMAGE: &str = r#"for log in t-0/*.log; do [ -f "$log" ] && : > "$log"; done"#;
 
 /// Writes a build that runs `damage` in its data directory before each start.
 fn write_build(path: &Path, damage: &str) {
@@ -73,10 +75,7 @@ pub(crate) fn defect_is_new_ongoing_bisected_and_fixed() {
     fs::write(dir.path().join("restart.toml"), SCENARIO).expect("a scenario");
     fs::write(dir.path().join("suite.toml"), SUITE).expect("a suite");
     write_build(&dir.path().join("good"), "true");
-    write_build(
-        &dir.path().join("bad"),
-        r#"for log in t-0/*.log; do [ -f "$log" ] && : > "$log"; done"#,
-    );
+    write_build(&dir.path().join("bad"), DAMAGE);
 
     night("good", 0, "PASSED: no findings");
     let first = night("bad", 1, "FAILED: 1 new finding;");
@@ -109,4 +108,32 @@ pub(crate) fn defect_is_new_ongoing_bisected_and_fixed() {
         }
         night("good", 0, "PASSED: 1 fixed finding;");
     });
+    let fix = r#""fixed":[{"build":"highwater (unknown version), sha256:"#;
+    assert_eq!(posts.try_iter().filter(|body| body.contains(fix) && body.contains(id)).count(), 1);
+}
+
+pub(crate) fn defect_of_the_baseline_passes_until_the_baseline_is_fixed() {
+    let dir = TestDir::new();
+    let suite = format!(
+        "{SUITE}\nbaseline = 'highwater@./release'\naccept-baseline = true\nfollow-up = 0.9"
+    );
+    fs::write(dir.path().join("restart.toml"), SCENARIO).expect("a scenario");
+    fs::write(dir.path().join("suite.toml"), suite).expect("a suite");
+    write_build(&dir.path().join("build"), &format!("{DAMAGE} && true"));
+    for (release, code, expected) in
+        [(DAMAGE, 0, "also in the baseline"), ("true", 1, "only in this build")]
+    {
+        write_build(&dir.path().join("release"), release);
+        let mut night = Command::new(PROGRAM);
+        let output = night
+            .args(["nightly", "suite.toml"])
+            .current_dir(dir.path())
+            .output()
+            .expect("it starts");
+        let text = output_text(&output);
+        assert_eq!(output.status.code(), Some(code), "{text}");
+        assert!(text.contains(&format!("Baseline: {expected}")), "{text}");
+    }
+    let results = dir.path().join("results");
+    crate::pages::finding_offers_its_test(&results);
 }

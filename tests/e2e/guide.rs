@@ -30,10 +30,11 @@ const GUIDE: &str = include_str!("../../docs/guide.md");
 /// The heading of a section, its prerequisites, and the function that runs it.
 type Task = (&'static str, &'static [Need], fn(&str));
 
-const TASKS: [Task; 10] = [
+const TASKS: [Task; 11] = [
     ("Read a verdict", &[Namespaces], run_plain),
     ("Test your configuration", &[Namespaces], run_plain),
     ("Run nightly", &[Namespaces], run_plain),
+    ("Test your fork", &[Namespaces, OneCore], run_plain),
     ("Compare with Kafka", &[Namespaces, Kafka], run_plain),
     ("Reproduce an incident", &[Namespaces], run_plain),
     ("Write a regression test", &[Namespaces, Time, OneCore], run_plain),

@@ -36,6 +36,7 @@ mod hooks;
 mod host_network;
 mod hunt;
 mod interrupted;
+mod kafka_builds;
 mod kafka_configs;
 mod kafka_findings;
 mod kafka_home;
@@ -108,6 +109,7 @@ fn main() {
     .chain(hooks::trials())
     .chain(kafka_configs::trials())
     .chain(log_phrases::trials())
+    .chain(kafka_builds::trials())
     .chain(kafka_findings::trials())
     .chain(kafka_home::trials())
     .chain(ledger::trials())
@@ -343,6 +345,11 @@ fn others() -> Vec<Trial> {
             "findings::defect_is_new_ongoing_bisected_and_fixed",
             &[Namespaces],
             findings::defect_is_new_ongoing_bisected_and_fixed,
+        ),
+        trial(
+            "findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed",
+            &[Namespaces, Chromium, OneCore],
+            findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed,
         ),
         trial(
             "nights::killed_nightly_resumes",

@@ -86,6 +86,37 @@ pub(crate) fn selecting_an_anomaly_shows_its_evidence() {
     );
 }
 
+/// Follows the links from the latest night in `results` to its only finding and that one's test, in the
+/// night's directory and in `serve`.
+pub(crate) fn finding_offers_its_test(results: &Path) {
+    let link = |page: &str, text: &str| {
+        let before = page.split(text).next().filter(|it| it.len() < page.len());
+        let (_, tag) = before
+            .and_then(|it| it.rsplit_once("href=\""))
+            .unwrap_or_else(|| panic!("{text}: {page}"));
+        tag.split('"').next().expect("an address").trim_start_matches("./").to_owned()
+    };
+    let finding = |address: String| {
+        let (page, console) = rendered(&address);
+        for expected in
+            ["only in this build", "5 writes lost", "Timeline of t-0", "the baseline</td>"]
+        {
+            assert!(page.contains(expected) && console.is_empty(), "{expected}: {page}\n{console}");
+        }
+        link(&page, ".toml</a>")
+    };
+    let (night, served) = (results.join("nightly/latest"), Served::start(results));
+    let (page, _) = rendered(&format!("file://{}/report.html", night.display()));
+    let test =
+        finding(format!("file://{}/{}", night.display(), link(&page, "Page of the finding")));
+    let stored = fs::read_to_string(night.join("findings").join(test)).expect("the test is stored");
+    assert!(stored.contains("Regression test"), "{stored}");
+    let (_, page) = served.call("GET /", &served.address);
+    let test = finding(format!("http://{}{}", served.address, link(&page, "Page of the finding")));
+    assert!(served.call(&format!("GET {test}"), &served.address).1.ends_with(&stored));
+    assert_eq!(served.call("GET /finding/00000000", &served.address).0, 404);
+}
+
 /// A `highwater serve` process that is stopped on drop.
 struct Served {
     child: Child,

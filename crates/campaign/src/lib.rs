@@ -42,7 +42,8 @@ pub mod internal {
     };
 
     pub mod bisect {
-        pub use crate::bisect::{Bisection, Conclusion, Options, Subject, bisect};
+        pub use crate::bisect::{Bisection, Options, Subject, bisect};
+        pub use crate::result::bisection::Conclusion;
     }
     pub mod comparison {
         pub use crate::comparison::{
@@ -62,18 +63,21 @@ pub mod internal {
         pub use crate::hunt::{Findings, Hunt, Opening, hunt};
     }
     pub mod known {
-        pub use crate::known::{KnownIssues, built_in, candidates, defect_of, load};
+        pub use crate::known::{
+            DEFAULT_ACCEPTANCE, KnownIssues, built_in, candidates, defect_of, load,
+        };
     }
     pub mod night {
         pub use crate::directories::subdirectories;
         pub use crate::night::{
-            BUILT_IN, Cell, Entry, Frame, Manifest, Night, SUMMARY_FILE, Store, Suite, Summary,
-            cells_of_shard, conclude, entries, fetch, junit, merge, point, prepare_cells, progress,
-            run, stored_report, summary, trend,
+            BUILT_IN, Cell, Entry, FollowUpPlan, FollowUps, Frame, Manifest, Night, SUMMARY_FILE,
+            Store, Suite, Summary, cells_of_shard, conclude, entries, explain_findings, fetch,
+            junit, keep, label_builds, merge, night_names, point, prepare_cells, progress, run,
+            stored_report, summary, trend,
         };
     }
     pub mod notify {
-        pub use crate::notify::{Payload, URL_VARIABLE, Webhook};
+        pub use crate::notify::{Announcement, Payload, URL_VARIABLE, Webhook};
     }
     pub mod prove {
         pub use crate::prove::{BugResult, Case, Proof, Settings, catalog, page, prove, text};
@@ -88,7 +92,8 @@ pub mod internal {
     }
     pub mod reporting {
         pub use crate::reporting::{
-            Extent, Links, Point, Report, STYLE, Status, page_body, status_label,
+            Extent, FindingLinks, Links, Point, Report, STYLE, Status, finding_body, inert,
+            page_body, status_label,
         };
     }
     pub mod rounds {

@@ -1,4 +1,4 @@
-//! Posts new findings to a webhook. The URL is a credential, so no message or file contains it.
+//! Posts new findings and fixes to a webhook. The URL is a credential, so no message or file contains it.
 //!
 //! A request times out after 10 s. Connection errors, timeouts and the statuses 408, 429 and 5xx
 //! are retried twice, after `Retry-After` (at most 30 s) if given. A Slack message has the first
@@ -11,6 +11,7 @@ use reqwest::header::RETRY_AFTER;
 use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
 use rig::internal::process::exit::Failure;
+use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::{error, info};
 
@@ -33,6 +34,31 @@ const MAX_SLACK_BYTES: usize = 10_000;
 pub enum Payload {
     Json,
     Slack,
+}
+
+/// What a campaign announces. This is the JSON payload.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Announcement {
+    pub summary: String,
+    pub builds: Vec<String>,
+    pub findings: NewFindings,
+    pub fixed: Vec<Fix>,
+}
+
+/// A finding that was announced earlier, and that a later build no longer has.
+#[derive(Clone, Debug, Serialize)]
+pub struct Fix {
+    pub(crate) id: String,
+    pub(crate) name: String,
+    pub(crate) system: String,
+    pub(crate) build: Option<String>,
+}
+
+impl Announcement {
+    /// Returns the ids of the findings that the ledger has.
+    pub fn ids(&self) -> Vec<String> {
+        self.findings.ids().into_iter().chain(self.fixed.iter().map(|it| it.id.clone())).collect()
+    }
 }
 
 pub struct Webhook {
@@ -73,19 +99,19 @@ impl Webhook {
         Ok(Self { url, payload, timeout: REQUEST_TIMEOUT, backoff: BACKOFF })
     }
 
-    /// Posts `findings`, if there are any. A failure is only logged, so that the exit code still
-    /// reports the findings. Returns true if the webhook has received them.
-    pub async fn notify(&self, headline: &str, findings: &NewFindings) -> bool {
-        if findings.0.is_empty() {
+    /// Posts `announcement`, if it has a finding or a fix. A failure is only logged, so that the exit
+    /// code still reports the findings. Returns true if the webhook has received it.
+    pub async fn notify(&self, announcement: &Announcement) -> bool {
+        if announcement.findings.0.is_empty() && announcement.fixed.is_empty() {
             return false;
         }
         let body = match self.payload {
-            Payload::Json => json!({ "summary": headline, "findings": findings }),
-            Payload::Slack => slack_message(headline, &findings.0),
+            Payload::Json => json!(announcement),
+            Payload::Slack => slack_message(announcement),
         };
         let posted = self.post(&body).await;
         match &posted {
-            Ok(()) => info!("posted the new findings to the webhook"),
+            Ok(()) => info!("posted the findings to the webhook"),
             Err(reason) => error!("failed to post the new findings: {reason}"),
         }
         posted.is_ok()
@@ -126,17 +152,25 @@ impl Webhook {
 }
 
 /// Builds a message from `plain_text` sections, because Slack has no escape for `*` or `_`.
-fn slack_message(headline: &str, findings: &[NewFinding]) -> Value {
-    let mut sections = vec![slack_line(headline)];
-    for (shown, finding) in findings.iter().enumerate() {
-        let lines = [&finding.title(), &finding.example, &finding.explain(), &finding.command];
-        let section = lines.map(|line| slack_line(line)).join("\n");
-        let bytes: usize = sections.iter().chain([&section]).map(String::len).sum();
+fn slack_message(Announcement { summary, builds, findings, fixed }: &Announcement) -> Value {
+    let of_finding = |it: &NewFinding| {
+        [&it.title(), &it.example, &it.explain(), &it.command]
+            .map(|line| slack_line(line))
+            .join("\n")
+    };
+    let of_fix = |it: &Fix| slack_line(&format!("fixed: {} {} on {}", it.id, it.name, it.system));
+    let entries: Vec<_> =
+        findings.0.iter().map(of_finding).chain(fixed.iter().map(of_fix)).collect();
+    let builds = (!builds.is_empty()).then(|| slack_line(&format!("build: {}", builds.join("; "))));
+    let mut sections =
+        vec![[slack_line(summary)].into_iter().chain(builds).collect::<Vec<_>>().join("\n")];
+    for (shown, section) in entries.iter().enumerate() {
+        let bytes: usize = sections.iter().chain([section]).map(String::len).sum();
         if shown == MAX_SLACK_FINDINGS || bytes > MAX_SLACK_BYTES {
-            sections.push(format!("and {} more", findings.len() - shown));
+            sections.push(format!("and {} more", entries.len() - shown));
             break;
         }
-        sections.push(section);
+        sections.push(section.clone());
     }
     let blocks = sections.iter().map(|text| {
         json!({ "type": "section", "text": { "type": "plain_text", "text": text, "emoji": false } })
@@ -178,6 +212,24 @@ mod tests {
         findings
     }
 
+    fn announcement(summary: &str, findings: Vec<NewFinding>) -> Announcement {
+        Announcement {
+            summary: summary.to_owned(),
+            findings: NewFindings(findings),
+            ..Announcement::default()
+        }
+    }
+
+    #[test]
+    fn slack_message_names_the_build_and_a_fix() {
+        let fix = Fix { id: "1".into(), name: "a.b".into(), system: "kafka".into(), build: None };
+        let (builds, fixed) = (vec!["kafka, commit 12".to_owned()], vec![fix]);
+        let message =
+            slack_message(&Announcement { builds, fixed, ..announcement("PASSED", Vec::new()) });
+        assert_eq!(message["text"], "PASSED\nbuild: kafka, commit 12");
+        assert_eq!(message["blocks"][1]["text"]["text"], "fixed: 1 a.b on kafka");
+    }
+
     async fn listen() -> (TcpListener, Webhook) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/s3cret", listener.local_addr().unwrap());
@@ -195,7 +247,7 @@ mod tests {
             std::future::ready(StatusCode::from_u16(statuses[bodies.len() - 1]).unwrap())
         });
         tokio::spawn(axum::serve(listener, router).into_future());
-        webhook.notify("headline", findings).await;
+        webhook.notify(&announcement("headline", findings.0.clone())).await;
         bodies.lock().unwrap().clone()
     }
 
@@ -221,12 +273,12 @@ mod tests {
     #[test]
     fn slack_message_is_escaped_and_within_slack_limits() {
         let finding = NewFinding { example: "<!channel> &".repeat(500), ..findings().0.remove(0) };
-        let message = slack_message("<@U1>", &vec![finding.clone(); 60]);
+        let message = slack_message(&announcement("<@U1>", vec![finding.clone(); 60]));
         assert!(!message.to_string().contains(['<', '>']));
         let text = message["blocks"][1]["text"]["text"].as_str().unwrap();
         assert!(text.contains("&lt;!channel&gt; &amp;") && text.len() < 3000, "{text}");
         assert_eq!(message["blocks"][11]["text"]["text"], "and 50 more");
         let long = NewFinding { command: "x".repeat(900), ..finding };
-        assert!(slack_message("", &vec![long; 10]).to_string().len() < 12_000);
+        assert!(slack_message(&announcement("", vec![long; 10])).to_string().len() < 12_000);
     }
 }

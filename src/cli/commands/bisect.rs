@@ -8,6 +8,7 @@ use rig::internal::process::console::Console;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::store::{RunDir, can_store_in};
+use rig::internal::systems::SystemFlag;
 use tracing::info;
 
 use super::runtime;
@@ -37,8 +38,15 @@ pub(super) fn bisect(args: &BisectArgs) -> Result<Exit, Failure> {
         }
         builds.push(build);
     }
+    if !args.jvm_option.is_empty()
+        && !builds.is_empty()
+        && !builds.iter().any(|it| it.system.accepts(SystemFlag::JvmOption))
+    {
+        return Err(Failure::usage("--jvm-option needs a build of Kafka in --systems"));
+    }
     let subject =
         Subject::find(&args.results, &args.subject, args.systems.first().map(|it| &**it))?;
+    let subject = subject.with_jvm_options(&args.jvm_option)?;
     let options = Options {
         systems: if args.systems.is_empty() {
             subject.releases(args.fix)?

@@ -20,7 +20,7 @@ use crate::cli::{CompareArgs, Format, given_flags};
 
 /// The flags that apply. A scenario defines its own cluster, workload and faults.
 const FLAGS: &str = "scenarios experiments systems resume stored jobs accept markdown backend \
-    client system-config topic-config kafka-home kafka-image program stock-timeouts stock-jvm \
+    client system-config topic-config kafka-home kafka-image program stock-timeouts stock-jvm jvm-option \
     ready-limit probe-interval probe-jitter recovery-limit keep-data seed name results format quiet \
     verbose";
 
@@ -120,7 +120,12 @@ fn plans(
     flags.cluster.apply(&mut cluster)?;
     let build = (!args.stored).then(|| Build::of(&cluster)).transpose()?;
     if !args.stored {
-        flags.workload.client.as_ref().map(client_driver::prepare).transpose()?;
+        flags
+            .workload
+            .client
+            .as_ref()
+            .map(|it| client_driver::prepare(it, &cluster))
+            .transpose()?;
     }
     let plan = |scenario: &Scenario| {
         let invalid = |error| Failure::bad_data(format!("scenario {}: {error}", scenario.name));

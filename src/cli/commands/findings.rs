@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use campaign::internal::findings::Ledger;
-use chrono::{Days, NaiveDate, Utc};
+use campaign::internal::known::DEFAULT_ACCEPTANCE;
+use chrono::{NaiveDate, Utc};
 use report::internal::table::Format as TableFormat;
 use rig::internal::process::console::print;
 use rig::internal::process::exit::{Exit, Failure};
@@ -11,8 +12,6 @@ use rig::internal::process::exit::{Exit, Failure};
 use super::stored::print_json;
 use crate::cli::Format;
 use crate::cli::ledger::FindingsCommand;
-
-const DEFAULT_ACCEPTANCE: Days = Days::new(90);
 
 pub(super) fn dispatch(command: &FindingsCommand) -> Result<Exit, Failure> {
     match command {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use campaign::internal::hunt::{Findings, Hunt, Opening, hunt as search};
 use campaign::internal::known::{self, KnownIssues};
-use campaign::internal::notify::Webhook;
+use campaign::internal::notify::{Announcement, Webhook};
 use campaign::internal::reporting::Extent;
 use campaign::internal::rounds::{Search, conflicting_option};
 use campaign::internal::{
@@ -89,7 +89,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     let known = KnownIssues::new(issues, &begun_at);
     let webhook = args.findings.notify.webhook()?;
     can_store_in(&args.test.results)?;
-    own.workload.client.iter().try_for_each(|it| client_driver::prepare(it).map(drop))?;
+    own.workload.client.iter().try_for_each(|it| client_driver::prepare(it, &cluster).map(drop))?;
     let software = Build::of(&cluster)?;
     let rounds = open_rounds(args, &own, known.clone())?;
     let name =
@@ -151,8 +151,12 @@ fn publish(
     let report = findings.report(dir, begun_at).located_in(dir);
     report.write(&near(dir), &[])?;
     if let Some(webhook) = webhook {
-        let headline = format!("Highwater hunt from seed {}: {}", findings.seed, report.headline());
-        runtime()?.block_on(webhook.notify(&headline, &findings.defects.failing));
+        runtime()?.block_on(webhook.notify(&Announcement {
+            summary: format!("Highwater hunt from seed {}: {}", findings.seed, report.headline()),
+            builds: findings.software.iter().map(Build::to_string).collect(),
+            findings: findings.defects.failing.clone(),
+            fixed: Vec::new(),
+        }));
     }
     let extent = if output.verbose > 0 { Extent::WithDetails } else { Extent::Brief };
     match output.format {

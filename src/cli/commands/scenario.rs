@@ -127,7 +127,7 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
     let mut needed: Vec<&Plan> = Vec::new();
     for (plan, _) in plans.iter().zip(&results).filter(|(_, result)| is_supported(result)) {
         if needed.iter().all(|known| software(known) != software(plan)) {
-            rig::internal::run::client_driver::prepare(&plan.client)?;
+            rig::internal::run::client_driver::prepare(&plan.client, &plan.cluster)?;
             needed.push(plan);
         }
     }

@@ -23,7 +23,7 @@ pub(super) fn run_if_given(args: &TestArgs) -> Option<Result<Exit, Failure>> {
 fn run(session: &Session, file: &Path, args: &TestArgs) -> Result<Exit, Failure> {
     let plan = &session.base;
     can_store_in(&args.results)?;
-    client_driver::prepare(&plan.client)?;
+    client_driver::prepare(&plan.client, &plan.cluster)?;
     let inside = || async {
         let interrupts = &Interrupts::watch()?;
         let run_dir = &RunDir::create(&args.results, &plan.name)?;

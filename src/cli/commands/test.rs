@@ -101,7 +101,7 @@ pub(crate) struct RunOptions<'a> {
 /// Runs `plan`, stores the run and prints its report.
 pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Failure> {
     can_store_in(options.results)?;
-    rig::internal::run::client_driver::prepare(&plan.client)?;
+    rig::internal::run::client_driver::prepare(&plan.client, &plan.cluster)?;
     if options.extensions.attachment.is_some() {
         super::raise_open_file_limit();
         return super::runtime()?.block_on(run(options, plan));

@@ -2,6 +2,7 @@
 
 use std::ops::ControlFlow::Continue;
 use std::path::Path;
+use std::time::Instant;
 
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
@@ -9,10 +10,10 @@ use rig::internal::run::store::{read_json, write_json};
 use tracing::info;
 
 use super::result::Bisection;
-use super::search::{Search, Step, Trial};
 use super::subject::Subject;
 use crate::directories::subdirectories;
 use crate::known::KnownIssues;
+use crate::result::bisection::{Search, Step, Trial};
 use crate::result::{Attempt, Finding, Rate, RunRecord, Target};
 use crate::runner::{Runner, cpus, default_jobs, plan_job, repeat_on, strip};
 
@@ -47,7 +48,11 @@ pub async fn bisect(
         risk: 1.0 - options.confidence,
         max_attempts: options.max_attempts,
         // A single build is one step of a search that something else directs.
-        earlier: if options.systems.len() == 1 { earlier_rate(dir, &key) } else { Rate::default() },
+        earlier: if options.systems.len() == 1 {
+            Rate::sum([earlier_rate(dir, &key), subject.measured])
+        } else {
+            Rate::default()
+        },
     };
     loop {
         let result = Bisection::new(key.clone(), subject.name(), search.clone());
@@ -55,7 +60,10 @@ pub async fn bisect(
         match search.next() {
             Step::Try(position) if !interrupts.is_stopped() => {
                 let dir = dir.join(format!("build-{}", position + 1));
-                attempt(subject, &mut search.builds[position], options, &dir, interrupts).await?;
+                let (max_attempts, jobs) = (options.max_attempts, options.jobs);
+                let batch = Batch { subject, max_attempts, jobs, deadline: None, interrupts };
+                let system = options.systems[position].as_str();
+                batch.run((system, system), &mut search.builds[position], &dir).await?;
             }
             _ => return Ok(result),
         }
@@ -70,35 +78,52 @@ fn earlier_rate(dir: &Path, key: &str) -> Rate {
     Rate::sum(trials.filter(Trial::is_bad).map(|trial| trial.rate()))
 }
 
-/// Runs one concurrent batch of attempts on the build of `trial`.
-async fn attempt(
-    subject: &Subject,
-    trial: &mut Trial,
-    options: &Options,
-    dir: &Path,
-    interrupts: &Interrupts,
-) -> Result<(), Failure> {
-    let plan = match subject.plan(&trial.system) {
-        Ok(plan) => plan,
-        Err(failure) => {
-            (trial.is_unusable, trial.problem) = (true, Some(failure.message));
-            return Ok(());
+/// As many attempts on one build as run at once.
+pub(crate) struct Batch<'a> {
+    pub(crate) subject: &'a Subject,
+    pub(crate) max_attempts: u32,
+    /// By default it depends on the system.
+    pub(crate) jobs: Option<usize>,
+    /// The attempts that it stops do not count.
+    pub(crate) deadline: Option<Instant>,
+    pub(crate) interrupts: &'a Interrupts,
+}
+
+impl Batch<'_> {
+    /// Runs the attempts on `system`, and adds them to `trial`. `name` starts their lines in the log.
+    pub(crate) async fn run(
+        &self,
+        (system, name): (&str, &str),
+        trial: &mut Trial,
+        dir: &Path,
+    ) -> Result<(), Failure> {
+        let plan = match self.subject.plan(system) {
+            Ok(plan) => plan,
+            Err(failure) => {
+                (trial.is_unusable, trial.problem) = (true, Some(failure.message));
+                return Ok(());
+            }
+        };
+        let jobs = self.jobs.unwrap_or_else(|| default_jobs(plan.cluster.system).min(cpus()));
+        let numbers = (trial.attempts() + 1..=self.max_attempts).take(jobs);
+        let batch =
+            numbers.map(|number| Ok((number, plan_job(&plan, dir.join(number.to_string()))?)));
+        // The runner diagnoses findings only if it has known issues, of which there may be none.
+        let mut runner =
+            Runner::fixed(jobs, self.interrupts).with_known_issues(KnownIssues::default());
+        if let Some(deadline) = self.deadline {
+            runner = runner.with_budget(deadline.saturating_duration_since(Instant::now()));
         }
-    };
-    let jobs = options.jobs.unwrap_or_else(|| default_jobs(plan.cluster.system).min(cpus()));
-    let numbers = (trial.attempts() + 1..=options.max_attempts).take(jobs);
-    let batch = numbers.map(|number| Ok((number, plan_job(&plan, dir.join(number.to_string()))?)));
-    // The runner diagnoses findings only if it has known issues, of which there may be none.
-    let runner = Runner::fixed(jobs, interrupts).with_known_issues(KnownIssues::default());
-    repeat_on(runner, batch, |number, record| {
-        info!("{}, attempt {number}: {record}", trial.system);
-        let is_evidence = count(trial, &subject.target, &record);
-        if !is_evidence {
-            strip(&record.dir);
-        }
-        Ok(Continue(()))
-    })
-    .await
+        repeat_on(runner, batch, |number, record| {
+            info!("{name}, attempt {number}: {record}");
+            let is_evidence = count(trial, &self.subject.target, &record);
+            if !is_evidence {
+                strip(&record.dir);
+            }
+            Ok(Continue(()))
+        })
+        .await
+    }
 }
 
 /// Adds an attempt to `trial`. Returns true if it is the build's first reproduction or its first
@@ -110,6 +135,11 @@ fn count(trial: &mut Trial, target: &Target, record: &RunRecord) -> bool {
         Attempt::Reproduced => {
             trial.reproduced += 1;
             trial.is_proven |= matches.any(Finding::is_conclusive);
+            let is_shown = |name: &&String| {
+                let one = Target { defects: vec![(*name).clone()], ..target.clone() };
+                record.assessment.findings.iter().any(|it| one.is_shown_by(it))
+            };
+            trial.shown.extend(target.defects.iter().filter(is_shown).cloned());
             return trial.reproduced == 1;
         }
         Attempt::Passed => {

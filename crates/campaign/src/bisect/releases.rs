@@ -3,10 +3,10 @@
 use crate::known::numeric_version;
 
 /// In the order of their versions, from the first on which the rig runs.
-const RELEASES: [&str; 28] = [
+const RELEASES: [&str; 29] = [
     "3.3.1", "3.3.2", "3.4.0", "3.4.1", "3.5.0", "3.5.1", "3.5.2", "3.6.0", "3.6.1", "3.6.2",
     "3.7.0", "3.7.1", "3.7.2", "3.8.0", "3.8.1", "3.9.0", "3.9.1", "3.9.2", "4.0.0", "4.0.1",
-    "4.1.0", "4.1.1", "4.1.2", "4.2.0", "4.2.1", "4.3.0", "4.3.1", "4.4.0",
+    "4.0.2", "4.1.0", "4.1.1", "4.1.2", "4.2.0", "4.2.1", "4.3.0", "4.3.1", "4.4.0",
 ];
 
 /// Returns the releases up to `affected`, or from it on if the search is for the fix.

@@ -5,8 +5,8 @@ use report::internal::document::Document;
 use report::internal::table::{Format, Table};
 use serde::{Deserialize, Serialize};
 
-use super::search::{Conclusion, Search, Standing, Step};
 use crate::result::Rate;
+use crate::result::bisection::{Conclusion, Search, Standing, Step};
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Bisection {
@@ -48,14 +48,10 @@ impl Bisection {
             .numbers(["reproduced", "passed", "inconclusive"])
             .columns(["note"]);
         for (trial, standing) in self.search.builds.iter().zip(self.search.standings()) {
-            let result = match standing {
-                Standing::Undecided if trial.attempts() == 0 => continue,
-                Standing::Undecided => "undecided",
-                Standing::Good => "good",
-                Standing::Bad => "bad",
-                Standing::Skipped => "skipped",
-            };
-            let mut row = vec![trial.system.clone(), result.to_owned()];
+            if standing == Standing::Undecided && trial.attempts() == 0 {
+                continue;
+            }
+            let mut row = vec![trial.system.clone(), standing.name().to_owned()];
             row.extend(
                 [trial.reproduced, trial.passed, trial.inconclusive].map(|it| it.to_string()),
             );

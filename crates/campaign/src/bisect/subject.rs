@@ -2,19 +2,20 @@
 
 use std::path::Path;
 
-use checkers::ANOMALIES;
-use rig::internal::plan::client::ClientChoice;
+use rig::internal::plan::client::{ClientChoice, JavaVersion};
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::system::{SystemKind, parse_system};
 use rig::internal::plan::{Expectation, Plan};
 use rig::internal::process::exit::{Exit, Failure};
+use rig::internal::process::quoting::sanitized;
 use rig::internal::run::store::{self, RunDir};
 use rig::internal::scenario::{self, Scenario};
+use rig::internal::systems::SystemFlag;
 
 use super::releases;
 use crate::diagnosis::all_findings;
-use crate::findings::{Ledger, Tracked, digest, is_digest};
-use crate::result::{LOST_WRITE, Target};
+use crate::findings::{FollowUp, Ledger, Tracked, digest, is_digest};
+use crate::result::{LOST_WRITE, Rate, Target};
 use crate::track_record;
 
 #[derive(Debug)]
@@ -28,6 +29,10 @@ enum Source {
 pub struct Subject {
     source: Source,
     pub(super) target: Target,
+    /// The rate that a night has measured on a build with the defect.
+    pub(super) measured: Rate,
+    /// The options for the builds that run in a JVM.
+    jvm_options: Option<Vec<String>>,
 }
 
 impl Subject {
@@ -63,14 +68,55 @@ impl Subject {
     }
 
     fn of_finding(results: &Path, finding: &Tracked) -> Result<Self, Failure> {
-        if !finding.anomalies.iter().any(|name| ANOMALIES.contains(&name.as_str())) {
+        if !finding.has_anomaly() {
             return Err(Failure::usage(format!(
                 "finding {} has no anomaly to reproduce",
                 finding.id
             )));
         }
+        if let Some(follow_up) = finding.follow_up.as_ref().filter(|it| it.own.trial.is_bad()) {
+            let subject = Self::of_follow_up(results, &finding.id, follow_up)?;
+            return Ok(Self { measured: follow_up.own.trial.rate(), ..subject });
+        }
         let defects = finding.merged.iter().chain([&finding.name]).cloned().collect();
         Self::of_run(&finding.stored_run(results)?, Some(Target { defects, ..Target::default() }))
+    }
+
+    /// Returns what the follow-up of the finding `id` runs.
+    pub(crate) fn of_follow_up(
+        results: &Path,
+        id: &str,
+        follow_up: &FollowUp,
+    ) -> Result<Self, Failure> {
+        let target = Target { defects: follow_up.defects.clone(), ..Target::default() };
+        if !follow_up.runs_test {
+            return Self::of_run(&follow_up.stored_run(results)?, Some(target));
+        }
+        let file = results.join(FollowUp::test_file(id));
+        let scenario = scenario::find(&[file.to_string_lossy().into_owned()])?.into_iter().next();
+        let scenario =
+            scenario.ok_or_else(|| Failure::bad_data(format!("{} is empty", file.display())))?;
+        Ok(Self::new(Source::Scenario(Box::new(scenario)), target))
+    }
+
+    fn new(source: Source, target: Target) -> Self {
+        Self { source, target, measured: Rate::default(), jvm_options: None }
+    }
+
+    /// Sets the options of Kafka's JVMs.
+    ///
+    /// # Errors
+    /// Fails if there are none, but the run had some. They can run commands, so the stored ones are not used.
+    pub fn with_jvm_options(self, options: &[String]) -> Result<Self, Failure> {
+        match &self.source {
+            Source::Run(plan) if options.is_empty() && !plan.cluster.jvm_options.is_empty() => {
+                Err(Failure::usage(format!(
+                    "the run had JVM options, which can run commands; confirm or replace them with --jvm-option: {}",
+                    sanitized(&plan.cluster.jvm_options.join(" "))
+                )))
+            }
+            _ => Ok(Self { jvm_options: (!options.is_empty()).then(|| options.to_vec()), ..self }),
+        }
     }
 
     fn of_run(run: &RunDir, target: Option<Target>) -> Result<Self, Failure> {
@@ -89,7 +135,7 @@ impl Subject {
         }
         let target = target.map_or_else(|| primary_defect(run), Ok)?;
         plan.cluster.existing = None;
-        Ok(Self { source: Source::Run(Box::new(plan)), target })
+        Ok(Self::new(Source::Run(Box::new(plan)), target))
     }
 
     fn of_scenario(scenario: Scenario, system: SystemKind) -> Self {
@@ -99,7 +145,7 @@ impl Subject {
             (None, _) => Default::default(),
         };
         let target = Target { anomalies, defects: causes };
-        Self { source: Source::Scenario(Box::new(scenario)), target }
+        Self::new(Source::Scenario(Box::new(scenario)), target)
     }
 
     /// Returns the Kafka releases up to one that has the defect, or from that one on.
@@ -144,12 +190,11 @@ impl Subject {
     pub(super) fn plan(&self, system: &str) -> Result<Plan, Failure> {
         let mut flags = PlanPatch::default();
         flags.cluster.system = Some(system.to_owned());
+        if parse_system(system)?.0.accepts(SystemFlag::JvmOption) {
+            flags.cluster.jvm_option.clone_from(&self.jvm_options);
+        }
         let mut plan = match &self.source {
-            Source::Run(recorded) => {
-                let mut plan = Plan::clone(recorded);
-                flags.cluster.apply(&mut plan.cluster)?;
-                plan
-            }
+            Source::Run(recorded) => flags.apply(Plan::clone(recorded))?,
             Source::Scenario(scenario) => match (&scenario.bug, system.strip_prefix("kafka:")) {
                 (Some(bug), Some(version)) if !version.contains('@') => {
                     track_record::plan(scenario, bug, version)?
@@ -161,6 +206,12 @@ impl Subject {
                 }
             },
         };
+        // Only its own build has the client of a snapshot.
+        if matches!(&plan.client, ClientChoice::Java(JavaVersion(it)) if it.ends_with("-SNAPSHOT") && *it != plan.cluster.version)
+        {
+            plan.client =
+                ClientChoice::Java(JavaVersion(cluster::kafka::DEFAULT_VERSION.to_owned()));
+        }
         if let Some(scenario) = &mut plan.scenario
             && let Expectation::Unsupported(reason) =
                 std::mem::replace(&mut scenario.expected, Expectation::Valid)

@@ -82,17 +82,14 @@ impl Methods {
 
     /// Adds another shard's results for the same build. The two may have executed different branches
     /// of a method, so its count becomes a lower bound.
-    pub(crate) fn merge(&mut self, other: Self) {
-        if self.0.is_empty() {
-            *self = other;
-            return;
-        }
+    pub(crate) fn merged(mut self, other: Self) -> Self {
         for (own, other) in self.0.iter_mut().zip(other.0).filter(|it| it.0.hash == it.1.hash) {
             if let Some((own, other)) = own.method.as_mut().zip(other.method) {
                 own.is_executed |= other.is_executed;
                 own.branches.executed = own.branches.executed.max(other.branches.executed);
             }
         }
+        self
     }
 
     /// Sums up the branches. `earlier` is the start and the build of the night to compare with.
@@ -180,11 +177,8 @@ mod tests {
 
     #[test]
     fn method_counts_as_executed_if_any_shard_executed_it() {
-        let mut merged = Methods::default();
         let other = STORED.replace("\t0\t0\t4", "\t1\t1\t4").replace("\t1\t3\t6", "\t1\t2\t6");
-        for shard in [STORED, &other] {
-            merged.merge(Methods::parse(shard).unwrap());
-        }
+        let merged = Methods::parse(STORED).unwrap().merged(Methods::parse(&other).unwrap());
         assert_eq!(merged.to_string(), STORED.replace("\t0\t0\t4", "\t1\t1\t4"));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use checkers::internal::counted;
+use checkers::internal::{counted, first_of};
 
 use super::methods::{Branches, Changes, Executed};
 use crate::findings::minute;
@@ -36,11 +36,9 @@ impl Executed {
     /// Lists the changes of `build` that no run is known to have executed.
     pub(crate) fn untested(&self, build: &str) -> Vec<Item> {
         let Some(changes) = &self.changes else { return Vec::new() };
-        let item = |(title, names): (String, &[String])| {
-            let mut details: Vec<_> = names.iter().take(MAX_NAMED).cloned().collect();
-            let more = names.len() - details.len();
-            details.extend((more > 0).then(|| format!("and {more} more")));
-            Item { details, ..Item::new(title) }
+        let item = |(title, names): (String, &[String])| Item {
+            details: first_of(names, MAX_NAMED),
+            ..Item::new(title)
         };
         changes.lists(build).map(item).collect()
     }

@@ -133,6 +133,10 @@ impl Ledger {
             let stage = (it.symptom_of.is_some() && !it.is_companion(), it.is_companion());
             (stage, it.anomaly != LOST_WRITE, run.seed.is_some(), run.took_ms)
         });
+        let positions = open.iter().filter_map(|(_, it)| self.position_of(system, &names_of(it)));
+        for position in positions.collect::<BTreeSet<_>>() {
+            self.findings[position].start_over_if_settled();
+        }
         for (run, finding) in open {
             // A run that was stopped shows the cause of a loss, but cannot prove the loss.
             let is_loss = finding.anomaly == LOST_WRITE
@@ -184,6 +188,7 @@ impl Ledger {
                 run.seed.is_some() && !finding.is_of_reduced_lane(),
                 run.took_ms,
             ),
+            ..Example::default()
         };
         let listed = run.assessment.open_findings().filter(|it| it.is_companion());
         let pairs = listed.map(|it| [it.own_name(), it.defect()]);
@@ -217,6 +222,7 @@ impl Ledger {
                 example: example.clone(),
                 acceptance: None,
                 is_announced: false,
+                follow_up: None,
                 nights: Vec::new(),
             });
             self.findings.len() - 1
@@ -226,8 +232,17 @@ impl Ledger {
         tracked.class = tracked.class.min(finding.class);
         tracked.anomalies.insert(finding.anomaly.clone());
         tracked.fingerprints.extend(Fingerprint::all(finding, run));
-        if example.size < tracked.example.size {
-            tracked.example = example;
+        let is_same_run = example.run == tracked.example.run;
+        let is_smaller = example.size < tracked.example.size;
+        if is_smaller {
+            let former = std::mem::replace(&mut tracked.example, example);
+            tracked
+                .example
+                .fingerprints
+                .extend(former.fingerprints.into_iter().filter(|_| is_same_run));
+        }
+        if is_smaller || is_same_run {
+            tracked.example.fingerprints.extend(Fingerprint::all(finding, run));
         }
         if finding.is_companion() {
             self.join(system, position, finding.defect());
@@ -245,11 +260,16 @@ impl Ledger {
         }
     }
 
-    /// Notes that a webhook has received the findings with these ids.
+    /// Notes that a webhook has received the findings with these ids, or their fixes.
     pub fn announce(&mut self, ids: &[String]) {
         for tracked in self.findings.iter_mut().filter(|it| ids.contains(&it.id)) {
-            tracked.is_announced = true;
+            tracked.is_announced = tracked.state() != State::Fixed;
         }
+    }
+
+    /// Returns the findings in the order in which they appeared.
+    pub(crate) fn findings_mut(&mut self) -> impl Iterator<Item = &mut Tracked> {
+        self.findings.iter_mut()
     }
 
     /// Accepts the occurrences that the finding has had so far, up to the day `until`.
@@ -267,7 +287,7 @@ impl Ledger {
         }
         let reason = reason.or_else(|| tracked.acceptance.take()?.reason);
         let fingerprints = tracked.fingerprints.clone();
-        tracked.acceptance = Some(Acceptance { fingerprints, reason, until });
+        tracked.acceptance = Some(Acceptance { fingerprints, reason, until, baseline: None });
         tracked.set_state(State::Accepted);
         Ok(tracked)
     }
@@ -310,8 +330,9 @@ impl Ledger {
                 _ => no_such("merged finding", name, merged),
             }));
         }
-        // The next sighting replaces the example, which may be a run of that defect.
-        tracked.example.size = (true, true, u64::MAX);
+        // The example may be a run of that defect, and so may the attempts.
+        tracked.example.expire();
+        tracked.follow_up = None;
         // Otherwise the next night would merge them again.
         tracked.separate.insert(name.to_owned());
         let accepted = tracked.acceptance.iter_mut().map(|it| &mut it.fingerprints);
@@ -363,7 +384,7 @@ impl Tracked {
     /// Returns the known issues that cover the accepted occurrences, as far as any can. With `cell`,
     /// omits those that are accepted only in others.
     pub(super) fn issues(&self, cell: Option<&str>) -> Vec<Issue> {
-        let Some(Acceptance { fingerprints, reason, until }) = &self.acceptance else {
+        let Some(Acceptance { fingerprints, reason, until, .. }) = &self.acceptance else {
             return Vec::new();
         };
         let link = reason.clone().unwrap_or_else(|| format!("finding {}", self.id));

@@ -16,10 +16,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use checkers::Class;
+use checkers::{ANOMALIES, Class};
 use serde::{Deserialize, Serialize};
 
+use super::conclusions::Conclusions;
 use super::fingerprint::Fingerprint;
+use super::follow_up::{FollowUp, Tried};
 use crate::known::LastDay;
 use crate::result::{Rate, Release, is_within};
 
@@ -56,7 +58,11 @@ pub(crate) struct Stamp {
     pub(crate) night: String,
     /// Start time in UTC, in RFC 3339 format.
     pub(crate) begun_at: String,
+    /// The identity of the build.
     pub(crate) build: String,
+    /// The same with its commit or label, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shown_build: Option<String>,
     /// A digest of the suite and the broker configs.
     pub(crate) setup: String,
 }
@@ -64,6 +70,10 @@ pub(crate) struct Stamp {
 impl Stamp {
     pub(super) fn day(&self) -> &str {
         self.begun_at.split('T').next().unwrap_or_default()
+    }
+
+    pub(super) fn build_text(&self) -> &str {
+        self.shown_build.as_ref().unwrap_or(&self.build)
     }
 
     fn tests_the_same_as(&self, other: &Self) -> bool {
@@ -76,9 +86,9 @@ impl Stamp {
 pub(super) struct Observation {
     #[serde(flatten)]
     pub(super) stamp: Stamp,
-    state: State,
+    pub(super) state: State,
     /// The runs of the cells that have ever had the finding.
-    cells: BTreeMap<String, Rate>,
+    pub(super) cells: BTreeMap<String, Rate>,
 }
 
 impl Observation {
@@ -98,6 +108,19 @@ pub(super) struct Example {
     pub(super) text: String,
     /// Whether it lacks a lost write, whether its faults or requests are random, and its duration.
     pub(super) size: (bool, bool, u64),
+    /// The occurrences in this run.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(super) fingerprints: BTreeSet<Fingerprint>,
+    /// The output of `explain`, which outlasts the run's history.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) explanation: Option<String>,
+}
+
+impl Example {
+    /// Lets the next sighting replace this example.
+    pub(super) const fn expire(&mut self) {
+        self.size = (true, true, u64::MAX);
+    }
 }
 
 /// A team's decision that a finding does not fail the night.
@@ -107,6 +130,16 @@ pub(super) struct Acceptance {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reason: Option<String>,
     pub(super) until: LastDay,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) baseline: Option<BaselineShare>,
+}
+
+/// The part of an acceptance that a night has added, because the suite's baseline has the finding too.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct BaselineShare {
+    /// The identity of that build.
+    pub(super) build: String,
+    pub(super) fingerprints: BTreeSet<Fingerprint>,
 }
 
 /// A finding of the ledger.
@@ -134,8 +167,10 @@ pub struct Tracked {
     pub(super) example: Example,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) acceptance: Option<Acceptance>,
-    /// True if a webhook has received it since it appeared or came back.
+    /// True if a webhook has received it since it appeared or came back, and has not received its fix.
     pub(crate) is_announced: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) follow_up: Option<FollowUp>,
     /// Oldest first.
     pub(super) nights: Vec<Observation>,
 }
@@ -143,6 +178,77 @@ pub struct Tracked {
 impl Tracked {
     pub fn state(&self) -> State {
         self.nights.last().map_or(State::New, |night| night.state)
+    }
+
+    /// Returns true unless the finding is accepted or fixed.
+    pub(crate) fn is_open(&self) -> bool {
+        self.state() < State::Accepted
+    }
+
+    /// Returns false for missing evidence and missed expectations, which no attempt can reproduce.
+    pub(crate) fn has_anomaly(&self) -> bool {
+        self.anomalies.iter().any(|name| ANOMALIES.contains(&name.as_str()))
+    }
+
+    pub(crate) fn conclusions(&self) -> Option<Conclusions> {
+        self.follow_up.as_ref().map(|it| it.conclusions(&self.release.system))
+    }
+
+    pub(crate) fn explanation(&self) -> Option<&str> {
+        self.example.explanation.as_deref()
+    }
+
+    pub(crate) fn set_explanation(&mut self, text: String) {
+        self.example.explanation = Some(text);
+    }
+
+    /// Starts a follow-up on the build `own`, if that has had the finding. Returns true if it did.
+    /// `kept` are the builds before it, oldest first.
+    pub(crate) fn begin_follow_up(&mut self, own: Tried, mut kept: Vec<Tried>) -> bool {
+        let is_of = |stamp: &Stamp, it: &Tried| {
+            stamp.build.split("; ").any(|name| it.build.is_shown_as(name))
+        };
+        if !self.sightings().any(|stamp| is_of(stamp, &own)) {
+            return false;
+        }
+        // The builds up to an earlier fix would break the order of good and bad ones.
+        let fix = self.nights.iter().rposition(|night| night.state == State::Fixed).unwrap_or(0);
+        let had_it = |it: &Tried| {
+            self.nights[..fix].iter().any(|night| night.is_sighting() && is_of(&night.stamp, it))
+        };
+        kept.drain(..kept.iter().rposition(had_it).map_or(0, |last| last + 1));
+        let accepted = self.acceptance.iter().flat_map(|it| &it.fingerprints);
+        let is_accepted = |name: &&String| accepted.clone().any(|it| it.defect == **name);
+        let of_run =
+            self.example.fingerprints.iter().filter(|it| !it.is_precursor).map(|it| &it.defect);
+        let mut defects: BTreeSet<_> = self
+            .merged
+            .iter()
+            .chain([&self.name])
+            .filter(|it| !is_accepted(it))
+            .chain(of_run)
+            .collect();
+        defects.extend(defects.is_empty().then_some(&self.name));
+        self.follow_up = Some(FollowUp {
+            run: self.example.run.clone(),
+            fingerprints: self.example.fingerprints.clone(),
+            defects: defects.into_iter().cloned().collect(),
+            own,
+            earlier: kept,
+            problem: (!self.has_anomaly())
+                .then(|| "the finding has no anomaly to reproduce".to_owned()),
+            ..FollowUp::default()
+        });
+        true
+    }
+
+    /// Discards what is known of earlier occurrences, if those were fixed or accepted. Call this when
+    /// an open one is about to be recorded.
+    pub(super) fn start_over_if_settled(&mut self) {
+        if !self.is_open() || self.follow_up.as_ref().is_some_and(|it| it.has_accepted) {
+            self.follow_up = None;
+            self.example.expire();
+        }
     }
 
     /// Returns the state that `night` gave the finding, if it observed it.
@@ -156,7 +262,7 @@ impl Tracked {
 
     /// Returns true if a night may merge the defect `name` into the finding.
     pub(super) fn may_include(&self, name: &str) -> bool {
-        self.state() < State::Accepted && self.acceptance.is_none() && !self.separate.contains(name)
+        self.is_open() && self.acceptance.is_none() && !self.separate.contains(name)
     }
 
     /// Returns the smallest run that has shown the finding, relative to the results directory.
@@ -270,6 +376,12 @@ impl Tracked {
         self.acceptance = match (self.acceptance.take(), other.acceptance) {
             (Some(mut own), Some(its)) => {
                 own.fingerprints.extend(its.fingerprints);
+                if let Some(share) = its.baseline {
+                    own.baseline
+                        .get_or_insert_with(|| share.clone())
+                        .fingerprints
+                        .extend(share.fingerprints);
+                }
                 Some(Acceptance { until: own.until.min(its.until), ..own })
             }
             (own, its) => own.or(its),

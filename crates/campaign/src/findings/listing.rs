@@ -10,6 +10,7 @@ use report::internal::table::{Format, Table, Text};
 use rig::internal::process::exit::Failure;
 use serde_json::{Value, json};
 
+use super::conclusions::{Conclusions, results_flag};
 use super::fingerprint::Fingerprint;
 use super::ledger::Ledger;
 use super::life::{Acceptance, Stamp, State, Tracked};
@@ -26,16 +27,33 @@ fn descriptions<'a>(all: impl Iterator<Item = &'a Fingerprint>) -> BTreeSet<Stri
     all.map(Fingerprint::to_string).collect()
 }
 
+/// What one night showed of a finding.
+pub(crate) struct NightRow<'a> {
+    pub(crate) id: &'a str,
+    pub(crate) time: String,
+    pub(crate) build: &'a str,
+    pub(crate) state: State,
+    pub(crate) rate: Rate,
+}
+
 impl Ledger {
     /// Returns a row per finding. `name` presents a finding's name.
     pub fn table(&self, name: impl Fn(&Tracked, &str) -> Text) -> Table {
+        let has_follow_up = self.findings().iter().any(|it| it.follow_up.is_some());
         let mut table = Table::default()
             .columns(["id", "state", "finding", "system", "class", "first seen", "last seen"])
-            .numbers(["runs"]);
+            .numbers(["runs"])
+            .columns(["baseline", "first bad"].into_iter().filter(|_| has_follow_up));
         for it in self.findings() {
             let time = |stamp: Option<&Stamp>| stamp.map(|it| minute(&it.begun_at));
             let Rate { hits, runs } = it.rate();
-            table.row([
+            let Conclusions { ownership, commits, .. } = it.conclusions().unwrap_or_default();
+            let followed = [ownership, commits.map(|it| format!("{:.12}", it.bad))];
+            let followed = followed
+                .map(|it| Text::from(it.unwrap_or_default()))
+                .into_iter()
+                .filter(|_| has_follow_up);
+            let cells = [
                 Text::Code(it.id.clone()),
                 it.state().name().into(),
                 name(it, &it.name),
@@ -44,7 +62,8 @@ impl Ledger {
                 time(it.sightings().next()).unwrap_or_default().into(),
                 time(it.sightings().next_back()).unwrap_or_default().into(),
                 format!("{hits} of {runs}").into(),
-            ]);
+            ];
+            table.row(cells.into_iter().chain(followed));
         }
         table
     }
@@ -114,32 +133,79 @@ impl Tracked {
         })
     }
 
-    /// Describes the finding for a terminal. `results` is the results directory.
-    pub fn text(&self, results: &Path) -> String {
-        let Self { id, name, system, class, example, .. } = self;
-        let mut document = Document::new(Format::Terminal);
-        document.line(format!("{} {id}: {name} on {system} [{class}]", self.state().name()));
-        let join = |names: Vec<&String>| names.into_iter().cloned().collect::<Vec<_>>().join(", ");
-        let seen = |it: &Stamp| format!("{} on {}", minute(&it.begun_at), it.build);
-        for (label, text) in [
-            ("anomalies", Some(join(Vec::from_iter(&self.anomalies)))),
-            ("merged", (!self.merged.is_empty()).then(|| join(Vec::from_iter(&self.merged)))),
+    pub fn title(&self) -> String {
+        format!("{}: {} on {} [{}]", self.id, self.name, self.system, self.class)
+    }
+
+    /// Returns what the nights and the follow-up have shown, with labels.
+    pub(crate) fn facts(&self) -> Vec<(&'static str, String)> {
+        let join = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
+        let seen = |it: &Stamp| format!("{} on {}", minute(&it.begun_at), it.build_text());
+        let own = [
+            ("anomalies", Some(join(&self.anomalies))),
+            ("merged", (!self.merged.is_empty()).then(|| join(&self.merged))),
             ("first seen", self.sightings().next().map(seen)),
             ("last seen", self.sightings().next_back().map(seen)),
-        ] {
-            if let Some(text) = text {
-                document.line(format!("{label:<11} {text}"));
-            }
+        ];
+        let own = own.into_iter().filter_map(|(label, text)| Some((label, text?)));
+        self.conclusions().iter().flat_map(Conclusions::facts).chain(own).collect()
+    }
+
+    /// Returns the commands that act on the finding, with labels.
+    pub(crate) fn commands(&self, results: &Path) -> Vec<(&'static str, String)> {
+        let (id, flag) = (&self.id, results_flag(results));
+        let mut commands = vec![
+            ("why", format!("highwater explain {id} --all{flag}")),
+            ("rerun", self.rerun(results)),
+        ];
+        commands.extend(
+            self.conclusions().iter().flat_map(|it| it.commands(id, &self.system, results)),
+        );
+        commands.extend(
+            self.is_open().then(|| ("accept", format!("highwater findings accept {id}{flag}"))),
+        );
+        commands
+    }
+
+    fn rerun(&self, results: &Path) -> String {
+        self.example.command.clone().unwrap_or_else(|| plan_command(&results.join(self.run())))
+    }
+
+    pub(crate) fn example_text(&self) -> &str {
+        &self.example.text
+    }
+
+    /// Returns the nights that ran the finding's cells, newest first.
+    pub(crate) fn night_rows(&self) -> impl Iterator<Item = NightRow<'_>> {
+        self.nights.iter().rev().map(|it| NightRow {
+            id: &it.stamp.night,
+            time: minute(&it.stamp.begun_at),
+            build: it.stamp.build_text(),
+            state: it.state,
+            rate: Rate::sum(it.cells.values().copied()),
+        })
+    }
+
+    /// Describes the finding for a terminal. `results` is the results directory.
+    pub fn text(&self, results: &Path) -> String {
+        let mut document = Document::new(Format::Terminal);
+        document.line(format!("{} {}", self.state().name(), self.title()));
+        for (label, text) in self.facts() {
+            document.line(format!("{label:<11} {text}"));
         }
         document.section("runs that had it");
         for (cell, (Rate { hits, runs }, passed)) in self.evidence() {
             document.item(&format!("{cell}: {hits} of {runs}; {passed} passed on later builds"));
         }
         document.section("smallest run");
-        document.item(&example.text);
-        let run = results.join(&example.run);
-        document.field("files", &shell_path(&run));
-        document.field("rerun", &example.command.clone().unwrap_or_else(|| plan_command(&run)));
+        document.item(&self.example.text);
+        document.field("files", &shell_path(&results.join(self.run())));
+        document.field("rerun", &self.rerun(results));
+        for (label, command) in
+            self.conclusions().iter().flat_map(|it| it.commands(&self.id, &self.system, results))
+        {
+            document.field(label, &command);
+        }
         if let Some(acceptance) = &self.acceptance {
             let reason =
                 acceptance.reason.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
@@ -151,10 +217,13 @@ impl Tracked {
         document.finish()
     }
 
-    /// Returns the stored fields, with the state and the rate.
+    /// Returns the stored fields, with the state, the rate and the conclusions.
     pub fn json(&self) -> Value {
         let mut value = json!(self);
         (value["state"], value["rate"]) = (json!(self.state()), json!(self.rate()));
+        if let Some(conclusions) = self.conclusions() {
+            value["conclusions"] = json!(conclusions);
+        }
         value
     }
 }

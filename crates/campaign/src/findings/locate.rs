@@ -6,6 +6,7 @@ use rig::internal::process::exit::Failure;
 use rig::internal::run::store::{self, RunDir};
 
 use super::fingerprint::names_of;
+use super::follow_up::FollowUp;
 use super::ledger::{Ledger, is_digest};
 use super::life::Tracked;
 use crate::diagnosis::all_findings;
@@ -21,12 +22,26 @@ pub struct Located {
     pub cause: Option<String>,
 }
 
+fn stored_run(dir: &Path, owner: &str) -> Result<RunDir, Failure> {
+    store::find(dir, &dir.to_string_lossy())
+        .map_err(|_| Failure::bad_data(format!("the run of {owner} is gone: {}", dir.display())))
+}
+
 impl Tracked {
     pub(crate) fn stored_run(&self, results: &Path) -> Result<RunDir, Failure> {
-        let dir = results.join(self.run());
-        store::find(&dir, &dir.to_string_lossy()).map_err(|_| {
-            Failure::bad_data(format!("the run of finding {} is gone: {}", self.id, dir.display()))
-        })
+        stored_run(&results.join(self.run()), &format!("finding {}", self.id))
+    }
+
+    /// Returns the scenario file that the follow-up has confirmed.
+    pub fn regression_test(&self, results: &Path) -> Option<String> {
+        self.follow_up.as_ref()?.test?;
+        std::fs::read_to_string(results.join(FollowUp::test_file(&self.id))).ok()
+    }
+}
+
+impl FollowUp {
+    pub(crate) fn stored_run(&self, results: &Path) -> Result<RunDir, Failure> {
+        stored_run(&results.join(&self.run), "the finding")
     }
 }
 

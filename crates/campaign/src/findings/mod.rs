@@ -4,14 +4,20 @@
 //! |---|---|---|
 //! | `fingerprint.rs` | the occurrences that an acceptance covers | yes |
 //! | `life.rs` | one finding's nights, state and acceptance | yes |
+//! | `follow_up.rs` | the attempts that nights make on a finding, and what they show | yes |
+//! | `conclusions.rs` | describes that for users | yes |
+//! | `baseline.rs` | accepts the findings that the baseline has too | yes |
 //! | `ledger.rs` | all findings, and the changes that nights and users make | yes |
 //! | `file.rs` | stores the ledger | no |
 //! | `listing.rs` | describes the ledger for users | yes |
 //! | `locate.rs` | resolves an id to a run and a violation | no |
 //! | `new_finding.rs` | groups the findings of a campaign by defect | yes |
 
+mod baseline;
+mod conclusions;
 mod file;
 mod fingerprint;
+mod follow_up;
 mod ledger;
 mod life;
 mod listing;
@@ -20,11 +26,15 @@ mod new_finding;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use conclusions::{Conclusions, results_flag};
 pub(crate) use fingerprint::Run;
+#[cfg(test)]
+pub(crate) use follow_up::tests::{play, tried};
+pub(crate) use follow_up::{FollowUp, MAX_ATTEMPTS, RegressionTest, Task, Tried, Which};
 pub use ledger::Ledger;
 pub(crate) use ledger::{digest, is_digest};
 pub(crate) use life::Stamp;
 pub use life::{State, Tracked};
-pub(crate) use listing::minute;
+pub(crate) use listing::{NightRow, minute};
 pub use locate::{Located, locate};
 pub(crate) use new_finding::{Defects, NewFinding, NewFindings, Sighting};

@@ -9,6 +9,7 @@ use checkers::internal::diagnosis::DefectId;
 use report::internal::plain_text::{sanitized, shell_path};
 use serde::Serialize;
 
+use super::conclusions::Conclusions;
 use super::life::State;
 use crate::known::numeric_version;
 use crate::result::{Finding, LOST_WRITE};
@@ -33,6 +34,11 @@ pub(crate) struct NewFinding {
     /// The diagnosed cause, or else the anomaly and its check id.
     pub name: String,
     pub system: String,
+    /// The build of a night's system.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) build: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) conclusions: Option<Conclusions>,
     pub(crate) class: Class,
     /// The most severe of `anomalies`.
     pub(crate) anomaly: String,
@@ -57,7 +63,10 @@ pub(crate) struct NewFinding {
 impl NewFinding {
     pub(crate) fn title(&self) -> String {
         let Self { name, system, class, runs, .. } = self;
-        format!("{name} on {system} x {runs} [{class}]")
+        let conclusions =
+            self.conclusions.iter().flat_map(|it| it.ownership.iter().chain(&it.introduced));
+        conclusions
+            .fold(format!("{name} on {system} x {runs} [{class}]"), |text, it| text + "; " + it)
     }
 
     pub(crate) fn explain(&self) -> String {
@@ -93,6 +102,8 @@ impl NewFindings {
                 self.0.push(NewFinding {
                     id: None,
                     state: None,
+                    build: None,
+                    conclusions: None,
                     name,
                     anomaly: finding.anomaly.clone(),
                     system: run.system.to_owned(),

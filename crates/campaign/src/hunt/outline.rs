@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use checkers::Validity;
-use checkers::internal::counted;
+use checkers::internal::{counted, listed};
 
 use super::findings::Findings;
 use crate::reporting::{
-    Item, Report, Reported, RunCounts, Section, Status, missing_pairs, section_of,
+    Item, Report, Reported, RunCounts, Section, Status, pair_items, section_of,
 };
 
 /// The length at which the report truncates a list. `hunt.json` is complete.
@@ -92,7 +92,7 @@ impl Findings {
         details.extend([
             section_of(&self.known_issues),
             Section::new("situations", self.situations.item("all runs")),
-            Section::new("pairs", missing_pairs(&self.pairs)),
+            Section::new("pairs", pair_items(&self.pairs)),
             Section::new("file system calls at which nodes were killed", self.crash_items()),
         ]);
         details
@@ -116,8 +116,6 @@ impl Findings {
     }
 }
 
-fn list(items: impl ExactSizeIterator<Item = impl ToString>) -> String {
-    let omitted = items.len().saturating_sub(MAX_LISTED);
-    let shown = items.take(MAX_LISTED).map(|item| item.to_string()).collect::<Vec<_>>().join(", ");
-    if omitted == 0 { shown } else { format!("{shown} and {omitted} more") }
+fn list(items: impl Iterator<Item = impl ToString>) -> String {
+    listed(items, MAX_LISTED)
 }

@@ -232,7 +232,7 @@ pub async fn hunt(
                 spawn_blocking(move || crash_points(&dir)).await.ok().flatten().unwrap_or_default();
             add_crash_points(&mut findings, &crashes, &record.dir);
         }
-        if record.outcome.is_judged() {
+        if record.outcome.is_judged() && hunt.patch.cluster.coverage == Some(true) {
             CoverageFiles::of(&hunt.results).add(&record.dir);
         }
         sessions.extend(coverage);

@@ -3,8 +3,11 @@
 use std::fmt;
 use std::str::FromStr;
 
-use chrono::NaiveDate;
+use chrono::{Days, NaiveDate, Utc};
 use serde::{Deserialize, Serialize};
+
+/// How long an acceptance lasts, unless the user gives its end.
+pub const DEFAULT_ACCEPTANCE: Days = Days::new(90);
 
 /// The last UTC day on which something applies. It is stored as `YYYY-MM-DD`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -16,6 +19,11 @@ pub(crate) struct LastDay(NaiveDate);
 pub(crate) struct InvalidDay(String);
 
 impl LastDay {
+    /// Returns the end of an acceptance that starts today.
+    pub(crate) fn of_default_acceptance() -> Self {
+        Self(Utc::now().date_naive() + DEFAULT_ACCEPTANCE)
+    }
+
     /// Returns true if `today` is a later day. Nothing expires for a campaign without a start time.
     pub(crate) fn is_before(self, today: &str) -> bool {
         today.parse().is_ok_and(|today: Self| self < today)

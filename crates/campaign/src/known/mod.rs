@@ -26,6 +26,7 @@ pub(crate) use file::{BUILT_IN_NAME, names_mechanism, to_toml};
 pub use file::{built_in, load};
 pub(crate) use issue::Issue;
 pub use issue::KnownIssues;
+pub use last_day::DEFAULT_ACCEPTANCE;
 pub(crate) use last_day::LastDay;
 pub(crate) use status::{IssueStatus, statuses};
 pub(crate) use versions::numeric_version;

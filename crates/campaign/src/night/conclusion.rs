@@ -24,8 +24,19 @@ pub fn conclude(
     nights: &[Vec<Entry>],
     frame: Frame,
 ) -> Result<Frame, Failure> {
+    Ok(measure(results, manifest, settle(results, manifest, tonight, nights, frame)?))
+}
+
+/// Like [`conclude`], without the code coverage. It can be repeated after the ledger has changed.
+pub(super) fn settle(
+    results: &Path,
+    manifest: &Manifest,
+    tonight: &mut [Entry],
+    nights: &[Vec<Entry>],
+    frame: Frame,
+) -> Result<Frame, Failure> {
     let triage = Triage::new(manifest, tonight, nights);
-    let settle = |ledger: &Ledger, tonight: &mut [Entry]| -> Result<(), Failure> {
+    let decide = |ledger: &Ledger, tonight: &mut [Entry]| -> Result<(), Failure> {
         for entry in tonight {
             let decided = triage.apply(ledger, entry);
             if decided != *entry {
@@ -37,15 +48,15 @@ pub fn conclude(
     };
     let ledger = if manifest.shard.is_some() {
         let ledger = Ledger::read(results)?;
-        settle(&ledger, tonight)?;
+        decide(&ledger, tonight)?;
         ledger
     } else {
         Ledger::update(results, |ledger| {
-            settle(ledger, tonight)?;
+            decide(ledger, tonight)?;
             let dir = Path::new("nightly").join(frame.dir.file_name().unwrap_or_default());
             triage.observe(ledger, tonight, &dir, !frame.interrupted);
             Ok(ledger.clone())
         })?
     };
-    Ok(measure(results, manifest, Frame { ledger, retired: triage.retired(), ..frame }))
+    Ok(Frame { ledger, retired: triage.retired(), ..frame })
 }

@@ -87,6 +87,9 @@ pub struct Entry {
     /// The version and the hash of the software under test. Earlier releases did not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) build: Option<String>,
+    /// The same with its commit or label, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) shown_build: Option<String>,
     /// The night's `--system-config` values, as a digest. `None` if it had none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) configs: Option<String>,
@@ -119,6 +122,7 @@ impl Entry {
             steered: false,
             is_scenario: false,
             build: None,
+            shown_build: None,
             configs: None,
             experiments: None,
             evidence: None,

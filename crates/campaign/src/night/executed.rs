@@ -36,12 +36,9 @@ pub(super) fn cover<'a>(cells: impl Iterator<Item = &'a mut Cell>) -> Option<Str
 /// Stores the union of the analyses of `shards` in the merged `night`, whose host may have no jars.
 pub(super) fn merge(night: &Path, manifest: &Manifest, shards: &[&Path]) -> Result<()> {
     for (software, ..) in manifest.software.iter() {
-        let mut merged: Option<Methods> = None;
-        for shard in shards {
-            if let Some(methods) = CoverageFiles::of_build(shard, software).methods()? {
-                merged.get_or_insert_default().merge(methods);
-            }
-        }
+        let stored = shards.iter().map(|shard| CoverageFiles::of_build(shard, software).methods());
+        let merged =
+            stored.collect::<Result<Vec<_>>>()?.into_iter().flatten().reduce(Methods::merged);
         merged.iter().try_for_each(|it| CoverageFiles::of_build(night, software).store(it))?;
     }
     Ok(())

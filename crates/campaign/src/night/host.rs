@@ -1,9 +1,11 @@
 //! Sets up the software of the cells, and determines which cells cannot run on this host.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use cluster::kafka::find_java;
 use rig::internal::plan::client::ClientChoice;
+use rig::internal::plan::patch::options::ClusterOptions;
 use rig::internal::plan::system::BackendKind;
 use rig::internal::plan::{ClusterPlan, Expectation, Plan, preflight};
 use rig::internal::process::exit::{Exit, Failure};
@@ -12,7 +14,9 @@ use rig::internal::run::{client_driver, download, prepare};
 
 use super::cell::{Cell, Kind};
 use super::executed::{cover, is_covered_by_default};
+use super::follow_up::{identify, keep_builds};
 use super::store::Manifest;
+use super::suite::Suite;
 use crate::runner::{JobTemplate, OptionalClients};
 
 /// Like `blocked_cells`. Except in a dry run, also records in `manifest` the builds of the other
@@ -45,26 +49,69 @@ pub fn prepare_cells(
     Ok(blocked)
 }
 
-/// Downloads the systems, plugins and clients of `cells`, even if this host cannot run them.
+/// Gives `label` to the builds of `cells`, but not to the releases that the rig downloads.
+///
+/// # Errors
+/// The label is invalid, or there is no such build.
+pub fn label_builds(cells: &mut [Cell], label: &str) -> Result<(), Failure> {
+    let options =
+        ClusterOptions { build_label: Some(label.to_owned()), ..ClusterOptions::default() };
+    let mut own = cells.iter_mut().filter(|cell| cell.cluster.has_own_build()).peekable();
+    own.peek().ok_or_else(|| {
+        Failure::usage(
+            "--build-label: the suite tests only releases; name a build, as in kafka@PATH",
+        )
+    })?;
+    for cell in own {
+        options.apply(&mut cell.cluster)?;
+        cell.flags.iter_mut().for_each(|it| it.patch.cluster.build_label = Some(label.to_owned()));
+    }
+    Ok(())
+}
+
+/// Downloads the systems, plugins and clients of `suite`, even if this host cannot run them.
 ///
 /// # Errors
 /// A download failed.
-pub fn fetch(cells: &[Cell]) -> Result<(), Failure> {
-    let (mut clusters, mut clients) = (Vec::new(), Vec::new());
-    for cell in cells.iter().filter(|cell| cell.info.unsupported.is_none()) {
+pub fn fetch(suite: &Suite) -> Result<(), Failure> {
+    let mut runs = Vec::new();
+    for cell in suite.cells.iter().filter(|cell| cell.info.unsupported.is_none()) {
         let mut cluster = cell.cluster.clone();
         cluster.coverage |= is_covered_by_default(cell);
-        clusters.push(cluster);
-        clients.push(cell.client.clone());
-        let Some(flags) = &cell.flags else { continue };
-        clients.extend(flags.patch.optional_client(&cell.cluster));
-        for plan in flags.scenario_plans()? {
-            clusters.push(plan.cluster);
-            clients.push(plan.client);
+        let optional = cell.flags.iter().filter_map(|it| it.patch.optional_client(&cell.cluster));
+        runs.extend(optional.chain([cell.client.clone()]).map(|client| (cluster.clone(), client)));
+        if let Some(flags) = &cell.flags {
+            runs.extend(
+                flags.scenario_plans()?.into_iter().map(|plan| (plan.cluster, plan.client)),
+            );
         }
     }
-    clusters.iter().try_for_each(download)?;
-    clients.iter().try_for_each(|client| client_driver::prepare(client).map(drop))
+    runs.iter().try_for_each(|(cluster, _)| download(cluster))?;
+    runs.iter()
+        .try_for_each(|(cluster, client)| client_driver::prepare(client, cluster).map(drop))?;
+    suite.follow_up.baseline.iter().try_for_each(|system| identify(system).map(drop))
+}
+
+/// Keeps the builds of `cells` in `results`, as a night would. Returns a line on each.
+///
+/// # Errors
+/// No build can be kept.
+pub fn keep(cells: &[Cell], results: &Path, quota_bytes: u64) -> Result<Vec<String>, Failure> {
+    let mut manifest = Manifest::default();
+    for Cell { info, software, cluster, .. } in cells.iter().filter(|it| it.cluster.has_own_build())
+    {
+        manifest.software.add(software, &info.name, || Build::installed(cluster))?;
+    }
+    let kept = keep_builds(results, (cells, &mut manifest), quota_bytes)?;
+    let builds = manifest.software.iter().filter(|(_, build, _)| kept.system_of(build).is_some());
+    let lines: BTreeSet<_> = builds.map(|(_, build, _)| format!("kept {build}")).collect();
+    match manifest.omitted.first() {
+        Some(_) => Err(Failure::usage("--keep: the suite's builds exceed half of this quota")),
+        None if lines.is_empty() => Err(Failure::usage(
+            "--results: the suite has no build to keep; name one, as in kafka@PATH or highwater@FILE",
+        )),
+        None => Ok(Vec::from_iter(lines)),
+    }
 }
 
 /// Returns the missing prerequisite and its remedy, by cell index. Blocks the thread. Downloads the
@@ -114,7 +161,7 @@ fn check(Cell { cluster, client, .. }: &Cell, dry_run: bool) -> Result<(), Failu
     if dry_run && matches!(client, ClientChoice::Java(_)) {
         find_java().map_err(|error| Failure::unavailable(format!("--client {client}: {error}")))?;
     } else {
-        client_driver::prepare(client)?;
+        client_driver::prepare(client, cluster)?;
     }
     if cluster.backend == BackendKind::Docker {
         preflight::docker()?;

@@ -20,6 +20,9 @@
 //! | `shortfall.rs` | systems whose steered runs reached too few situations | yes |
 //! | `triage.rs` | which findings are known, and which scenarios to repeat | yes |
 //! | `conclusion.rs` | updates the entries and the ledger of findings | no |
+//! | `follow_up.rs` | spends the end of the budget on the open findings | no |
+//! | `reproducer.rs` | runs `shrink` and `explain` for them | no |
+//! | `kept.rs` | the copies of earlier builds | no |
 //! | `summary.rs` | the result of a night | yes |
 //! | `outline.rs`, `junit.rs` | describe a summary as a report, and as test cases | yes |
 //! | `stored.rs` | the reports of stored nights, and their trend | no |
@@ -29,11 +32,14 @@ mod cell;
 mod conclusion;
 mod entry;
 mod executed;
+mod follow_up;
 mod host;
 mod junit;
+mod kept;
 mod merge;
 mod news;
 mod outline;
+mod reproducer;
 mod run;
 mod scratch;
 mod selector;
@@ -54,12 +60,14 @@ mod untested;
 pub use cell::{Cell, cells_of_shard};
 pub use conclusion::conclude;
 pub use entry::{Entry, entries};
-pub use host::{fetch, prepare_cells};
+pub use follow_up::FollowUps;
+pub use host::{fetch, keep, label_builds, prepare_cells};
 pub use junit::junit;
 pub use merge::merge;
 pub use outline::progress;
+pub use reproducer::explain_findings;
 pub use run::{Night, run};
 pub use store::{Manifest, SUMMARY_FILE, Store};
-pub use stored::{point, stored_report, trend};
-pub use suite::{BUILT_IN, Suite};
+pub use stored::{night_names, point, stored_report, trend};
+pub use suite::{BUILT_IN, FollowUpPlan, Suite};
 pub use summary::{Frame, Summary, summary};

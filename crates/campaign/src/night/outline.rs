@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use checkers::internal::counted;
+use checkers::internal::{counted, first_of};
 use report::internal::document::Document;
 use report::internal::table::Format;
 
@@ -12,7 +12,7 @@ use super::summary::{Summary, status_of};
 use super::untested::Untested;
 use crate::findings::State;
 use crate::reporting::{
-    Item, Report, Reported, RunCounts, Section, Standing, duration_text, missing_pairs, section_of,
+    Item, Report, Reported, RunCounts, Section, Standing, duration_text, pair_items, section_of,
 };
 use crate::result::{Outcome, RecordCounts};
 
@@ -77,6 +77,10 @@ impl Summary<'_> {
                 }
                 Some(before) => {
                     has_changed = true;
+                    let mut runs =
+                        self.nights.iter().flatten().filter(|it| it.build.as_ref() == Some(before));
+                    let before =
+                        runs.next().and_then(|it| it.shown_build.as_ref()).unwrap_or(before);
                     format!("; CHANGED, was {before}")
                 }
             };
@@ -168,10 +172,7 @@ impl Summary<'_> {
         let (optional, required): (Vec<_>, Vec<_>) =
             self.untested.iter().partition(|it| it.cell.optional);
         for group in required.chunk_by(|a, b| a.describe() == b.describe()) {
-            let mut names: Vec<_> =
-                group.iter().take(MAX_NAMED_CELLS).map(|it| it.label()).collect();
-            let more = group.len() - names.len();
-            names.extend((more > 0).then(|| format!("and {more} more")));
+            let names = first_of(group.iter().map(|it| it.label()), MAX_NAMED_CELLS);
             let cells = counted(group.len() as u64, "required cell");
             items.push(
                 Item::new(format!("{cells} {}", group[0].describe())).detail(names.join(", ")),
@@ -227,9 +228,11 @@ impl Summary<'_> {
             ),
         ];
         details.extend(self.frame.executed.iter().flat_map(|(build, it)| it.sections(build)));
-        details.extend(self.pairs.iter().map(|(system, pairs)| {
-            Section::new(format!("pairs on {system}"), missing_pairs(pairs))
-        }));
+        details.extend(
+            self.pairs.iter().map(|(system, pairs)| {
+                Section::new(format!("pairs on {system}"), pair_items(pairs))
+            }),
+        );
         for cell in &self.cells {
             details.extend(
                 cell.experiments.iter().flat_map(|it| it.sections(&format!(" of {}", cell.name))),

@@ -25,7 +25,7 @@ use super::triage::Triage;
 use crate::code_coverage::CoverageFiles;
 use crate::comparison::sample;
 use crate::directories::subdirectories;
-use crate::findings::Ledger;
+use crate::findings::{Ledger, Tracked};
 use crate::result::{Assessment, Evidence, Finding, Outcome, RunRecord, command_line, labels};
 use crate::rounds::{Goal, Search, last_round};
 use crate::runner::{Archive, Job, Runner, Shard, Timeout, default_jobs, strip};
@@ -54,6 +54,8 @@ pub struct Night {
     pub jobs: usize,
     /// The directory for the runs in progress, if it is not the night's.
     pub scratch: Option<PathBuf>,
+    /// The part of the budget that the follow-up of findings may take.
+    pub follow_up_ms: u64,
 }
 
 impl Night {
@@ -67,6 +69,27 @@ impl Night {
     /// Returns the budget that remains at the start or resume.
     pub fn left_ms(&self) -> u64 {
         self.manifest.budget_ms.saturating_sub(self.resumed_at_ms())
+    }
+
+    /// Returns the time to leave for the follow-up after `done`, which is none while it has no work.
+    fn reserved_ms(&self, done: &[Entry]) -> u64 {
+        let system_of =
+            |cell: &str| self.cells.iter().find(|it| it.name() == cell).map(|it| &it.info.system);
+        let is_news = |entry: &Entry| {
+            entry.assessment.open_findings().any(|finding| {
+                let tracked = system_of(&entry.cell)
+                    .and_then(|it| self.ledger.of(it, &self.ledger.name_of(it, finding)));
+                tracked.is_none_or(|it| !it.is_open() || it.follow_up.is_none())
+            })
+        };
+        let is_unfinished = |it: &&Tracked| {
+            it.is_open()
+                && it.follow_up.as_ref().is_some_and(|it| !it.is_finished())
+                && self.cells.iter().any(|cell| cell.info.system == it.system)
+        };
+        let has_work =
+            || self.ledger.findings().iter().any(is_unfinished) || done.iter().any(is_news);
+        if self.follow_up_ms > 0 && has_work() { self.follow_up_ms } else { 0 }
     }
 
     fn resumed_at_ms(&self) -> u64 {
@@ -127,6 +150,7 @@ pub async fn run(
     let spent_ms = move || before_ms + as_millis(started.elapsed());
     let mut ended_early = None;
     loop {
+        let search_ms = night.manifest.budget_ms.saturating_sub(night.reserved_ms(&done));
         let source = || {
             let reserved = archive.reserve(night_dir, MIN_FREE_BYTES);
             let of_scratch = || scratch.as_ref()?.lack_of_space(MIN_FREE_BYTES);
@@ -134,7 +158,7 @@ pub async fn run(
             if ended_early.is_some() {
                 return None;
             }
-            let left_ms = night.manifest.budget_ms.saturating_sub(spent_ms());
+            let left_ms = search_ms.saturating_sub(spent_ms());
             std::iter::from_fn(|| agenda.next(left_ms)).take(MAX_UNPLANNED).find_map(|planned| {
                 let search = searches.get_mut(&planned.cell);
                 Some((planned, prepare_job(night, work_dir, planned, search, left_ms)?))
@@ -153,7 +177,9 @@ pub async fn run(
         let dir = night_dir.join(run_dir(cell.name(), planned.seed));
         let figures =
             if cell.kind == Kind::Test { figures(record.dir.clone()).await } else { None };
-        if record.outcome.is_judged() {
+        if record.outcome.is_judged()
+            && cell.flags.as_ref().is_some_and(|it| it.patch.cluster.coverage == Some(true))
+        {
             CoverageFiles::of_build(night_dir, &cell.software.name()).add(&record.dir);
         }
         if scratch.is_some() {
@@ -167,6 +193,7 @@ pub async fn run(
             ended_ms: spent_ms(),
             figures,
             build,
+            shown_build: night.manifest.shown_build_of(cell.name()),
             configs,
             experiments,
             ..entry(cell, planned, record)
@@ -180,7 +207,7 @@ pub async fn run(
         entry.write(&dir)?;
         agenda.record(planned.cell, entry.outcome);
         done.push(entry);
-        follow_up(night, &done, planned.cell, &mut agenda);
+        schedule_scenarios(night, &done, planned.cell, &mut agenda);
         on_entry(&done);
         for cell in unavailable(&night.cells, &done) {
             agenda.leave_out([cell]);
@@ -195,7 +222,7 @@ pub async fn run(
 }
 
 /// Schedules the scenarios that can settle what the last run of `done`, of `cell`, has left open.
-fn follow_up(night: &Night, done: &[Entry], cell: usize, agenda: &mut Agenda) {
+fn schedule_scenarios(night: &Night, done: &[Entry], cell: usize, agenda: &mut Agenda) {
     let Some(entry) = done.last() else { return };
     let triage = Triage::new(&night.manifest, done, &night.nights);
     if triage.needs_repetition(&night.ledger, entry, done) {

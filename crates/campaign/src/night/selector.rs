@@ -26,7 +26,7 @@ pub(super) struct Labelled {
 
 /// A pattern of cells. A key that is not given matches every cell.
 #[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, rename_all = "kebab-case")]
 pub(super) struct Selector {
     systems: Option<String>,
     workloads: Option<String>,
@@ -35,6 +35,8 @@ pub(super) struct Selector {
     scenarios: Option<String>,
     bugs: Option<String>,
     needs: Option<Prerequisite>,
+    /// False selects the releases that the rig downloads, and true every other build.
+    own_build: Option<bool>,
 }
 
 impl Selector {
@@ -78,7 +80,9 @@ impl Selector {
     }
 
     pub(super) fn matches(&self, Labelled { cell, labels }: &Labelled) -> bool {
-        self.matches_names(&cell.info.system, labels) && self.needs.is_none_or(|it| cell.needs(it))
+        self.matches_names(&cell.info.system, labels)
+            && self.needs.is_none_or(|it| cell.needs(it))
+            && self.own_build.is_none_or(|it| it == cell.cluster.has_own_build())
     }
 
     /// Returns true if, as a `[[without]]` table, this removes `labelled`. A table with only
@@ -90,7 +94,7 @@ impl Selector {
 
     /// Returns true if the names alone exclude a matrix cell, whose flags may then be invalid.
     pub(super) fn excludes_names(&self, system: &str, labels: &[(Axis, String)]) -> bool {
-        self.needs.is_none() && self.matches_names(system, labels)
+        self.needs.is_none() && self.own_build.is_none() && self.matches_names(system, labels)
     }
 
     fn matches_names(&self, system: &str, labels: &[(Axis, String)]) -> bool {

@@ -17,12 +17,13 @@ use serde::{Deserialize, Serialize};
 use crate::runner::JobTemplate;
 
 /// The options that select the nodes' software, how it is launched, and the client library.
-pub(super) const OPTIONS: [&str; 9] = [
+pub(super) const OPTIONS: [&str; 10] = [
     "backend",
     "program",
     "kafka-home",
     "kafka-image",
     "stock-jvm",
+    "jvm-option",
     "coverage",
     "node-log",
     "ready-limit",
@@ -102,6 +103,10 @@ impl Builds {
     /// Returns a build whose files have been replaced since it was identified. Blocks the thread.
     pub fn replaced(&self) -> Option<&Build> {
         self.0.values().map(|tested| &tested.build).find(|build| build.has_changed())
+    }
+
+    pub(super) fn of_cell(&self, cell: &str) -> Option<&Build> {
+        self.0.values().find(|tested| tested.cells.contains(cell)).map(|tested| &tested.build)
     }
 
     /// Returns each build, with the flags that select it and its cells.

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use nix::fcntl::{Flock, FlockArg};
 use rig::internal::process::exit::Failure;
+use rig::internal::run::build::Build;
 use rig::internal::run::store::{RunDir, read_json, write_json};
 use serde::{Deserialize, Serialize};
 
@@ -70,10 +71,14 @@ impl Manifest {
         if self.merged { format!("seed {}", self.seed) } else { self.begun_at.clone() }
     }
 
-    /// Describes the build that `cell` tests.
+    /// Returns the identity of the build that `cell` tests.
     pub(super) fn build_of(&self, cell: &str) -> Option<String> {
-        let (_, build, _) = self.software.iter().find(|(_, _, cells)| cells.contains(cell))?;
-        Some(build.to_string())
+        self.software.of_cell(cell).map(Build::identity)
+    }
+
+    /// Describes that build with its commit or label, if it has one.
+    pub(super) fn shown_build_of(&self, cell: &str) -> Option<String> {
+        self.software.of_cell(cell).filter(|it| it.revision().is_some()).map(Build::to_string)
     }
 
     /// Returns a digest of the broker configs that apply to every cell, if there are any.

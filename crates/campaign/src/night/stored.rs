@@ -1,12 +1,13 @@
 //! Reads the reports of stored campaigns.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use rig::internal::run::store::read_json;
 use serde::Deserialize;
 
 use super::entry::entries;
-use super::store::{Manifest, SUMMARY_FILE};
+use super::store::{Manifest, SUMMARY_FILE, Store};
 use super::summary::{Frame, status_of, summary};
 use crate::directories::subdirectories;
 use crate::reporting::{Point, Report};
@@ -56,4 +57,12 @@ pub fn trend(dir: &Path, report: &Report) -> Vec<Point> {
     let earlier = nights.iter().skip(nights.len().saturating_sub(MAX_POINTS - 1));
     let own = Point::of(name.to_string_lossy().into_owned(), report);
     earlier.filter_map(|it| point(it)).chain([own]).collect()
+}
+
+/// Returns the name of each night's directory in `results`, by the id that findings have for it.
+pub fn night_names(results: &Path) -> BTreeMap<String, String> {
+    let named = |(dir, manifest): (PathBuf, Manifest)| {
+        Some((manifest.id(), dir.file_name()?.to_string_lossy().into_owned()))
+    };
+    Store::new(results, None).nights().filter_map(named).collect()
 }

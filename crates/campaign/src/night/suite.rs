@@ -1,5 +1,7 @@
 //! Parses a nightly suite file and expands it into runnable cells.
 
+mod follow_up_plan;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -17,6 +19,7 @@ use rig::internal::scenario::{self, Expectation, Scenario};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 
+pub use self::follow_up_plan::FollowUpPlan;
 use super::cell::{Cell, CellInfo, Kind};
 use super::selector::{Axis, Labelled, Selector};
 use super::software::{self, Software};
@@ -30,11 +33,20 @@ pub const BUILT_IN: &str = include_str!("suite.toml");
 const UNNAMED: &str = "default";
 const NO_MATRIX: &str = "random runs: the suite lists only scenarios, and nothing in [faults]";
 /// Flags that the night sets itself, or with which a run would not test its cell.
-const RESERVED_FLAGS: [&str; 7] =
-    ["system", "bootstrap-server", "seed", "results", "plan", "print-plan", "print-scenario"];
+const RESERVED_FLAGS: [&str; 8] = [
+    "system",
+    "build-label",
+    "bootstrap-server",
+    "seed",
+    "results",
+    "plan",
+    "print-plan",
+    "print-scenario",
+];
 
 /// Flags of `nightly` that are easily taken for keys of a suite.
-const FLAGS_OF_NIGHTLY: [&str; 6] = ["budget", "jobs", "keep", "results", "seed", "shard"];
+const FLAGS_OF_NIGHTLY: [&str; 7] =
+    ["budget", "build-label", "jobs", "keep", "results", "seed", "shard"];
 
 /// Flags, as one string with the quotes of a shell or as a list of arguments.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -123,6 +135,10 @@ struct File {
     bugs: Vec<String>,
     #[serde(default, deserialize_with = "names")]
     known_issues: Vec<String>,
+    follow_up: Option<f64>,
+    baseline: Option<String>,
+    #[serde(default)]
+    accept_baseline: bool,
     #[serde(default)]
     without: Vec<Selector>,
     #[serde(default)]
@@ -136,6 +152,7 @@ pub struct Suite {
     pub known_issues: Vec<String>,
     /// Describes the flags that do not apply to every cell, or the lack of random runs.
     pub omitted: Option<String>,
+    pub follow_up: FollowUpPlan,
 }
 
 impl Suite {
@@ -197,7 +214,8 @@ impl Suite {
         file.require_software(&cells)?;
         let omitted =
             file.omitted_flags(&cells).or_else(|| (!has_matrix).then(|| NO_MATRIX.to_owned()));
-        Ok(Self { omitted, cells, known_issues: file.known_issues })
+        let follow_up = FollowUpPlan::new(file.follow_up, file.baseline, file.accept_baseline)?;
+        Ok(Self { omitted, cells, known_issues: file.known_issues, follow_up })
     }
 }
 

@@ -17,8 +17,9 @@ use super::software::Builds;
 use super::store::Manifest;
 use super::untested::{Untested, untested, verdict};
 use crate::code_coverage::Executed;
-use crate::findings::{Defects, Ledger, NewFindings, Sighting};
+use crate::findings::{Defects, Ledger, NewFindings, Sighting, State, Tracked};
 use crate::known::{IssueStatus, KnownIssues, statuses};
+use crate::notify::{Announcement, Fix};
 use crate::reporting::Status;
 use crate::result::{Assessment, Finding, LOST_WRITE, Outcome, SituationCounts};
 use crate::rounds::Coverage;
@@ -278,6 +279,10 @@ fn defects(
     for finding in &mut found.0 {
         let tracked = frame.ledger.of(&finding.system, &finding.name);
         (finding.id, finding.state) = tracked.map(|it| (it.id.clone(), it.state())).unzip();
+        finding.conclusions = tracked.and_then(Tracked::conclusions);
+        let mut own = cells.iter().filter(|cell| cell.system == finding.system);
+        finding.build =
+            own.find_map(|cell| frame.software.of_cell(&cell.name)).map(ToString::to_string);
     }
     found
 }
@@ -336,13 +341,24 @@ impl Summary<'_> {
         self.frame.shard.is_some()
     }
 
-    /// Returns the findings that fail the night, and that no webhook has received since they appeared
-    /// or came back.
-    pub fn unannounced(&self) -> NewFindings {
+    /// Returns the findings that fail the night and that no webhook has received since they appeared or
+    /// came back, and tonight's fixes of those that one has received.
+    pub fn unannounced(&self, headline: &str) -> Announcement {
+        let Frame { ledger, software, night, .. } = &self.frame;
         let mut findings = self.defects.failing.clone();
-        findings.0.retain(|it| {
-            !self.frame.ledger.of(&it.system, &it.name).is_some_and(|it| it.is_announced)
-        });
-        findings
+        findings.0.retain(|it| !ledger.of(&it.system, &it.name).is_some_and(|it| it.is_announced));
+        let is_fixed = |it: &&Tracked| it.is_announced && it.state_in(night) == Some(State::Fixed);
+        let fix = |Tracked { id, name, system, .. }: &Tracked| {
+            let mut own = self.cells.iter().filter(|cell| cell.system == *system);
+            let build = own.find_map(|cell| software.of_cell(cell.name)).map(ToString::to_string);
+            Fix { id: id.clone(), name: name.clone(), system: system.clone(), build }
+        };
+        let builds: BTreeSet<_> = software.iter().map(|(_, build, _)| build.to_string()).collect();
+        Announcement {
+            summary: format!("Highwater nightly on {}: {headline}", self.frame.host),
+            builds: Vec::from_iter(builds),
+            findings,
+            fixed: ledger.findings().into_iter().filter(is_fixed).map(fix).collect(),
+        }
     }
 }

@@ -167,6 +167,7 @@ impl<'a> System<'a> {
             night: manifest.id(),
             begun_at: manifest.begun_at.clone(),
             build: Vec::from_iter(builds).join("; "),
+            shown_build: cells.iter().find_map(|it| manifest.shown_build_of(it)),
             setup: digest(&format!("{}\n{}", manifest.suite, manifest.system_config.join("\n"))),
         };
         Self {

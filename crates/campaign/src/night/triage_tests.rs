@@ -1,5 +1,6 @@
 //! Plays sequences of nights through the ledger.
 
+mod baseline;
 mod seeded;
 
 use std::fs;
@@ -67,7 +68,7 @@ impl Nights {
         let frame = Frame::of(&dir, &self.manifest, 1_000);
         let frame = conclude(results, &self.manifest, &mut runs, &self.earlier, frame).unwrap();
         let summary = summary(&self.manifest.cells, &runs, &self.earlier, frame);
-        let (report, ids) = (summary.report(), summary.unannounced().ids());
+        let (report, ids) = (summary.report(), summary.unannounced("").ids());
         self.change(|ledger| ledger.announce(&ids));
         self.posted.push(ids.len());
         self.earlier.insert(0, runs);
@@ -110,7 +111,7 @@ fn result(report: &Report) -> (Status, Vec<Standing>) {
 }
 
 #[test]
-fn finding_is_new_ongoing_fixed_and_back_and_is_posted_twice() {
+fn finding_is_new_ongoing_fixed_and_back_and_each_change_is_posted_once() {
     use Standing::{Back, Fixed, New, NotSeen, Ongoing};
     let mut nights = Nights::new("");
     for (build, runs, status, standings) in [
@@ -127,7 +128,7 @@ fn finding_is_new_ongoing_fixed_and_back_and_is_posted_twice() {
         let report = nights.run(build, runs);
         assert_eq!(result(&report), (status, standings), "night {}", nights.earlier.len());
     }
-    assert_eq!(nights.posted, [0, 1, 0, 0, 0, 0, 0, 1, 0]);
+    assert_eq!(nights.posted, [0, 1, 0, 0, 0, 1, 0, 1, 0]);
 }
 
 #[test]

@@ -24,7 +24,7 @@ impl SituationCounts {
 }
 
 /// Gives the share of pairs, and lists the operations that each situation lacks.
-pub(crate) fn missing_pairs(pairs: &Pairs) -> impl Iterator<Item = Item> {
+pub(crate) fn pair_items(pairs: &Pairs) -> impl Iterator<Item = Item> {
     let share = (!pairs.is_empty()).then(|| Item::new(pairs.to_string()));
     share.into_iter().chain(pairs.describe_missing().into_iter().map(|it| Item::new(it.join(", "))))
 }

@@ -4,11 +4,15 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use maud::html;
+use report::internal::page::url_path;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::store::{self, RunDir, read_json, write_json};
 
 use super::content::Report;
-use super::page::{Point, page};
+use super::finding_page::{FindingLinks, finding_body};
+use super::page::{FINDINGS_DIR, Point, page, standalone};
+use crate::findings::Ledger;
 
 const FILE: &str = "report.json";
 
@@ -32,6 +36,41 @@ impl Report {
             fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
         }
         Ok(write_json(&dir.join(FILE), self)?)
+    }
+
+    /// Writes the page and the regression test of each finding that `ledger` has. They refer only to
+    /// files of the night in `dir`, whose id is `night`, so that its directory can be uploaded alone.
+    pub fn write_findings(
+        &self,
+        (dir, night): (&Path, &str),
+        results: &Path,
+        ledger: &Ledger,
+    ) -> Result<(), Failure> {
+        for finding in &self.findings {
+            let Some(tracked) = finding.id.as_ref().and_then(|id| ledger.find(id).ok()) else {
+                continue;
+            };
+            let file = dir.join(FINDINGS_DIR).join(&tracked.id);
+            let write = |extension: &str, text: &str| {
+                let path = file.with_extension(extension);
+                fs::create_dir_all(dir.join(FINDINGS_DIR))
+                    .and_then(|()| fs::write(&path, text))
+                    .with_context(|| format!("cannot write {}", path.display()))
+            };
+            let test = tracked.regression_test(results);
+            test.iter().try_for_each(|text| write("toml", text))?;
+            let links = FindingLinks {
+                run: finding
+                    .page
+                    .as_ref()
+                    .map(|it| format!("../{}", url_path(&it.to_string_lossy()))),
+                test: test.map(|_| format!("./{}.toml", url_path(&tracked.id))),
+                night: &|id| (id == night).then(|| "../report.html".to_owned()),
+            };
+            let body = html! { h1 { "Finding " (tracked.title()) } (finding_body(tracked, results, &links)) };
+            write("html", &standalone(&tracked.title(), &body))?;
+        }
+        Ok(())
     }
 
     /// Points each finding at the files that exist now, so that every command and link works.

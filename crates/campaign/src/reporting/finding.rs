@@ -3,11 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
-use checkers::internal::{counted, is_zero};
+use checkers::internal::{counted, is_zero, listed};
 use report::internal::plain_text::shell_path;
 use serde::{Deserialize, Serialize};
 
-use crate::findings::{Defects, NewFinding, State, Tracked};
+use crate::findings::{Conclusions, Defects, NewFinding, State, Tracked, results_flag};
 
 /// The most anomalies that an entry names beside the most severe one.
 const MAX_OTHER_ANOMALIES: usize = 3;
@@ -82,6 +82,8 @@ pub(crate) struct Reported {
     pub(crate) example: String,
     /// What earlier nights have shown.
     pub(crate) past: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) conclusions: Option<Conclusions>,
     /// The known issues that it resembles.
     pub(crate) similar: Vec<String>,
     /// The directory of that run, as long as it has a history.
@@ -124,6 +126,7 @@ impl Reported {
             runs_with_others: (finding.runs - finding.runs_with_anomaly) as u64,
             example: finding.example.clone(),
             past: None,
+            conclusions: None,
             similar: finding.similar.iter().cloned().collect(),
             run: Some(finding.run.strip_prefix(dir).unwrap_or(&finding.run).to_owned()),
             page: None,
@@ -146,6 +149,7 @@ impl Reported {
             runs_with_others: 0,
             example: String::new(),
             past: tracked.past(),
+            conclusions: None,
             similar: Vec::new(),
             run: None,
             page: None,
@@ -157,6 +161,7 @@ impl Reported {
     /// Adds what the ledger knows.
     pub(crate) fn track(&mut self, tracked: &Tracked) {
         (self.id, self.past) = (Some(tracked.id.clone()), tracked.past());
+        self.conclusions = tracked.conclusions();
         self.merged = tracked.merged.iter().cloned().collect();
         self.standing = match (self.standing, tracked.state()) {
             (Standing::New, State::New) => Standing::New,
@@ -194,19 +199,25 @@ impl Reported {
             if let [_, others @ ..] = self.anomalies.as_slice()
                 && !others.is_empty()
             {
-                let (named, rest) = others.split_at(others.len().min(MAX_OTHER_ANOMALIES));
-                let more = if rest.is_empty() {
-                    String::new()
-                } else {
-                    format!(" and {} more", rest.len())
-                };
-                sentences.push(format!("With it: {}{more}.", named.join(", ")));
+                sentences.push(format!("With it: {}.", listed(others, MAX_OTHER_ANOMALIES)));
             }
             if !self.merged.is_empty() {
                 sentences.push(format!("Also diagnosed as: {}.", self.merged.join(", ")));
             }
             sentences.extend(self.similar.iter().map(|issue| format!("It may be: {issue}")));
         }
+        // An accepted finding needs only the evidence for that.
+        let facts = self.conclusions.iter().flat_map(Conclusions::facts);
+        let facts = facts.take(if self.standing.is_open() {
+            usize::MAX
+        } else {
+            self.conclusions.iter().flat_map(|it| &it.ownership).count()
+        });
+        sentences.extend(
+            facts.map(|(label, text)| {
+                format!("{}{}: {text}.", label[..1].to_uppercase(), &label[1..])
+            }),
+        );
         sentences.retain(|sentence| !sentence.is_empty());
         sentences
     }
@@ -216,27 +227,22 @@ impl Reported {
         if !self.standing.is_open() {
             return Vec::new();
         }
-        let results = match dir.ancestors().nth(2) {
-            Some(results) if results == Path::new("results") => String::new(),
-            Some(results) if results != Path::new("") => {
-                format!(" --results {}", shell_path(results))
-            }
-            _ => " --results .".to_owned(),
-        };
+        let results_dir = dir.ancestors().nth(2).unwrap_or(Path::new(""));
+        let results = results_flag(results_dir);
         // The ID selects this finding among the others of its run.
         let explain = |run: &PathBuf| match &self.id {
             Some(id) => format!("highwater explain {} {id}{results}", shell_path(&dir.join(run))),
             None => format!("highwater explain {}", shell_path(&dir.join(run))),
         };
-        let commands = [
-            ("why", self.run.as_ref().map(explain)),
-            ("rerun", self.rerun.clone()),
-            (
-                "accept",
-                self.id.as_ref().map(|id| format!("highwater findings accept {id}{results}")),
-            ),
-        ];
-        commands.into_iter().filter_map(|(label, command)| Some((label, command?))).collect()
+        let mut commands = Vec::from_iter(self.run.as_ref().map(|run| ("why", explain(run))));
+        commands.extend(self.rerun.clone().map(|it| ("rerun", it)));
+        if let Some(id) = &self.id {
+            commands.extend(
+                self.conclusions.iter().flat_map(|it| it.commands(id, &self.system, results_dir)),
+            );
+            commands.push(("accept", format!("highwater findings accept {id}{results}")));
+        }
+        commands
     }
 
     /// Returns the known-issues entry that accepts an open finding which no ledger has.

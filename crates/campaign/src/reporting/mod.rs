@@ -9,18 +9,21 @@
 //! | `details.rs` | situations and known issues | yes |
 //! | `text.rs` | a terminal and Markdown | yes |
 //! | `page.rs` | HTML, with the trend over nights | yes |
+//! | `finding_page.rs` | the page of one finding of the ledger | yes |
 //! | `files.rs` | finds the runs of the findings, and stores the report | no |
 
 mod content;
 mod details;
 mod files;
 mod finding;
+mod finding_page;
 mod page;
 mod text;
 
 pub(crate) use content::{Item, RunCounts, Section, duration_text};
 pub use content::{Report, Status};
-pub(crate) use details::{missing_pairs, section_of};
+pub(crate) use details::{pair_items, section_of};
 pub(crate) use finding::{Reported, Standing};
-pub use page::{Links, Point, STYLE, page_body, status_label};
+pub use finding_page::{FindingLinks, finding_body};
+pub use page::{Links, Point, STYLE, inert, page_body, status_label};
 pub use text::Extent;

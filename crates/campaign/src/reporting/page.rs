@@ -4,6 +4,7 @@ use std::path::Path;
 
 use maud::{DOCTYPE, Markup, html};
 use report::internal::page::{head, url_path};
+use report::internal::plain_text::sanitized;
 
 use super::content::{Item, Report, RunCounts, Status};
 use super::finding::Reported;
@@ -12,6 +13,9 @@ use crate::findings::minute;
 
 /// The style of reports, and of the pages that browse them.
 pub const STYLE: &str = include_str!("page.css");
+
+/// The directory of a night with the pages and the tests of its findings.
+pub(super) const FINDINGS_DIR: &str = "findings";
 
 /// A night in the trend.
 #[derive(Clone, Debug)]
@@ -48,6 +52,8 @@ pub struct Links<'a> {
     pub run: &'a dyn Fn(&Path) -> String,
     /// Takes the name of a night. Returns `None` if the page cannot reach other nights.
     pub night: &'a dyn Fn(&str) -> Option<String>,
+    /// Takes the id of a finding.
+    pub finding: &'a dyn Fn(&str) -> String,
 }
 
 /// Renders a status with a symbol, so that it does not depend on color alone.
@@ -70,15 +76,31 @@ const fn symbol_of(status: Status) -> &'static str {
 /// Renders a self-contained page, whose links are relative to the campaign's directory.
 pub(super) fn page(report: &Report, dir: &Path, trend: &[Point]) -> String {
     let run = |path: &Path| format!("./{}", url_path(&path.to_string_lossy()));
-    let links = Links { run: &run, night: &|_| None };
-    let markup = html! {
-        (DOCTYPE)
-        html lang="en" {
-            head { (head(&format!("{}: {}", report.status.name(), report.title()), &[STYLE])) }
-            body { main { h1 { (report.title()) } (page_body(report, dir, trend, &links)) } }
-        }
+    let links = Links {
+        run: &run,
+        night: &|_| None,
+        finding: &|id| format!("./{FINDINGS_DIR}/{}.html", url_path(id)),
     };
-    markup.into_string()
+    let title = format!("{}: {}", report.status.name(), report.title());
+    standalone(&title, &html! { h1 { (report.title()) } (page_body(report, dir, trend, &links)) })
+}
+
+pub(super) fn standalone(title: &str, body: &Markup) -> String {
+    inert(
+        html! { (DOCTYPE) html lang="en" { head { (head(title, &[STYLE])) } body { main { (body) } } } },
+    )
+}
+
+/// Returns the text of a page without control characters. Escaping leaves those that reorder text.
+pub fn inert(page: Markup) -> String {
+    page.into_string().split('\n').map(sanitized).collect::<Vec<_>>().join("\n")
+}
+
+/// Renders commands with their labels. A line breaks only between words, unless one is too long for it.
+pub(super) fn commands(all: &[(&str, String)]) -> Markup {
+    html! { dl.facts { @for (label, command) in all { dt { (label) } dd { code {
+        @for (position, word) in command.split(' ').enumerate() { @if position > 0 { " " } span.word { (word) } }
+    } } } } }
 }
 
 /// Renders the report of the campaign in `dir`. `trend` is oldest first, and ends with this night.
@@ -115,10 +137,11 @@ fn finding(finding: &Reported, dir: &Path, links: &Links<'_>) -> Markup {
     html! { article.finding.(tone) id=[&finding.id] {
         h3 {
             span.badge { (finding.standing.name()) } " " (finding.subject())
+            @if let Some(id) = &finding.id { " " a href=((links.finding)(id)) { "Page of the finding" } }
             @if let Some(page) = &finding.page { " " a href=((links.run)(page)) { "Report of the run" } }
         }
         @for sentence in finding.sentences() { p { (sentence) } }
-        dl.facts { @for (label, command) in finding.commands(dir) { dt { (label) } dd { code { (command) } } } }
+        (commands(&finding.commands(dir)))
         @if let Some(entry) = finding.entry_to_paste() { p { (PASTE_HINT) } pre { (entry) } }
     } }
 }

@@ -4,7 +4,7 @@
 //! - A lane's gap is open like any other, unless the host, the test or a failure of the same lane
 //!   explains it.
 
-use checkers::internal::{FailedLaneCheck, LaneReport, Verdict};
+use checkers::internal::{FailedLaneCheck, LaneReport, Verdict, first_of};
 use checkers::{Class, GapOrigin, Validity};
 
 use super::evidence::is_open;
@@ -83,10 +83,7 @@ impl JudgedLanes {
             (!gap.is_explained && is_stated(gap.origin, verdict))
                 .then(|| format!("lane {}: {}", lane.name, gap.reason))
         };
-        let mut reasons: Vec<String> = self.0.iter().filter_map(reason).collect();
-        let more = reasons.len().saturating_sub(MAX_NAMED);
-        reasons.truncate(MAX_NAMED);
-        reasons.extend((more > 0).then(|| format!("and {more} more")));
+        let reasons = first_of(self.0.iter().filter_map(reason), MAX_NAMED);
         if let Some(checker) = verdict.checkers.get_mut(LANES).filter(|_| !reasons.is_empty()) {
             checker.reasons = reasons;
         }

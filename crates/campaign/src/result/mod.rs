@@ -12,9 +12,11 @@
 //! | `situations.rs` | counts the runs that reached each situation |
 //! | `record_counts.rs` | sums the writes and the visibility evidence |
 //! | `rate.rs` | how many runs rule out a defect |
+//! | `bisection.rs` | which build to try next, and what the attempts on several builds show |
 //! | `command.rs` | the command that repeats a run |
 
 mod attempt;
+pub(crate) mod bisection;
 mod command;
 mod decision;
 mod defect;

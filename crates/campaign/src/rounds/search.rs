@@ -27,7 +27,7 @@ use crate::runner::{Job, Shard, run_flags};
 
 /// The options that rounds can take from their campaign. All others choose a workload, faults or a
 /// cluster shape, which the seed does.
-const OPTIONS: [&str; 20] = [
+const OPTIONS: [&str; 22] = [
     "system",
     "backend",
     "system-config",
@@ -39,6 +39,8 @@ const OPTIONS: [&str; 20] = [
     "tiered-storage",
     "node-log",
     "stock-jvm",
+    "jvm-option",
+    "build-label",
     "coverage",
     "ready-limit",
     "client",

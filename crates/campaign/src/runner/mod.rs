@@ -10,7 +10,7 @@
 //! | `pressure.rs` | measures CPU pressure | no |
 //! | `optional_clients.rs` | sets up the client drivers that seeds may choose | no |
 //! | `plan_job.rs` | stores a plan for a child process | no |
-//! | `process.rs` | executes one run in a child process | no |
+//! | `process.rs` | executes one run, or another command, in a child process | no |
 //! | `assess.rs` | reads and diagnoses the results of a job | no |
 //! | `ending.rs` | what the end of a process adds to its evidence; checks unfinished runs | no |
 //! | `pool.rs` | executes runs concurrently | no |
@@ -49,7 +49,7 @@ pub(crate) use plan_job::{JobTemplate, store_plan};
 pub use plan_job::{plan_job, write_file};
 pub(crate) use pool::Runner;
 pub use pool::run_one;
-pub(crate) use process::{OUTPUT_FILE, execute};
+pub(crate) use process::{OUTPUT_FILE, execute, output_of};
 pub use repeat::repeat;
 pub(crate) use repeat::repeat_on;
 pub(crate) use shard::Seeds;

@@ -21,7 +21,8 @@ impl OptionalClients {
         words: &mut Vec<String>,
     ) {
         let Some(client) = patch.optional_client(cluster) else { return };
-        let attempt = || client_driver::prepare(&client).err().map(|failure| failure.message);
+        let attempt =
+            || client_driver::prepare(&client, cluster).err().map(|failure| failure.message);
         if self.0.entry(client.to_string()).or_insert_with(attempt).is_some() {
             words.push(format!(
                 "--client={}",

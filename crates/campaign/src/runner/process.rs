@@ -66,7 +66,7 @@ pub(crate) async fn execute(
         }
     }
     let mut child = spawn(&args, &job.dir).map_err(failed)?;
-    let pid = child.id().and_then(|pid| i32::try_from(pid).ok()).map(Pid::from_raw);
+    let pid = pid_of(&child);
     let mut was_aborted = false;
     let status = tokio::select! {
         biased;
@@ -136,21 +136,50 @@ fn without_plan(job: &Job, failure: Failure) -> RunRecord {
 fn spawn(args: &[String], dir: &Path) -> io::Result<Child> {
     fs::create_dir_all(dir)?;
     let output = File::create(dir.join(OUTPUT_FILE))?;
-    Command::new(std::env::current_exe()?)
+    command(args)?.arg("--results").arg(dir).stderr(output.try_clone()?).stdout(output).spawn()
+}
+
+fn command(args: &[String]) -> io::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command
         .env(PARENT, std::process::id().to_string())
         .envs(secrets::environment())
         .env_remove(URL_VARIABLE)
         .args(args)
-        .arg("--results")
-        .arg(dir)
         .stdin(Stdio::null())
-        .stderr(output.try_clone()?)
-        .stdout(output)
         // Use a separate process group, so that Ctrl-C reaches only the campaign, which forwards it
         // like any other signal.
         .process_group(0)
-        .kill_on_drop(true)
-        .spawn()
+        .kill_on_drop(true);
+    Ok(command)
+}
+
+/// Runs a command of this program that ends with a verdict's exit code, and returns its standard
+/// output. Otherwise returns its error message.
+pub(crate) async fn output_of(
+    args: &[String],
+    timeout: Duration,
+    interrupts: &Interrupts,
+) -> Result<String, String> {
+    let child =
+        command(args).and_then(|mut it| it.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn());
+    let child = child.map_err(|error| error.to_string())?;
+    let pid = pid_of(&child);
+    let output = tokio::select! {
+        output = child.wait_with_output() => output.map_err(|error| error.to_string())?,
+        () = tokio::time::sleep(timeout) => return Err(format!("it did not end within {} s", timeout.as_secs())),
+        never = forward_signals(interrupts, pid) => match never {},
+    };
+    match output.status.code() {
+        Some(code) if code < Exit::Usage as i32 => {
+            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        }
+        _ => Err(last_message(&String::from_utf8_lossy(&output.stderr), Some(output.status))),
+    }
+}
+
+fn pid_of(child: &Child) -> Option<Pid> {
+    child.id().and_then(|pid| i32::try_from(pid).ok()).map(Pid::from_raw)
 }
 
 /// The signals that stop a run early and then abort it. They differ, because two equal signals in

@@ -9,17 +9,19 @@ use std::path::Path;
 
 use campaign::internal::findings::Ledger;
 use campaign::internal::night::{
-    self, BUILT_IN, Cell, Frame, Manifest, Night, Store, Suite, cells_of_shard, conclude, entries,
-    prepare_cells, progress, summary,
+    self, BUILT_IN, Cell, FollowUpPlan, FollowUps, Frame, Manifest, Night, Store, Suite,
+    cells_of_shard, conclude, entries, explain_findings, label_builds, prepare_cells, progress,
+    summary,
 };
 use campaign::internal::{Archive, Outcome, Shard, default_jobs, known};
 use chrono::{Datelike as _, Utc};
-use rig::internal::plan::durations::millis;
+use rig::internal::plan::durations::{as_millis, millis};
 use rig::internal::plan::fresh_seed;
 use rig::internal::plan::system::SystemKind;
-use rig::internal::process::console::print;
+use rig::internal::process::console::{print, print_notice};
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
+use rig::internal::process::quoting::shell_path;
 use rig::internal::process::text_file::written_text;
 use rig::internal::run::store::{can_store_in, near, now_text};
 use tokio::sync::watch;
@@ -27,18 +29,42 @@ use tracing::info;
 
 use self::output::Output;
 use super::runtime;
-use crate::cli::{MergeArgs, NightlyArgs, NightlyCommand};
+use crate::cli::{FetchArgs, MergeArgs, NightlyArgs, NightlyCommand};
+
+/// The file that `nightly init` writes by default.
+const USUAL_SUITE: &str = "nightly.toml";
 
 pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
     match &args.command {
         Some(NightlyCommand::Init { file }) => init(file),
         Some(NightlyCommand::KnownIssues) => print(&known::built_in()?).map(|()| Exit::Valid),
         Some(NightlyCommand::Merge(args)) => merge(args),
-        Some(NightlyCommand::Fetch { suite }) => {
-            let (_, suite) = read_suite(suite.as_deref(), &[])?;
-            night::fetch(&suite.cells).map(|()| Exit::Valid)
-        }
+        Some(NightlyCommand::Fetch(args)) => fetch(args),
         None => start(args),
+    }
+}
+
+fn fetch(args: &FetchArgs) -> Result<Exit, Failure> {
+    announce_suite(args.suite.as_deref(), false);
+    let (_, mut suite) = read_suite(args.suite.as_deref(), &[])?;
+    args.build_label.iter().try_for_each(|label| label_builds(&mut suite.cells, label))?;
+    night::fetch(&suite)?;
+    if let Some(results) = &args.results {
+        can_store_in(results)?;
+        print(&night::keep(&suite.cells, results, args.keep)?.join("\n"))?;
+    }
+    Ok(Exit::Valid)
+}
+
+/// Names the suite, and warns if the user may have meant another.
+fn announce_suite(file: Option<&Path>, is_quiet: bool) {
+    match file {
+        None if Path::new(USUAL_SUITE).exists() => print_notice(&format!(
+            "warning: using the built-in suite, and not {USUAL_SUITE}; to use that file, name it in the command"
+        )),
+        _ if is_quiet => {}
+        None => print_notice("using the built-in suite"),
+        Some(file) => print_notice(&format!("using the suite {}", shell_path(file))),
     }
 }
 
@@ -46,7 +72,8 @@ pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
 fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
     let webhook = args.findings.notify.webhook()?;
     let seed = args.seed.or_else(|| args.shard.map(|_| seed_of_today()));
-    let (mut manifest, mut cells) = load(args, seed.unwrap_or_else(fresh_seed))?;
+    let (mut manifest, mut cells, plan) = load(args, seed.unwrap_or_else(fresh_seed))?;
+    announce_suite(args.suite.as_deref(), args.output.quiet);
     can_store_in(&args.results)?;
     if let Some(dir) = &args.scratch {
         fs::create_dir_all(dir).map_err(|error| {
@@ -56,6 +83,8 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
     let store = Store::new(&args.results, args.shard);
     let _lock = (!args.dry_run).then(|| store.lock()).transpose()?;
     let blocked = prepare_cells(&mut cells, &mut manifest, args.dry_run)?;
+    let prepare = || FollowUps::prepare(&plan, &args.results, (&cells, &mut manifest), args.keep);
+    let follow_ups = (!args.dry_run).then(prepare).transpose()?.flatten();
     let (dir, resumed) = store.unfinished(&manifest, seed).filter(|_| !args.new).unzip();
     let mut done = dir.as_deref().map(entries).unwrap_or_default();
     // The host may have gained the missing prerequisites since.
@@ -69,6 +98,7 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
         done,
         jobs: args.jobs.map_or(default_jobs(SystemKind::Highwater), usize::from),
         scratch: args.scratch.clone(),
+        follow_up_ms: follow_ups.as_ref().map_or(0, |_| as_millis(plan.share_of(args.budget))),
     };
     if args.dry_run {
         return dry_run::print_plan(&night, args.output.format).map(|()| Exit::Valid);
@@ -77,7 +107,9 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
     night.manifest.write(&dir)?;
     let output = Output::begin(&args.output, &dir, webhook)?;
     log_start(&night, &dir);
-    execute(&night, &args.results, &dir, store.archive(args.keep), &output)
+    let archive =
+        store.archive(args.keep.saturating_sub(follow_ups.as_ref().map_or(0, FollowUps::bytes)));
+    execute((&night, follow_ups.as_ref()), &args.results, &dir, archive, &output)
 }
 
 /// Returns a seed that shards agree on without communicating: the UTC date, then six zeros.
@@ -99,10 +131,11 @@ fn read_suite(file: Option<&Path>, system_config: &[String]) -> Result<(String, 
     Ok((text, suite))
 }
 
-/// Validates the suite and the known issues. Returns the manifest and this shard's cells.
-fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>), Failure> {
-    let (text, Suite { cells, mut known_issues, omitted }) =
+/// Validates the suite and the known issues. Returns the manifest, this shard's cells and the follow-up.
+fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>, FollowUpPlan), Failure> {
+    let (text, Suite { mut cells, mut known_issues, omitted, follow_up }) =
         read_suite(args.suite.as_deref(), &args.system_config)?;
+    args.build_label.iter().try_for_each(|label| label_builds(&mut cells, label))?;
     known_issues.extend_from_slice(&args.findings.known_issues);
     let releases: Vec<_> = cells.iter().map(|cell| cell.info.release.clone()).collect();
     let shard = args.shard.unwrap_or(Shard::WHOLE);
@@ -125,7 +158,7 @@ fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>), Failure>
         omitted: omitted.into_iter().collect(),
         ..Manifest::default()
     };
-    Ok((manifest, cells_of_shard(&cells, shard)))
+    Ok((manifest, cells_of_shard(&cells, shard), follow_up))
 }
 
 fn log_start(night: &Night, dir: &Path) {
@@ -141,15 +174,16 @@ fn log_start(night: &Night, dir: &Path) {
 }
 
 fn execute(
-    night: &Night,
+    (night, follow_ups): (&Night, Option<&FollowUps>),
     results: &Path,
     dir: &Path,
     archive: Archive,
     output: &Output,
 ) -> Result<Exit, Failure> {
     let cells: Vec<_> = night.cells.iter().map(|cell| cell.info.clone()).collect();
-    let mut over = runtime()?.block_on(async {
-        let interrupts = Interrupts::watch()?;
+    let runtime = runtime()?;
+    let interrupts = runtime.block_on(async { Interrupts::watch() })?;
+    let mut over = runtime.block_on(async {
         let (table, shown) = watch::channel(String::new());
         let _progress = output.console.show(shown);
         night::run(night, dir, archive, &interrupts, |done| {
@@ -173,7 +207,11 @@ fn execute(
         evicted: over.evicted.iter().map(|run| near(run)).collect(),
         ..Frame::of(dir, &night.manifest, over.spent_ms)
     };
-    let frame = conclude(results, &night.manifest, &mut over.done, &night.nights, frame)?;
+    let mut frame = conclude(results, &night.manifest, &mut over.done, &night.nights, frame)?;
+    if let Some(follow_ups) = follow_ups.filter(|_| !frame.interrupted) {
+        frame = runtime.block_on(follow_ups.run(night, &mut over.done, frame, &interrupts))?;
+    }
+    let frame = runtime.block_on(explain_findings(results, frame, &interrupts))?;
     output.finish(results, &summary(&cells, &over.done, &night.nights, frame))
 }
 
@@ -192,6 +230,8 @@ fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     };
     let history = store.history(Some(&night.dir));
     let frame = conclude(&args.results, &night.manifest, &mut night.entries, &history, frame)?;
+    let frame = runtime()?
+        .block_on(async { explain_findings(&args.results, frame, &Interrupts::watch()?).await })?;
     output.finish(&args.results, &summary(&night.manifest.cells, &night.entries, &history, frame))
 }
 

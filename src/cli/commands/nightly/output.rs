@@ -42,6 +42,7 @@ impl Output {
         let dir = &summary.frame.dir;
         let report = summary.report().located_in(dir);
         report.write(dir, &trend(dir, &report))?;
+        report.write_findings((dir, &summary.frame.night), results, &summary.frame.ledger)?;
         let path = dir.join("junit.xml");
         fs::write(&path, junit(summary, &report))
             .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;
@@ -50,12 +51,10 @@ impl Output {
             write_json(&dir.join(SUMMARY_FILE), summary)?;
         }
         if let Some(webhook) = &self.webhook {
-            let headline =
-                format!("Highwater nightly on {}: {}", summary.frame.host, report.headline());
-            let findings = summary.unannounced();
-            if runtime()?.block_on(webhook.notify(&headline, &findings)) && !summary.is_shard() {
+            let announcement = summary.unannounced(&report.headline());
+            if runtime()?.block_on(webhook.notify(&announcement)) && !summary.is_shard() {
                 Ledger::update(results, |ledger| {
-                    ledger.announce(&findings.ids());
+                    ledger.announce(&announcement.ids());
                     Ok(())
                 })?;
             }

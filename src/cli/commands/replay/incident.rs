@@ -92,6 +92,13 @@ fn reject_stored_commands(
              pass --client with that command or with another client"
         )));
     }
+    if !plan.cluster.jvm_options.is_empty() && args.test.patch.cluster.jvm_option.is_none() {
+        return Err(Failure::usage(format!(
+            "{name} was recorded with JVM options, which can run commands; confirm or replace them \
+             with --jvm-option: {}",
+            printable(&plan.cluster.jvm_options.join(" "))
+        )));
+    }
     if let Some(app) = &plan.cluster.app
         && args.test.patch.workload.app.is_none()
     {

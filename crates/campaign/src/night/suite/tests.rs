@@ -224,3 +224,18 @@ fn alias_of_a_flag_counts_as_that_flag() {
     assert!(!commands[0].contains("--time-limit"), "{commands:?}");
     assert!(commands[1].contains("--ready-limit=9s"), "{commands:?}");
 }
+
+#[test]
+fn generated_suite_requires_the_cells_of_an_own_build_of_kafka() {
+    let home = tempfile::tempdir().unwrap();
+    std::fs::create_dir(home.path().join("libs")).unwrap();
+    std::fs::write(home.path().join("libs/kafka_2.13-4.5.0-SNAPSHOT.jar"), "").unwrap();
+    let systems = format!("systems = ['kafka', 'kafka@{}']", home.path().display());
+    let suite = BUILT_IN
+        .replace(r#"systems = ["highwater", "kafka"]"#, &systems)
+        .replace(r#"["all"]"#, "'calm'");
+    let cells = cells(&suite, &[]).unwrap();
+    let steered =
+        cells.iter().filter(|cell| cell.name() == format!("{} steered", cell.info.system));
+    assert_eq!(steered.map(|cell| cell.info.optional).collect::<Vec<_>>(), [true, false]);
+}

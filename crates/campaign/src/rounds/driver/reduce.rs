@@ -128,15 +128,14 @@ impl Driver<'_, '_> {
         let run = self.keep(ALONE, &played)?;
         let (file, finding) = (self.dir.join(&run).join(SCENARIO_FILE), self.finding(failure, run));
         let failures = failed.iter().filter(|it| **it).count();
-        if failures == COPIES {
-            plan.lanes.truncate(1);
-        }
+        plan.lanes.truncate(1);
         let mut scenario = Scenario::of(&plan);
+        scenario.lane_copies = u32::try_from(COPIES).ok().filter(|_| failures < COPIES);
         scenario.title = format!("{} on {}", target.signature, plan.cluster.label());
         scenario.about =
             format!("{failures} of {COPIES} copies of this lane failed: {}", finding.example);
         write_file(&file, &scenario.to_toml()?)?;
-        let steps = phases.iter().map(Vec::len).sum();
+        let steps = plan.lanes.iter().map(LanePlan::step_count).sum();
         let reduced = Reduced { steps, faults: faults_of(&plan), scenario: file };
         let larger = self.report.coverage.failed_lanes(target.signature).reduced.replace(reduced);
         self.report

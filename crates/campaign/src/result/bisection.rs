@@ -15,9 +15,11 @@
 //!
 //! The search assumes that the defect comes or goes only once in the list.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
-use crate::result::Rate;
+use super::rate::Rate;
 
 const MIN_HITS: u32 = 4;
 /// A build is skipped after this many attempts without a result, if most of its attempts had none.
@@ -25,41 +27,55 @@ const MAX_INCONCLUSIVE: u32 = 3;
 
 /// The attempts on one build.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Trial {
+pub(crate) struct Trial {
     /// The value of `--system`.
-    pub(super) system: String,
-    pub(super) reproduced: u32,
-    pub(super) passed: u32,
+    pub(crate) system: String,
+    pub(crate) reproduced: u32,
+    pub(crate) passed: u32,
     /// The attempts without a verdict, or with only other violations, which may have masked it.
-    pub(super) inconclusive: u32,
+    pub(crate) inconclusive: u32,
     /// True if a reproduction does not rest on a timeout. Otherwise a second one must confirm it.
-    pub(super) is_proven: bool,
+    pub(crate) is_proven: bool,
     /// True if the build cannot run the plan.
-    pub(super) is_unusable: bool,
+    pub(crate) is_unusable: bool,
     /// The reason for that, or the result of the last inconclusive attempt.
-    pub(super) problem: Option<String>,
+    pub(crate) problem: Option<String>,
+    /// The defects of the target that the reproductions had.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) shown: BTreeSet<String>,
 }
 
 impl Trial {
-    pub(super) const fn attempts(&self) -> u32 {
+    pub(crate) const fn attempts(&self) -> u32 {
         self.reproduced + self.passed + self.inconclusive
     }
 
-    pub(super) const fn is_bad(&self) -> bool {
+    pub(crate) const fn is_bad(&self) -> bool {
         self.reproduced >= 2 || self.is_proven
     }
 
-    pub(super) const fn rate(&self) -> Rate {
+    pub(crate) const fn rate(&self) -> Rate {
         Rate { hits: self.reproduced, runs: self.reproduced + self.passed }
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(crate) enum Standing {
     Undecided,
     Good,
     Bad,
     Skipped,
+}
+
+impl Standing {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Undecided => "undecided",
+            Self::Good => "good",
+            Self::Bad => "bad",
+            Self::Skipped => "skipped",
+        }
+    }
 }
 
 /// The end of a search. Its numbers are positions in the list of builds.
@@ -77,38 +93,38 @@ pub enum Conclusion {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Step {
+pub(crate) enum Step {
     Try(usize),
     Done(Conclusion),
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Search {
+pub(crate) struct Search {
     /// Oldest first.
-    pub(super) builds: Vec<Trial>,
+    pub(crate) builds: Vec<Trial>,
     /// The accepted probability of taking a bad build for a good one.
-    pub(super) risk: f64,
-    pub(super) max_attempts: u32,
+    pub(crate) risk: f64,
+    pub(crate) max_attempts: u32,
     /// The rate that earlier searches have measured.
-    pub(super) earlier: Rate,
+    pub(crate) earlier: Rate,
 }
 
 impl Search {
-    pub(super) fn rate(&self) -> Rate {
+    pub(crate) fn rate(&self) -> Rate {
         Rate::sum(
             self.builds.iter().filter(|it| it.is_bad()).map(Trial::rate).chain([self.earlier]),
         )
     }
 
     /// Returns the number of passed attempts that make a build good.
-    pub(super) fn required_passes(&self) -> u32 {
+    pub(crate) fn required_passes(&self) -> u32 {
         // The good end, and one build for each halving.
         let good_builds = 1 + self.builds.len().saturating_sub(1).next_power_of_two().ilog2();
         let rate = self.rate();
         rate.runs_to_exclude(self.risk / f64::from(if rate.hits == 0 { 1 } else { good_builds }))
     }
 
-    pub(super) fn standings(&self) -> Vec<Standing> {
+    pub(crate) fn standings(&self) -> Vec<Standing> {
         let required = self.required_passes();
         let standing = |trial: &Trial| {
             let is_hopeless = trial.inconclusive >= MAX_INCONCLUSIVE.max(trial.rate().runs + 1);
@@ -126,13 +142,13 @@ impl Search {
     }
 
     /// Returns a lower bound of the probability that no good build has the defect.
-    pub(super) fn confidence(&self) -> f64 {
+    pub(crate) fn confidence(&self) -> f64 {
         let good = self.builds.iter().zip(self.standings()).filter(|it| it.1 == Standing::Good);
         let risk: f64 = good.map(|(trial, _)| self.rate().miss_probability(trial.passed)).sum();
         (1.0 - risk).max(0.0)
     }
 
-    pub(super) fn next(&self) -> Step {
+    pub(crate) fn next(&self) -> Step {
         let standings = self.standings();
         let is_bad = |position: &usize| standings[*position] == Standing::Bad;
         let is_good = |position: &usize| standings[*position] == Standing::Good;

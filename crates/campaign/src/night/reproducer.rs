@@ -1,0 +1,167 @@
+//! Runs `shrink` and `explain` for the findings of a night. Each is a child process, as a user would start it.
+
+use std::fs;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use checkers::internal::diagnosis::Cause;
+use cluster::deadline::hard_limit;
+use rig::internal::plan::durations::as_millis;
+use rig::internal::process::exit::Failure;
+use rig::internal::process::interrupt::Interrupts;
+use serde::Deserialize;
+use tracing::warn;
+
+use super::summary::Frame;
+use crate::findings::{FollowUp, Ledger, RegressionTest, locate};
+use crate::replay::Tally;
+use crate::result::Rate;
+use crate::runner::output_of;
+
+/// Fewer attempts than the defaults of `shrink`, because the follow-up measures the result again.
+const SHRINK_FLAGS: [&str; 3] = ["--attempts=2", "--confirm=4", "--format=json"];
+/// The time that `shrink` needs beyond its budget, to read the run and stop its clusters.
+const SHRINK_MARGIN: Duration = Duration::from_secs(60);
+/// The time for all explanations of a night. The next night makes the rest.
+const EXPLAIN_TIME: Duration = Duration::from_secs(120);
+
+/// The output of `shrink --format json`.
+#[derive(Deserialize)]
+struct Shrunk {
+    substitute_for: Option<Vec<String>>,
+    confirmation: Option<Tally>,
+    steps_after: Option<u64>,
+    lane_steps: Option<u64>,
+    ended_by_budget: bool,
+}
+
+impl Shrunk {
+    /// Returns the test, or `None` if a further search may still find one.
+    fn test(&self) -> Result<Option<RegressionTest>, String> {
+        match self.confirmation {
+            Some(_) if self.substitute_for.is_some() => {
+                Err("its scenario has another anomaly".to_owned())
+            }
+            Some(Tally { reproduced: hits, conclusive: runs, .. }) => {
+                let steps = self.steps_after.unwrap_or(0) + self.lane_steps.unwrap_or(0);
+                Ok(Some(RegressionTest { steps, rate: Rate { hits, runs } }))
+            }
+            None if self.ended_by_budget => Ok(None),
+            None => Err("no scenario reproduced it in half of its attempts".to_owned()),
+        }
+    }
+}
+
+/// One invocation of `shrink`, which resumes the previous one.
+pub(super) struct Shrinking<'a> {
+    pub(super) results: &'a Path,
+    pub(super) id: &'a str,
+    pub(super) system: &'a str,
+    pub(super) jvm_options: &'a [String],
+    pub(super) budget: Duration,
+}
+
+impl Shrinking<'_> {
+    pub(super) async fn run(&self, follow_up: &mut FollowUp, interrupts: &Interrupts) {
+        let (started, dir) =
+            (Instant::now(), self.results.join(FollowUp::dir(self.id)).join("shrinking"));
+        let shrink = async {
+            let args = self.arguments(follow_up, &dir).map_err(|failure| failure.message)?;
+            let output =
+                output_of(&args, hard_limit(self.budget + SHRINK_MARGIN), interrupts).await?;
+            serde_json::from_str::<Shrunk>(&output).map_err(|error| error.to_string())?.test()
+        };
+        let result = shrink.await;
+        follow_up.shrink_ms += as_millis(started.elapsed());
+        match result {
+            Ok(Some(test)) => follow_up.add_test(test),
+            Err(reason) if !interrupts.is_stopped() => follow_up.shrink_failure = Some(reason),
+            Ok(None) | Err(_) => return,
+        }
+        // Ignore the error: the attempts only take space now.
+        let _ = fs::remove_dir_all(dir);
+    }
+
+    fn arguments(&self, follow_up: &FollowUp, dir: &Path) -> Result<Vec<String>, Failure> {
+        let run = follow_up.stored_run(self.results)?;
+        let mut args =
+            vec!["shrink".to_owned(), Path::new(".").join(run.path()).display().to_string()];
+        // This blocks, but no other task of the night is running.
+        let located = locate(self.results, self.id, Some(run))?;
+        let target = located
+            .and_then(|it| it.cause.filter(|it| Cause::from_id(it).is_some()).or(it.anomaly));
+        args.extend(target.map(|it| format!("--anomaly={it}")));
+        args.extend([
+            format!("--system={}", self.system),
+            format!("--budget={}s", self.budget.as_secs()),
+            format!("--results={}", dir.display()),
+            format!("--scenario={}", dir.join("scenario.toml").display()),
+            format!(
+                "--regression-test={}",
+                self.results.join(FollowUp::test_file(self.id)).display()
+            ),
+        ]);
+        args.extend(self.jvm_options.iter().map(|it| format!("--jvm-option={it}")));
+        args.extend(SHRINK_FLAGS.map(str::to_owned));
+        Ok(args)
+    }
+}
+
+/// Stores the explanation of each finding that the night has observed and that has none yet.
+///
+/// # Errors
+/// The ledger cannot be written.
+pub async fn explain_findings(
+    results: &Path,
+    mut frame: Frame,
+    interrupts: &Interrupts,
+) -> Result<Frame, Failure> {
+    let (deadline, ledger) = (Instant::now() + EXPLAIN_TIME, frame.ledger.clone());
+    for tracked in ledger.findings().into_iter().filter(|_| frame.shard.is_none()) {
+        let has_history = tracked.stored_run(results).is_ok_and(|run| run.history().exists());
+        let is_due = tracked.has_anomaly()
+            && tracked.explanation().is_none()
+            && tracked.state_in(&frame.night).is_some();
+        let left = deadline.saturating_duration_since(Instant::now());
+        if !is_due || !has_history || left.is_zero() || interrupts.is_stopped() {
+            continue;
+        }
+        let args =
+            ["explain".to_owned(), tracked.id.clone(), format!("--results={}", results.display())];
+        match output_of(&args, left, interrupts).await {
+            Ok(text) => {
+                frame.ledger = Ledger::update(results, |ledger| {
+                    let own = ledger.findings_mut().filter(|it| it.id == tracked.id);
+                    own.for_each(|it| it.set_explanation(text.clone()));
+                    Ok(ledger.clone())
+                })?;
+            }
+            Err(reason) => warn!("cannot explain finding {}: {reason}", tracked.id),
+        }
+    }
+    Ok(frame)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_confirmed_scenario_with_the_same_anomaly_is_a_test() {
+        let confirmed =
+            r#""confirmation": {"back": 3, "judged": 4, "inconclusive": 0}, "steps_after": 5"#;
+        for (fields, expected) in [
+            (format!(r#"{confirmed}, "ended_by_budget": true"#), Ok(Some(5))),
+            (format!(r#"{confirmed}, "ended_by_budget": false, "substitute_for": ["a"]"#), Err(())),
+            (r#""steps_after": 5, "ended_by_budget": true"#.to_owned(), Ok(None)),
+            (r#""ended_by_budget": false"#.to_owned(), Err(())),
+        ] {
+            let shrunk: Shrunk = serde_json::from_str(&format!("{{{fields}}}")).unwrap();
+            assert_eq!(
+                shrunk.test().map(|it| it.map(|it| it.steps)).map_err(drop),
+                expected,
+                "{fields}"
+            );
+        }
+    }
+}
