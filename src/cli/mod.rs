@@ -250,8 +250,7 @@ pub(crate) struct ImageBuildArgs {
     pub(crate) system: String,
     /// Kafka distribution, archive or checkout to use.
     ///
-    /// The directory must contain libs/. Defaults to `KAFKA_HOME`, unless `kafka:VERSION` selects a
-    /// different version.
+    /// Defaults to `KAFKA_HOME`, unless `kafka:VERSION` selects a different version.
     #[arg(long, value_name = "DIR")]
     pub(crate) kafka_home: Option<PathBuf>,
 }

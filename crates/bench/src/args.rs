@@ -77,8 +77,7 @@ pub struct BenchArgs {
     pub(crate) stock_jvm: bool,
     /// Kafka distribution, archive or checkout to use.
     ///
-    /// The directory must contain libs/. Defaults to `KAFKA_HOME`, unless `kafka:VERSION` selects a
-    /// different version.
+    /// Defaults to `KAFKA_HOME`, unless `kafka:VERSION` selects a different version.
     #[arg(long, value_name = "DIR")]
     pub kafka_home: Option<PathBuf>,
     /// Image for the docker backend, e.g. apache/kafka:4.1.1.

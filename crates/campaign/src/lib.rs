@@ -2,7 +2,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `bisect/`, `night/`, `prove/`, `hunt/`, `comparison/`, `replay/`, `track_record/` | the commands |
+//! | `night/`, `bisect/`, `prove/`, `hunt/`, `comparison/`, `replay/`, `track_record/` | the commands |
 //! | `rounds/` | sessions of rounds on one cluster |
 //! | `runner/` | executes jobs in child processes |
 //! | `code_coverage/` | which of Kafka's code the runs have executed |

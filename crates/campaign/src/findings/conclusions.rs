@@ -109,7 +109,7 @@ impl Tried {
     fn counts(&self) -> String {
         let Rate { hits, runs } = self.trial.rate();
         let others = self.trial.inconclusive;
-        let others = if others > 0 { format!(" and {others} inconclusive") } else { String::new() };
+        let others = if others > 0 { format!(" ({others} more inconclusive)") } else { String::new() };
         format!("{hits} of {}{others}", counted(runs.into(), "attempt"))
     }
 
@@ -154,7 +154,7 @@ impl FollowUp {
         };
         match (&self.problem, self.measurement()) {
             (Some(problem), _) => format!("not measured: {problem}"),
-            (None, Step::Try(_)) if self.own.trial.attempts() == 0 => {
+            (None, Step::Try(_)) if self.own.trial.rate().runs == 0 => {
                 format!("not measured yet; {CONTINUED}")
             }
             (None, Step::Try(_)) => format!("{counts}; {CONTINUED}"),
@@ -179,8 +179,8 @@ impl FollowUp {
             _ if has_ended && !self.own.trial.is_bad() => {
                 format!("without a reproduction, nothing can be tried on {name}")
             }
-            (_, Step::Try(_)) if baseline.trial.attempts() == 0 => {
-                format!("not yet tried on {name}")
+            (_, Step::Try(_)) if baseline.trial.rate().runs == 0 => {
+                format!("no result on {name} yet")
             }
             (_, Step::Try(_)) => format!("{counts}; {CONTINUED}"),
             (_, Step::Done(_)) => counts + &baseline.problem(),

@@ -22,6 +22,20 @@ fn split_names_precursors_and_reached_findings_are_read_completely() {
 }
 
 #[test]
+fn follow_up_and_acceptance_by_the_baseline_are_read_completely() {
+    let mut stored: serde_json::Value =
+        include_str!("findings-with-follow-up.json").parse().unwrap();
+    let baseline = serde_json::json!({"build": "kafka 4.4.0", "fingerprints": []});
+    stored["findings"][0]["acceptance"] =
+        serde_json::json!({"fingerprints": [], "until": "2027-04-02", "baseline": baseline});
+    let ledger: Ledger = serde_json::from_value(stored.clone()).unwrap();
+    assert_eq!(serde_json::json!(ledger), stored);
+    let conclusions = ledger.findings()[0].conclusions().unwrap();
+    assert_eq!(conclusions.ownership.unwrap(), "only in this build");
+    assert_eq!(conclusions.introduced.unwrap(), "first bad c4, last good c3");
+}
+
+#[test]
 fn id_is_the_same_in_every_release() {
     assert_eq!(digest("kafka\na.b"), "7475e0d5");
 }

@@ -189,7 +189,8 @@ impl Reported {
                 }
             });
         }
-        if self.standing == Standing::Unconfirmed {
+        // A follow-up has made further attempts, and states their result.
+        if self.standing == Standing::Unconfirmed && self.conclusions.is_none() {
             first.push("No rerun has reproduced it.".to_owned());
         }
         first.extend(self.past.clone());
