@@ -202,8 +202,11 @@ impl Reported {
             {
                 sentences.push(format!("With it: {}.", listed(others, MAX_OTHER_ANOMALIES)));
             }
-            if !self.merged.is_empty() {
-                sentences.push(format!("Also diagnosed as: {}.", self.merged.join(", ")));
+            // An undiagnosed anomaly has been merged under its own name, and is listed above.
+            let causes = self.merged.iter().filter(|it| !self.anomalies.contains(it));
+            let causes = listed(causes, usize::MAX);
+            if !causes.is_empty() {
+                sentences.push(format!("Also diagnosed as: {causes}."));
             }
             sentences.extend(self.similar.iter().map(|issue| format!("It may be: {issue}")));
         }
