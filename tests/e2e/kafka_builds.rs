@@ -128,11 +128,7 @@ fn every_command() {
             VERSION,
         ),
         (0, "bench --systems kafka@kafka.tgz --only start --rounds 1".to_owned(), "start"),
-        (
-            0,
-            format!("cluster up --dir up {small} && ./highwater cluster down --dir up"),
-            "bootstrap",
-        ),
+        (0, format!("cluster up --dir up {small} && ./highwater cluster down"), "bootstrap"),
         (2, "bisect one.toml --systems kafka@kafka.tgz --max-attempts 1".to_owned(), "UNDECIDED"),
         (
             0,

@@ -109,7 +109,8 @@ impl Tried {
     fn counts(&self) -> String {
         let Rate { hits, runs } = self.trial.rate();
         let others = self.trial.inconclusive;
-        let others = if others > 0 { format!(" ({others} more inconclusive)") } else { String::new() };
+        let others =
+            if others > 0 { format!(" ({others} more inconclusive)") } else { String::new() };
         format!("{hits} of {}{others}", counted(runs.into(), "attempt"))
     }
 

@@ -113,6 +113,11 @@ impl FollowUps {
             }
             None => None,
         };
+        let is_only = |it: &&String| cells.iter().all(|cell| cell.info.system == **it);
+        let unused = plan.baseline.iter().filter(is_only);
+        manifest
+            .omitted
+            .extend(unused.map(|it| format!("a baseline, because {it} is the only system")));
         let accepted =
             baseline.as_ref().filter(|_| plan.accepts_baseline).map(|it| it.build.identity());
         Ledger::update(results, |ledger| {
