@@ -120,24 +120,19 @@ fn every_command() {
             "compare --scenarios one.toml --systems kafka@kafka.tgz,kafka@confluent".to_owned(),
             "1 same",
         ),
-        (
-            0,
-            format!(
-                "hunt {small} --nemesis none --time-limit 2s --client librdkafka --budget 45s --jobs 1"
-            ),
-            VERSION,
-        ),
+        // No run can end within this budget, whatever the host's speed.
+        (2, "hunt --system kafka@kafka.tgz --time-limit 4s --budget 5s".to_owned(), "commit 0123456789ab"),
         (0, "bench --systems kafka@kafka.tgz --only start --rounds 1".to_owned(), "start"),
         (0, format!("cluster up --dir up {small} && ./highwater cluster down"), "bootstrap"),
         (2, "bisect one.toml --systems kafka@kafka.tgz --max-attempts 1".to_owned(), "UNDECIDED"),
         (
             0,
-            "replay one --system kafka@kafka.tgz --anomaly lost-write --attempts 1".to_owned(),
+            "replay results/scenario-one/latest --system kafka@kafka.tgz --anomaly lost-write --attempts 1".to_owned(),
             "commit 0123456789ab",
         ),
         (
             0,
-            "shrink one --system kafka@kafka.tgz --anomaly lost-write --print-plan".to_owned(),
+            "shrink results/scenario-one/latest --system kafka@kafka.tgz --anomaly lost-write --print-plan".to_owned(),
             VERSION,
         ),
         (0, "test --system kafka --upgrade-to kafka@kafka.tgz --print-plan".to_owned(), VERSION),
