@@ -115,7 +115,7 @@ impl PodFaults {
         let names = self.map.brokers.values().map(|it| &it.pod).chain(self.map.others.keys());
         let describe = |name: &String| {
             let pod = pods.iter().find(|pod| pod.name() == name);
-            let problem = pod.map_or(Some("was deleted"), impairment)?;
+            let problem = pod.map_or(Some("was deleted".to_owned()), impairment)?;
             Some((name.clone(), format!("pod {name} {problem}")))
         };
         names.filter_map(describe).collect()
@@ -260,7 +260,7 @@ impl PreparedFault<'_> {
         if let Err(KubectlError::Rejected(reason)) = sent {
             // A webhook may have scheduled a restart before the request was rejected.
             let pod = self.scope.pod(&self.site.name).await;
-            if pod.is_ok_and(|pod| !pod.is_some_and(|it| it.awaits_restart())) {
+            if pod.is_ok_and(|pod| pod.is_none_or(|it| it.pending_restart().is_none())) {
                 return Err(InjectError::Rejected(reason));
             }
             return Err(InjectError::Unverified(reason));

@@ -60,11 +60,11 @@ impl FaultSite {
 }
 
 /// Describes a pod that does not serve, or soon will not.
-pub(super) fn impairment(pod: &Pod) -> Option<&'static str> {
+pub(super) fn impairment(pod: &Pod) -> Option<String> {
     if !pod.is_ready() {
-        return Some("is not ready");
+        return Some("is not ready".to_owned());
     }
-    pod.awaits_restart().then_some("awaits a restart (strimzi.io/manual-rolling-update)")
+    pod.pending_restart().map(|annotation| format!("awaits a restart ({annotation})"))
 }
 
 /// Describes each pod that has a running agent, of any run, is not ready, or awaits a restart.

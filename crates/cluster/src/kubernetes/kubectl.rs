@@ -11,7 +11,7 @@ use thiserror::Error;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 
-use super::objects::Pod;
+use super::objects::{Pod, PodSet};
 use crate::deadline::Deadline;
 
 /// Not passed as `--request-timeout`, with which `kubectl` ignores a pod's service account.
@@ -82,6 +82,13 @@ impl Scope {
         let selector = format!("--selector={}", self.selector);
         let mut pods = self.get::<List<Pod>>(&["pods", &selector]).await?.items;
         pods.retain(|pod| !pod.is_of_job());
+        if pods.iter().any(Pod::is_of_pod_set) {
+            // Reading them is optional, because existing roles do not grant it.
+            let sets = self.list::<PodSet>("strimzipodsets").await.unwrap_or_default();
+            for pod in &mut pods {
+                pod.inherit_restart(&sets);
+            }
+        }
         Ok(pods)
     }
 

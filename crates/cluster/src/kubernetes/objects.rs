@@ -9,6 +9,8 @@ use serde::de::IgnoredAny;
 
 type Labels = BTreeMap<String, String>;
 
+const POD_SET: &str = "StrimziPodSet";
+
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Metadata {
@@ -25,12 +27,33 @@ pub struct Metadata {
 struct Annotations {
     #[serde(rename = "strimzi.io/manual-rolling-update")]
     manual_rolling_update: String,
+    #[serde(rename = "strimzi.io/delete-pod-and-pvc")]
+    delete_pod_and_pvc: String,
+}
+
+impl Annotations {
+    /// Returns the annotation that makes Strimzi's operator restart a pod, if one is set.
+    fn restart(&self) -> Option<&'static str> {
+        let all = [
+            ("strimzi.io/manual-rolling-update", &self.manual_rolling_update),
+            ("strimzi.io/delete-pod-and-pvc", &self.delete_pod_and_pvc),
+        ];
+        all.into_iter().find(|(_, value)| value.eq_ignore_ascii_case("true")).map(|it| it.0)
+    }
+}
+
+/// A `StrimziPodSet`.
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct PodSet {
+    metadata: Metadata,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Owner {
     kind: String,
+    name: String,
 }
 
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -164,15 +187,30 @@ impl Pod {
             && self.status.conditions.iter().any(|it| it.r#type == "Ready" && it.status == "True")
     }
 
-    /// Returns true if Strimzi's operator will restart the pod. Its Drain Cleaner requests that
-    /// in place of an eviction.
-    pub fn awaits_restart(&self) -> bool {
-        self.metadata.annotations.manual_rolling_update.eq_ignore_ascii_case("true")
+    /// Returns the annotation for which Strimzi's operator will restart the pod. Its Drain Cleaner
+    /// requests that in place of an eviction.
+    pub fn pending_restart(&self) -> Option<&'static str> {
+        self.metadata.annotations.restart()
+    }
+
+    pub(super) fn is_of_pod_set(&self) -> bool {
+        self.is_owned_by(POD_SET)
+    }
+
+    /// Takes over a rolling update from the pod's owner among `sets`, which applies to all its pods.
+    pub(super) fn inherit_restart(&mut self, sets: &[PodSet]) {
+        let Metadata { owner_references, annotations, .. } = &mut self.metadata;
+        let owners = || owner_references.iter().filter(|owner| owner.kind == POD_SET);
+        let own = sets.iter().filter(|set| owners().any(|owner| owner.name == set.metadata.name));
+        let mut values = own.map(|set| &set.metadata.annotations.manual_rolling_update);
+        if let Some(value) = values.find(|value| value.eq_ignore_ascii_case("true")) {
+            annotations.manual_rolling_update.clone_from(value);
+        }
     }
 
     /// Returns true if a controller recreates the pod with the same name and volumes.
     pub fn is_recreated(&self) -> bool {
-        self.is_owned_by("StatefulSet") || self.is_owned_by("StrimziPodSet")
+        self.is_owned_by("StatefulSet") || self.is_of_pod_set()
     }
 
     /// Returns true for a pod that may share the brokers' labels but is no node, such as the rig's.
@@ -326,5 +364,27 @@ impl Budget {
         self.spec.selector.as_ref().is_some_and(|selector| {
             pod.has_labels(&selector.match_labels) && selector.match_expressions.iter().all(holds)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restart_is_pending_after_either_annotation_or_that_of_the_own_pod_set() {
+        use serde_json::{from_value, json};
+        let (rolling, deleting) =
+            ("strimzi.io/manual-rolling-update", "strimzi.io/delete-pod-and-pvc");
+        for (own, annotated_set, expected) in
+            [("other", "b", None), (deleting, "b", Some(deleting)), ("other", "a", Some(rolling))]
+        {
+            let owners = json!([{ "kind": POD_SET, "name": "a" }]);
+            let metadata = json!({ "annotations": { own: "true" }, "ownerReferences": owners });
+            let mut pod: Pod = from_value(json!({ "metadata": metadata })).unwrap();
+            let set = json!({ "name": annotated_set, "annotations": { rolling: "true" } });
+            pod.inherit_restart(&[from_value(json!({ "metadata": set })).unwrap()]);
+            assert_eq!(pod.pending_restart(), expected);
+        }
     }
 }
