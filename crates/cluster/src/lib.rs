@@ -95,7 +95,7 @@ pub mod internal {
     pub use crate::docker::run_launcher_if_requested;
     pub use crate::external::groups::list_groups;
     pub use crate::external::health::{check_health, intolerance};
-    pub use crate::external::impairments::Impairments;
+    pub use crate::external::impairments::{Impairments, IsrRoles};
     pub use crate::external::visibility::missing_acl;
     pub use crate::faulty_clients::stalled_clients::{Stall, StalledClients};
     pub use crate::file_calls::kind_of as file_kind;

@@ -19,6 +19,7 @@ use super::action::{ActionError, Invoker};
 use super::excuses::Excuses;
 use super::file::{Action, Hook, HookFile};
 use super::injection::{Injection, UnresolvedPlaceholder};
+use super::isr_evidence::IsrEvidence;
 use super::journal::{Journal, Pending, Process};
 use super::limits::Limits;
 use crate::catalog::FaultKind;
@@ -71,6 +72,7 @@ pub struct Hooks {
     /// Journal entries whose last heal failed.
     failed: Mutex<BTreeSet<u64>>,
     excuses: Mutex<Excuses>,
+    isr_evidence: Mutex<IsrEvidence>,
     /// The times at which the heals of scheduled faults are due, by fault ID.
     heal_times: Mutex<BTreeMap<u64, Instant>>,
     shows_output: bool,
@@ -98,6 +100,7 @@ impl Hooks {
             journal,
             failed,
             excuses,
+            isr_evidence: Mutex::default(),
             heal_times,
             shows_output: false,
             limits,
@@ -143,6 +146,10 @@ impl Hooks {
 
     fn sessions(&self) -> MutexGuard<'_, BTreeMap<u64, Session>> {
         self.sessions.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn isr_evidence(&self) -> MutexGuard<'_, IsrEvidence> {
+        self.isr_evidence.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn excuses(&self) -> MutexGuard<'_, Excuses> {

@@ -128,6 +128,10 @@ impl Fault for Hooked {
             return Outcome::skipped(reason);
         }
         if self.hooks.limits.needs_health && !is_active {
+            if let Err(reason) = self.hooks.require_visible_health(self.kind, cluster.nodes()).await
+            {
+                return Outcome::skipped(reason);
+            }
             // The targets of earlier faults have recovered.
             *self.hooks.excuses() = Excuses::default();
         }

@@ -20,6 +20,7 @@ mod executor;
 mod file;
 mod hooked;
 mod injection;
+mod isr_evidence;
 mod journal;
 pub(crate) mod limits;
 mod template;

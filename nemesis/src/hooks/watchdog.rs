@@ -11,10 +11,12 @@ use std::time::{Duration, Instant};
 use cluster::internal::Impairments;
 use cluster::{NodeName, NodeSpec};
 use futures_util::future::join_all;
+use history::Effect;
 use tokio::time::sleep;
 use tracing::warn;
 
 use super::executor::{Hooks, Injector};
+use crate::catalog::FaultKind;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Time for which Kafka must show an impairment. An election causes brief ones.
@@ -79,6 +81,41 @@ impl Hooks {
         }
     }
 
+    /// Fails if the health check cannot see whether the last faulted broker has caught up, and no
+    /// `precondition` of the hook for `kind` does that. Call it while no fault is active.
+    pub(super) async fn require_visible_health(
+        &self,
+        kind: FaultKind,
+        nodes: &[NodeSpec],
+    ) -> Result<(), String> {
+        let has_precondition = matches!(&self.injector, Injector::File { file, .. }
+            if file.hook(kind).is_some_and(|hook| hook.precondition.is_some()));
+        let (is_open, blindness) = {
+            let evidence = self.isr_evidence();
+            (evidence.is_open(), evidence.blindness())
+        };
+        if let Some(node) = blindness.filter(|_| !has_precondition) {
+            return Err(format!(
+                "the health check is blind: {node} stayed in every ISR while it was down. Add a \
+                 `precondition` hook that checks for recovery, or pass --ignore-health"
+            ));
+        }
+        if is_open {
+            self.note_isrs(&Impairments::sample(nodes, &BTreeSet::new()).await);
+        }
+        Ok(())
+    }
+
+    fn note_isrs(&self, sample: &Impairments) {
+        const STOPPING: [Effect; 4] =
+            [Effect::Crash, Effect::Shutdown, Effect::Pause, Effect::NetworkPartition];
+        let Some(roles) = &sample.roles else { return };
+        let mut down = self.unhealed();
+        down.retain(|it| it.peer.is_none() && STOPPING.iter().any(|own| it.fault.has_effect(*own)));
+        let down = down.iter().map(|it| it.node.name).collect();
+        self.isr_evidence().add(roles, &down, Instant::now());
+    }
+
     /// Excuses pods that were impaired before a fault.
     pub(super) fn excuse_pods(&self, pods: impl IntoIterator<Item = String>) {
         self.excuses().pods.add(pods, Instant::now());
@@ -127,6 +164,7 @@ impl Hooks {
             if is_holding() {
                 let sample = Impairments::sample(nodes, &self.excuse_targets()).await;
                 self.excuse_targets();
+                self.note_isrs(&sample);
                 voters = sample.voters.clone().or(voters);
                 impaired = self.excuses().unexplained(sample, voters.as_ref(), Instant::now());
             }

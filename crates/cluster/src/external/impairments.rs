@@ -22,6 +22,36 @@ pub struct Impairments {
     pub detached: BTreeMap<NodeName, String>,
     /// The voters, if the quorum has a leader that describes them.
     pub voters: Option<BTreeSet<NodeName>>,
+    /// The brokers' parts in the ISRs, if the topics could be described.
+    pub roles: Option<IsrRoles>,
+}
+
+/// The part that each broker has in the partitions of one Metadata response.
+#[derive(Clone, Debug, Default)]
+pub struct IsrRoles {
+    pub leaders: BTreeSet<NodeName>,
+    /// The brokers in the ISR of a partition that another one leads.
+    pub in_sync_followers: BTreeSet<NodeName>,
+    /// The brokers outside the ISR of one of their partitions.
+    pub out_of_sync: BTreeSet<NodeName>,
+    /// The brokers that are not listed as alive.
+    pub unlisted: BTreeSet<NodeName>,
+}
+
+impl IsrRoles {
+    fn of(topics: &[MetadataResponseTopic], unlisted: BTreeSet<NodeName>) -> Self {
+        let mut roles = Self { unlisted, ..Self::default() };
+        for partition in topics.iter().flat_map(|topic| &topic.partitions) {
+            let (leader, isr) =
+                (Some(partition.leader_id).filter(|it| it.0 >= 0), &partition.isr_nodes);
+            roles.leaders.extend(leader.map(named));
+            let followers = isr.iter().filter(|id| leader.is_some_and(|leader| leader != **id));
+            roles.in_sync_followers.extend(followers.copied().map(named));
+            let missing = partition.replica_nodes.iter().filter(|id| !isr.contains(id));
+            roles.out_of_sync.extend(missing.copied().map(named));
+        }
+        roles
+    }
 }
 
 impl Impairments {
@@ -48,6 +78,8 @@ impl Impairments {
             return sample;
         };
         let (quorum, topics) = tokio::join!(quorum(witness), all_topics(witness));
+        let unlisted = sample.detached.keys().copied().collect();
+        sample.roles = topics.as_ref().ok().map(|topics| IsrRoles::of(topics, unlisted));
         if let Ok(quorum) = quorum {
             let voters = quorum.iter().flat_map(|it| &it.current_voters);
             sample.voters = Some(voters.map(|voter| named(voter.replica_id)).collect());
