@@ -27,6 +27,8 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time without progress after which brokers are taken not to support replica probes.
 const REPLICA_PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
+const OBSERVERS: &str = "the topics have observers, which stay outside the ISR";
+
 /// The broker IDs of each partition's replicas.
 pub(crate) type Assignment = BTreeMap<Key, Vec<i32>>;
 
@@ -54,6 +56,8 @@ struct State {
     created: Vec<String>,
     assignment: Assignment,
     has_observers: bool,
+    /// True if Metadata lists a leader but no replicas, as that of Azure Event Hubs does.
+    hides_replicas: bool,
     system: DiscoveredSystem,
 }
 
@@ -124,14 +128,19 @@ impl Attachment {
             }
             self.inspect_topics(plan, timeout).await?;
         }
-        check_min_isr(plan)?;
+        let (has_observers, hides_replicas) = {
+            let state = self.state();
+            (state.has_observers, state.hides_replicas)
+        };
+        if !hides_replicas {
+            check_min_isr(plan)?;
+        }
         external::await_coordinator(nodes, &plan.queue.consumer.group, timeout).await?;
         let keys = plan.queue.keys();
         self.state().system.skipped = compatibility::skipped_checkers(&self.apis);
-        let has_observers = self.state().has_observers;
-        let obstacle = if has_observers {
+        let obstacle = if has_observers || hides_replicas {
             probe::await_leaders(nodes, &keys, timeout).await.map_err(Failure::unavailable)?;
-            Some("the topics have observers, which stay outside the ISR".to_owned())
+            Some(if hides_replicas { "Metadata lists no replicas" } else { OBSERVERS }.to_owned())
         } else {
             // A replica that is out of sync from the start would be reported as stuck at the end.
             probe::await_full_isr(nodes, &keys, timeout).await.map_err(Failure::unavailable)?;
@@ -189,7 +198,9 @@ impl Attachment {
             _ => Err(Failure::usage(format!("the topics need one {what}, but have {counts:?}"))),
         };
         plan.queue.partitions_per_topic = common("partition count", partitions)?;
-        plan.replication_factor = common("replication factor", factors)?;
+        let factor = common("replication factor", factors)?;
+        // The leader is the only replica that is known to exist.
+        (plan.replication_factor, self.state().hides_replicas) = (factor.max(1), factor == 0);
         Ok(())
     }
 
