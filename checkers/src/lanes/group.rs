@@ -44,6 +44,14 @@ impl Offset {
         }
     }
 
+    /// Returns the commit that `found` stands for. It has the same offset, but may have another leader
+    /// epoch or metadata.
+    fn origin_of(&self, found: Committed) -> Committed {
+        let sent = self.sent.iter().copied().chain(self.proposals.iter().map(|it| it.value));
+        let same_offset = sent.filter(|it| it.offset == found.offset);
+        same_offset.max_by_key(|it| *it == found).unwrap_or(found)
+    }
+
     fn apply_committed(&mut self, transactions: &Transactions) {
         for it in std::mem::take(&mut self.proposals) {
             if transactions.state(Some(it.txn)) != TxnState::Committed {
@@ -56,6 +64,10 @@ impl Offset {
             }
         }
     }
+}
+
+fn describe(it: &Committed) -> String {
+    format!("{} (epoch {}, {} bytes of metadata)", it.offset, it.leader_epoch, it.metadata_bytes)
 }
 
 #[derive(Debug, Default)]
@@ -146,6 +158,15 @@ impl<'a> Group<'a> {
         now: &mut Now,
     ) {
         let offset = self.offsets.entry(partition).or_default();
+        let origin = found.map(|it| offset.origin_of(it));
+        if let Some((found, origin)) = found.zip(origin).filter(|(found, origin)| found != origin) {
+            let (found, origin) = (describe(&found), describe(&origin));
+            let text = format!(
+                "the group's offset for partition {partition} is {found}, but was committed as {origin}"
+            );
+            now.report(Rule::WrongOffsetAttributes, None, text);
+        }
+        let found = origin;
         if let Some(it) = offset.proposals.iter().find(|it| Some(it.value) == found)
             && transactions.observe(Some(it.txn), TxnState::Committed) != TxnState::Committed
         {
@@ -176,12 +197,6 @@ impl<'a> Group<'a> {
             }
             Some(_) => Rule::WrongOffset,
             None => loss,
-        };
-        let describe = |it: &Committed| {
-            format!(
-                "{} (epoch {}, {} bytes of metadata)",
-                it.offset, it.leader_epoch, it.metadata_bytes
-            )
         };
         let (found, expected) =
             (alternatives(&[found], describe), alternatives(&expected, describe));

@@ -139,6 +139,7 @@ rules! {
         LostOffset = "lost-offset", OffsetCommitLost, Coordinator;
         LostTxnOffset = "lost-txn-offset", OffsetCommitLost, Coordinator;
         WrongOffset = "wrong-offset", OffsetCommitLost, Coordinator;
+        WrongOffsetAttributes = "wrong-offset-attributes", WrongAnswer, Nothing;
         RevivedOffset = "revived-offset", OffsetCommitLost, Coordinator;
         UncommittedOffset = "uncommitted-offset", TornTxn, Coordinator;
         FencedCommit = "fenced-commit", FencedCommit, Coordinator;

@@ -126,6 +126,12 @@ fn offset(found: Option<i64>) -> Json {
     json!({"offset": {"partition": 0, "committed": found.map(committed)}})
 }
 
+fn offset_in_epoch(found: i64, leader_epoch: i32) -> Json {
+    let mut event = offset(Some(found));
+    event["offset"]["committed"]["leader_epoch"] = json!(leader_epoch);
+    event
+}
+
 /// Advances the history's clock, but not the wall clock.
 fn sleep(seconds: u64) -> Json {
     json!({"sleep": seconds})
@@ -415,6 +421,9 @@ fn coordinator_cases() -> Vec<Case> {
             |it| json!([init(1), {"transactional": {"producer": producer(it)}}]),
         ),
         case(Rule::LostOffset, (DONE, LOST), |it| json!([commit(5, it), offset(None)])),
+        case(Rule::WrongOffsetAttributes, (0, -1), |it| {
+            json!([commit(5, DONE), offset_in_epoch(5, it)])
+        }),
         case(Rule::RevivedOffset, (DONE, LOST), |it| {
             json!([commit(1, DONE), write(json!({"group": "delete"}), it), offset(Some(1))])
         }),
@@ -507,6 +516,14 @@ fn every_rule_catches_its_case_and_allows_its_near_miss() {
     assert!(mistakes.is_empty(), "{}", mistakes.join("\n"));
     let covered: BTreeSet<Rule> = cases.iter().map(|case| case.0).collect();
     assert_eq!(Vec::from_iter(covered), Rule::ALL);
+}
+
+#[test]
+fn wrong_leader_epoch_neither_is_nor_hides_a_wrong_offset() {
+    let read = |found| rules(&json!([commit(5, DONE), commit(6, DONE), offset_in_epoch(found, 0)]));
+    assert_eq!(read(6), [Rule::WrongOffsetAttributes]);
+    assert!(read(5).contains(&Rule::WrongOffset));
+    assert_eq!(Rule::WrongOffsetAttributes.anomaly().class(), crate::Class::Conformance);
 }
 
 #[test]
