@@ -41,6 +41,15 @@ impl Episode {
         }
     }
 
+    /// Notes that a rule for a service was healed before it had matched a message.
+    pub(crate) fn add_unmatched(&mut self, kind: FaultKind, targets: &FaultTargets) {
+        let Some(own) = clause(kind, targets).filter(|it| it.noun.is_empty()) else { return };
+        let clauses = self.clauses.iter_mut().filter(|it| it.verb == own.verb);
+        for object in clauses.flat_map(|it| &mut it.objects).filter(|it| own.objects.contains(it)) {
+            object.push_str(" (there were none)");
+        }
+    }
+
     pub(crate) const fn set_recovery(&mut self, is_recovered: bool, waited: Duration) {
         self.recovery = Some((is_recovered, waited));
     }
@@ -125,6 +134,8 @@ mod tests {
         targets.rule.as_mut().unwrap().to = vec!["service-s3".to_owned().into()];
         episode.add_fault(FaultKind::INTERCEPT, &targets);
         assert_eq!(episode.describe(None).unwrap(), "dropped requests to service-s3");
+        episode.add_unmatched(FaultKind::INTERCEPT, &targets);
+        assert!(episode.describe(None).unwrap().ends_with("service-s3 (there were none)"));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use cluster::probe::{CoordinatorKind, Placement, coordinator};
 use cluster::{Cluster, NodeName};
-use history::internal::fault::{FaultEvent, FaultPhase, FaultTargets, FaultValue};
+use history::internal::fault::{Evidence, FaultEvent, FaultPhase, FaultTargets, FaultValue};
 use history::{NodeEvent, Record};
 use rand::SeedableRng;
 use rand::seq::IndexedRandom as _;
@@ -497,6 +497,15 @@ impl NemesisRunner {
         self.note_request(name, id, of.clone());
         let outcome = open.fault.heal(&self.cluster).await;
         self.note_outcome(name, id, &outcome, &of, &summary);
+        if open.kind == FaultKind::INTERCEPT
+            && let Some(episode) = &mut *self.episode.borrow_mut()
+            && outcome
+                .evidence
+                .values()
+                .any(|it| Evidence::from_stored(it.clone()).stopped == Some(0))
+        {
+            episode.add_unmatched(open.kind, &open.fault.targets());
+        }
         match open.fault.injected() {
             Some(affected) if !later.is_empty() => {
                 affected.clone_from(later);

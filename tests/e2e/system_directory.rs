@@ -39,8 +39,9 @@ pub(crate) fn described_system_runs_but_is_not_replayed_implicitly() {
         assert_eq!(output.status.code(), Some(exit), "{}", output_text(&output));
         output_text(&output)
     };
-    let text = run(&["scenario", "run", "intercepted-clients", "calm", "--system", &system], 0);
-    assert!(text.contains("calm on acme: unsupported: it needs 3 brokers"), "{text}");
+    let scenarios = ["scenario", "run", "intercepted-clients", "bad-links", "--system", &system];
+    let text = run(&scenarios, 0);
+    assert!(text.contains("bad-links on acme: unsupported: it needs 3 brokers"), "{text}");
     assert_eq!(json(dir.path(), "verdict.json")["checks"]["disks"]["status"], "skipped");
 
     let history = format!("{results}/shared.jsonl");

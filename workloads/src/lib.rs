@@ -79,20 +79,23 @@ pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};
 #[doc(hidden)]
 pub mod internal {
     pub use schemas::internal::Schema;
+    pub use wire::requests::set_fetch_wait_ms;
 
     pub use crate::app::{
         AppSpec, Application, BUILT_IN_REGISTRY, Destination, Extract, Failover,
         INPUT_PLACEHOLDERS, IdRule, Input, Interrupted, MAX_ID_BYTES, Output, RecordPart,
         Reference, Replay, Require, WHOLE_VALUE,
     };
+    pub use crate::clients::direct::trial::{PromptFetches, try_direct_client};
     pub use crate::lanes::{
         LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, Lanes, PastEvents, SHARE,
         SHARE_BROKER_CONFIGS, add_share_steps, aim_lanes, events_to_carry, generate_compared_lanes,
-        generate_lanes, generate_lasting_lane, lane_configs, mix_lanes,
+        generate_lanes, generate_lasting_lane, lane_configs, make_plain, mix_lanes, try_lanes,
     };
     pub use crate::presets::PRESETS;
     pub use crate::queue::final_reads::Reads;
     pub use crate::shared::codec::{Codec, set_codec, take_codec};
+    pub use crate::shared::lane_support::{LaneFeature, LaneSupport};
     pub use crate::shared::records::batch::values_in;
     pub use crate::shared::records::stamp::MAX_STAMP_BYTES;
     pub use crate::shared::records::verifier::RecordVerifier;

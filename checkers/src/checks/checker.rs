@@ -28,12 +28,33 @@ pub(crate) struct Checker {
     pub(crate) is_gray_box: bool,
     /// A capability without which the checker is skipped.
     pub(crate) requires: Option<Capability>,
+    /// The events that the checker needs, if a broker can keep the rig from getting them.
+    pub(crate) input: Option<Input>,
 }
+
+/// A description of some events, and whether a history has any.
+pub(crate) type Input = (&'static str, fn(&History) -> bool);
 
 impl Checker {
     /// Restricts the checker to systems that have `capability`.
     pub(crate) const fn requiring(self, capability: Capability) -> Self {
         Self { requires: Some(capability), ..self }
+    }
+
+    /// Declares that the checker has nothing to check unless `is_present` finds `events`.
+    pub(crate) const fn reading(
+        self,
+        events: &'static str,
+        is_present: fn(&History) -> bool,
+    ) -> Self {
+        Self { input: Some((events, is_present)), ..self }
+    }
+
+    /// Describes the input that the history lacks. On a built-in system the rig's mechanisms work, so
+    /// only an option can remove an input, and the user knows that.
+    pub(crate) fn missing_input(&self, history: &History) -> Option<String> {
+        let (events, is_present) = self.input.filter(|_| history.discovery.is_some())?;
+        (!is_present(history)).then(|| format!("the history has no {events}"))
     }
 
     /// Returns the reason why the checker does not apply to the history's system, if any.
@@ -50,7 +71,14 @@ pub(crate) const fn per_partition(
     anomalies: &'static [AnomalyKind],
     check: fn(&PartitionOrder<'_>, &mut Findings),
 ) -> Checker {
-    Checker { name, anomalies, scope: Scope::Partition(check), is_gray_box: false, requires: None }
+    Checker {
+        name,
+        anomalies,
+        scope: Scope::Partition(check),
+        is_gray_box: false,
+        requires: None,
+        input: None,
+    }
 }
 
 /// Defines a checker that runs once on the whole history.
@@ -59,7 +87,14 @@ pub(crate) const fn overall(
     anomalies: &'static [AnomalyKind],
     check: fn(&Orders<'_>, &History, &mut Findings),
 ) -> Checker {
-    Checker { name, anomalies, scope: Scope::Orders(check), is_gray_box: false, requires: None }
+    Checker {
+        name,
+        anomalies,
+        scope: Scope::Orders(check),
+        is_gray_box: false,
+        requires: None,
+        input: None,
+    }
 }
 
 /// Defines a checker that relies on observer or nemesis events.
@@ -68,5 +103,12 @@ pub(crate) const fn gray_box(
     anomalies: &'static [AnomalyKind],
     check: fn(&Orders<'_>, &History, &mut Findings),
 ) -> Checker {
-    Checker { name, anomalies, scope: Scope::Orders(check), is_gray_box: true, requires: None }
+    Checker {
+        name,
+        anomalies,
+        scope: Scope::Orders(check),
+        is_gray_box: true,
+        requires: None,
+        input: None,
+    }
 }

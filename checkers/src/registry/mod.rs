@@ -195,6 +195,10 @@ impl Suite<'_> {
             if let Some(reason) = checker.skip_reason(history) {
                 findings = Findings::default();
                 findings.skipped(checker.name, Class::Safety, reason);
+            } else if let Some(reason) = checker.missing_input(history) {
+                let mut recorded = history.system.iter().flat_map(|system| &system.unobserved);
+                let cause = recorded.find(|it| it.0 == checker.name).map(|it| it.1.clone());
+                findings.skipped(checker.name, Class::Safety, cause.unwrap_or(reason));
             }
             all.append(report(checker.name, findings));
         }
@@ -307,6 +311,27 @@ mod tests {
         assert_eq!(reason, Some("x does not have the capability kafka-disk-format"));
         assert_eq!(check("system", "kafka-disk-format").valid, Validity::Unknown);
         assert_eq!(check("other", "").valid, Validity::Unknown, "no system is recorded");
+    }
+
+    #[test]
+    fn checker_without_input_is_skipped_on_a_discovered_system() {
+        let fetch = serde_json::json!({
+            "node": "n1", "key": "t-0", "asked_ns": 0, "leader_epoch": 0, "from": 0,
+            "high_watermark": 0, "last_stable": 0, "log_start": 0, "batches": [],
+        });
+        for (is_discovered, has_fetch, is_skipped) in
+            [(true, false, true), (true, true, false), (false, false, false)]
+        {
+            let mut run = crate::diagnosis::fixture::Fixture::default();
+            if is_discovered {
+                run.observe("discovery", serde_json::json!({}));
+            }
+            if has_fetch {
+                run.observe("fetch", fetch.clone());
+            }
+            let verdict = crate::internal::judge(&run.send(0, 1).history());
+            assert_eq!(verdict.checks.contains_key("raw-fetch"), is_skipped);
+        }
     }
 
     fn crashes(_: &PartitionOrder<'_>, _: &mut Findings) {

@@ -49,14 +49,17 @@ pub(super) struct BlackBox {
     awaiting_write: Vec<(Situation, u64)>,
 }
 
-fn is_service(node: &str) -> bool {
-    node.starts_with("service-")
-}
-
 impl BlackBox {
     pub(super) fn discover(&mut self, discovery: &DiscoveryValue) {
-        self.brokers = discovery.brokers.keys().cloned().collect();
+        self.brokers = match &discovery.broker_services[..] {
+            [] => discovery.brokers.keys().cloned().collect(),
+            services => services.iter().cloned().collect(),
+        };
         self.aims.clone_from(&discovery.aims);
+    }
+
+    fn is_service(&self, node: &str) -> bool {
+        node.starts_with("service-") && !self.brokers.contains(node)
     }
 
     /// Returns true if the run aims at any black-box situation.
@@ -132,7 +135,8 @@ impl BlackBox {
             let mut cuts = self.active.values().filter(|it| !it.written.is_empty());
             cuts.any(|cut| self.brokers.iter().any(|peer| cut.separates(node, peer)))
         };
-        let is_reached = fault.has(Effect::Crash) && fault.nodes.iter().any(is_cut_off);
+        let mut brokers = fault.nodes.intersection(&self.brokers);
+        let is_reached = fault.has(Effect::Crash) && brokers.any(is_cut_off);
         self.active.insert(id, fault);
         is_reached.then_some(Situation::CrashWhileCutOff)
     }
@@ -143,7 +147,7 @@ impl BlackBox {
         let has_failed_over = !fault.written.is_empty() && fault.written == self.written;
         if let Some(rule) = &fault.rule {
             return match (&rule.action, rule.side) {
-                _ if !has_intercepted || !rule.nodes().any(is_service) => None,
+                _ if !has_intercepted || !rule.nodes().any(|it| self.is_service(it)) => None,
                 (Drop | Reject { .. }, Requests) => Some(Situation::ServiceRequestFailed),
                 (Drop, Responses) => Some(Situation::ServiceResponseLost),
                 (Hold | Detach, Requests) if has_failed_over => Some(Situation::ServiceRequestLate),
@@ -165,12 +169,12 @@ impl BlackBox {
     }
 
     fn shown_by_next_write(&self, fault: &ActiveFault) -> Option<Situation> {
-        let hits_service = fault.nodes.iter().any(|node| is_service(node));
+        let hits_service = fault.nodes.iter().any(|node| self.is_service(node));
         let ends: BTreeSet<&String> =
             fault.links.iter().flat_map(|(from, to)| [from, to]).collect();
         let is_cut_off = fault.has(Effect::NetworkPartition)
             && ends.len() == 2
-            && ends.iter().any(|end| is_service(end))
+            && ends.iter().any(|end| self.is_service(end))
             && ends.iter().any(|end| self.brokers.contains(*end));
         if fault.has(Effect::Crash) && hits_service {
             Some(Situation::ServiceCrash)

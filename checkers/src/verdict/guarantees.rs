@@ -9,7 +9,7 @@ use super::anomaly::AnomalyKind as Kind;
 use super::class::Class;
 use super::ledger::is_zero;
 use super::{Validity, Verdict};
-use crate::verdict::names::VISIBILITY;
+use crate::verdict::names::{RAW_FETCH, VISIBILITY};
 
 /// Whether every acknowledged record survived.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -118,7 +118,8 @@ impl Verdict {
         anomalies.sort();
         anomalies.dedup();
         let missing = if evidence.leader_samples == 0 {
-            let obstacle = self.checks.get(LEADER_PROBES).and_then(|it| it.reason.as_deref());
+            let mut checks = [LEADER_PROBES, RAW_FETCH].into_iter();
+            let obstacle = checks.find_map(|id| self.checks.get(id)?.reason.as_deref());
             let cause = obstacle.unwrap_or("--probe-interval");
             Some(format!("the history has no probes of leaders ({cause})"))
         } else {

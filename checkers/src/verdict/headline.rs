@@ -21,7 +21,10 @@ impl Verdict {
             return summary;
         }
         match &self.client {
-            Some(client) if self.valid == Validity::False => {
+            // No client may make a broker exit.
+            Some(client)
+                if self.valid == Validity::False && self.broken().any(|it| it != "node-crash") =>
+            {
                 format!("{}, caused by the cluster or by the client ({client})", self.summary())
             }
             _ => self.summary(),

@@ -16,3 +16,4 @@ pub(crate) const REFERENCE: &str = "application.reference";
 pub(crate) const NO_FAULT: &str = "no requested fault took effect";
 /// The start of the reason if no output has a known id.
 pub(crate) const NOTHING_PROCESSED: &str = "the application processed no record";
+pub(crate) const RAW_FETCH: &str = "raw-fetch";

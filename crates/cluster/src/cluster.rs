@@ -112,6 +112,7 @@ impl Cluster {
         system.set_service_addresses(&values);
         values.insert("driver".to_owned(), driver.to_string());
         values.insert("bootstrap".to_owned(), bootstrap_of(&nodes));
+        values.extend(nodes.first().map(|it| ("first-address".to_owned(), it.address.to_string())));
         let mut auxiliary = AuxiliaryNodes::empty(Arc::clone(&backend));
         for (spec, address) in others.into_iter().zip(addresses.into_iter().skip(roles.len())) {
             auxiliary.add(spec, address, dir, &values)?;

@@ -82,6 +82,12 @@ pub trait System: Send + Sync {
         Vec::new()
     }
 
+    /// Returns true if a healthy broker may be a standby, which serves no client.
+    #[doc(hidden)]
+    fn has_standbys(&self) -> bool {
+        false
+    }
+
     /// Passes the placeholders for the addresses of services, before any config is written.
     #[doc(hidden)]
     fn set_service_addresses(&mut self, _placeholders: &BTreeMap<String, String>) {}

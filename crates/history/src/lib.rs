@@ -96,7 +96,9 @@ pub mod internal {
     pub use crate::replicas::leadership::{AssignmentValue, DeposedLeaderValue};
     pub use crate::replicas::node_log::skipped_transactional_id;
     pub use crate::run::cleanup_config::{CleanupConfig, CleanupValue};
-    pub use crate::run::discovery::{DiscoveryValue, LEADER_PROBES, TrailingBytesValue};
+    pub use crate::run::discovery::{
+        DiscoveryValue, LEADER_PROBES, OMITTED_PREFIX, TrailingBytesValue,
+    };
     pub use crate::run::reported_configs::ReportedConfig;
     pub use crate::text::head_if_longer;
 

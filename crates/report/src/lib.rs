@@ -52,7 +52,7 @@ pub mod internal {
     }
     pub mod page {
         pub use crate::page::{
-            STYLE, head, leave_page, page_of_input, page_of_run, svg_chart, url_path,
+            STYLE, head, inert, leave_page, page_of_input, page_of_run, svg_chart, url_path,
         };
     }
     pub mod plain_text {

@@ -24,7 +24,7 @@ use self::rows::{Named, situation_rows};
 use self::stats::stats_report;
 use crate::explain::{Diagnosis, diagnose_run, diagnosis_report};
 use crate::fault_context::time_with_fault;
-use crate::plain_text::{sanitized, shell_path, wrapped};
+use crate::plain_text::{sanitized, shell_path, wrapped, wrapped_with_log};
 use crate::verdict_summary::summary_rows;
 
 /// Maximum length of the report of a valid verdict, unless all details are requested.
@@ -238,7 +238,7 @@ fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: 
         Shown::FirstOf(_) => EXAMPLES_SHOWN,
     };
     for example in anomaly.examples.iter().take(limit) {
-        let _ = writeln!(text, "{}", wrapped(&example_line(example, faults), 4));
+        let _ = writeln!(text, "{}", wrapped_with_log(&example_line(example, faults), 4));
     }
     if let Shown::FirstOf(rest) = shown
         && limit > 0

@@ -6,6 +6,7 @@ use checkers::internal::{Verdict, counted};
 use checkers::{
     ANOMALIES, ApplicationLedger, CheckStatus, Durability, TransactionLedger, Validity, Visibility,
 };
+use history::internal::OMITTED_PREFIX;
 
 use crate::permissions::permission_rows;
 use crate::plain_text::sanitized;
@@ -72,8 +73,9 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     };
     let names = verdict.checkers.keys().map(String::as_str).chain(ANOMALIES.iter().copied());
     let skipped = Vec::from_iter(names.filter(is_skipped).collect::<BTreeSet<_>>());
-    if !skipped.is_empty() {
-        rows.push(("not checked", skipped.join(", ")));
+    let omitted = verdict.checks.keys().filter_map(|id| id.strip_prefix(OMITTED_PREFIX));
+    for (label, names) in [("not checked", skipped), ("omitted", omitted.collect())] {
+        rows.extend((!names.is_empty()).then(|| (label, sanitized(&names.join(", ")))));
     }
     rows
 }

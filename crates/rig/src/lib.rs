@@ -114,6 +114,7 @@ pub mod internal {
             pub use crate::run::client_driver::prepare;
         }
         pub mod crash {
+            pub use crate::run::compatibility::fits_wire_client;
             pub use crate::run::crash::{Marker, Survivor};
         }
         pub mod extensions {
@@ -159,9 +160,9 @@ pub mod internal {
     }
     pub mod scenario {
         pub use crate::scenario::{
-            Bug, Expectation, LoadShape, Outcome, PlannedScenario, Scenario, compare, compare_run,
-            find, guide, ours, partitions_of, plan_all, problems, scenario_file, selectors_of,
-            source_of, system_problems, track_record,
+            Bug, CommonShape, Expectation, LoadShape, Outcome, PlannedScenario, Scenario, compare,
+            compare_run, find, guide, ours, partitions_of, plan_all, problems, scenario_file,
+            selectors_of, source_of, system_problems, track_record,
         };
 
         pub mod states {

@@ -52,8 +52,8 @@ impl RawResponse {
         let Self { peer, api_key, version, mut payload, .. } = self;
         let mut decode = || -> anyhow::Result<T> {
             ResponseHeader::decode(&mut payload, T::header_version(version))?;
-            let response = T::decode(&mut payload, version)?;
-            trailing::check(&peer.address, api_key, version, payload.len())?;
+            let (response, excess) = trailing::decode(&payload, api_key, version)?;
+            trailing::check(&peer.address, api_key, version, excess)?;
             Ok(response)
         };
         decode().map_err(|error| {

@@ -116,9 +116,7 @@ impl InterceptArgs {
             |it: &Selector| it.auxiliary().is_some_and(|it| it.service_name().is_some());
         let server = usize::from(self.side == Side::Requests);
         let fits = who.iter().enumerate().all(|(end, selectors)| {
-            selectors
-                .iter()
-                .all(|it| if end == server { is_service(it) } else { it.auxiliary().is_none() })
+            selectors.iter().all(|it| is_service(it) || (end != server && it.auxiliary().is_none()))
         });
         if !fits {
             return Err("requests go from brokers to services, and responses the other way".into());

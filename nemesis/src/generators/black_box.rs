@@ -6,10 +6,16 @@
 //! Where that reaction is a lease's expiry, which Metadata need not show, the fault also lasts for
 //! the declared failover time.
 //!
+//! If the brokers are services behind a proxy, Metadata names only that proxy. The episodes that need
+//! a failover then take each broker in turn, and the others a random one.
+//!
+//! A lone broker has nothing to fail over to, and only its disk to keep its data. It gets short
+//! crashes, with time to serve its clients between them.
+//!
 //! Invariants:
 //!
-//! - No fault damages a disk, and a service fails only as a correct one may. The checkers therefore
-//!   permit no loss.
+//! - Only a lone broker loses power. No other fault damages a disk, and a service fails only as a
+//!   correct one may. The checkers therefore permit no other loss.
 //! - The only expectation is the recovery after each episode.
 //! - The first episode of a run kills a broker, and the second affects a service if there is one.
 
@@ -42,8 +48,14 @@ const LOST_RESPONSES: u64 = 3;
 
 /// The properties of a run that determine its black-box episodes.
 #[derive(Clone, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the properties are independent")]
 pub struct BlackBoxConfig {
+    /// The nodes, or else the services that are the real brokers.
     pub brokers: Vec<NodeName>,
+    /// True if a healthy broker may serve no client.
+    pub has_standbys: bool,
+    /// True if a lone broker can lose power.
+    pub has_disks: bool,
     /// The services that faults may affect, each with the protocol of its proxy.
     pub services: Vec<(NodeName, Option<Protocol>)>,
     pub partitions: Vec<Key>,
@@ -69,9 +81,12 @@ pub fn black_box_episodes(
     let (has_peers, has_services) = (config.brokers.len() > 1, !config.services.is_empty());
     let has_proxies = config.services.iter().any(|(_, protocol)| protocol.is_some());
     let fails_over = config.targets_brokers && has_peers;
-    let recipes: [Recipe; 11] = [
+    let is_lone = config.targets_brokers && !has_peers && !has_services;
+    let recipes: [Recipe; 13] = [
         (S::CrashWhileCutOff, fails_over, crash_while_cut_off),
-        (S::ColdStart, config.targets_brokers && !has_peers, kill_all),
+        (S::ColdStart, config.targets_brokers && !has_peers && !is_lone, kill_all),
+        (S::ColdStart, is_lone, |it| crash_alone(it, NodeFault::Kill)),
+        (S::ColdStart, is_lone && config.has_disks, |it| crash_alone(it, NodeFault::PowerOff)),
         (S::ServiceRequestFailed, has_proxies, fail_requests),
         (S::ServiceCrash, has_services, kill_service),
         (S::Failback, fails_over, pause_in_turn),
@@ -88,7 +103,10 @@ pub fn black_box_episodes(
     for (aim, _, build) in usable.iter().cycle().take(count.next_multiple_of(usable.len().max(1))) {
         let Some(partition) = config.partitions.choose(rng) else { break };
         let service = config.services.choose(rng).map(|(name, _)| *name);
-        let mut it = Builder { config, partition, service, steps, last_id };
+        let is_proxied = config.brokers.iter().any(|it| it.is_auxiliary());
+        let broker = is_proxied.then(|| config.brokers.choose(rng).copied()).flatten();
+        let target = broker.map_or_else(|| Selector::Named(LEADER.to_owned()), Selector::Node);
+        let mut it = Builder { config, partition, service, target, steps, last_id };
         it.steps.push(Action::Aim(vec![*aim]).into());
         it.sleep(WRITES);
         it.bind_leader();
@@ -101,15 +119,32 @@ pub fn black_box_episodes(
 
 /// Loses the writes that a broker acknowledges alone, if another one may succeed it without them.
 fn crash_while_cut_off(it: &mut Builder<'_>) {
-    let listener = it.config.has_broker_listener.then_some(Plane::Brokers);
+    let listener = (it.config.has_broker_listener && !it.is_proxied()).then_some(Plane::Brokers);
     let args = PartitionArgs { is_one_way: false, listener };
-    let cut = it.inject(Action::FaultStep(steps::partition(leader(), it.brokers(), args)));
-    let limit = REACTION.max(it.config.failover_time.unwrap_or_default());
-    it.attempt(Action::Await(Condition::IsrIs(it.partition.clone(), leader()), limit));
-    it.sleep(WRITES);
-    it.inject(Action::FaultStep(NodeFault::Kill.on(leader())));
-    it.attempt(Action::Heal(cut));
-    it.await_failover();
+    for target in it.each_target() {
+        let cut = steps::partition(target.clone(), it.brokers(), args);
+        let cut = it.inject(Action::FaultStep(cut));
+        if !it.is_proxied() {
+            let limit = REACTION.max(it.config.failover_time.unwrap_or_default());
+            let is_alone = Condition::IsrIs(it.partition.clone(), target.clone());
+            it.attempt(Action::Await(is_alone, limit));
+        }
+        it.sleep(WRITES);
+        let kill = it.inject(Action::FaultStep(NodeFault::Kill.on(target)));
+        it.attempt(Action::Heal(cut));
+        it.await_failover();
+        if it.is_proxied() {
+            it.attempt(Action::Heal(kill));
+            it.sleep(RETRIES);
+        }
+    }
+}
+
+/// Loses what the broker has acknowledged but not stored, and makes it rebuild its state.
+fn crash_alone(it: &mut Builder<'_>, fault: NodeFault) {
+    // Groups must have the time to form again, and to commit.
+    it.sleep(RETRIES);
+    it.inject(Action::FaultStep(fault.on(it.brokers())));
 }
 
 /// Loses the writes that were only in memory, and makes consumers read through empty caches.
@@ -119,6 +154,9 @@ fn kill_all(it: &mut Builder<'_>) {
 
 /// Reuses offsets if a broker that returns trusts what it knew before its pause.
 fn pause_in_turn(it: &mut Builder<'_>) {
+    if it.is_proxied() {
+        return pause_each(it, &it.config.brokers);
+    }
     let first = it.inject(Action::FaultStep(NodeFault::Pause.on(leader())));
     it.await_failover();
     it.bind_leader();
@@ -130,30 +168,36 @@ fn pause_in_turn(it: &mut Builder<'_>) {
 /// Lets two brokers serve one partition, if the isolated one does not fence itself.
 fn isolate(it: &mut Builder<'_>) {
     let args = PartitionArgs { is_one_way: false, listener: None };
-    it.inject(Action::FaultStep(steps::partition(leader(), vec![Selector::All], args)));
+    let others = if it.is_proxied() { it.brokers() } else { vec![Selector::All] };
+    it.inject(Action::FaultStep(steps::partition(it.target(), others, args)));
     for (service, _) in &it.config.services {
-        it.inject(cut_off(leader_selector(), *service));
+        it.inject(cut_off(it.target.clone(), *service));
     }
     it.await_failover();
 }
 
 fn cut_off_from_service(it: &mut Builder<'_>) {
     let Some(service) = it.service else { return };
-    it.inject(cut_off(leader_selector(), service));
+    it.inject(cut_off(it.target.clone(), service));
     it.sleep(it.outage());
 }
 
 fn kill_service(it: &mut Builder<'_>) {
     let Some(service) = it.service else { return };
     it.inject(Action::FaultStep(NodeFault::Kill.on(vec![Selector::Node(service)])));
-    it.sleep(WRITES);
+    // A service may hold the brokers' leases, which must have the time to expire.
+    it.sleep(WRITES + it.config.failover_time.unwrap_or_default());
 }
 
-/// Like [`pause_in_turn`], for interchangeable services, such as brokers behind a proxy.
 fn pause_services_in_turn(it: &mut Builder<'_>) {
-    for (service, _) in &it.config.services {
-        let pause =
-            it.inject(Action::FaultStep(NodeFault::Pause.on(vec![Selector::Node(*service)])));
+    let services: Vec<_> = it.config.services.iter().map(|(name, _)| *name).collect();
+    pause_each(it, &services);
+}
+
+/// Like [`pause_in_turn`], for nodes that Metadata does not show.
+fn pause_each(it: &mut Builder<'_>, nodes: &[NodeName]) {
+    for node in nodes {
+        let pause = it.inject(Action::FaultStep(NodeFault::Pause.on(vec![Selector::Node(*node)])));
         it.sleep(it.outage());
         it.attempt(Action::Heal(pause));
         it.sleep(WRITES);
@@ -191,10 +235,10 @@ fn lose_responses(it: &mut Builder<'_>) {
 fn deliver_after_failover(it: &mut Builder<'_>) {
     let mut rules = Vec::new();
     for (service, _) in it.proxies() {
-        rules.push(it.intercept(leader(), service, rule(ClientAction::Hold, Side::Requests)));
+        rules.push(it.intercept(it.target(), service, rule(ClientAction::Hold, Side::Requests)));
     }
     it.sleep(WRITES);
-    it.inject(Action::FaultStep(NodeFault::Pause.on(leader())));
+    it.inject(Action::FaultStep(NodeFault::Pause.on(it.target())));
     it.await_failover();
     for rule in rules {
         it.attempt(Action::Heal(rule));
@@ -208,12 +252,8 @@ const fn rule(action: ClientAction, side: Side) -> InterceptArgs {
 
 const LEADER: &str = "L";
 
-fn leader_selector() -> Selector {
-    Selector::Named(LEADER.to_owned())
-}
-
 fn leader() -> Vec<Selector> {
-    vec![leader_selector()]
+    vec![Selector::Named(LEADER.to_owned())]
 }
 
 /// A builder for the steps of one episode.
@@ -222,6 +262,8 @@ struct Builder<'a> {
     partition: &'a Key,
     /// The service of an episode that affects only one.
     service: Option<NodeName>,
+    /// The broker of an episode that affects only one: `L`, or a service.
+    target: Selector,
     steps: Vec<Step>,
     last_id: u64,
 }
@@ -229,6 +271,21 @@ struct Builder<'a> {
 impl Builder<'_> {
     fn brokers(&self) -> Vec<Selector> {
         self.config.brokers.iter().copied().map(Selector::Node).collect()
+    }
+
+    /// Returns true if the brokers are services, which Metadata does not show.
+    fn is_proxied(&self) -> bool {
+        self.target.auxiliary().is_some()
+    }
+
+    fn target(&self) -> Vec<Selector> {
+        vec![self.target.clone()]
+    }
+
+    /// Returns the brokers that an episode must affect in turn to be sure to hit a leader.
+    fn each_target(&self) -> Vec<Vec<Selector>> {
+        let targets = if self.is_proxied() { self.brokers() } else { self.target() };
+        targets.into_iter().map(|it| vec![it]).collect()
     }
 
     fn proxies(&self) -> Vec<(NodeName, Protocol)> {
@@ -270,6 +327,9 @@ impl Builder<'_> {
 
     /// Waits until another broker may have acknowledged writes in place of `L`.
     fn await_failover(&mut self) {
+        if self.is_proxied() {
+            return self.sleep(self.outage());
+        }
         let failover_time = self.config.failover_time;
         self.steps.extend(failover_time.map(|time| Action::Wait(time).into()));
         let limit = if failover_time.is_some() { WRITES } else { REACTION };
@@ -285,7 +345,13 @@ impl Builder<'_> {
     /// state, but not while a broker is still starting.
     fn recover(&mut self) {
         self.steps.push(Action::HealAll.into());
-        self.attempt(Action::Await(Condition::Respond(self.brokers()), RESTART));
+        let is_ready = if self.is_proxied() || self.config.has_standbys {
+            // Any leader shows that a broker serves again.
+            Condition::LeaderIs(self.partition.clone(), vec![Selector::All])
+        } else {
+            Condition::Respond(self.brokers())
+        };
+        self.attempt(Action::Await(is_ready, RESTART));
         let recovery = Action::ExpectRecovery(self.config.recovery_limit);
         self.steps.extend([Action::Writes(false), recovery, Action::Writes(true)].map(Step::from));
     }
@@ -304,6 +370,8 @@ mod tests {
         let service = |name, protocol| (NodeName::service(name).unwrap(), Some(protocol));
         let mut config = BlackBoxConfig {
             brokers: [1, 2].map(NodeName::new).into(),
+            has_standbys: false,
+            has_disks: false,
             services: vec![service("s3", Protocol::Http), service("etcd", Protocol::Tcp)],
             partitions: vec![Key::new("t", 0)],
             has_broker_listener: true,
@@ -351,5 +419,31 @@ mod tests {
         assert!(
             cycle(|it| (it.targets_brokers, it.services) = (false, Vec::new())).steps.is_empty()
         );
+    }
+
+    #[test]
+    fn lone_broker_only_crashes_and_loses_power_if_it_has_a_disk() {
+        let faults =
+            |change| cycle(change).steps.iter().filter_map(Step::fault).collect::<Vec<_>>();
+        let alone: fn(&mut BlackBoxConfig) =
+            |it| (it.brokers, it.services) = (vec![NodeName::new(1)], Vec::new());
+        assert_eq!(faults(alone), [FaultKind::KILL]);
+        let with_disk = faults(|it| {
+            (it.brokers, it.services, it.has_disks) = (vec![NodeName::new(1)], Vec::new(), true);
+        });
+        assert_eq!(with_disk, [FaultKind::KILL, FaultKind::POWER_OFF]);
+    }
+
+    #[test]
+    fn brokers_behind_a_proxy_get_every_episode_in_place_of_it() {
+        let program =
+            cycle(|it| it.brokers = ["a", "b"].map(|it| NodeName::service(it).unwrap()).into());
+        let text = program.to_string();
+        assert_eq!(aims(&program), aims(&cycle(|_| ())));
+        assert_eq!(text.parse::<Program>().unwrap(), program);
+        for step in ["kill service-a,service-b", "from service-a,service-b to service-s3"] {
+            assert!(text.replace(", ", ",").contains(step), "{step} in {text}");
+        }
+        assert!(!text.contains("kill L") && !text.contains("pause L"), "{text}");
     }
 }

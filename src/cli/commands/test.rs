@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::process::ExitStatusExt as _;
+use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::Path;
-use std::process::ExitStatus;
+use std::process::{Command, ExitStatus};
 
 use anyhow::Context as _;
 use campaign::internal::CoverageFiles;
@@ -21,7 +21,7 @@ use rig::internal::process::console::{Console, print_notice};
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::process::parent::PARENT;
-use rig::internal::run::crash::{Marker, Survivor};
+use rig::internal::run::crash::{Marker, Survivor, fits_wire_client};
 use rig::internal::run::extensions::Extensions;
 use rig::internal::run::hooks::{Faults, HookSource, require_healed};
 use rig::internal::run::judge::judge;
@@ -47,7 +47,11 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
             let plan = resolve(&[&args.patch])?;
             if let Some(lack) = args.patch.lacks_for_steering(&plan).filter(|_| !args.output.quiet)
             {
-                print_notice(&format!("the faults follow a timer, because steering needs {lack}"));
+                print_notice(&if plan.is_steered() {
+                    format!("the episodes ignore replicas, because steering by them needs {lack}")
+                } else {
+                    format!("the faults follow a timer, because steering needs {lack}")
+                });
             }
             plan
         }
@@ -56,7 +60,42 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     if args.preview(&plan)? {
         return Ok(Exit::Valid);
     }
-    run_plan(plan, &RunOptions { results: &args.results, output: &args.output, extensions })
+    let is_chosen = args.plan.is_some() || args.patch.workload.client.is_some();
+    // A campaign expects one run of each command.
+    let may_repeat = !is_chosen
+        && std::env::var_os(PARENT).is_none()
+        && plan.cluster.system.definition().needs_discovery()
+        && fits_wire_client(&plan);
+    let seed = args.patch.run.seed.is_none().then(|| format!("--seed={}", plan.seed));
+    let options = RunOptions { results: &args.results, output: &args.output, extensions };
+    run_plan_or(plan, &options, |crashed| {
+        if may_repeat {
+            repeat_with_wire_client(crashed, seed, &options)
+        } else {
+            conclude_crashed(crashed, &options)
+        }
+    })
+}
+
+/// Repeats this command with the rig's own client, after librdkafka has crashed the run in `crashed`.
+/// A violation that the crashed run has proven is reported instead, because it may not recur.
+fn repeat_with_wire_client(
+    crashed: &RunDir,
+    seed: Option<String>,
+    options: &RunOptions<'_>,
+) -> Result<Exit, Failure> {
+    let verdict = judge(&crashed.history(), &[])?;
+    if verdict.valid == Validity::False {
+        return conclude_crashed(crashed, options);
+    }
+    crashed.write_verdict(&verdict)?;
+    print_notice(&format!(
+        "librdkafka has crashed on this broker, in {}; repeating the run with --client wire",
+        crashed.path().display()
+    ));
+    let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
+    command.args(std::env::args_os().skip(1)).arg("--client=wire").args(seed);
+    Err(anyhow::Error::from(command.exec()).context("cannot repeat the run").into())
 }
 
 /// Plans a run on an existing cluster, without changing the cluster.
@@ -100,6 +139,15 @@ pub(crate) struct RunOptions<'a> {
 
 /// Runs `plan`, stores the run and prints its report.
 pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Failure> {
+    run_plan_or(plan, options, |crashed| conclude_crashed(crashed, options))
+}
+
+/// Like [`run_plan`], but leaves a run whose rig has crashed to `on_crash`.
+fn run_plan_or(
+    plan: Plan,
+    options: &RunOptions<'_>,
+    on_crash: impl FnOnce(&RunDir) -> Result<Exit, Failure>,
+) -> Result<Exit, Failure> {
     can_store_in(options.results)?;
     rig::internal::run::client_driver::prepare(&plan.client)?;
     if options.extensions.attachment.is_some() {
@@ -111,7 +159,7 @@ pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Fai
     let ended = |status| match crash_signal(status)
         .and_then(|signal| survivor.record_crash(options.results, signal.as_str()))
     {
-        Some(run_dir) => conclude_crashed(&run_dir, options),
+        Some(run_dir) => on_crash(&run_dir),
         None => super::exit_of(status),
     };
     super::in_two_processes_with(cluster.backend, outside, || run(options, plan), ended)

@@ -12,7 +12,10 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use uuid::Uuid;
 use wire::versions::Versions;
-use wire::{Connection, Lease, Pool, WireError, broker_addresses, requests, versions};
+use wire::{
+    Connection, Lease, Pool, WireError, broker_addresses, check_code, error_name, requests,
+    versions,
+};
 
 use super::echoes::compare;
 use crate::clients::protocol::client::{REQUEST_TIMEOUT, request_timeout, send, send_to};
@@ -20,9 +23,11 @@ use crate::clients::protocol::marker::{Freshness, Marker};
 use crate::clients::protocol::topic_admin::TIMEOUT_MS;
 use crate::shared::clock::now_ms;
 use crate::shared::journal::Journal;
+use crate::shared::lane_support::LaneSupport;
 
-/// The topic has no other override, so it also shows the defaults of topic configs.
-pub(super) const MARKER: Marker = Marker { topic: "lane-barrier", config: "flush.messages" };
+/// The topic of the barrier. It has no override that the models depend on, so it also shows the
+/// defaults of topic configs.
+pub(super) const MARKER_TOPIC: &str = "lane-barrier";
 
 /// The versions that have topic IDs.
 pub(super) const METADATA: Versions = 10..=12;
@@ -70,8 +75,7 @@ impl Retry {
 
 pub(super) struct Brokers {
     pub(super) journal: Arc<Journal>,
-    /// True if the lanes are [plain](super::plain).
-    pub(super) is_plain: bool,
+    pub(super) support: Arc<LaneSupport>,
     addresses: BTreeMap<i32, String>,
     /// The start of the run in epoch µs. The marker outlives a run on a shared cluster.
     origin_us: u64,
@@ -87,7 +91,11 @@ pub(super) struct Brokers {
 impl Brokers {
     /// Waits until as many addresses have been listed as `bootstrap` has, or for a timeout. Of the
     /// brokers that share an ID, the last one stands for all.
-    pub(super) async fn discover(journal: Arc<Journal>, bootstrap: &str, is_plain: bool) -> Self {
+    pub(super) async fn discover(
+        journal: Arc<Journal>,
+        bootstrap: &str,
+        support: Arc<LaneSupport>,
+    ) -> Self {
         let mut listed = BTreeSet::new();
         let (mut addresses, mut retry) =
             (BTreeMap::<i32, String>::new(), Retry::within(DISCOVERY_TIMEOUT));
@@ -108,7 +116,7 @@ impl Brokers {
         let suspected = addresses.keys().map(|id| (*id, AtomicBool::new(false))).collect();
         Self {
             journal,
-            is_plain,
+            support,
             addresses,
             origin_us,
             turns,
@@ -197,8 +205,8 @@ impl Brokers {
     }
 
     /// Returns the ID by which lanes know a topic that a broker has reported with `id`.
-    pub(super) const fn topic_id(&self, id: Uuid) -> Uuid {
-        if self.is_plain { Uuid::nil() } else { id }
+    pub(super) fn topic_id(&self, id: Uuid) -> Uuid {
+        if self.support.is_plain { Uuid::nil() } else { id }
     }
 
     /// Requests the metadata of `topics`, with the IDs by which lanes know them.
@@ -207,7 +215,7 @@ impl Brokers {
         connection: &mut Connection,
         topics: &[&str],
     ) -> Result<Vec<MetadataResponseTopic>, WireError> {
-        let versions = if self.is_plain { versions::METADATA } else { METADATA };
+        let versions = if self.support.is_plain { versions::METADATA } else { METADATA };
         let request = requests::metadata(topics);
         let response = send(connection, versions, &request).await?;
         compare(&request, &response);
@@ -223,9 +231,21 @@ impl Brokers {
         self.origin_us + self.journal.now_ns() / 1_000
     }
 
-    /// Waits until the connected broker has applied all metadata from before `required_us`.
+    /// Waits until the connected broker has applied all metadata from before `required_us`, if there
+    /// is a barrier.
     pub(super) async fn catch_up(
         &self,
+        connection: &mut Connection,
+        required_us: u64,
+    ) -> Result<(), WireError> {
+        let Ok(config) = self.support.barrier else { return Ok(()) };
+        self.await_marker(config, connection, required_us).await
+    }
+
+    /// Waits until the connected broker reports at least `required_us` in the marker's `config`.
+    pub(super) async fn await_marker(
+        &self,
+        config: &'static str,
         connection: &mut Connection,
         required_us: u64,
     ) -> Result<(), WireError> {
@@ -235,18 +255,37 @@ impl Brokers {
             Some(turn) => retry.deadline.run(turn.lock()).await.ok(),
             None => None,
         };
+        let marker = Marker { topic: MARKER_TOPIC, config };
         loop {
-            let poll = MARKER.poll(connection, required_us, self.now_us());
+            let poll = marker.poll(connection, required_us, self.now_us());
             let freshness = request_timeout(REQUEST_TIMEOUT).run(&address, poll).await?;
             let Freshness::Stale { write_error_code } = freshness else { return Ok(()) };
-            if write_error_code == ResponseError::UnknownTopicOrPartition.code() {
-                let topic = requests::new_assigned_topic(MARKER.topic, &[self.ids()]);
-                let request = requests::create_topics(vec![topic], TIMEOUT_MS);
-                send(connection, CREATE_TOPICS, &request).await?;
+            let error = ResponseError::try_from_code(write_error_code);
+            if error == Some(ResponseError::UnknownTopicOrPartition) {
+                // The next poll shows whether the topic exists.
+                let _ = self.create_marker_topic(connection).await?;
             }
             if !retry.again().await {
-                return Err(WireError::rejected(&address, &"the broker's metadata is outdated"));
+                let cause = match error.map(error_name) {
+                    Some(error) => format!("IncrementalAlterConfigs of {config} got {error}"),
+                    None => format!("DescribeConfigs does not return the new value of {config}"),
+                };
+                let reason = format!("the broker's metadata is outdated: {cause}");
+                return Err(WireError::rejected(&address, &reason));
             }
         }
+    }
+
+    /// The inner result is that of the response.
+    pub(super) async fn create_marker_topic(
+        &self,
+        connection: &mut Connection,
+    ) -> Result<Result<(), WireError>, WireError> {
+        let topic = requests::new_assigned_topic(MARKER_TOPIC, &[self.ids()]);
+        let request = requests::create_topics(vec![topic], TIMEOUT_MS);
+        let response = send(connection, CREATE_TOPICS, &request).await?;
+        let mut codes = response.topics.iter().map(|it| it.error_code);
+        let code = codes.find(|it| *it != ResponseError::TopicAlreadyExists.code());
+        Ok(check_code("CreateTopics", code.unwrap_or(0)))
     }
 }

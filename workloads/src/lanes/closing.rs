@@ -99,12 +99,16 @@ impl Lane {
                 // Only an attempt that starts after the deadline proves that it was missed.
                 let expiry = retry.deadline.expiry();
                 let progress = self.repetition.progress;
+                self.routes.has_failed_barrier = false;
                 let Err(error) = Box::pin(self.reach(goal, since_us)).await else { break };
                 // Each kind of traffic gets the whole time.
                 if self.repetition.progress > progress {
                     retry.deadline.progress();
                 } else if expiry.is_some() {
-                    let expiry = expiry.filter(|_| !is_short);
+                    // Without the barrier, the attempt has not tested the goal.
+                    let is_untested =
+                        self.routes.has_failed_barrier && self.brokers.support.is_tried;
+                    let expiry = expiry.filter(|_| !is_short && !is_untested);
                     self.record(LaneEvent::Unmet { goal, expiry, state: error.to_string() });
                     // No other goal depends on retention.
                     unmet.extend((goal != Goal::Retention).then_some(goal));
@@ -135,7 +139,7 @@ impl Lane {
                 outcome.map_or(Ok(()), |it| Err(anyhow!("the last request got {it:?}")))?;
             }
             Goal::Fencing | Goal::StableLog if !has_transactions => {}
-            Goal::Reassignments if self.brokers.is_plain => {}
+            Goal::Reassignments if self.brokers.support.is_plain => {}
             Goal::Fencing => {
                 let outcome = self.init_transactions(false).await;
                 ensure!(matches!(outcome, Outcome::Ok(_)), "InitProducerId got {outcome:?}");
@@ -257,7 +261,7 @@ impl Lane {
         reads.iter().try_for_each(|read| check_complete(read, limit))?;
         let Some(read) = reads.last() else { return Ok(()) };
         for follower in isr {
-            if follower != read.broker && !self.brokers.is_plain {
+            if follower != read.broker && !self.brokers.support.is_plain {
                 self.await_follower(follower, partition, limit).await?;
                 // Replicas apply retention independently, so this may be out of range.
                 let _ = self.read_follower(follower, NO_EPOCH, read).await;

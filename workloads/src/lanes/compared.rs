@@ -26,6 +26,7 @@ use super::reads::Query;
 use super::routes::Role;
 use super::transcript::{send, transcribe};
 use super::writes::first;
+use crate::shared::lane_support::LaneFeature;
 
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -58,7 +59,9 @@ impl Lane {
         if let Some(compared) = self.compared.as_mut().filter(|_| may_have_restarted) {
             (compared.pending.metadata, compared.pending.markers) = (true, true);
             self.settle().await?;
-            for partition in 0..self.topic.partitions {
+            // A plain lane leaves the choice of leaders to the brokers.
+            let is_plain = self.brokers.support.is_plain;
+            for partition in (0..self.topic.partitions).filter(|_| !is_plain) {
                 self.admin(AdminRequest::Elect { partition }).await;
             }
         }
@@ -117,12 +120,16 @@ impl Lane {
     /// Fails unless the coordinators are loaded, and no transaction is being completed.
     async fn check_coordinators(&mut self) -> anyhow::Result<()> {
         let (mut connection, _) = self.routes.connect(Role::GroupCoordinator).await?;
-        let request = DescribeGroupsRequest::default().with_groups(vec![self.names.group()]);
-        let code = first(&send(&mut connection, 0..=5, &request).await?.groups)?.error_code;
-        if code != GroupIdNotFound.code() {
-            check_code("DescribeGroups", code)?;
+        if self.brokers.support.has(LaneFeature::Membership) {
+            let request = DescribeGroupsRequest::default().with_groups(vec![self.names.group()]);
+            let code = first(&send(&mut connection, 0..=5, &request).await?.groups)?.error_code;
+            if code != GroupIdNotFound.code() {
+                check_code("DescribeGroups", code)?;
+            }
         }
-        if !self.used.contains(&Role::TxnCoordinator) {
+        if !self.used.contains(&Role::TxnCoordinator)
+            || !self.brokers.support.has(LaneFeature::TransactionStates)
+        {
             return Ok(());
         }
         let (mut connection, _) = self.routes.connect(Role::TxnCoordinator).await?;

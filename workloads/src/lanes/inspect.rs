@@ -7,10 +7,12 @@ use kafka_protocol::messages::{
     DescribeGroupsRequest, DescribeUserScramCredentialsRequest, ListPartitionReassignmentsRequest,
 };
 use wire::requests::{self, Target, topic_name};
+use wire::versions::Versions;
 use wire::{WireError, versions};
 
 use super::brokers::METADATA;
-use super::echoes::api_name;
+use super::echoes::{Echo, api_name};
+use super::fields::Fields;
 use super::lane::Lane;
 use super::reads::Query;
 use super::routes::Role;
@@ -34,43 +36,53 @@ impl Lane {
         }
     }
 
+    /// Sends a query for the transcript. Whatever its response, the next one gets a usable connection.
+    async fn query<R: Echo<Response: Fields>>(
+        &mut self,
+        role: Role,
+        versions: Versions,
+        request: &R,
+    ) -> Result<(), WireError> {
+        let (mut connection, _) = self.routes.connect(role).await?;
+        let _ = send(&mut connection, versions, request).await;
+        Ok(())
+    }
+
     async fn inspect_metadata(&mut self) -> Result<(), WireError> {
-        let (mut lease, _) = self.routes.connect(Role::AnyBroker).await?;
-        let (connection, topic) = (&mut *lease, self.names.topic.as_str());
-        send(connection, METADATA, &requests::metadata(&[topic])).await?;
+        let (any, topic) = (Role::AnyBroker, &*self.names.topic.clone());
+        self.query(any, METADATA, &requests::metadata(&[topic])).await?;
         let request = requests::describe_topic_configs(topic, None).with_include_synonyms(true);
-        send(connection, versions::DESCRIBE_CONFIGS, &request).await?;
+        self.query(any, versions::DESCRIBE_CONFIGS, &request).await?;
         let own = ListPartitionReassignmentsTopics::default()
             .with_name(topic_name(topic))
             .with_partition_indexes(vec![0]);
         let request = ListPartitionReassignmentsRequest::default()
             .with_timeout_ms(TIMEOUT_MS)
             .with_topics(Some(vec![own]));
-        send(connection, versions::LIST_REASSIGNMENTS, &request).await?;
+        self.query(any, versions::LIST_REASSIGNMENTS, &request).await?;
         let user = UserName::default().with_name(self.names.id.clone().into());
         let request = DescribeUserScramCredentialsRequest::default().with_users(Some(vec![user]));
-        send(connection, versions::SCRAM_CREDENTIALS, &request).await?;
+        self.query(any, versions::SCRAM_CREDENTIALS, &request).await?;
         let request = requests::find_coordinator(&self.names.group());
-        send(connection, versions::FIND_COORDINATOR, &request).await?;
+        self.query(any, versions::FIND_COORDINATOR, &request).await?;
         let request = requests::describe_topic_partitions([topic], PAGE_SIZE);
-        send(connection, versions::DESCRIBE_TOPIC_PARTITIONS, &request).await.map(drop)
+        self.query(any, versions::DESCRIBE_TOPIC_PARTITIONS, &request).await
     }
 
     async fn inspect_group(&mut self) -> Result<(), WireError> {
-        let (mut connection, _) = self.routes.connect(Role::GroupCoordinator).await?;
         let request = DescribeGroupsRequest::default().with_groups(vec![self.names.group()]);
-        send(&mut connection, 4..=5, &request).await?;
+        self.query(Role::GroupCoordinator, 4..=5, &request).await?;
         let request = requests::offset_fetch(&self.names.group(), None);
-        send(&mut connection, 7..=7, &request).await.map(drop)
+        self.query(Role::GroupCoordinator, 7..=7, &request).await
     }
 
     async fn inspect_epochs(&mut self, partition: i32) -> Result<(), WireError> {
-        let (mut connection, route) = self.routes.connect(Role::Leader(partition)).await?;
-        let leader_epoch = route.leader_epoch;
-        let target = Target { topic: &self.names.topic, partition, leader_epoch };
+        let (role, topic) = (Role::Leader(partition), self.names.topic.clone());
+        let leader_epoch = self.routes.connect(role).await?.1.leader_epoch;
+        let target = Target { topic: &topic, partition, leader_epoch };
         for epoch in [0, leader_epoch, leader_epoch.saturating_add(1)] {
             let request = requests::offset_for_leader_epoch(&[(target, epoch)]);
-            send(&mut connection, versions::OFFSET_FOR_LEADER_EPOCH, &request).await?;
+            self.query(role, versions::OFFSET_FOR_LEADER_EPOCH, &request).await?;
         }
         Ok(())
     }

@@ -3,7 +3,7 @@
 //! | part | file |
 //! |---|---|
 //! | a seed to steps | `generator.rs`, `generator/`, `sampler.rs`, `values.rs` |
-//! | the steps that any broker can run | `plain.rs` |
+//! | the steps that any broker can run, and what a discovered one can | `plain.rs`, `trial.rs` |
 //! | all lanes, phase by phase | `runner.rs`, `pacing.rs`, `survey.rs` |
 //! | the lanes of the default run | `mix.rs`, `generator/mix.rs` |
 //! | a lane that outlives its round | `lasting.rs` |
@@ -56,6 +56,7 @@ mod tests;
 mod topic;
 mod transcript;
 mod transient;
+mod trial;
 mod values;
 mod writes;
 
@@ -65,10 +66,12 @@ pub use generator::{LASTING_LANES, aim_lanes, generate_lanes, generate_lasting_l
 pub use lasting::{PastEvents, events_to_carry};
 pub(crate) use mix::Mix;
 pub use mix::mix_lanes;
+pub use plain::make_plain;
 pub use runner::Lanes;
 pub(crate) use share::Share;
 pub use share::{SHARE, SHARE_BROKER_CONFIGS, add_share_steps};
 pub use storage_generator::LaneStorage;
+pub use trial::try_lanes;
 pub use values::lane_configs;
 
 use crate::workload::context::Context;

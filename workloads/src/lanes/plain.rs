@@ -6,7 +6,7 @@
 use history::internal::lane::{LanePlan, Step};
 
 /// Keeps the steps of producers, readers and classic groups, and the first creation of the topic.
-pub(super) fn restrict(plan: &mut LanePlan) {
+pub fn make_plain(plan: &mut LanePlan) {
     let mut has_topic = false;
     for phase in &mut plan.phases {
         phase.retain_mut(|step| match step {
@@ -79,7 +79,7 @@ mod tests {
         assert!(lanes.iter().any(|lane| count(lane, is_longest) > 0));
         for lane in lanes {
             let mut plain = lane.clone();
-            restrict(&mut plain);
+            make_plain(&mut plain);
             assert!(count(&plain, is_replacement) <= 1);
             assert_eq!(count(&plain, is_longest), 0);
             assert_eq!(count(&plain, is_write), count(&lane, is_write));

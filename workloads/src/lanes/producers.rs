@@ -23,6 +23,7 @@ use super::transcript::note_unsupported;
 use super::transient::is_transient;
 use crate::clients::protocol::client::send;
 use crate::shared::clock::now_ms;
+use crate::shared::lane_support::LaneFeature;
 
 impl Session {
     pub(super) const fn new(producer: Producer) -> Self {
@@ -139,8 +140,11 @@ impl Lane {
         self.idempotent = Session::from_outcome(&self.admin(AdminRequest::NewProducer).await);
     }
 
+    /// If the brokers reject such an epoch, the next write gets a new producer instead.
     pub(super) fn bump_epoch(&mut self) {
-        self.idempotent = self.idempotent.take().and_then(|Session { producer, .. }| {
+        let has_bumps = self.brokers.support.has(LaneFeature::EpochBumps);
+        let session = self.idempotent.take().filter(|_| has_bumps);
+        self.idempotent = session.and_then(|Session { producer, .. }| {
             Some(Session::new(Producer { epoch: producer.epoch.checked_add(1)?, ..producer }))
         });
     }

@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use history::internal::lane::{Committed, LaneEvent, LogRead, Lookup, Producer, StorageEvent};
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{DescribeGroupsRequest, DescribeTransactionsRequest};
+use kafka_protocol::messages::{ApiKey, DescribeGroupsRequest, DescribeTransactionsRequest};
 use wire::requests::{self, EARLIEST, LATEST, MAX_TIMESTAMP, Target};
 use wire::{Connection, WireError, check_code, versions};
 
@@ -11,8 +11,9 @@ use super::batches::decode;
 use super::brokers::Retry;
 use super::lane::Lane;
 use super::routes::Role;
-use super::transcript::{Mark, send};
+use super::transcript::{Mark, note_omitted, send};
 use super::writes::first;
+use crate::shared::lane_support::LaneFeature;
 
 /// The number of known timestamps, and of leader epochs, that one query looks up.
 const MAX_LOOKUPS: usize = 4;
@@ -142,7 +143,11 @@ impl Lane {
             read.lookups.push(Lookup::Epoch { offset: bounds.1, epoch });
         }
         if !committed && (self.idempotent.is_some() || self.transactions.session.is_some()) {
-            read.producers = Some(describe_producers(connection, target).await?);
+            if self.brokers.support.has(LaneFeature::ProducerStates) {
+                read.producers = Some(describe_producers(connection, target).await?);
+            } else {
+                note_omitted(ApiKey::DescribeProducers);
+            }
         }
         let tiers =
             if self.topic.is_tiered { Some(list_tiers(connection, target).await?) } else { None };
@@ -246,7 +251,12 @@ impl Lane {
         result
     }
 
-    async fn query_coordinator(&mut self, role: Role) -> Result<(), WireError> {
+    pub(super) async fn query_coordinator(&mut self, role: Role) -> Result<(), WireError> {
+        if role == Role::TxnCoordinator && !self.brokers.support.has(LaneFeature::TransactionStates)
+        {
+            note_omitted(ApiKey::DescribeTransactions);
+            return Ok(());
+        }
         let (mut connection, _) = self.routes.connect(role).await?;
         let result = match role {
             Role::TxnCoordinator => self.describe_transactions(&mut connection).await,
@@ -313,7 +323,7 @@ impl Lane {
     }
 }
 
-/// Returns an offset and its timestamp. In version 7, a new leader returns `OFFSET_NOT_AVAILABLE`
+/// Returns an offset and its timestamp. From version 5 on, a new leader returns `OFFSET_NOT_AVAILABLE`
 /// instead of an outdated high watermark (KIP-207).
 pub(super) async fn list_offset(
     connection: &mut Connection,
@@ -331,7 +341,8 @@ async fn list_offset_and_epoch(
     let versions = match time_ms {
         EARLIEST_LOCAL => 8..=8,
         LATEST_TIERED => 9..=9,
-        _ => 7..=7,
+        MAX_TIMESTAMP => 7..=7,
+        _ => 5..=7,
     };
     let response = send(connection, versions, &requests::list_offsets(&[target], time_ms)).await?;
     let result = first(&first(&response.topics)?.partitions)?;

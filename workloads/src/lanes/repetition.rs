@@ -24,7 +24,8 @@ impl Lane {
         // A coordinator accepts no commit from outside a group that has members. Another broker need
         // not have a transaction coordinator.
         let has_consumers = self.repetition.has_consumers;
-        let has_transactions = !self.brokers.is_plain || self.used.contains(&Role::TxnCoordinator);
+        let has_transactions =
+            !self.brokers.support.is_plain || self.used.contains(&Role::TxnCoordinator);
         self.repetition.kinds.retain(|it| {
             !(has_consumers && matches!(it, Traffic::Commit { .. }))
                 && (has_transactions || !it.is_transactional())
@@ -78,7 +79,7 @@ impl Lane {
         match self.repetition.failure.take() {
             _ if has_succeeded => {}
             Some(it) if it.is_error(FINAL) => {}
-            Some(it) if it.is_error(UNSUPPORTED) && self.brokers.is_plain => {
+            Some(it) if it.is_error(UNSUPPORTED) && self.brokers.support.is_plain => {
                 self.repetition.kinds.remove(&kind);
             }
             failure => {

@@ -86,11 +86,14 @@ pub(super) struct Routes {
     /// The index of the broker for [`Role::AnyBroker`].
     entry: usize,
     known: BTreeMap<Role, Route>,
+    /// Set when a broker responds, but does not pass the barrier.
+    pub(super) has_failed_barrier: bool,
 }
 
 impl Routes {
     pub(super) const fn new(brokers: Arc<Brokers>, names: Names, entry: usize) -> Self {
-        Self { brokers, names, topic_id: Uuid::nil(), entry, known: BTreeMap::new() }
+        let known = BTreeMap::new();
+        Self { brokers, names, topic_id: Uuid::nil(), entry, known, has_failed_barrier: false }
     }
 
     pub(super) fn set_topic(&mut self, id: Uuid) {
@@ -150,7 +153,7 @@ impl Routes {
         if let Some(time_us) =
             previous.filter(|it| it.broker != route.broker).and_then(|it| it.failed_us)
         {
-            self.brokers.catch_up(&mut connection, time_us).await?;
+            self.catch_up(&mut connection, time_us).await?;
         }
         if let Role::Leader(partition) = role {
             let (leader, leader_epoch) = self.leader(&mut connection, partition).await?;
@@ -166,6 +169,16 @@ impl Routes {
         }
         self.known.insert(role, route);
         Ok((connection, route))
+    }
+
+    async fn catch_up(
+        &mut self,
+        connection: &mut Connection,
+        required_us: u64,
+    ) -> Result<(), WireError> {
+        let result = self.brokers.catch_up(connection, required_us).await;
+        self.has_failed_barrier |= matches!(result, Err(WireError::Refused { .. }));
+        result
     }
 
     /// Returns the leader and leader epoch in the connected broker's metadata.
@@ -199,7 +212,7 @@ impl Routes {
         let (mut connection, _) = self.connect(Role::AnyBroker).await?;
         self.entry += 1;
         if required_us > 0 {
-            self.brokers.catch_up(&mut connection, required_us).await?;
+            self.catch_up(&mut connection, required_us).await?;
         }
         self.metadata(&mut connection).await
     }
@@ -217,7 +230,7 @@ impl Routes {
         for topic in &mut request.topics {
             topic.topic_id = self.topic_id;
         }
-        let versions = if self.brokers.is_plain { versions::FETCH } else { FETCH };
+        let versions = if self.brokers.support.is_plain { versions::FETCH } else { FETCH };
         let mut response = send(connection, versions, &request).await?;
         check_code("Fetch", response.error_code)?;
         response

@@ -24,9 +24,10 @@ use super::lane::Lane;
 use super::lasting::PastEvents;
 use super::overdue::{Overdue, propagate_panic};
 use super::pacing::Pace;
-use super::plain;
+use super::plain::make_plain;
 use super::routes::Role;
 use super::survey::survey;
+use crate::shared::lane_support::LaneFeature;
 use crate::shared::stop::Stop;
 use crate::workload::context::Context;
 use crate::workload::{Clients, Recovered};
@@ -86,8 +87,8 @@ impl Running {
 
 impl Lanes {
     pub fn new(context: &Context, mut plans: Vec<LanePlan>) -> Self {
-        if context.has_plain_lanes {
-            plans.iter_mut().for_each(plain::restrict);
+        if context.lane_support.is_plain {
+            plans.iter_mut().for_each(make_plain);
         }
         Self::unrestricted(context, plans)
     }
@@ -102,8 +103,8 @@ impl Lanes {
     pub(crate) fn of_preset(context: &Context, preset: &LanePreset, seed: u64) -> Self {
         let mut plans = preset.generate(seed, phases_of(context));
         // The other presets would test nothing without their topic configs.
-        if context.has_plain_lanes && preset.has_groups {
-            plans.iter_mut().for_each(plain::restrict);
+        if context.lane_support.is_plain && preset.has_groups {
+            plans.iter_mut().for_each(make_plain);
         }
         let coordinators: &[Role] = if preset.has_groups { &[Role::GroupCoordinator] } else { &[] };
         Self { preset: Some(preset.name), coordinators, ..Self::unrestricted(context, plans) }
@@ -252,8 +253,8 @@ impl Lanes {
 
     async fn start(&self) -> Running {
         let journal = Arc::clone(&self.context.journal);
-        let (bootstrap, is_plain) = (&self.context.bootstrap, self.context.has_plain_lanes);
-        let brokers = Arc::new(Brokers::discover(journal, bootstrap, is_plain).await);
+        let (bootstrap, support) = (&self.context.bootstrap, &self.context.lane_support);
+        let brokers = Arc::new(Brokers::discover(journal, bootstrap, Arc::clone(support)).await);
         let mut lanes = Vec::new();
         for (number, plan) in self.plans.iter().enumerate() {
             let mut lane = Lane::start(&brokers, plan, number, self.preset);
@@ -267,7 +268,9 @@ impl Lanes {
         let mut lanes = running.lock_all().await;
         if let Some(lane) = lanes.first_mut() {
             let mut retry = Retry::within(STARTUP_TIMEOUT);
-            for &role in self.coordinators {
+            let has_transactions = support.has(LaneFeature::Transactions);
+            let roles = self.coordinators.iter();
+            for &role in roles.filter(|it| has_transactions || **it != Role::TxnCoordinator) {
                 while lane.routes.connect(role).await.is_err() && retry.again().await {}
             }
         }

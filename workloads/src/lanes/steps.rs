@@ -10,6 +10,7 @@ use wire::requests::LATEST;
 use super::lane::Lane;
 use super::reads::{Query, offset_at};
 use super::routes::Role;
+use super::transcript::note_unsupported;
 
 /// Limits the load of a long lane.
 const MAX_PARTITIONS: i32 = 4;
@@ -17,6 +18,8 @@ const MAX_PARTITIONS: i32 = 4;
 impl Lane {
     /// Returns `None` if the step did not apply.
     pub(super) async fn execute(&mut self, step: Step) -> Option<()> {
+        let step = self.brokers.support.fit(step, self.compared.is_some());
+        let step = step.inspect_err(|feature| note_unsupported(feature.name())).ok()?;
         self.repetition.note(&step);
         match step {
             Step::Name { .. } | Step::Keep => {}

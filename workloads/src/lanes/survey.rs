@@ -11,11 +11,12 @@ use tokio::sync::OwnedMutexGuard;
 use wire::requests::{self, config_resource, resource};
 use wire::{Connection, WireError, check_code, versions};
 
-use super::brokers::{Brokers, MARKER, Retry};
+use super::brokers::{Brokers, MARKER_TOPIC, Retry};
 use super::lane::Lane;
 use crate::clients::protocol::client::send;
 use crate::clients::protocol::configs::topic_overrides;
 use crate::clients::protocol::observe::omitted;
+use crate::shared::lane_support::LaneFeature;
 
 /// The topic and broker configs that the models depend on.
 const DEFAULTS: &[&str] = &[
@@ -41,7 +42,7 @@ const DEFAULTS: &[&str] = &[
 
 type Credentials = BTreeMap<String, Vec<(i8, i32)>>;
 
-struct Snapshot {
+pub(super) struct Snapshot {
     broker: i32,
     defaults: Configs,
     topics: BTreeMap<String, TopicView>,
@@ -71,6 +72,8 @@ pub(super) async fn survey(
         });
     }
     let snapshots = join_all(snapshots).await;
+    // Without a barrier a view may be outdated, unless the final reads have preceded it.
+    let is_current = brokers.support.barrier.is_ok() || !budget.is_zero();
     for Snapshot { broker, defaults, mut topics, users } in snapshots.into_iter().flatten() {
         for lane in &mut *lanes {
             if lane.defaults.insert(defaults.clone()) {
@@ -80,7 +83,9 @@ pub(super) async fn survey(
             lane.topic.expires = topic.as_ref().is_some_and(|it| expires(&it.configs, &defaults));
             let credentials =
                 users.as_ref().map(|it| it.get(&lane.names.id).cloned().unwrap_or_default());
-            lane.record(LaneEvent::View(View { broker, survey, topic, credentials }));
+            if is_current {
+                lane.record(LaneEvent::View(View { broker, survey, topic, credentials }));
+            }
         }
     }
 }
@@ -92,7 +97,7 @@ fn expires(overrides: &Configs, defaults: &Configs) -> bool {
 }
 
 /// Uses one connection, which rules out a restart after the barrier.
-async fn snapshot(
+pub(super) async fn snapshot(
     brokers: &Brokers,
     broker: i32,
     topics: &[&str],
@@ -100,12 +105,16 @@ async fn snapshot(
 ) -> Result<Snapshot, WireError> {
     let mut connection = brokers.connect(broker).await?;
     brokers.catch_up(&mut connection, required_us).await?;
-    Ok(Snapshot {
-        broker,
-        defaults: defaults(&mut connection, broker, brokers.is_plain).await?,
-        topics: describe_topics(brokers, &mut connection, topics).await?,
-        users: describe_users(&mut connection).await?,
-    })
+    let is_plain = brokers.support.is_plain;
+    let defaults = if brokers.support.has(LaneFeature::TopicConfigs) {
+        defaults(&mut connection, broker, is_plain).await?
+    } else {
+        Configs::new()
+    };
+    let topics = describe_topics(brokers, &mut connection, topics).await?;
+    // A plain lane has no user.
+    let users = if is_plain { None } else { describe_users(&mut connection).await? };
+    Ok(Snapshot { broker, defaults, topics, users })
 }
 
 async fn defaults(
@@ -116,12 +125,12 @@ async fn defaults(
     let keys = || Some(DEFAULTS.iter().map(|&name| name.into()).collect());
     let request = requests::describe_configs(vec![
         config_resource(resource::BROKER, &broker.to_string(), keys()),
-        config_resource(resource::TOPIC, MARKER.topic, keys()),
+        config_resource(resource::TOPIC, MARKER_TOPIC, keys()),
     ]);
     let mut defaults = Configs::new();
     let results = send(connection, versions::DESCRIBE_CONFIGS, &request).await?.results;
     if results.iter().all(|it| it.resource_type != resource::TOPIC) {
-        return Err(omitted(MARKER.topic));
+        return Err(omitted(MARKER_TOPIC));
     }
     for result in results {
         // A stateless broker may have no configs of its own.
@@ -143,16 +152,20 @@ async fn describe_topics(
     let metadata = brokers.describe(connection, names).await?;
     let resources = names.iter().map(|name| config_resource(resource::TOPIC, name, None)).collect();
     let request = requests::describe_configs(resources);
-    let results = send(connection, versions::DESCRIBE_CONFIGS, &request).await?.results;
-    let mut results: BTreeMap<_, _> =
-        results.into_iter().map(|it| (it.resource_name.to_string(), it)).collect();
+    let mut results = BTreeMap::new();
+    let has_configs = brokers.support.has(LaneFeature::TopicConfigs);
+    if has_configs {
+        let described = send(connection, versions::DESCRIBE_CONFIGS, &request).await?.results;
+        results.extend(described.into_iter().map(|it| (it.resource_name.to_string(), it)));
+    }
     let mut topics = BTreeMap::new();
     for mut topic in metadata {
         if topic.error_code == ResponseError::UnknownTopicOrPartition.code() {
             continue;
         }
         let name = topic.name.unwrap_or_default().0.to_string();
-        let result = results.remove(&name).ok_or_else(|| omitted(&name))?;
+        let result = results.remove(&name).or_else(|| (!has_configs).then(Default::default));
+        let result = result.ok_or_else(|| omitted(&name))?;
         check_code(&name, topic.error_code).and(check_code(&name, result.error_code))?;
         topic.partitions.sort_by_key(|it| it.partition_index);
         let replicas =

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use history::internal::lane::{Response, ResponseBody};
+use kafka_protocol::messages::ApiKey;
 use wire::versions::Versions;
 use wire::{Connection, Message, WireError};
 
@@ -70,6 +71,12 @@ impl Mark {
 pub(super) fn note_unsupported(feature: &str) {
     let (api, body) = (feature.to_owned(), ResponseBody::Unsupported);
     edit(|responses| responses.push(Response { api, is_write: true, body }));
+}
+
+/// Notes that the lane omits a query, because the brokers lack its API.
+pub(super) fn note_omitted(api: ApiKey) {
+    let (api, body) = (api_name(api as i16), ResponseBody::Unsupported);
+    edit(|responses| responses.push(Response { api, is_write: false, body }));
 }
 
 /// Sends a request with the default timeout.

@@ -13,6 +13,7 @@ use crate::clients::external::ClientDriver;
 use crate::clients::librdkafka::Librdkafka;
 use crate::shared::clock::now_ms;
 use crate::shared::journal::Journal;
+use crate::shared::lane_support::LaneSupport;
 use crate::shared::live::LiveStats;
 use crate::shared::partitions::PartitionTable;
 use crate::shared::plan::QueuePlan;
@@ -60,7 +61,7 @@ impl QueueClients {
             plan: Arc::new(plan),
             driver: Arc::new(Librdkafka),
             direct: None,
-            has_plain_lanes: false,
+            lane_support: Arc::new(LaneSupport::complete(false)),
             is_compacted: false,
             bootstrap: bootstrap.into(),
             variety: None,
@@ -110,10 +111,10 @@ impl QueueClients {
             Arc::new(Direct(runtime));
     }
 
-    /// Restricts lanes to the steps that need neither topic IDs nor assigned replicas.
+    /// Restricts lanes to what the brokers support.
     #[doc(hidden)]
-    pub fn use_plain_lanes(&self) {
-        self.context.write().unwrap_or_else(PoisonError::into_inner).has_plain_lanes = true;
+    pub fn set_lane_support(&self, support: LaneSupport) {
+        self.context.write().unwrap_or_else(PoisonError::into_inner).lane_support = support.into();
     }
 
     /// Lets the client library load before the faults start. A JVM needs seconds for its first

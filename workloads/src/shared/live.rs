@@ -45,6 +45,8 @@ pub struct LiveStats {
     pub crash: Counts,
     /// Records that polls returned.
     pub records: AtomicU64,
+    /// Successful polls that returned no record, as they also do while no broker runs.
+    pub empty_polls: AtomicU64,
     /// Sends in flight.
     pub outstanding: AtomicU64,
     /// Sends started more than 10 ms after their scheduled time.
@@ -70,6 +72,7 @@ impl LiveStats {
             subscribe: Counts::default(),
             crash: Counts::default(),
             records: AtomicU64::new(0),
+            empty_polls: AtomicU64::new(0),
             outstanding: AtomicU64::new(0),
             late_sends: AtomicU64::new(0),
             delayed_sends: AtomicU64::new(0),
@@ -136,6 +139,8 @@ impl LiveStats {
                 }
             }
             MicroOp::Polled(records) => {
+                let is_empty = records.iter().all(|(_, pairs)| pairs.is_empty());
+                self.empty_polls.fetch_add(is_empty.into(), Relaxed);
                 for (key, pairs) in records {
                     self.records.fetch_add(pairs.len() as u64, Relaxed);
                     if let (Some(progress), Some((offset, _))) = (self.progress(key), pairs.last())

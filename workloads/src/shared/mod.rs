@@ -3,6 +3,7 @@
 pub(crate) mod clock;
 pub(crate) mod codec;
 pub(crate) mod journal;
+pub(crate) mod lane_support;
 pub(crate) mod live;
 pub(crate) mod partitions;
 pub mod plan;

@@ -12,6 +12,7 @@ use crate::clients::background_close::BackgroundClose;
 use crate::clients::direct::Direct;
 use crate::clients::librdkafka::Librdkafka;
 use crate::shared::journal::{Journal, ProducerInstance};
+use crate::shared::lane_support::LaneSupport;
 use crate::shared::partitions::PartitionTable;
 use crate::shared::plan::{ProducerPlan, QueuePlan};
 use crate::shared::records::verifier::RecordVerifier;
@@ -28,8 +29,7 @@ pub struct Context {
     pub(crate) driver: Arc<dyn Driver>,
     /// Replaces librdkafka in the closing writes and final reads.
     pub(crate) direct: Option<Arc<Direct>>,
-    /// The brokers may lack topic IDs, and ignore the assignment of replicas.
-    pub(crate) has_plain_lanes: bool,
+    pub(crate) lane_support: Arc<LaneSupport>,
     /// The queue's topics may be compacted.
     pub(crate) is_compacted: bool,
     pub(crate) variety: Option<Variety>,

@@ -16,6 +16,7 @@ pub(crate) const CHECKER: Checker = Checker {
     scope: Scope::Ledger(check),
     is_gray_box: false,
     requires: None,
+    input: None,
 };
 
 fn check(ledger: &Ledger, history: &History, findings: &mut Findings) {

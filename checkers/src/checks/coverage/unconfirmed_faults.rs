@@ -6,21 +6,33 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
+use history::internal::fault::{Fault, MessageAction};
+
+const UNMATCHED: &str = "it matched no message";
+
+/// Returns true if `fault` is a rule of a proxy whose heals have counted no message.
+fn has_matched_nothing(fault: &Fault) -> bool {
+    let evidence = fault.heals.iter().flat_map(|heal| heal.evidence.values());
+    let counts = evidence.filter_map(|it| it.stopped.or(it.intercepted));
+    fault.targets.rule.as_ref().is_some_and(|rule| rule.action != MessageAction::Observe)
+        && counts.max() == Some(0)
+}
 
 /// Returns a reason for each such kind of fault that was attempted but never verified.
 pub(crate) fn unconfirmed_faults(history: &History) -> Vec<String> {
     let (mut installed, mut unconfirmed) = (BTreeSet::new(), BTreeMap::new());
     let attempts = history.faults().attempts.iter();
     for fault in attempts.filter(|fault| fault.targets.hook || history.discovery.is_some()) {
-        if fault.is_verified() {
+        if fault.is_verified() && !has_matched_nothing(fault) {
             installed.insert(&fault.name);
         } else if let Some(report) = &fault.injection {
-            unconfirmed.insert(&fault.name, (report, fault.targets.hook));
+            let fallback = if fault.is_verified() { UNMATCHED } else { "" };
+            unconfirmed.insert(&fault.name, (report, fault.targets.hook, fallback));
         }
     }
     unconfirmed.retain(|fault, _| !installed.contains(fault));
-    let reasons = unconfirmed.into_iter().map(|(fault, (report, is_hook))| {
-        let problem = report.problems.values().next().map_or("", String::as_str);
+    let reasons = unconfirmed.into_iter().map(|(fault, (report, is_hook, fallback))| {
+        let problem = report.problems.values().next().map_or(fallback, String::as_str);
         let failure = if is_hook {
             "hook never injected a verified fault"
         } else {
@@ -69,6 +81,20 @@ mod tests {
             run.fault("pause", "n1").heal().fault("kill", "n1").with("outcome", json!(outcome));
             let reasons = super::unconfirmed_faults(&run.history());
             assert_eq!(reasons.iter().any(|it| it.contains("kill fault never")), is_reported);
+        }
+    }
+
+    #[test]
+    fn interception_takes_effect_only_if_it_matches_a_message() {
+        for (stopped, is_reported) in [(0, true), (1, false)] {
+            let rule = json!({
+                "action": "drop", "side": "requests", "api": "any", "from": ["n1"], "to": ["service-s3"],
+            });
+            let mut run = Fixture::default();
+            run.observe("discovery", json!({})).fault("intercept", "n1").with("rule", rule);
+            run.heal().with("evidence", json!({ "relays": { "stopped": stopped } }));
+            let reasons = super::unconfirmed_faults(&run.history());
+            assert_eq!(reasons.iter().any(|it| it.ends_with(super::UNMATCHED)), is_reported);
         }
     }
 }

@@ -39,7 +39,8 @@ pub(crate) const CHECKER: Checker = overall(
     "offset-commit",
     &[AnomalyKind::OffsetCommitLost, AnomalyKind::OffsetCommitAhead],
     check,
-);
+)
+.reading("committed offsets of a group", |history| !history.committed.is_empty());
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.committed.is_empty() {

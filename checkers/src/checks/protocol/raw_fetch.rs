@@ -6,9 +6,11 @@ use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::names::RAW_FETCH;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const CHECKER: Checker = gray_box("raw-fetch", &[AnomalyKind::UncheckedFetch], check);
+pub(crate) const CHECKER: Checker = gray_box(RAW_FETCH, &[AnomalyKind::UncheckedFetch], check)
+    .reading("response to a Fetch probe", |history| !history.fetches.is_empty());
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for fetched in &history.fetches {

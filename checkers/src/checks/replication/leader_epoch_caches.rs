@@ -41,7 +41,8 @@ pub(crate) const CHECKER: Checker = gray_box(
     &[AnomalyKind::ReplicaDivergence, AnomalyKind::MissingLeaderEpoch],
     check,
 )
-.requiring(Capability::ReplicaProbes);
+.requiring(Capability::ReplicaProbes)
+.reading("probe of a replica", |history| !history.probes.is_empty());
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     history.probes.iter().for_each(|probe| own_epoch(history, probe, findings));

@@ -17,7 +17,8 @@ pub(crate) const CHECKER: Checker = gray_box(
     &[AnomalyKind::IsrInvalid, AnomalyKind::ReplicaBounds, AnomalyKind::TruncationBelowHw],
     check,
 )
-.requiring(Capability::ReplicaProbes);
+.requiring(Capability::ReplicaProbes)
+.reading("probe of a replica", |history| !history.probes.is_empty());
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for log in &orders.replicas {

@@ -14,14 +14,19 @@ use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker =
-    gray_box("served-batches", &[AnomalyKind::ReadUncommittedHw], check);
+    gray_box("served-batches", &[AnomalyKind::ReadUncommittedHw], check)
+        .reading("batch that a broker with Kafka's disk format served to a probe", |history| {
+            keeps_batches(history) && !history.fetches.is_empty()
+        });
+
+/// Other systems need not return a batch unchanged, and an existing cluster may compact.
+fn keeps_batches(history: &History) -> bool {
+    let system = history.system.as_ref();
+    system.is_some_and(|system| system.capabilities.contains(&Capability::KafkaDiskFormat))
+}
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
-    // Other systems need not return a batch unchanged, and an existing cluster may compact.
-    let keeps_batches = history
-        .system
-        .as_ref()
-        .is_some_and(|system| system.capabilities.contains(&Capability::KafkaDiskFormat));
+    let keeps_batches = keeps_batches(history);
     for log in orders.replicas.iter().filter(|log| keeps_batches && !may_rewrite(history, log.name))
     {
         let mut served = Vec::new();

@@ -67,6 +67,9 @@ pub struct NodeDefinition {
     /// Set to false for a system's service that only faults which name it may affect.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub faults: Option<bool>,
+    /// True for a system's service that is a real broker, behind the proxy that `program` starts.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub broker: bool,
 }
 
 /// The traffic that the proxy of a service understands.

@@ -21,8 +21,8 @@ pub const SERVICE_PREFIX: &str = "services.";
 /// The placeholder for the URL of an application's schema registry.
 pub const SCHEMA_REGISTRY: &str = "schema-registry";
 /// The placeholders that every auxiliary node has, besides those in [`AuxiliarySpec::values`].
-pub const NODE_PLACEHOLDERS: [&str; 6] =
-    ["bootstrap", "address", "data-dir", "config-dir", "log-dir", "shared-dir"];
+pub const NODE_PLACEHOLDERS: [&str; 7] =
+    ["bootstrap", "first-address", "address", "data-dir", "config-dir", "log-dir", "shared-dir"];
 /// The part of a log in which an excerpt is searched.
 const TAIL_BYTES: u64 = 64 * 1024;
 

@@ -93,11 +93,12 @@ impl AuxiliaryNodes {
         node.zip(self.desired.get(&name)).ok_or_else(missing)
     }
 
-    /// Prepares, starts and sets up the nodes that `is_selected` accepts, as concurrently as their
-    /// declared order permits.
+    /// Prepares, starts and sets up the nodes that `is_selected` and `is_due` accept, as concurrently
+    /// as the declared order of the selected ones permits.
     pub(crate) async fn bring_up(
         &self,
         is_selected: impl Fn(NodeName) -> bool,
+        is_due: impl Fn(NodeName) -> bool,
         timeout: Duration,
     ) -> Result<(), BackendError> {
         let selected = self.nodes.iter().filter(|node| is_selected(node.name));
@@ -108,7 +109,7 @@ impl AuxiliaryNodes {
         })?;
         for stage in stages {
             let mut startups = Vec::new();
-            for node in stage {
+            for node in stage.into_iter().filter(|node| is_due(node.name)) {
                 startups.push(self.bring_up_one(node, timeout));
             }
             try_join_all(startups).await?;

@@ -28,15 +28,36 @@ impl Cluster {
         names: &BTreeSet<NodeName>,
         timeout: Duration,
     ) -> Result<(), BackendError> {
-        let started = self.auxiliary.bring_up(|name| names.contains(&name), timeout).await;
-        started.inspect_err(|_| self.has_failed_service.store(true, Ordering::Relaxed))?;
-        // An earlier proxy would make a service appear ready.
-        for service in self.auxiliary() {
-            if names.contains(&service.name) {
-                self.proxies.install_for_service(&self.backend, service, &self.nodes).await?;
+        // A broker must find the proxies, or its first connections would bypass them for good.
+        let brokers: BTreeSet<_> = self.broker_services().map(|it| it.name).collect();
+        for stage in [names - &brokers, names & &brokers] {
+            let is_due = |name| stage.contains(&name);
+            let started = self.auxiliary.bring_up(|it| names.contains(&it), is_due, timeout).await;
+            started.inspect_err(|_| self.has_failed_service.store(true, Ordering::Relaxed))?;
+            // An earlier proxy would make a service appear ready.
+            for service in self.auxiliary().iter().filter(|it| stage.contains(&it.name)) {
+                self.proxy_service(service).await?;
             }
         }
         Ok(())
+    }
+
+    async fn proxy_service(&self, service: &AuxiliaryNode) -> Result<(), BackendError> {
+        let nodes = self.nodes.iter().map(|it| (it.address.into(), it.name));
+        let brokers = self.broker_services().map(|it| (it.address.into(), it.name));
+        self.proxies
+            .install_for_service(&self.backend, service, nodes.chain(brokers).collect())
+            .await
+    }
+
+    /// Returns the services that are brokers.
+    pub fn broker_services(&self) -> impl Iterator<Item = &AuxiliaryNode> {
+        self.auxiliary().iter().filter(|node| node.definition().broker)
+    }
+
+    /// Waits until a broker has used a service in another way than its `protocol` declares.
+    pub async fn protocol_mismatch(&self) -> String {
+        self.proxies.protocol_mismatch().await
     }
 
     /// Returns true if a service did not start, which says nothing about the brokers.
@@ -45,7 +66,7 @@ impl Cluster {
     }
 
     pub async fn start_instances(&self) -> Result<(), BackendError> {
-        self.auxiliary.bring_up(NodeName::is_instance, INSTANCE_TIMEOUT).await
+        self.auxiliary.bring_up(NodeName::is_instance, |_| true, INSTANCE_TIMEOUT).await
     }
 
     /// Kills the instances. Neither the supervisor nor a heal restarts them.

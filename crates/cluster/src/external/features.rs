@@ -30,7 +30,7 @@ pub enum Feature {
     Librdkafka,
     /// The consumer group protocol of KIP-848.
     ConsumerProtocol,
-    /// Lanes that keep one topic, and leave its replicas to the brokers.
+    /// What no lane can do without. A trial shows what else they can use.
     PlainLanes,
     /// What lanes need beyond that, in order to recreate topics and to move replicas.
     FullLanes,
@@ -78,24 +78,16 @@ impl Feature {
             Self::PlainLanes => vec![
                 (ApiKey::Metadata, 9..=12),
                 (ApiKey::CreateTopics, versions::CREATE_TOPICS),
-                (ApiKey::DeleteTopics, 4..=5),
-                (ApiKey::DescribeConfigs, 1..=4),
-                (ApiKey::IncrementalAlterConfigs, 0..=1),
                 (ApiKey::Produce, PRODUCE),
                 (ApiKey::Fetch, 11..=12),
-                (ApiKey::ListOffsets, 7..=7),
-                (ApiKey::InitProducerId, 3..=5),
-                (ApiKey::DescribeProducers, 0..=0),
-                (ApiKey::DescribeTransactions, 0..=0),
-                (ApiKey::JoinGroup, 5..=7),
-                (ApiKey::DescribeGroups, 0..=5),
-                (ApiKey::OffsetFetch, 7..=7),
+                (ApiKey::ListOffsets, 5..=7),
             ],
             Self::FullLanes => vec![
                 (ApiKey::Metadata, 10..=12),
                 (ApiKey::CreateTopics, 7..=7),
                 (ApiKey::DeleteTopics, versions::DELETE_TOPICS_BY_ID),
                 (ApiKey::Fetch, 13..=17),
+                (ApiKey::ListOffsets, 7..=7),
                 (ApiKey::ListPartitionReassignments, 0..=0),
             ],
         }

@@ -2,57 +2,28 @@
 
 use std::time::Duration;
 
-use kafka_protocol::messages::{ApiKey, MetadataResponse};
 use tokio::net::TcpStream;
 use tokio::time::sleep;
-use wire::internal::{TrailingBytes, noted_trailing_bytes, tolerate_trailing_bytes};
-use wire::versions::Versions;
-use wire::{Connection, WireError, requests};
+use wire::internal::{TrailingBytes, noted_trailing_bytes};
 
+use super::description::{Description, any_port};
+use super::readiness::check_hosts;
 use crate::backend::BackendError;
 use crate::cluster::Cluster;
 use crate::deadline::Deadline;
 use crate::external::features::Discovery;
 use crate::node::{CLIENT_PORT, NodeSpec};
-use crate::probe::client::request_timeout;
 use crate::probe::identities::{self, Identity};
-use crate::probe::versions;
+use crate::probe::log_tail;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One broker's description of itself.
-pub(super) struct Description {
-    apis: Vec<(i16, Versions)>,
-    pub(super) metadata: MetadataResponse,
-}
-
-impl Description {
-    /// Queries the node's client port. Trailing bytes in its responses are tolerated from now on.
-    pub(super) async fn of(node: &NodeSpec) -> Result<Self, WireError> {
-        tolerate_trailing_bytes(&any_port(node));
-        let (address, request) = (node.client_endpoint(), requests::metadata(&[]));
-        let exchange = async {
-            let mut connection = Connection::open(&address).await?;
-            let metadata = connection.send(versions::METADATA, &request).await?;
-            let keys = ApiKey::iter().map(|api| api as i16);
-            let apis = keys.filter_map(|key| Some((key, connection.supported_versions(key)?)));
-            Ok(Self { apis: apis.collect(), metadata })
-        };
-        request_timeout(ATTEMPT_TIMEOUT).run(&address, exchange).await
-    }
-
-    /// Returns the ID and the port with which `node` is listed.
-    pub(super) fn entry(&self, node: &NodeSpec) -> Option<(i32, i32)> {
-        let host = node.address.to_string();
-        let found = self.metadata.brokers.iter().find(|broker| broker.host.as_str() == host);
-        found.map(|broker| (broker.node_id.0, broker.port))
-    }
-}
-
-/// Returns the prefix of all endpoints of `node`.
-fn any_port(node: &NodeSpec) -> String {
-    format!("{}:", node.address)
+/// A broker that lists itself.
+struct Serving<'a> {
+    node: &'a NodeSpec,
+    description: Description,
+    id: i32,
+    port: i32,
 }
 
 #[doc(hidden)]
@@ -63,16 +34,49 @@ impl Cluster {
         if let Some(discovery) = self.discovery.get() {
             return Ok(discovery);
         }
-        let (mut apis, mut brokers) = (Vec::new(), Vec::new());
+        let (serving, mut brokers) = (self.await_serving(timeout).await?, Vec::new());
         for node in self.nodes().iter().filter(|node| node.role.is_broker()) {
-            let (description, (id, port)) = describe(node, timeout).await?;
+            // A standby is taken to advertise itself as the primary does.
+            let own = serving.iter().find(|it| it.node == node);
+            let Some(&Serving { id, port, .. }) = own.or(serving.first()) else { continue };
             self.serve_clients_at(node, port).await?;
-            apis.push((node.name, description.apis));
             brokers.push(Identity { name: node.name, host: node.address.to_string(), id });
         }
-        let ids = brokers.iter().map(|broker| (broker.name, broker.id)).collect();
-        identities::register(brokers);
-        Ok(self.discovery.get_or_init(|| Discovery { apis: apis.into_iter().collect(), ids }))
+        identities::register(brokers, self.system().has_standbys());
+        let ids = serving.iter().map(|it| (it.node.name, it.id)).collect();
+        let apis = serving.into_iter().map(|it| (it.node.name, it.description.apis)).collect();
+        Ok(self.discovery.get_or_init(|| Discovery { apis, ids }))
+    }
+
+    /// Waits until every broker lists itself, or one does if the others may be standbys.
+    async fn await_serving(&self, timeout: Duration) -> Result<Vec<Serving<'_>>, BackendError> {
+        let deadline = Deadline::after(timeout);
+        loop {
+            let (mut serving, mut problem) = (Vec::new(), None);
+            for node in self.nodes().iter().filter(|node| node.role.is_broker()) {
+                match self.describe(node).await {
+                    Ok(found) => serving.push(found),
+                    Err(reason) => problem = problem.or(Some((node.name, reason))),
+                }
+            }
+            let is_enough = self.system().has_standbys() && !serving.is_empty();
+            let Some((node, reason)) = problem.filter(|_| !is_enough) else { return Ok(serving) };
+            if deadline.expiry().is_some() {
+                let reason = reason + &log_tail(self.nodes(), node);
+                return Err(BackendError::Failed {
+                    context: format!("cannot query {node}"),
+                    reason,
+                });
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn describe<'a>(&self, node: &'a NodeSpec) -> Result<Serving<'a>, String> {
+        let description = Description::of(node).await.map_err(|error| error.to_string())?;
+        check_hosts(&description.metadata, self.nodes()).map_err(|error| error.to_string())?;
+        let (id, port) = description.entry(node).ok_or("its Metadata response does not list it")?;
+        Ok(Serving { node, description, id, port })
     }
 
     /// Returns the result of [`Self::discover`], if that has been called.
@@ -99,28 +103,5 @@ impl Cluster {
                 ),
             }),
         }
-    }
-}
-
-async fn describe(
-    node: &NodeSpec,
-    timeout: Duration,
-) -> Result<(Description, (i32, i32)), BackendError> {
-    let deadline = Deadline::after(timeout);
-    loop {
-        let reason = match Description::of(node).await {
-            Ok(description) => match description.entry(node) {
-                Some(entry) => return Ok((description, entry)),
-                None => "its Metadata response no longer lists it".to_owned(),
-            },
-            Err(error) => error.to_string(),
-        };
-        if deadline.expiry().is_some() {
-            return Err(BackendError::Failed {
-                context: format!("cannot query {}", node.name),
-                reason,
-            });
-        }
-        sleep(POLL_INTERVAL).await;
     }
 }

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use kafka_protocol::messages::MetadataResponse;
 use thiserror::Error;
 use tokio::time::sleep;
 use wire::WireError;
 
-use super::discovery::Description;
+use super::description::Description;
 use crate::cluster::Cluster;
 use crate::deadline::{Deadline, hard_limit};
 use crate::node::{NodeName, NodeSpec};
@@ -42,6 +43,7 @@ impl Cluster {
                     if deadline.expiry().is_some() {
                         let (node, waited_ms) = (node.name, deadline.elapsed().as_millis());
                         let log_tail = log_tail(self.nodes(), node);
+                        let reason = reason + self.standby_hint(&check).await;
                         return Err(NotReady::TimedOut { node, waited_ms, reason, log_tail });
                     }
                     sleep(POLL_INTERVAL).await;
@@ -49,6 +51,15 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// Suggests `standby` if one broker fails `check` while another serves clients.
+    async fn standby_hint(&self, check: &ReadyCheck) -> &'static str {
+        let serves =
+            async |node| Description::of(node).await.is_ok_and(|it| it.entry(node).is_some());
+        let is_served = *check == ReadyCheck::Advertised
+            && join_all(self.nodes().iter().map(serves)).await.contains(&true);
+        if is_served { "; if it is a standby, set `standby = true` in system.toml" } else { "" }
     }
 
     /// Returns why the check does not pass yet, or an error if it never will.
@@ -87,7 +98,7 @@ impl Cluster {
 }
 
 /// Clients that were sent to another address would bypass the faults.
-fn check_hosts(metadata: &MetadataResponse, nodes: &[NodeSpec]) -> Result<(), NotReady> {
+pub(super) fn check_hosts(metadata: &MetadataResponse, nodes: &[NodeSpec]) -> Result<(), NotReady> {
     let brokers = nodes.iter().filter(|node| node.role.is_broker());
     let hosts: Vec<String> = brokers.map(|node| node.address.to_string()).collect();
     let is_known = |host: &str| hosts.iter().any(|known| known == host);

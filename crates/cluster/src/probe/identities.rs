@@ -11,7 +11,8 @@ use kafka_protocol::messages::BrokerId;
 
 use crate::node::NodeName;
 
-static REGISTERED: RwLock<Identities> = RwLock::new(Identities(Vec::new()));
+static REGISTERED: RwLock<Identities> =
+    RwLock::new(Identities { brokers: Vec::new(), has_standbys: false });
 
 /// A broker as it describes itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,13 +22,19 @@ pub(crate) struct Identity {
     pub(crate) id: i32,
 }
 
-/// The brokers of a cluster, or nothing if all have the rig's IDs.
 #[derive(Debug, Default)]
-pub(crate) struct Identities(Vec<Identity>);
+pub(crate) struct Identities {
+    /// Empty if all have the rig's IDs.
+    brokers: Vec<Identity>,
+    /// True if a healthy broker may serve no client. Only its host then identifies it.
+    pub(super) has_standbys: bool,
+}
 
 /// Replaces the table with the brokers of a new cluster.
-pub(crate) fn register(brokers: Vec<Identity>) {
-    *REGISTERED.write().unwrap_or_else(PoisonError::into_inner) = Identities::new(brokers);
+pub(crate) fn register(brokers: Vec<Identity>, has_standbys: bool) {
+    let identities =
+        if has_standbys { Identities { brokers, has_standbys } } else { Identities::new(brokers) };
+    *REGISTERED.write().unwrap_or_else(PoisonError::into_inner) = identities;
 }
 
 pub(crate) fn registered() -> RwLockReadGuard<'static, Identities> {
@@ -49,28 +56,28 @@ impl Identities {
         if brokers.iter().all(|it| u32::try_from(it.id) == Ok(it.name.id())) {
             brokers.clear();
         }
-        Self(brokers)
+        Self { brokers, has_standbys: false }
     }
 
     /// Returns the broker that a response means by `id`, which it may list at `host`. Without a
     /// host, an ID that several brokers share means none of them.
     pub(super) fn name_of(&self, id: BrokerId, host: Option<&str>) -> Option<NodeName> {
-        if self.0.is_empty() {
+        if self.brokers.is_empty() {
             return u32::try_from(id.0).ok().map(NodeName::new);
         }
-        let at_host = self.0.iter().find(|it| Some(it.host.as_str()) == host);
-        let mut with_id = self.0.iter().filter(|it| it.id == id.0);
+        let at_host = self.brokers.iter().find(|it| Some(it.host.as_str()) == host);
+        let mut with_id = self.brokers.iter().filter(|it| it.id == id.0);
         at_host.or(with_id.next().filter(|_| with_id.next().is_none())).map(|it| it.name)
     }
 
     fn id_of(&self, node: NodeName) -> i32 {
-        let found = self.0.iter().find(|it| it.name == node);
+        let found = self.brokers.iter().find(|it| it.name == node);
         found.map_or(i32::try_from(node.id()).unwrap_or(i32::MAX), |it| it.id)
     }
 
     /// Returns true if two brokers have the same ID, so that no response can list both.
     pub(super) fn are_shared(&self) -> bool {
-        self.0.iter().map(|it| it.id).collect::<BTreeSet<_>>().len() < self.0.len()
+        self.brokers.iter().map(|it| it.id).collect::<BTreeSet<_>>().len() < self.brokers.len()
     }
 }
 

@@ -21,9 +21,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// # Errors
 /// On timeout, the message names the missing brokers and includes a log tail.
 pub async fn await_brokers(nodes: &[NodeSpec], timeout: Duration) -> Result<(), String> {
-    let brokers: BTreeSet<NodeName> =
-        nodes.iter().filter(|node| node.role.is_broker()).map(|node| node.name).collect();
     await_view(nodes, &[], timeout, "every broker to be registered", |view| {
+        let brokers: BTreeSet<NodeName> = view.answers.keys().copied().collect();
         let mut missing = BTreeSet::new();
         for (name, response) in &view.answers {
             match response {

@@ -60,6 +60,25 @@ impl RecoveryReport {
             && self.silent.is_empty()
             && self.behind.is_empty()
     }
+
+    /// Describes the first few problems.
+    #[doc(hidden)]
+    pub fn describe(&self) -> String {
+        const MAX_PROBLEMS: usize = 4;
+        let silent = self.silent.iter().map(|node| format!("{node} does not respond"));
+        let leaderless = self.leaderless.iter().map(|key| format!("{key} has no leader"));
+        let replicas = self.stuck_replica.iter().flat_map(|(key, nodes)| {
+            nodes.iter().map(move |node| format!("{node} is not in the ISR of {key}"))
+        });
+        let stuck = self.stuck_hw.keys().map(|key| format!("the high watermark of {key} is stuck"));
+        let behind = self.behind.iter().map(|(node, reason)| format!("{node} {reason}"));
+        let mut all: Vec<_> =
+            silent.chain(leaderless).chain(replicas).chain(stuck).chain(behind).collect();
+        let more = all.len().saturating_sub(MAX_PROBLEMS);
+        all.truncate(MAX_PROBLEMS);
+        all.extend((more > 0).then(|| format!("and {more} more")));
+        all.join("; ")
+    }
 }
 
 /// Waits until every broker reports a leader and a full ISR for every partition, and every high

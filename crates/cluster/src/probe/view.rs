@@ -153,10 +153,23 @@ async fn query_brokers(nodes: &[NodeSpec], keys: &[Key], timeout: Duration) -> V
     let queries =
         brokers.map(|node| async { (node.name, query_broker(node, keys, timeout).await) });
     let mut responses: BTreeMap<_, _> = join_all(queries).await.into_iter().collect();
+    if identities::registered().has_standbys {
+        omit_standbys(&mut responses);
+    }
     if identities::registered().are_shared() {
         list_responsive(&mut responses);
     }
     View { controller: None, keys: newest(&responses), answers: responses }
+}
+
+/// Removes the brokers that do not list themselves, unless that leaves none.
+fn omit_standbys(responses: &mut BTreeMap<NodeName, Result<BrokerMetadata, WireError>>) {
+    let serves = |node: &NodeName, response: &Result<BrokerMetadata, _>| {
+        response.as_ref().is_ok_and(|it| it.brokers.contains(node))
+    };
+    if responses.iter().any(|(node, response)| serves(node, response)) {
+        responses.retain(|node, response| serves(node, response));
+    }
 }
 
 /// Takes each broker that responded for alive. Brokers that share an ID cannot list each other.
@@ -298,5 +311,17 @@ mod tests {
             MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]);
         let read = read_with(&identities::tests::with_ids([111, 111]), &response);
         assert_eq!(read.keys[&Key::from("t-0")].leader, Some(NodeName::new(2)));
+    }
+
+    #[test]
+    fn silent_broker_is_a_standby_only_while_another_one_serves() {
+        let [n1, n2] = [1, 2].map(NodeName::new);
+        let refused = || Err(WireError::disconnected("a", &"refused"));
+        let listing = |node| Ok(BrokerMetadata { brokers: [node].into(), keys: BTreeMap::new() });
+        for (second, remaining) in [(listing(n2), 1), (listing(n1), 2), (refused(), 2)] {
+            let mut responses = [(n1, refused()), (n2, second)].into();
+            omit_standbys(&mut responses);
+            assert_eq!(responses.len(), remaining);
+        }
     }
 }

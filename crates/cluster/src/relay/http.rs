@@ -47,8 +47,20 @@ where
     let service =
         service_fn(move |request: Request<Incoming>| Arc::clone(&exchanges).serve(request));
     let mut builder = Server::new();
-    builder.preserve_header_case(true).auto_date_header(false);
+    // A client may close its sending side and still expect the response (RFC 9112, section 9.6).
+    builder.preserve_header_case(true).auto_date_header(false).half_close(true);
     Ok(builder.serve_connection(TokioIo::new(client), service).await?)
+}
+
+/// Waits for the first bytes of `client`, and names their protocol if that is TLS or HTTP/2.
+pub(super) async fn other_protocol(client: &TcpStream) -> Option<&'static str> {
+    let mut start = [0; 4];
+    let length = client.peek(&mut start).await.ok()?;
+    match &start[..length] {
+        b"PRI " => Some("HTTP/2"),
+        [0x16, 0x03, ..] => Some("TLS"),
+        _ => None,
+    }
 }
 
 async fn handshake(server: TcpStream) -> Result<SendRequest<Full<Bytes>>> {

@@ -39,8 +39,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use history::IsrChangeValue;
 use tokio::io::copy_bidirectional;
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
+use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tracing::debug;
+use tracing::{debug, warn};
 
 use crate::auxiliary::definition::Protocol;
 use crate::auxiliary::node::AuxiliaryNode;
@@ -79,6 +80,8 @@ pub(crate) struct Proxies {
 
 #[derive(Default)]
 struct ServiceProxies {
+    /// Describes a connection that did not use the declared protocol.
+    mismatch: watch::Sender<Option<String>>,
     protocols: BTreeMap<NodeName, Protocol>,
     tasks: JoinSet<()>,
 }
@@ -126,29 +129,35 @@ impl Proxies {
         Ok(())
     }
 
-    /// Starts a proxy for the connections of `nodes` to `service`, if that declares a protocol.
+    /// Starts a proxy for the connections of `brokers` to `service`, if that declares a protocol.
     pub(crate) async fn install_for_service(
         &self,
         backend: &Arc<dyn Backend>,
         service: &AuxiliaryNode,
-        nodes: &[NodeSpec],
+        brokers: BTreeMap<IpAddr, NodeName>,
     ) -> Result<(), BackendError> {
         let Some((protocol, port)) = service.definition().proxied() else { return Ok(()) };
         let listener = ProxyListener::bind_service(backend, service, port).await?;
-        let names: Arc<BTreeMap<IpAddr, NodeName>> =
-            Arc::new(nodes.iter().map(|node| (node.address.into(), node.name)).collect());
         let rules = Arc::clone(&self.shared.rules);
         let mut services = self.services();
         services.protocols.insert(service.name, protocol);
+        let mismatch = services.mismatch.clone();
         services.tasks.spawn(listener.serve(move |accepted: Accepted| {
-            let link = names.get(&accepted.from.ip()).map(|&broker| ServiceLink {
+            let link = brokers.get(&accepted.from.ip()).map(|&broker| ServiceLink {
                 rules: Arc::clone(&rules),
                 broker,
                 service: accepted.node,
             });
-            proxy_service(accepted, link, protocol)
+            proxy_service(accepted, link, protocol, mismatch.clone())
         }));
         Ok(())
+    }
+
+    /// Waits until a connection to an HTTP service has started with another protocol.
+    pub(crate) async fn protocol_mismatch(&self) -> String {
+        let mut mismatch = self.services().mismatch.subscribe();
+        let found = mismatch.wait_for(Option::is_some).await;
+        found.ok().and_then(|it| it.clone()).unwrap_or_default()
     }
 
     fn services(&self) -> MutexGuard<'_, ServiceProxies> {
@@ -230,8 +239,24 @@ async fn proxy(shared: Arc<Shared>, accepted: Accepted, peer: Option<Endpoint>, 
 }
 
 /// Proxies one connection to a service. Without a `link`, it is forwarded unchanged.
-async fn proxy_service(accepted: Accepted, link: Option<ServiceLink>, protocol: Protocol) {
+async fn proxy_service(
+    accepted: Accepted,
+    link: Option<ServiceLink>,
+    mut protocol: Protocol,
+    mismatch: watch::Sender<Option<String>>,
+) {
     let Accepted { mut client, from, mut server, node, upstream, .. } = accepted;
+    if link.is_some()
+        && protocol == Protocol::Http
+        && let Some(found) = http::other_protocol(&client).await
+    {
+        let reason = format!("{node} gets {found}, not HTTP/1.1; give it `protocol = \"tcp\"`");
+        if mismatch.send_replace(Some(reason.clone())).is_none() {
+            warn!("{reason}");
+        }
+        // After the startup, the run goes on. The broker must not appear broken then.
+        protocol = Protocol::Tcp;
+    }
     let reconnect = move || {
         let upstream = upstream.clone();
         async move { upstream.open(None).await }

@@ -116,9 +116,10 @@ impl ProxyRule {
         self
     }
 
-    /// Returns the services at either end.
+    /// Returns the services that receive the requests. One that sends them is a broker.
     pub(super) fn services(&self) -> impl Iterator<Item = NodeName> {
-        self.from.iter().chain(&self.to).filter_map(|end| match end {
+        let servers = if self.side == Side::Requests { &self.to } else { &self.from };
+        servers.iter().filter_map(|end| match end {
             Endpoint::Node(node) if node.service_name().is_some() => Some(*node),
             _ => None,
         })

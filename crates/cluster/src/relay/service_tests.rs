@@ -113,3 +113,23 @@ async fn detached_request_arrives_after_its_release() {
         assert!(setup.next_received().await.unwrap().starts_with("PUT /a"));
     }
 }
+
+#[tokio::test]
+async fn request_that_a_half_close_follows_gets_its_response() {
+    let mut setup = Setup::new(Protocol::Http, ClientAction::Drop, Side::Requests, "PUT").await;
+    setup.client.write_all(GET.as_bytes()).await.unwrap();
+    setup.client.shutdown().await.unwrap();
+    assert!(read(&mut setup.client).await.starts_with("HTTP/1.1 200"));
+}
+
+#[tokio::test]
+async fn other_protocols_are_recognized_by_their_first_bytes() {
+    for (start, expected) in
+        [("PRI * HTTP/2.0", Some("HTTP/2")), ("\x16\x03\x01", Some("TLS")), (PUT, None)]
+    {
+        let (listener, address) = listen().await;
+        let mut client = TcpStream::connect(address).await.unwrap();
+        client.write_all(start.as_bytes()).await.unwrap();
+        assert_eq!(http::other_protocol(&listener.accept().await.unwrap().0).await, expected);
+    }
+}

@@ -95,7 +95,7 @@ pub(super) fn store(
         Event::Discovery(value) => {
             history.warnings.extend(history.discovery.insert(value).warnings());
         }
-        Event::TrailingBytes(value) => history.warnings.push(value.warning()),
+        Event::TrailingBytes(value) => history.warnings.extend(value.warnings()),
         Event::ReportedConfigs(configs) => {
             for config in configs {
                 history.warnings.extend(config.warning());

@@ -6,13 +6,18 @@ use serde::{Deserialize, Serialize};
 
 /// The key in `SystemValue::unobserved` that says why no leader could be probed.
 pub const LEADER_PROBES: &str = "leader-probes";
+/// The start of each key in `SystemValue::unobserved` that names a feature which the run omits.
+pub const OMITTED_PREFIX: &str = "omitted.";
 
 /// The brokers of a run, and how the run was adapted to them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DiscoveryValue {
-    /// The ID that each broker reports for itself, by node. Brokers may share one.
+    /// The ID that each broker reports for itself, by node. Brokers may share one, and a standby has -1.
     pub brokers: BTreeMap<String, i32>,
+    /// The services that are the real brokers. The nodes are then only their proxies.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub broker_services: Vec<String>,
     /// The features that the run does without, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub turned_off: BTreeMap<String, String>,
@@ -27,20 +32,28 @@ impl DiscoveryValue {
     }
 }
 
-/// Responses that continued after their last field. Client libraries ignore such bytes.
+/// Responses that had more than the fields of their version, which most client libraries ignore.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TrailingBytesValue {
     pub api: String,
     pub version: i16,
     /// The most extra bytes in one response.
     pub bytes: usize,
+    /// True if a response had a tagged field of a later version.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_undefined_tag: bool,
 }
 
 impl TrailingBytesValue {
-    pub(crate) fn warning(&self) -> String {
-        let Self { api, version, bytes } = self;
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        let Self { api, version, bytes, has_undefined_tag } = self;
         let unit = if *bytes == 1 { "byte" } else { "bytes" };
-        format!("conformance: {api} v{version} responses have {bytes} {unit} after the last field")
+        let excess = [
+            (*bytes > 0).then(|| format!("{bytes} {unit} after the last field")),
+            has_undefined_tag.then(|| "a tagged field that the version does not define".to_owned()),
+        ];
+        let excess = excess.into_iter().flatten();
+        excess.map(move |it| format!("conformance: {api} v{version} responses have {it}"))
     }
 }
 
@@ -62,5 +75,16 @@ mod tests {
                 "conformance: Metadata v12 responses have 1 byte after the last field"
             ]
         );
+    }
+
+    #[test]
+    fn stored_broker_services_and_undefined_tags_are_read() {
+        let text = r#"{"index":0,"time":0,"process":"observer","type":"info","f":"discovery","value":{"brokers":{"n1":0},"broker_services":["service-a"]}}
+{"index":1,"time":1,"process":"observer","type":"info","f":"trailing-bytes","value":{"api":"Produce","version":9,"bytes":0,"has_undefined_tag":true}}
+"#;
+        let history = History::read(text.as_bytes()).unwrap();
+        assert_eq!(history.discovery.unwrap().broker_services, ["service-a"]);
+        let [warning] = &history.warnings[..] else { panic!("{:?}", history.warnings) };
+        assert!(warning.contains("Produce v9 responses have a tagged field"), "{warning}");
     }
 }

@@ -3,6 +3,8 @@
 use maud::{Markup, PreEscaped, html};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
+use crate::plain_text::sanitized;
+
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'";
 /// All characters but the separator and those that RFC 3986 leaves unreserved.
 const ESCAPED: &AsciiSet =
@@ -19,6 +21,12 @@ pub fn head(title: &str, styles: &[&'static str]) -> Markup {
     }
 }
 
+/// Replaces the characters of a page that a terminal would interpret or that reorder text. Escaping
+/// markup leaves those alone, and only users' text can contain them.
+pub fn inert(page: &str) -> String {
+    page.split('\n').map(sanitized).collect::<Vec<_>>().join("\n")
+}
+
 /// Percent-encodes each segment of `path`.
 pub fn url_path(path: &str) -> String {
     utf8_percent_encode(path, ESCAPED).to_string()
@@ -32,5 +40,10 @@ mod tests {
             super::url_path("a b/c\\#?%:\u{e9}/x-1_~.html"),
             "a%20b/c%5C%23%3F%25%3A%C3%A9/x-1_~.html"
         );
+    }
+
+    #[test]
+    fn inert_page_keeps_only_its_line_breaks() {
+        assert_eq!(super::inert("a\u{202e}\n\u{1b}b"), "a\u{fffd}\n\u{fffd}b");
     }
 }

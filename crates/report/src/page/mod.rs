@@ -43,7 +43,7 @@ use crate::explain::{
 };
 use crate::fault_context::{from_requests, requested_ns, time_with_fault};
 use crate::verdict_summary::summary_rows;
-pub use head::{head, url_path};
+pub use head::{head, inert, url_path};
 pub use stored::{leave_page, page_of_input, page_of_run};
 pub use svg::svg_chart;
 
@@ -220,11 +220,12 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
     };
     let refresh =
         if header.in_progress { "<meta http-equiv=\"refresh\" content=\"5\">" } else { "" };
+    let data = inert_json(&serde_json::to_string(&data)?);
     // Escape `<` so that the data cannot close its script element.
-    let data = serde_json::to_string(&data)?.replace('<', "\\u003c");
+    let data = data.replace('<', "\\u003c");
     let parts = [
         ("refresh", refresh),
-        ("title", &escaped(&header.title)),
+        ("title", &escaped(&inert(&header.title))),
         ("plots-style", PLOTS_STYLE),
         ("style", STYLE),
         ("plots", PLOTS),
@@ -253,6 +254,18 @@ fn faults<'a>(context: &Context<'a>) -> Vec<Fault<'a>> {
 
 fn seconds(ns: u64) -> f64 {
     rounded(ns as f64 / 1e9)
+}
+
+/// Like [`inert`], for JSON, in which control characters are escapes. Tabs and line breaks stay.
+fn inert_json(json: &str) -> String {
+    // An escaped backslash is the only escape after which another may seem to start.
+    let parts = json.split("\\\\").map(|part| {
+        let mut pieces = part.split("\\u00");
+        let first = pieces.next().unwrap_or_default().to_owned();
+        let part = pieces.fold(first, |all, it| all + "\u{fffd}" + it.get(2..).unwrap_or_default());
+        ["\\b", "\\f", "\\r"].iter().fold(part, |part, it| part.replace(it, "\u{fffd}"))
+    });
+    inert(&parts.collect::<Vec<_>>().join("\\\\"))
 }
 
 /// Escapes text for HTML element content.
@@ -331,5 +344,12 @@ mod tests {
         assert!(!page.contains("<b>-0") && !page.contains("<img") && !page.contains("<i>"));
         assert!(page.contains("<title>{{data}} &lt;i&gt;</title>"));
         assert_eq!(page.matches("</script>").count(), 4, "the template has four scripts");
+    }
+
+    #[test]
+    fn data_has_no_character_that_reorders_text_or_controls_a_terminal() {
+        let json = serde_json::to_string("a\u{202e}\u{1b}[0m\r\n\\u001b\\\u{7}").unwrap();
+        let text: String = serde_json::from_str(&inert_json(&json)).unwrap();
+        assert_eq!(text, "a\u{fffd}\u{fffd}[0m\u{fffd}\n\\u001b\\\u{fffd}");
     }
 }

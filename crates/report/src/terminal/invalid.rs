@@ -12,11 +12,12 @@ use checkers::{Anomaly, Example, SHORTAGE, Validity};
 use super::rows::{list_row, row};
 use super::{example_line, headline};
 use crate::explain::{Diagnosis, diagnosis_report};
-use crate::plain_text::wrapped;
+use crate::plain_text::{wrapped, wrapped_with_log};
 use crate::verdict_summary::summary_rows;
 
 /// The rows that say which guarantee was broken, or what the verdict leaves out.
-const KEPT_ROWS: [&str; 5] = ["durability", "visibility", "application", "failover", "not checked"];
+const KEPT_ROWS: [&str; 6] =
+    ["durability", "visibility", "application", "failover", "not checked", "omitted"];
 
 pub(super) fn invalid_summary(verdict: &Verdict, diagnoses: &[Diagnosis]) -> String {
     let mut text = format!("\n{}\n", headline(verdict));
@@ -41,7 +42,7 @@ pub(super) fn invalid_summary(verdict: &Verdict, diagnoses: &[Diagnosis]) -> Str
     let other =
         first_consequence(leading, &anomalies).map_or_else(String::new, |(name, example)| {
             let line = example_line(example, &verdict.stats.fault_windows);
-            format!("\n{}\n", wrapped(&format!("{name}: {line}"), 2))
+            format!("\n{}\n", wrapped_with_log(&format!("{name}: {line}"), 2))
         });
     text.extend(if leading.is_some() { [of_cause, other] } else { [other, of_cause] });
     text.push('\n');

@@ -5,11 +5,11 @@ use std::time::Duration;
 use cluster::NodeName;
 use cluster::internal::Protocol;
 use history::Capability;
-use nemesis::Needs;
 use nemesis::internal::{
     BlackBoxConfig, Program, Rotation, SERVICE_FAULTS, Step, black_box_episodes,
     with_service_faults, without_roles,
 };
+use nemesis::{FaultKind, Needs};
 use workloads::rng::stream;
 
 use super::{ClusterPlan, Plan};
@@ -27,8 +27,24 @@ impl ClusterPlan {
     /// Returns true if the system replicates as Kafka does, whether or not its replicas are checked.
     /// Its Metadata responses then have real ISRs, and it honors the assignment of replicas.
     pub(crate) fn has_kafka_replication(&self) -> bool {
-        self.supports(Capability::ReplicaProbes)
-            || self.system.definition().lacks(Needs::Relays).is_none()
+        let has_listener = self.system.definition().lacks(Needs::Relays).is_none();
+        self.supports(Capability::ReplicaProbes) || (has_listener && !self.has_standbys())
+    }
+
+    pub(crate) fn has_standbys(&self) -> bool {
+        self.system.definition().topology().has_standbys
+    }
+
+    /// Returns the number of nodes that serve clients at one time.
+    pub(super) fn serving_brokers(&self) -> u32 {
+        if self.has_standbys() { 1 } else { self.brokers }
+    }
+
+    /// Returns true for one discovered broker that has only its own disk.
+    pub(super) fn is_lone_broker(&self) -> bool {
+        self.system.definition().needs_discovery()
+            && self.brokers == 1
+            && self.fault_services().is_empty()
     }
 
     /// Returns the system's services that generated faults may affect, with their protocols.
@@ -40,12 +56,21 @@ impl ClusterPlan {
             .collect()
     }
 
+    /// Returns the services that are brokers or, if there are none, the nodes that are.
     fn broker_names(&self) -> Vec<NodeName> {
-        self.roles()
-            .into_iter()
-            .filter(|(_, role)| role.is_broker())
-            .map(|(name, _)| name)
-            .collect()
+        let services = self.system.definition().services().unwrap_or_default().services;
+        let brokers = services.iter().filter(|(_, service)| service.broker);
+        let brokers: Vec<_> = brokers.filter_map(|it| NodeName::service(it.0).ok()).collect();
+        if !brokers.is_empty() {
+            return brokers;
+        }
+        let nodes = self.roles().into_iter();
+        nodes.filter(|(_, role)| role.is_broker()).map(|(name, _)| name).collect()
+    }
+
+    /// Returns the faults that the black-box episodes cannot do without.
+    pub(super) fn black_box_faults(&self) -> &'static [FaultKind] {
+        if self.is_lone_broker() { &[FaultKind::KILL] } else { &SERVICE_FAULTS }
     }
 
     /// Returns the time that a default run needs beyond the usual, for its black-box episodes.
@@ -57,23 +82,25 @@ impl ClusterPlan {
 }
 
 impl Plan {
-    /// A lone broker without services has only one such episode, and more to gain from a rotation.
     pub(super) fn supports_black_box_steering(&self) -> bool {
         let cluster = &self.cluster;
         cluster.system.definition().needs_discovery()
             && cluster.app.is_none()
             && self.slos.is_empty()
-            && (cluster.brokers > 1 || !cluster.fault_services().is_empty())
-            && SERVICE_FAULTS.iter().all(|fault| self.nemesis.faults.contains(fault))
+            && cluster.black_box_faults().iter().all(|fault| self.nemesis.faults.contains(fault))
     }
 
     /// Inserts the black-box episodes before those of replication in `steps`, if there are any.
     pub(super) fn add_black_box_episodes(&self, steps: &mut Vec<Step>) {
         let (cluster, first) = (&self.cluster, steps.iter().position(|step| step.aims().is_some()));
         let definition = cluster.system.definition();
+        let (brokers, mut services) = (cluster.broker_names(), cluster.fault_services());
+        services.retain(|(name, _)| !brokers.contains(name));
         let config = BlackBoxConfig {
-            brokers: cluster.broker_names(),
-            services: cluster.fault_services(),
+            has_standbys: cluster.has_standbys(),
+            has_disks: self.nemesis.faults.contains(&FaultKind::POWER_OFF),
+            brokers,
+            services,
             partitions: self.queue.keys(),
             has_broker_listener: definition.lacks(Needs::Relays).is_none(),
             targets_brokers: first.is_none(),
@@ -110,31 +137,54 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::plan::patch::tests::plan;
 
     const STORE: &str = "services.s3 = { command = 'a', protocol = 'http', port = 1 }
 services.stub = { command = 'a', faults = false }";
 
-    /// Returns whether the run is steered, and its steps.
-    fn run(manifest: &str, flags: &str) -> (bool, String) {
+    fn plan_of(manifest: &str, flags: &str) -> Plan {
         let dir = tempfile::tempdir().unwrap();
         std::fs::write(dir.path().join("system.toml"), format!("program = 'sh'\n{manifest}"))
             .unwrap();
-        let plan = plan(&format!("--system {} {flags}", dir.path().display())).unwrap();
+        plan(&format!("--system {} {flags}", dir.path().display())).unwrap()
+    }
+
+    /// Returns whether the run is steered, and its steps.
+    fn run(manifest: &str, flags: &str) -> (bool, String) {
+        let plan = plan_of(manifest, flags);
         assert!(plan.cluster.node_needs.is_empty(), "{flags}");
         (plan.is_steered(), plan.program().unwrap().to_string())
     }
 
     #[test]
-    fn default_run_is_steered_without_replica_probes_unless_it_has_only_one_broker() {
-        for (manifest, expected) in [
-            ("", true),
-            ("ports = [9091, 9092, 9093]", true),
-            ("max-brokers = 1", false),
-            (&*format!("max-brokers = 1\n{STORE}"), true),
-        ] {
-            assert_eq!(run(manifest, "").0, expected, "{manifest}");
+    fn default_run_is_steered_without_replica_probes() {
+        for manifest in ["", "ports = [9091, 9092, 9093]", &*format!("max-brokers = 1\n{STORE}")] {
+            assert!(run(manifest, "").0, "{manifest}");
         }
+    }
+
+    #[test]
+    fn lone_broker_gets_the_mix_crashes_and_power_loss_unless_the_host_lacks_that() {
+        let plan = plan_of("max-brokers = 1", "");
+        let (steps, power_off) = (plan.program().unwrap().to_string(), FaultKind::POWER_OFF);
+        assert_eq!(plan.workload, "queue,mix");
+        assert!(steps.contains("kill n1") && !steps.contains("pause"), "{steps}");
+        assert_eq!(steps.contains("power-off n1"), cluster::check_disk_support(false).is_ok());
+        assert_ne!(steps.contains("power-off"), plan.nemesis.left_out.contains_key(&power_off));
+    }
+
+    #[test]
+    fn standby_is_no_replica() {
+        let plan = plan_of("standby = true\nports = [9091, 9092]", "");
+        assert_eq!((plan.replication_factor, plan.cluster.has_kafka_replication()), (1, false));
+    }
+
+    #[test]
+    fn episodes_spare_a_proxy_whose_brokers_are_services() {
+        let broker = "services.a = { command = 'a', broker = true }";
+        let (_, steps) = run(&format!("max-brokers = 1\n{STORE}\n{broker}"), "");
+        assert!(steps.contains("from service-a to service-s3") && !steps.contains("n1"), "{steps}");
     }
 
     #[test]

@@ -16,6 +16,8 @@ const MIN_JAVA_CLIENT: [u32; 3] = [2, 5, 0];
 pub enum ClientChoice {
     #[default]
     Librdkafka,
+    /// The rig's own client, for a broker that librdkafka cannot use.
+    Wire,
     Java(JavaVersion),
     /// A program and its arguments. Empty in a plan that is embedded in a history.
     Exec(Vec<String>),
@@ -61,6 +63,7 @@ impl FromStr for ClientChoice {
         match name.trim().to_ascii_lowercase().as_str() {
             "librdkafka" if rest.is_some() => Err(InvalidClient::LibrdkafkaVersion),
             "librdkafka" => Ok(Self::Librdkafka),
+            "wire" if rest.is_none() => Ok(Self::Wire),
             "java" => rest.unwrap_or(DEFAULT_VERSION).to_owned().try_into().map(Self::Java),
             "exec" => match shlex::split(rest.unwrap_or_default()) {
                 None => Err(InvalidClient::Quoting),
@@ -68,9 +71,11 @@ impl FromStr for ClientChoice {
                 Some(command) => Ok(Self::Exec(command)),
             },
             other if other.contains(['/', ' ']) => Err(InvalidClient::NoCommand),
-            _ => {
-                Err(InvalidClient::Unknown(no_such("client", name, ["librdkafka", "java", "exec"])))
-            }
+            _ => Err(InvalidClient::Unknown(no_such(
+                "client",
+                name,
+                ["librdkafka", "java", "wire", "exec"],
+            ))),
         }
     }
 }
@@ -79,6 +84,7 @@ impl fmt::Display for ClientChoice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Librdkafka => f.write_str("librdkafka"),
+            Self::Wire => f.write_str("wire"),
             Self::Java(JavaVersion(version)) => write!(f, "java:{version}"),
             Self::Exec(command) => {
                 let quoted = shlex::try_join(command.iter().map(String::as_str));
@@ -113,7 +119,9 @@ mod tests {
 
     #[test]
     fn choice_round_trips_through_text_and_json() {
-        for text in ["librdkafka", "java:3.9.1", "java:4.5.0-rc1", "exec:python3 'my driver.py'"] {
+        for text in
+            ["librdkafka", "wire", "java:3.9.1", "java:4.5.0-rc1", "exec:python3 'my driver.py'"]
+        {
             let choice: ClientChoice = text.parse().unwrap();
             assert_eq!(choice.to_string(), text);
             assert_eq!(choice, serde_json::from_value(serde_json::json!(choice)).unwrap());

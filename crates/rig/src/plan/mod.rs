@@ -225,6 +225,10 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub lanes: Vec<LanePlan>,
+    /// Restrict all lanes to what a broker without Kafka's replication can do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub plain_lanes: bool,
 }
 
 /// The scenario of a run.
@@ -413,6 +417,7 @@ impl Default for Plan {
             config_files: Vec::new(),
             scenario: None,
             lanes: Vec::new(),
+            plain_lanes: false,
         }
     }
 }

@@ -40,7 +40,7 @@ impl Plan {
     /// Rejects the `share` workload if the cluster or the client lacks share groups.
     pub(super) fn check_share_workload(&self) -> Result<(), String> {
         let has_client = match &self.client {
-            ClientChoice::Librdkafka => false,
+            ClientChoice::Librdkafka | ClientChoice::Wire => false,
             ClientChoice::Java(JavaVersion(version)) => has_share_groups(version),
             ClientChoice::Exec(_) => true,
         };

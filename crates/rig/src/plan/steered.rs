@@ -49,7 +49,7 @@ impl Plan {
     }
 
     /// Returns true if the run is steered, and not only by black-box situations.
-    pub(super) fn is_steered_by_replicas(&self) -> bool {
+    pub(crate) fn is_steered_by_replicas(&self) -> bool {
         self.is_steered() && self.supports_steering()
     }
 

@@ -11,6 +11,7 @@ use workloads::QueuePlan;
 use workloads::registry::{REGISTRY, with_queue};
 
 use super::app::AppPlan;
+use super::client::ClientChoice;
 use super::config_validation::{check_system_settings, check_topic_settings};
 use super::system::BackendKind;
 use super::{ClusterPlan, Plan};
@@ -73,6 +74,10 @@ impl Plan {
             None => Failure::usage(error.to_string()),
         })?;
         self.client.check_configs(&self.queue).map_err(Failure::usage)?;
+        if self.client == ClientChoice::Wire && !self.cluster.system.definition().needs_discovery()
+        {
+            return Err(Failure::usage("--client wire is only for a system with a system.toml"));
+        }
         if self.vary_records.is_some() && self.queue.producer.value_bytes > 0 {
             return Err(Failure::usage("--vary-records cannot be combined with --value-bytes"));
         }

@@ -280,7 +280,7 @@ fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<Stri
     let live = &watched.live;
     let sum = |pick: fn(&workloads::Counts) -> u64| pick(&live.send) + pick(&live.poll);
     let counts = [
-        sum(|counts| counts.ok.load(Relaxed)),
+        sum(|counts| counts.ok.load(Relaxed)).saturating_sub(live.empty_polls.load(Relaxed)),
         sum(|counts| counts.fail.load(Relaxed)),
         sum(|counts| counts.info.load(Relaxed)),
     ];

@@ -257,6 +257,7 @@ pub async fn bring_up(
     started.map_err(|error| Failure::unavailable(error.to_string()))?;
     tokio::select! {
         biased;
+        mismatch = cluster.protocol_mismatch() => return Err(Failure::usage(mismatch)),
         ready = await_ready(&cluster, cluster.keys(), topics, plan, limit) => ready?,
         // Fail fast if a node exits.
         died = cluster.first_exit() => return Err(Failure::unavailable(died)),

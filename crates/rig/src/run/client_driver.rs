@@ -56,7 +56,7 @@ const JAVA_ARGUMENTS: &[&str] = &[
 /// sandbox, which has no network.
 pub fn prepare(client: &ClientChoice) -> Result<Option<Command>, Failure> {
     match client {
-        ClientChoice::Librdkafka => Ok(None),
+        ClientChoice::Librdkafka | ClientChoice::Wire => Ok(None),
         ClientChoice::Java(JavaVersion(version)) => {
             let count = JAVA_DRIVER.sources.len() - usize::from(!has_share_groups(version));
             let driver = JavaProgram { sources: &JAVA_DRIVER.sources[..count], ..JAVA_DRIVER };

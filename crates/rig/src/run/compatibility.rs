@@ -9,7 +9,6 @@ use cluster::external::internal::{Feature, SupportedApis};
 use cluster::security::Security;
 use history::internal::LEADER_PROBES;
 use serde_json::Value;
-use workloads::internal::PRESETS;
 use workloads::internal::{Codec, take_codec};
 use workloads::{ConsumerMode, ConsumerPlan, ProducerPlan};
 
@@ -18,6 +17,8 @@ use crate::plan::client::ClientChoice;
 use crate::process::exit::Failure;
 
 pub(super) const TOO_OLD: &str = "Highwater cannot test this cluster";
+/// The checks that depend on the Fetch probes of leaders.
+pub(super) const FETCH_PROBE_CHECKS: [&str; 3] = [LEADER_PROBES, "raw-fetch", "served-batches"];
 
 /// Fails if the brokers of an existing cluster lack an API that `plan` needs.
 pub(super) fn check_plan(apis: &SupportedApis, plan: &Plan) -> Result<(), Failure> {
@@ -45,14 +46,17 @@ pub(super) fn adapt(apis: &SupportedApis, plan: &mut Plan) -> Result<Adaptation,
         let reason = apis.missing(feature).filter(|_| is_optional);
         reason.map(|reason| turned_off.insert(name.to_owned(), reason)).is_some()
     };
-    let is_replaceable = plan.client.is_built_in() && (is_drawn || has_default_clients(plan));
-    let is_replaced = turns_off(
-        LIBRDKAFKA_FEATURE,
-        Feature::Librdkafka,
-        is_replaceable && !plan.has_transactions(),
-    );
+    let is_chosen = plan.client == ClientChoice::Wire;
+    if is_chosen && !fits_wire_client(plan) {
+        return Err(Failure::usage(
+            "--client wire has no groups, transactions or options; omit those",
+        ));
+    }
+    let is_replaceable = plan.client.is_built_in() && fits_wire_client(plan);
+    let is_replaced =
+        turns_off(LIBRDKAFKA_FEATURE, Feature::Librdkafka, is_replaceable) || is_chosen;
+    let has_drawn_options = is_replaced && !has_default_clients(plan);
     if is_replaced {
-        turns_off("the randomized client options", Feature::Librdkafka, !has_default_clients(plan));
         (plan.queue.producer, plan.queue.consumer) = own_clients(&Plan::default());
     }
     let (mut producer, queue) = (plan.queue.producer.clone().settled(), &mut plan.queue);
@@ -72,21 +76,21 @@ pub(super) fn adapt(apis: &SupportedApis, plan: &mut Plan) -> Result<Adaptation,
     if plan.has_transactions() {
         require(apis, Feature::Idempotence, "remove the capability transactions")?;
     }
-    let has_lanes = |name| name == "lanes" || PRESETS.contains(&name);
-    if !plan.lanes.is_empty() || plan.workloads().iter().any(|it| has_lanes(it.name())) {
-        require(apis, Feature::PlainLanes, "lanes need that")?;
-        if plan.cluster.has_kafka_replication() {
-            require(apis, Feature::FullLanes, "lanes need that")?;
-        } else {
-            let reason = "the system does not replicate as Kafka does".to_owned();
-            turned_off
-                .insert("the lanes' steps on topics, configs and replicas".to_owned(), reason);
-        }
+    if is_chosen {
+        turned_off.insert(LIBRDKAFKA_FEATURE.to_owned(), "--client is wire".to_owned());
+    }
+    if let Some(reason) = turned_off.get(LIBRDKAFKA_FEATURE).filter(|_| has_drawn_options) {
+        turned_off.insert("the randomized client options".to_owned(), reason.clone());
     }
     if plan.client.is_built_in() && !is_replaced {
         require(apis, Feature::Librdkafka, "omit the clients' options, or use another --client")?;
     }
     check_clients(apis, plan).map(|()| Adaptation { turned_off, is_direct: is_replaced })
+}
+
+/// Returns true if the rig's own client can run the workload, and would ignore no option of the user.
+pub fn fits_wire_client(plan: &Plan) -> bool {
+    (!plan.drawn.is_empty() || has_default_clients(plan)) && !plan.has_transactions()
 }
 
 /// Returns the options of the plan's clients, without the features that the rig's own client lacks.
@@ -153,14 +157,10 @@ pub(super) fn check_client(
 
 /// Returns the checkers for which the probes get no evidence, each with the reason.
 pub(super) fn skipped_checkers(apis: &SupportedApis) -> BTreeMap<String, String> {
-    let needs = [
-        (LEADER_PROBES, Feature::FencedFetches),
-        ("raw-fetch", Feature::FencedFetches),
-        ("served-batches", Feature::FencedFetches),
-        ("epoch-vectors", Feature::EpochCaches),
-    ];
+    let probes = FETCH_PROBE_CHECKS.into_iter().map(|name| (name, Feature::FencedFetches));
+    let needs = probes.chain([("epoch-vectors", Feature::EpochCaches)]);
     let skipped = |(name, feature): (&str, _)| Some((name.to_owned(), apis.missing(feature)?));
-    needs.into_iter().filter_map(skipped).collect()
+    needs.filter_map(skipped).collect()
 }
 
 /// Returns the reason why replica probes would not be fenced by a leader epoch, if any.
@@ -231,8 +231,6 @@ mod tests {
 
         plan.queue.producer.idempotence = Some(true);
         assert!(adapt(&apis, &mut plan).unwrap_err().message.ends_with("use --idempotence false"));
-        let mut plan = Plan { workload: "lanes".to_owned(), ..Plan::default() };
-        assert!(adapt(&apis, &mut plan).unwrap_err().message.ends_with("lanes need that"));
     }
 
     #[test]
@@ -248,6 +246,14 @@ mod tests {
         assert_eq!(adapted(2, ConsumerMode::Mixed), Ok((ConsumerMode::Mixed, true)));
         assert_eq!(adapted(3, ConsumerMode::Mixed), Ok((ConsumerMode::Assign, false)));
         assert!(adapted(3, ConsumerMode::Subscribe).unwrap_err().ends_with("another --client"));
+    }
+
+    #[test]
+    fn wire_client_can_be_chosen_unless_it_would_ignore_an_option() {
+        let mut plan = Plan { client: ClientChoice::Wire, ..Plan::default() };
+        assert!(adapt(&apis(&[]), &mut plan.clone()).unwrap().is_direct);
+        plan.queue.consumer.mode = ConsumerMode::Subscribe;
+        assert!(adapt(&apis(&[]), &mut plan).is_err());
     }
 
     #[test]

@@ -18,6 +18,8 @@ use serde::Deserialize;
 use super::store::{self, RunDir};
 
 const MARKER: &str = "driver.pid";
+const ADVICE: &str = "A response that it cannot handle is the usual cause. For a system with a \
+    system.toml, --client wire runs without it, and reports responses that are malformed.";
 
 /// Marks a run as that of this sandbox, until it is dropped.
 pub struct Marker(PathBuf);
@@ -58,7 +60,7 @@ impl Survivor {
         drop(Marker(run.path().join(MARKER)));
         let reason = format!("crashed with {signal}, which ended the run");
         let log = OpenOptions::new().create(true).append(true).open(run.path().join("client.log"));
-        writeln!(log.ok()?, "The process that contains librdkafka {reason}.").ok()?;
+        writeln!(log.ok()?, "The process that contains librdkafka {reason}. {ADVICE}").ok()?;
         append_failure(&run.history(), reason).ok().map(|()| run)
     }
 }

@@ -1,22 +1,30 @@
 //! The parts of a run that differ on a system whose brokers must be discovered.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cluster::Cluster;
-use cluster::external::internal::Feature;
+use cluster::external::internal::{Feature, SupportedApis};
 use cluster::probe::TopicSpec;
 use cluster::probe::internal::{create_on_demand, existing_topics};
-use history::Record;
-use history::internal::{DiscoveryValue, ObserverEvent, TrailingBytesValue};
+use cluster::{Cluster, NodeSpec};
+use history::internal::{DiscoveryValue, OMITTED_PREFIX, ObserverEvent, TrailingBytesValue};
+use history::{Capability, Record};
+use nemesis::FaultKind;
 use nemesis::internal::{Program, Step};
 use tokio::runtime::Handle;
 use tracing::info;
 use workloads::QueueClients;
+use workloads::internal::{LaneFeature, LaneSupport, try_lanes};
 
-use super::compatibility::{self, Adaptation, TOO_OLD};
+use super::compatibility::{self, Adaptation, FETCH_PROBE_CHECKS, TOO_OLD};
+use super::host::Host;
+use super::lane_support::{Omitted, fit, has_lanes, plain_reason};
+use super::trials::Trials;
 use crate::plan::Plan;
 use crate::process::exit::Failure;
+
+/// The ID that the history gives a broker which has not reported one.
+const STANDBY_ID: i32 = -1;
 
 /// Queries the brokers, and fails unless they have the APIs that every run needs.
 pub(super) async fn discover(cluster: &Cluster, limit: Duration) -> Result<(), Failure> {
@@ -50,18 +58,96 @@ pub(super) async fn prepare_topics(
 pub(super) struct Adapted {
     pub(super) plan: Plan,
     changes: Adaptation,
+    omitted: Omitted,
+    trials: Trials,
+    lanes: LaneSupport,
 }
 
 impl Adapted {
     /// Leaves the plan of a built-in system or an existing cluster as it is.
-    pub(super) fn new(plan: &Plan, cluster: &Cluster) -> Result<Self, Failure> {
-        let mut plan = plan.clone();
-        let adapted = cluster.discovery().map(|it| compatibility::adapt(&it.apis, &mut plan));
-        let changes = adapted.transpose()?.unwrap_or_default();
-        for (feature, reason) in &changes.turned_off {
+    pub(super) async fn new(plan: &Plan, cluster: &Cluster, host: &Host) -> Result<Self, Failure> {
+        let mut adapted = Self {
+            plan: plan.clone(),
+            changes: Adaptation::default(),
+            omitted: Omitted::new(),
+            trials: Trials::default(),
+            lanes: LaneSupport::complete(plan.plain_lanes),
+        };
+        if let Some(discovery) = cluster.discovery() {
+            adapted.changes = compatibility::adapt(&discovery.apis, &mut adapted.plan)?;
+            adapted.try_mechanisms(cluster, &discovery.apis, host).await?;
+            adapted.list_omissions();
+        }
+        for (feature, reason) in &adapted.changes.turned_off {
             info!("turned off {feature}: {reason}");
         }
-        Ok(Self { plan, changes })
+        Ok(adapted)
+    }
+
+    async fn try_mechanisms(
+        &mut self,
+        cluster: &Cluster,
+        apis: &SupportedApis,
+        host: &Host,
+    ) -> Result<(), Failure> {
+        let is_first = !host.trials.initialized();
+        let trials = host.trials.get_or_init(|| Trials::run(&self.plan, cluster, apis));
+        self.trials = trials.await.clone();
+        // A finding belongs to the run that has made it.
+        self.trials.fetches.attempts.retain(|_| is_first);
+        if let Some(reason) = self.trials.direct_failure.as_ref().filter(|_| self.changes.is_direct)
+        {
+            return Err(Failure::usage(format!("the rig's own client fails: {reason}; {TOO_OLD}")));
+        }
+        if !has_lanes(&self.plan) {
+            return Ok(());
+        }
+        let tried = async {
+            let reason = plain_reason(&self.plan, apis)?;
+            let bootstrap = cluster.bootstrap();
+            let support = host.lane_trial.get_or_init(|| try_lanes(&bootstrap, reason.is_some()));
+            Ok((support.await.clone()?, reason))
+        };
+        let tried = Box::pin(tried).await;
+        self.lanes = fit(&mut self.plan, tried, &mut self.omitted)?;
+        Ok(())
+    }
+
+    /// Completes the lists of what the run does without.
+    fn list_omissions(&mut self) {
+        let Self { plan, changes: Adaptation { turned_off, .. }, omitted, trials, .. } = self;
+        if plan.cluster.supports(Capability::Transactions)
+            && !plan.has_transactions()
+            && !has_lanes(plan)
+            && plan.scenario.is_none()
+        {
+            omitted.insert(LaneFeature::Transactions.name(), "no workload has any".to_owned());
+        }
+        if plan.is_steered() {
+            let reason = plan.nemesis.left_out.get(&FaultKind::POWER_OFF);
+            omitted.extend(reason.map(|reason| ("power-loss", reason.clone())));
+        }
+        turned_off.extend(omitted.iter().map(|(name, it)| ((*name).to_owned(), it.clone())));
+        if let Some(reason) = trials.direct_failure.clone() {
+            turned_off.insert("the rig's own client for the final reads".to_owned(), reason);
+        }
+        if let wait_ms @ 1.. = trials.fetches.wait_ms {
+            let reason = format!("the brokers served a record only with max_wait_ms {wait_ms}");
+            turned_off.insert("Fetch requests without a wait".to_owned(), reason);
+        }
+    }
+
+    /// Returns the checkers and features for which the run gets no evidence, each with the reason.
+    fn unobserved(&self, apis: &SupportedApis) -> BTreeMap<String, String> {
+        let is_off = self.plan.probing.interval_ms == 0;
+        let no_probes = is_off.then(|| "--probe-interval is 0".to_owned());
+        let no_probes = no_probes.or_else(|| self.trials.probe_failure.clone());
+        let probes = no_probes.iter().flat_map(|reason| {
+            FETCH_PROBE_CHECKS.iter().map(|name| ((*name).to_owned(), reason.clone()))
+        });
+        let features =
+            self.omitted.iter().map(|(name, it)| ([OMITTED_PREFIX, name].concat(), it.clone()));
+        probes.chain(features).chain(compatibility::skipped_checkers(apis)).collect()
     }
 
     /// Records the system, and what was learned about it.
@@ -72,37 +158,42 @@ impl Adapted {
         recorder: &dyn Record,
     ) {
         let mut system = cluster.system().describe();
-        let skipped = cluster.discovery().map(|it| compatibility::skipped_checkers(&it.apis));
-        system.unobserved.extend(skipped.unwrap_or_default());
+        system
+            .unobserved
+            .extend(cluster.discovery().iter().flat_map(|it| self.unobserved(&it.apis)));
         recorder.record(ObserverEvent::System(system).into());
         let Some(discovery) = cluster.discovery() else { return };
         let aims = program.steps.iter().filter_map(Step::aims).flatten();
         let aims: BTreeSet<_> = aims.filter(|aim| aim.is_black_box()).collect();
+        let brokers = cluster.nodes().iter().filter(|node| node.role.is_broker());
+        let id = |node: &NodeSpec| discovery.ids.get(&node.name).copied().unwrap_or(STANDBY_ID);
         let value = DiscoveryValue {
-            brokers: discovery.ids.iter().map(|(node, id)| (node.to_string(), *id)).collect(),
+            brokers: brokers.map(|node| (node.name.to_string(), id(node))).collect(),
+            broker_services: cluster.broker_services().map(|it| it.name.to_string()).collect(),
             turned_off: self.changes.turned_off.clone(),
             aims: aims.into_iter().map(ToString::to_string).collect(),
         };
         recorder.record(ObserverEvent::Discovery(value).into());
+        for attempt in &self.trials.fetches.attempts {
+            recorder.record(ObserverEvent::Conformance(attempt.clone()).into());
+        }
     }
 
     pub(super) fn configure(&self, cluster: &Cluster, clients: &QueueClients) {
-        if cluster.discovery().is_some() {
+        if cluster.discovery().is_some() && self.trials.direct_failure.is_none() {
             clients.read_back_directly(Handle::current());
         }
         if self.changes.is_direct {
             clients.run_directly(Handle::current());
         }
-        if !self.plan.cluster.has_kafka_replication() {
-            clients.use_plain_lanes();
-        }
+        clients.set_lane_support(self.lanes.clone());
     }
 }
 
 pub(super) fn record_trailing_bytes(cluster: &Cluster, recorder: &dyn Record) {
-    for ((api, version), bytes) in cluster.trailing_bytes() {
-        recorder.record(
-            ObserverEvent::TrailingBytes(TrailingBytesValue { api, version, bytes }).into(),
-        );
+    for ((api, version), excess) in cluster.trailing_bytes() {
+        let (bytes, has_undefined_tag) = (excess.bytes, excess.has_undefined_tag);
+        let value = TrailingBytesValue { api, version, bytes, has_undefined_tag };
+        recorder.record(ObserverEvent::TrailingBytes(value).into());
     }
 }

@@ -7,12 +7,14 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use cluster::{Cluster, NodeSpec};
 use history::{History, Key, Record, ShortageValue};
 use nemesis::internal::Step;
+use tokio::sync::OnceCell;
 use tracing::warn;
-use workloads::internal::PastEvents;
+use workloads::internal::{LaneSupport, PastEvents};
 
 use super::carried::Carried;
 use super::node_logs::NodeLogs;
 use super::store::RunDir;
+use super::trials::Trials;
 
 /// Holds a cluster from its creation until [`Host::destroy`].
 #[derive(Default)]
@@ -28,6 +30,9 @@ pub(super) struct Host {
     /// The latest run's partitions, with their last names in its history.
     partitions: Mutex<BTreeMap<Key, Key>>,
     pub(super) carried: Carried,
+    /// The trials on a discovered cluster, which the first run has made while that was healthy.
+    pub(super) trials: OnceCell<Trials>,
+    pub(super) lane_trial: OnceCell<Result<LaneSupport, String>>,
     /// The events of the lanes that the latest run has left for the next.
     pub(super) lasting_lanes: Arc<PastEvents>,
 }

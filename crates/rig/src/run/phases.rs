@@ -119,7 +119,7 @@ pub(super) async fn run_on(
         .map_err(|error| Failure::internal(format!("{}: {error}", run_dir.path().display())))?;
     let extensions = prepared.extensions.clone();
     let run = Run {
-        workloads: with_queue(&[plan.workloads(), extensions.workloads].concat()),
+        workloads: workloads_of(plan, &prepared),
         plan,
         program: &plan.program()?,
         stored: run_dir,
@@ -153,6 +153,10 @@ pub(super) async fn run_on(
     })?;
     let verdict = judge(&run_dir.history(), &extensions.checkers)?;
     Ok(Ended::Judged(Box::new(verdict)))
+}
+
+fn workloads_of(plan: &Plan, prepared: &Prepared) -> Vec<&'static dyn Workload> {
+    with_queue(&[plan.workloads(), prepared.extensions.workloads.clone()].concat())
 }
 
 #[derive(Clone)]
@@ -190,8 +194,13 @@ impl Run<'_> {
             () = self.interrupts.stopped() => return Err(Failure::interrupted_before_start()),
             started = Box::pin(starting) => started?,
         };
-        let adapted = Adapted::new(self.plan, &cluster)?;
-        let run = Run { plan: &adapted.plan, ..self.clone() };
+        let adapted = tokio::select! {
+            biased;
+            () = self.interrupts.stopped() => return Err(Failure::interrupted_before_start()),
+            adapted = Box::pin(Adapted::new(self.plan, &cluster, self.host)) => adapted?,
+        };
+        let workloads = workloads_of(&adapted.plan, &prepared);
+        let run = Run { plan: &adapted.plan, workloads, ..self.clone() };
         Box::pin(run.after_start(&adapted, (driver, cluster), &prepared, test, console)).await
     }
 
@@ -483,6 +492,10 @@ impl Run<'_> {
         workloads: &ClientSet,
         recovery: &mut Recovery<'_>,
     ) -> Result<(), Failure> {
+        if recovery.has_lost_all_brokers().await {
+            warn!("no broker is running, so nothing can be read back");
+            return Ok(());
+        }
         // A short `--recovery-limit` also shortens the remaining timeouts.
         let recovery_limit = Duration::from_millis(self.plan.recovery_limit_ms);
         let closing_limit = CLOSING_TIMEOUT.min(recovery_limit);

@@ -35,6 +35,16 @@ impl Recovery<'_> {
         }
     }
 
+    /// Returns true if every broker has exited, although the last heal has started it.
+    pub(super) async fn has_lost_all_brokers(&self) -> bool {
+        if self.is_recovered {
+            return false;
+        }
+        let ended = self.cluster.ended().await;
+        let mut brokers = self.cluster.nodes().iter().filter(|node| node.role.is_broker());
+        brokers.all(|node| ended.contains_key(&node.name))
+    }
+
     /// Reads the logs before a step that disturbs the recovered cluster again.
     pub(super) async fn read_logs(&self) {
         if self.is_recovered {
@@ -47,10 +57,11 @@ impl Recovery<'_> {
         let wait = self.cluster.await_recovery(self.timeout).await;
         self.recorder.record(wait.event(check, Expectation::Recovered));
         let report = wait.report;
+        let waited_s = report.waited_ms as f64 / 1000.0;
         if report.is_recovered() {
-            info!("recovered after {:.1} s", report.waited_ms as f64 / 1000.0);
+            info!("recovered after {waited_s:.1} s");
         } else {
-            warn!("the cluster did not recover within {} ms: {}", report.waited_ms, json!(report));
+            warn!("the cluster has not recovered after {waited_s:.1} s: {}", report.describe());
         }
         let mut value = json!(report);
         // All faults are healed and all nodes were started, so these nodes exited on their own.

@@ -66,6 +66,9 @@ pub struct Scenario {
     /// How many times each lane runs, side by side.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lane_copies: Option<u32>,
+    /// Restricts all lanes to what a broker without Kafka's replication can do.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub plain_lanes: bool,
     /// Variations of the scenario with different configs.
     #[serde(default)]
     pub variant: Vec<Variant>,

@@ -44,7 +44,7 @@ impl Scenario {
                 names: queue.topics.clone(),
                 partitions: queue.partitions_per_topic,
                 replication_factor: Some(plan.replication_factor)
-                    .filter(|factor| *factor != cluster.brokers.min(3)),
+                    .filter(|factor| *factor != cluster.brokers.min(3) || cluster.has_standbys()),
                 settings: plan.topic_config.clone(),
             },
             load: LoadShape {
@@ -60,6 +60,7 @@ impl Scenario {
             consumer: queue.consumer.extra.clone(),
             expect: expected.map(|it| (cluster.system.portable_name(), it)).into_iter().collect(),
             lane: plan.lanes.clone(),
+            plain_lanes: plan.plain_lanes,
             options,
             ..Self::default()
         };

@@ -8,6 +8,7 @@
 //! | validation | `validate.rs` | yes |
 //! | validation and layout of `[[lane]]` tables | `lanes.rs` | yes |
 //! | all errors in a file, by line | `problems.rs` | yes |
+//! | reduction to fewer brokers | `shape.rs` | yes |
 //! | lookup by name or path | `lookup.rs` | reads files |
 //! | evaluating a condition on a sample | `condition.rs` | yes |
 //! | polling until a condition holds | `poll.rs` | no |
@@ -34,6 +35,7 @@ mod plan;
 mod play;
 mod poll;
 mod problems;
+mod shape;
 pub(crate) mod states;
 mod support;
 mod unknown_name;
@@ -47,4 +49,5 @@ pub use outcome::{Outcome, compare, compare_run};
 pub use plan::{PlannedScenario, plan_all};
 pub(crate) use play::{Observers, Player};
 pub use problems::{problems, system_problems};
+pub use shape::CommonShape;
 pub use validate::{partitions_of, selectors_of};

@@ -136,6 +136,9 @@ impl Scenario {
         let mut cluster = ClusterPlan::default();
         given.cluster.apply(&mut cluster).map_err(blame)?;
         cluster.check_features().map_err(Failure::usage).map_err(blame)?;
+        if let Some(reduced) = self.reduced_to(cluster.system.definition().topology().max_brokers) {
+            return reduced.plan_for_any_app(flags);
+        }
         let patch = defaults().then(&self.tables(cluster.system)).then(&given);
         let mut plan = patch.draft().map_err(blame)?;
         for name in &self.load.workloads {
@@ -143,6 +146,7 @@ impl Scenario {
                 plan.workload = format!("{},{name}", plan.workload);
             }
         }
+        plan.plain_lanes = self.plain_lanes;
         let expected = self.expectation(&cluster, &plan.client);
         let is_supported = !matches!(expected, Expectation::Unsupported(_));
         if !self.is_generated() {
@@ -214,7 +218,10 @@ impl Scenario {
         cluster.tiered_storage = Some(self.cluster.tiered_storage);
         workload.topics = Some(self.topic.names.clone());
         workload.partitions = Some(self.topic.partitions);
-        workload.replication_factor = Some(self.replication_factor());
+        // A standby holds no replica that Metadata would list.
+        let lone = system.definition().topology().has_standbys.then_some(1);
+        workload.replication_factor =
+            Some(self.topic.replication_factor.or(lone).unwrap_or(self.replication_factor()));
         workload.topic_config = Some(Config::list(&self.topic.settings));
         workload.rate = Some(self.load.rate);
         workload.poll_share = Some(self.load.poll_share);

@@ -22,7 +22,8 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
         return Some(reason);
     }
     let definition = system.definition();
-    if scenario.cluster.brokers > definition.topology().max_brokers {
+    let max_brokers = definition.topology().max_brokers;
+    if scenario.cluster.brokers > max_brokers && scenario.reduced_to(max_brokers).is_none() {
         return Some(format!("it needs {} brokers", scenario.cluster.brokers));
     }
     if !scenario.load.workloads.is_empty() && !cluster.supports(Capability::Transactions) {
@@ -34,8 +35,11 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
     {
         return Some(format!("it needs the capability {}", Capability::ConsumerGroupProtocol));
     }
-    if !scenario.lane.is_empty() && !cluster.has_kafka_replication() {
+    if !scenario.lane.is_empty() && !scenario.plain_lanes && !cluster.has_kafka_replication() {
         return Some(format!("its lanes need {REPLICATION}"));
+    }
+    if !scenario.lane.is_empty() && cluster.has_standbys() {
+        return Some("its lanes need brokers that all serve clients".to_owned());
     }
     let name = system.portable_name();
     if provokes_anomaly(scenario)
@@ -83,7 +87,7 @@ fn provokes_anomaly(scenario: &Scenario) -> bool {
 }
 
 /// Any leader can report its high watermark, which its log has reached too.
-fn needs_replicas(condition: &Condition) -> bool {
+pub(super) fn needs_replicas(condition: &Condition) -> bool {
     match condition {
         Condition::Reached(_, key, who, _) => *who != [Selector::Leader(key.clone())],
         Condition::IsrIs(..)

@@ -97,13 +97,23 @@ fn check_service(
     plan: &AuxiliaryPlan,
     owner: Owner,
 ) -> Result<(), (&'static str, String)> {
-    let of_system =
-        [("protocol", service.protocol.is_some()), ("faults", service.faults.is_some())];
+    let of_system = [
+        ("protocol", service.protocol.is_some()),
+        ("faults", service.faults.is_some()),
+        ("broker", service.broker),
+    ];
     if let Some((key, _)) = of_system.into_iter().find(|it| it.1 && owner == Owner::Application) {
         return Err((key, format!("only a system's service takes `{key}`")));
     }
     if let Some(name) = service.after.iter().find(|name| !plan.services.contains_key(*name)) {
         return Err(("after", format!("this file has no service `{name}`")));
+    }
+    if service.broker && (service.protocol.is_some() || service.faults == Some(false)) {
+        return Err(("broker", "`broker` cannot be combined with `protocol` or `faults`".into()));
+    }
+    let is_broker = |name: &&String| plan.services.get(*name).is_some_and(|it| it.broker);
+    if let Some(name) = service.after.iter().find(is_broker).filter(|_| !service.broker) {
+        return Err(("after", format!("the broker `{name}` starts after all other services")));
     }
     match service.protocol {
         Some(_) if service.proxied().is_none() => {

@@ -136,11 +136,13 @@ pub struct Topology {
     pub(crate) max_brokers: u32,
     /// True if nodes can be dedicated controllers.
     pub(crate) has_controllers: bool,
+    /// True if only one node serves clients at a time.
+    pub(crate) has_standbys: bool,
 }
 
 impl Topology {
     pub(super) const KRAFT: Self =
-        Self { first_id: 1, max_brokers: u32::MAX, has_controllers: true };
+        Self { first_id: 1, max_brokers: u32::MAX, has_controllers: true, has_standbys: false };
 }
 
 /// A system's software, ready to run.

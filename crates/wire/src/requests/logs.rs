@@ -1,6 +1,7 @@
 //! Requests that read or write partition logs.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicI32, Ordering};
 
 use bytes::Bytes;
 use kafka_protocol::messages::delete_records_request::{
@@ -32,6 +33,15 @@ pub const EARLIEST: i64 = -2;
 /// `ListOffsets` timestamp for the record with the largest timestamp. Requires version 7.
 pub const MAX_TIMESTAMP: i64 = -3;
 const ACKS_ALL: i16 = -1;
+
+/// The `max_wait_ms` of [`fetch`]. It belongs to the process, because every probe and reader needs it.
+static FETCH_WAIT_MS: AtomicI32 = AtomicI32::new(0);
+
+/// Gives every later [`fetch`] a wait, for brokers that serve nothing without one.
+#[doc(hidden)]
+pub fn set_fetch_wait_ms(wait_ms: i32) {
+    FETCH_WAIT_MS.store(wait_ms, Ordering::Relaxed);
+}
 
 /// A partition to read from.
 #[derive(Clone, Copy, Debug)]
@@ -95,7 +105,7 @@ pub fn fetch(positions: &[FetchPosition<'_>], max_bytes: i32) -> FetchRequest {
     });
     FetchRequest::default()
         .with_replica_id(CONSUMER)
-        .with_max_wait_ms(0)
+        .with_max_wait_ms(FETCH_WAIT_MS.load(Ordering::Relaxed))
         .with_min_bytes(0)
         .with_max_bytes(max_bytes)
         .with_session_epoch(-1)

@@ -48,9 +48,22 @@ pub(super) fn unsupported(feature: &str) -> DriverError {
     DriverError::new(format!("unsupported-feature: the direct client has no {feature}"))
 }
 
-fn any(bootstrap: &str) -> &str {
-    let position = NEXT_SERVER.fetch_add(1, Ordering::Relaxed) % bootstrap.split(',').count();
-    bootstrap.split(',').nth(position).unwrap_or(bootstrap)
+/// Sends `request` to the bootstrap servers in turn, until one responds. A standby never does.
+async fn send_to_any<R: Api>(
+    bootstrap: &str,
+    versions: Versions,
+    request: &R,
+) -> Result<R::Response, String> {
+    let servers: Vec<&str> = bootstrap.split(',').collect();
+    let first = NEXT_SERVER.fetch_add(1, Ordering::Relaxed) % servers.len();
+    let mut result = Err(String::new());
+    for server in servers[first..].iter().chain(&servers[..first]) {
+        result = send(server, versions.clone(), request).await;
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
 }
 
 /// Returns the address of the partition's leader.
@@ -58,7 +71,7 @@ pub(super) async fn leader(
     bootstrap: &str,
     (topic, index): &TopicPartition,
 ) -> Result<String, String> {
-    let metadata = send(any(bootstrap), METADATA, &requests::metadata(&[topic])).await?;
+    let metadata = send_to_any(bootstrap, METADATA, &requests::metadata(&[topic])).await?;
     let listed = metadata.topics.first().ok_or(OMITTED)?;
     check(listed.error_code)?;
     let partition =
@@ -70,7 +83,7 @@ pub(super) async fn leader(
 /// Returns the address of the group's coordinator.
 pub(super) async fn coordinator(bootstrap: &str, group: &GroupId) -> Result<String, String> {
     let request = requests::find_coordinator(group);
-    let response = send(any(bootstrap), versions::FIND_COORDINATOR, &request).await?;
+    let response = send_to_any(bootstrap, versions::FIND_COORDINATOR, &request).await?;
     check(response.error_code)?;
     Ok(endpoint(&response.host, response.port))
 }

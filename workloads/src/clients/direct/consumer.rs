@@ -8,8 +8,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use history::internal::record_check::RecordReader;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::{FetchRequest, GroupId};
 use tokio::runtime::Handle;
 use wire::internal::{FetchedBatch, fetched_batches};
 use wire::requests::{self, EARLIEST, LATEST, Target};
@@ -27,9 +27,9 @@ use crate::shared::records::verifier::{RecordVerifier, Source};
 
 const FETCH: Versions = 4..=12;
 const LIST_OFFSETS: Versions = 1..=7;
-const MAX_BYTES: i32 = 1 << 20;
+pub(super) const MAX_BYTES: i32 = 1 << 20;
 /// A broker may need this long to load records from its store.
-const MAX_WAIT_MS: i32 = 500;
+pub(super) const MAX_WAIT_MS: i32 = 500;
 
 pub(super) struct Client {
     runtime: Handle,
@@ -88,14 +88,14 @@ impl Client {
             Position::Beginning => list_offset(&address, &cursor.tp, EARLIEST).await?,
             Position::End => list_offset(&address, &cursor.tp, LATEST).await?,
         };
-        let request = requests::fetch(&[Target::unfenced(&cursor.tp).at(from)], MAX_BYTES)
+        let mut request = requests::fetch(&[Target::unfenced(&cursor.tp).at(from)], MAX_BYTES)
             .with_isolation_level(self.reads_committed.into())
-            .with_max_wait_ms(if cursor.is_at_end { 0 } else { MAX_WAIT_MS })
             .with_min_bytes(1);
-        let mut response = send(&address, FETCH, &request).await?;
-        check(response.error_code)?;
-        let data =
-            response.responses.pop().and_then(|mut it| it.partitions.pop()).ok_or(OMITTED)?;
+        // Only a response can show the end again, so a request that fails is repeated with a wait.
+        if !std::mem::take(&mut cursor.is_at_end) {
+            request.max_wait_ms = MAX_WAIT_MS;
+        }
+        let data = fetch_partition(&address, &request).await?.ok_or(OMITTED)?;
         cursor.leader = Some(address).filter(|_| data.error_code == 0);
         Ok((data, from))
     }
@@ -171,7 +171,21 @@ impl Client {
     }
 }
 
-async fn list_offset(address: &str, tp: &TopicPartition, timestamp: i64) -> Result<i64, String> {
+/// Sends a request for one partition. Returns `None` if the response omits that.
+pub(super) async fn fetch_partition(
+    address: &str,
+    request: &FetchRequest,
+) -> Result<Option<PartitionData>, String> {
+    let mut response = send(address, FETCH, request).await?;
+    check(response.error_code)?;
+    Ok(response.responses.pop().and_then(|mut it| it.partitions.pop()))
+}
+
+pub(super) async fn list_offset(
+    address: &str,
+    tp: &TopicPartition,
+    timestamp: i64,
+) -> Result<i64, String> {
     let response = send(address, LIST_OFFSETS, &requests::list_offset(tp, timestamp)).await?;
     let found = response.topics.first().and_then(|it| it.partitions.first()).ok_or(OMITTED)?;
     check(found.error_code).map(|()| found.offset)

@@ -8,6 +8,7 @@
 mod brokers;
 mod consumer;
 mod producer;
+pub(crate) mod trial;
 
 use std::sync::Arc;
 

@@ -48,7 +48,7 @@ impl Client {
 }
 
 /// Returns the record's offset, if the broker reported one.
-async fn write(
+pub(super) async fn write(
     bootstrap: &str,
     tp: &TopicPartition,
     record: Payload,

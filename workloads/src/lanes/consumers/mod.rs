@@ -24,7 +24,7 @@ use self::member::{Consumer, Response};
 use self::messages::Message;
 pub(super) use self::state::Consumers;
 use self::state::InFlight;
-use super::brokers::{MARKER, METADATA, Retry};
+use super::brokers::{MARKER_TOPIC, METADATA, Retry};
 use super::lane::Lane;
 use super::routes::Role;
 use super::transcript::{Mark, inherit};
@@ -95,7 +95,7 @@ impl Lane {
     fn subscribe_member(&mut self, member: u8, subscription: &Subscription) {
         let name = |topic: &SubscribedTopic| match topic {
             SubscribedTopic::Own => self.names.topic.clone(),
-            SubscribedTopic::Shared => MARKER.topic.to_owned(),
+            SubscribedTopic::Shared => MARKER_TOPIC.to_owned(),
             SubscribedTopic::Missing => MISSING_TOPIC.to_owned(),
         };
         let Subscription { names, pattern } = subscription;
@@ -293,7 +293,7 @@ impl Lane {
 
     /// Reads the coordinator's metadata, so that no leader assigns a partition that it lacks.
     async fn refresh_sizes(&mut self, connection: &mut Connection) -> Result<(), WireError> {
-        let request = requests::metadata(&[self.names.topic.as_str(), MARKER.topic]);
+        let request = requests::metadata(&[self.names.topic.as_str(), MARKER_TOPIC]);
         let mut sizes = TopicSizes::new();
         for topic in send(connection, METADATA, &request).await?.topics {
             if topic.error_code != ResponseError::UnknownTopicOrPartition.code() {

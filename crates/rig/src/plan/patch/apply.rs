@@ -155,8 +155,9 @@ impl WorkloadOptions {
         }
         set_ms(&mut plan.warm_up_ms, "--warm-up", self.warm_up, millis_or_zero)?;
         set_ms(&mut plan.time_limit_ms, "--time-limit", self.time_limit, millis)?;
-        plan.replication_factor =
-            self.replication_factor.unwrap_or(plan.replication_factor.min(plan.cluster.brokers));
+        plan.replication_factor = self
+            .replication_factor
+            .unwrap_or(plan.replication_factor.min(plan.cluster.serving_brokers()));
         plan.vary_records = self.vary_records.or(plan.vary_records);
         set(&mut plan.client, self.client.as_ref());
         if let Some(path) = &self.app {

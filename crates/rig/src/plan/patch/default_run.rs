@@ -6,13 +6,13 @@ use std::time::Duration;
 use cluster::internal::Protocol;
 use history::Capability;
 use history::internal::lane::MIX;
-use nemesis::internal::SERVICE_FAULTS;
 use nemesis::{FaultKind, Rhythm};
 use workloads::registry::QUEUE;
 
 use super::PlanPatch;
-use super::options::NemesisOptions;
+use super::options::{Config, NemesisOptions};
 use crate::plan::Plan;
+use crate::plan::preflight::fault_prerequisite;
 use crate::process::exit::Failure;
 
 /// A producer has one request in flight per broker, so a stalled leader gets records for only as many
@@ -24,6 +24,17 @@ const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 const OBJECT_STORE_RATE_PER_S: f64 = 100.0;
 /// Time for one cycle of episodes on an application that starts within a few seconds.
 const APPLICATION_TIME_LIMIT: Duration = Duration::from_secs(100);
+
+fn with_mix() -> Vec<String> {
+    [QUEUE, MIX].map(str::to_owned).into()
+}
+
+impl Plan {
+    /// Returns true if the workloads are those that a steered run has by default.
+    pub(crate) fn has_default_mix(&self) -> bool {
+        self.is_steered() && self.workload == with_mix().join(",")
+    }
+}
 
 impl NemesisOptions {
     /// Returns true if an option chooses the faults, their targets or their timing.
@@ -52,13 +63,15 @@ impl PlanPatch {
         })
     }
 
-    /// Returns what `plan` lacks to be steered, if these options leave the faults to the default.
+    /// Returns what `plan` lacks to be steered by replicas, if these options leave the faults to the default.
     pub fn lacks_for_steering(&self, plan: &Plan) -> Option<&'static str> {
         let is_default = !self.nemesis.chooses_faults()
             && self.run.swarm != Some(true)
             && self.nemesis.steered.is_none();
-        // Another broker has episodes with other prerequisites.
-        if !is_default || plan.is_steered() || plan.cluster.system.definition().needs_discovery() {
+        // Without replica probes, another broker has episodes with other prerequisites.
+        let has_own = plan.cluster.system.definition().needs_discovery()
+            && !plan.cluster.supports(Capability::ReplicaProbes);
+        if !is_default || plan.is_steered_by_replicas() || has_own {
             return None;
         }
         self.draft_steered_by_replicas(plan).ok()?.err()
@@ -74,7 +87,19 @@ impl PlanPatch {
     }
 
     fn draft_black_box(&self, unsteered: &Plan) -> Result<Option<Plan>, Failure> {
-        let (cluster, mut defaults) = (&unsteered.cluster, Self::steering(&SERVICE_FAULTS));
+        let cluster = &unsteered.cluster;
+        let (mut faults, mut left_out) = (cluster.black_box_faults().to_vec(), None);
+        if cluster.is_lone_broker() {
+            let (fault, image) = (FaultKind::POWER_OFF, cluster.kafka_image.as_deref());
+            match fault_prerequisite(fault.spec().needs, cluster.system, cluster.backend, image) {
+                Ok(()) => faults.push(fault),
+                Err(failure) => left_out = Some(vec![Config(format!("{fault}={failure}"))]),
+            }
+        }
+        let mut defaults = Self::steering(&faults);
+        defaults.nemesis.left_out = left_out;
+        // Discovery removes what the brokers turn out not to support.
+        defaults.workload.workload = unsteered.workloads().is_empty().then(with_mix);
         // A broker that is cut off from the others must still reach a controller.
         let has_controllers = cluster.system.definition().topology().has_controllers;
         defaults.cluster.controllers = (has_controllers && cluster.brokers > 1).then_some(1);
@@ -106,12 +131,11 @@ impl PlanPatch {
             defaults.workload.partitions = u32::try_from(partitions).ok();
             defaults.workload.producers = Some(PRODUCERS);
             defaults.producer.delivery_timeout = Some(DELIVERY_TIMEOUT);
-            // Only a running broker of another system shows whether it has the APIs of lanes.
             let cluster = &unsteered.cluster;
-            let has_mix = unsteered.workloads().is_empty()
-                && cluster.supports(Capability::Transactions)
-                && !cluster.system.definition().needs_discovery();
-            defaults.workload.workload = has_mix.then(|| [QUEUE, MIX].map(str::to_owned).into());
+            let has_lanes = cluster.supports(Capability::Transactions)
+                || cluster.system.definition().needs_discovery();
+            defaults.workload.workload =
+                (has_lanes && unsteered.workloads().is_empty()).then(with_mix);
         }
         let mut plan = defaults.then(self).draft()?;
         if !plan.is_steered_by_replicas() {

@@ -196,11 +196,12 @@ options! {
         /// Number of consumers.
         #[arg(long, value_name = "N")]
         consumers: u32,
-        /// Client library: librdkafka, java, java:VERSION or exec:COMMAND.
+        /// Client library: librdkafka, java, java:VERSION, wire or exec:COMMAND.
         ///
         /// The java client is Apache Kafka's kafka-clients. COMMAND starts a client driver, which
         /// uses JSON lines on stdin and stdout. It is split at unquoted spaces and run without a
-        /// shell. The rig's own client verifies the writes.
+        /// shell. wire is the rig's own client, for a system.toml whose broker librdkafka cannot use.
+        /// That client verifies the writes on such a system, and librdkafka on the others.
         #[arg(long, value_name = "CLIENT")]
         client: ClientChoice,
         /// Test the application that this file describes.

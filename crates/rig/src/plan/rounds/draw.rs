@@ -84,6 +84,9 @@ pub fn unsupported(cluster: &ClusterPlan) -> Option<String> {
     if let Some(lacking) = cluster.system.definition().lacks(Needs::FileCalls) {
         return Some(format!("rounds need {lacking}"));
     }
+    if cluster.has_standbys() {
+        return Some("rounds need brokers that all serve clients".to_owned());
+    }
     // Either shows, before any broker runs, that the system has the many APIs that lanes use.
     let has_apis = cluster.has_kafka_replication() || cluster.supports(Capability::Transactions);
     (!has_apis).then(|| {
@@ -179,6 +182,7 @@ fn base_plan(flags: &PlanPatch, seed: u64) -> Result<Plan, Failure> {
     (own.run.seed, own.run.name) = (Some(seed), Some("round".to_owned()));
     let mut plan = resolve(&[flags, &own])?;
     plan.cluster.varied_partitions &= plan.cluster.has_kafka_replication();
+    plan.plain_lanes = !plan.cluster.has_kafka_replication();
     plan.add_short_timeouts();
     add_config(&mut plan.cluster, CONTROLLER_LINGER.0, CONTROLLER_LINGER.1);
     Ok(plan)

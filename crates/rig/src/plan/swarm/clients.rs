@@ -41,7 +41,7 @@ impl Draw<'_> {
             && given.cluster.tiered_storage != Some(true)
             && !self.is_given_config_like(&CONFLICTS)
             // Only a running client driver reports whether it has transactions.
-            && !matches!(given.workload.client, Some(ClientChoice::Exec(_)));
+            && !matches!(given.workload.client, Some(ClientChoice::Exec(_) | ClientChoice::Wire));
         let workload = TRANSACTIONAL.choose(&mut rng);
         let is_drawn = rng.random_bool(TRANSACTIONS_PROBABILITY) && is_possible;
         let Some(workload) = workload.filter(|_| is_drawn) else { return };

@@ -1,5 +1,6 @@
 //! Starts the tasks that observe the cluster and the host throughout a run.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,15 +10,20 @@ use history::internal::ObserverEvent;
 use history::{Key, Record};
 use nemesis::internal::supervise;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
+use tracing::warn;
 use workloads::internal::RecordVerifier;
 
 use super::Run;
 use crate::plan::system::BackendKind;
+use crate::process::quoting::sanitized;
 use crate::run::hidden_losses::{sample_offsets, sampled_groups};
 use crate::run::observer::{Observer, ProbeMethod, ProbeRequests, watch_cpu_contention};
 use crate::run::reactions::Reactions;
 use crate::run::starvation::watch_starvation;
 use crate::run::transactions;
+
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 impl Run<'_> {
     /// Spawns the observer tasks. Dropping the returned set stops them.
@@ -31,6 +37,10 @@ impl Run<'_> {
         let mut watching = JoinSet::new();
         watching.spawn(watch_starvation(Arc::clone(&self.recorder) as Arc<dyn Record>));
         watching.spawn(supervise(Arc::clone(cluster), self.recorder.clone()));
+        // The faults on a built-in system make nodes exit on purpose, and report that themselves.
+        if cluster.discovery().is_some() {
+            watching.spawn(announce_exits(Arc::clone(cluster)));
+        }
         let probing = &self.plan.probing;
         if probing.interval_ms == 0 {
             return watching;
@@ -82,5 +92,19 @@ impl Run<'_> {
             watching.spawn(observer.observe(reactions.clone()));
         }
         watching
+    }
+}
+
+/// Prints the first exit of each node that no signal has caused, with the end of its log.
+async fn announce_exits(cluster: Arc<Cluster>) {
+    let mut announced = BTreeSet::new();
+    loop {
+        sleep(EXIT_POLL_INTERVAL).await;
+        if let Some((node, _)) = cluster.crashed(|node| !announced.contains(&node)).await
+            && let Some(how) = cluster.ended().await.remove(&node)
+        {
+            format!("{node}: {how}").lines().for_each(|line| warn!("{}", sanitized(line)));
+            announced.insert(node);
+        }
     }
 }

@@ -66,6 +66,8 @@ pub(super) struct Manifest {
     pub(super) capabilities: Vec<Capability>,
     pub(super) first_id: Option<u32>,
     pub(super) max_brokers: Option<NonZeroU32>,
+    /// True if only one node serves clients at a time.
+    pub(super) standby: bool,
     #[serde(deserialize_with = "failover_time")]
     pub(super) failover_time: Option<Duration>,
     services: BTreeMap<String, NodeDefinition>,
@@ -137,6 +139,10 @@ impl Manifest {
             invalid("program", "or `image` is required")
         } else if !self.listens_on(CLIENT_PORT) {
             invalid("ports", "must include 9092, the port for clients")
+        } else if self.standby && self.max_brokers.is_some_and(|it| it.get() == 1) {
+            invalid("standby", "needs a second node; raise `max-brokers`")
+        } else if self.standby && self.capabilities.contains(&Capability::ReplicaProbes) {
+            invalid("standby", "rules out the capability replica-probes")
         } else if self.first_id > Some(MAX_FIRST_ID) {
             invalid("first-id", &format!("must be at most {MAX_FIRST_ID}"))
         } else if self.prepare.iter().any(Vec::is_empty) {

@@ -131,6 +131,7 @@ impl Definition for SystemDir {
             first_id: manifest.first_id.unwrap_or(1),
             max_brokers: manifest.max_brokers.map_or(u32::MAX, NonZeroU32::get),
             has_controllers: manifest.listens_on(CONTROLLER_PORT),
+            has_standbys: manifest.standby,
         })
     }
 

@@ -165,12 +165,16 @@ impl System for Configured {
         self.system.manifest.listens_on(OBSERVER_PORT)
     }
 
+    fn has_standbys(&self) -> bool {
+        self.system.manifest.standby
+    }
+
     fn ready_checks(&self, node: &NodeSpec, all: &[NodeSpec]) -> Vec<ReadyCheck> {
         let (ready, values) = (&self.system.manifest.ready, self.values(node, all));
         let checks = [
             ready.log.as_ref().map(|text| ReadyCheck::Log(text.render(&values))),
             ready.command.as_ref().map(|argv| ReadyCheck::Command(self.command(argv, &values))),
-            node.role.is_broker().then_some(ReadyCheck::Advertised),
+            (node.role.is_broker() && !self.has_standbys()).then_some(ReadyCheck::Advertised),
         ];
         checks.into_iter().flatten().collect()
     }
