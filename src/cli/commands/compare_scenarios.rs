@@ -13,7 +13,7 @@ use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::run::build::Build;
 use rig::internal::run::client_driver;
 use rig::internal::run::store::{RunDir, can_store_in, near, write_json};
-use rig::internal::scenario::{Scenario, find};
+use rig::internal::scenario::{CommonShape, Scenario, find};
 use tracing::{info, warn};
 
 use crate::cli::{CompareArgs, Format, given_flags};
@@ -34,14 +34,21 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
         Some(_) if args.runs.is_empty() => Vec::new(),
         _ => find(&scenario_names(&args.runs))?,
     };
+    let patches = args.test.campaign_patch()?.for_systems(&args.systems)?;
+    let clusters = patches.iter().map(cluster_of).collect::<Result<Vec<_>, _>>()?;
+    let shape = CommonShape::of(&clusters);
+    for scenario in &mut scenarios {
+        if let Some(reduced) = scenario.reduced_to(shape.max_brokers) {
+            *scenario = reduced;
+        }
+    }
     let count = args.experiments.unwrap_or(0).into();
-    scenarios.extend(compared_rounds(count, args.test.patch.run.seed.unwrap_or(0))?);
+    scenarios.extend(compared_rounds(count, args.test.patch.run.seed.unwrap_or(0), shape)?);
     let mut names = BTreeSet::new();
     if let Some(repeated) = scenarios.iter().find(|it| !names.insert(it.name.replace('/', "-"))) {
         return Err(Failure::usage(format!("scenario {} is given twice", repeated.name)));
     }
     let seed = args.test.patch.run.seed.unwrap_or_else(fresh_seed);
-    let patches = args.test.campaign_patch()?.for_systems(&args.systems)?;
     let plans = patches.into_iter().map(|flags| plans(args, flags, seed, &scenarios));
     let plans = plans.collect::<Result<Vec<_>, _>>()?;
     let dir = directory(args)?;
@@ -107,6 +114,12 @@ fn validate(args: &CompareArgs) -> Result<(), Failure> {
     can_store_in(&args.test.results)
 }
 
+fn cluster_of(flags: &PlanPatch) -> Result<ClusterPlan, Failure> {
+    let mut cluster = ClusterPlan::default();
+    flags.cluster.apply(&mut cluster)?;
+    Ok(cluster)
+}
+
 /// Builds one plan per scenario, and installs and identifies the software if it will run.
 fn plans(
     args: &CompareArgs,
@@ -116,8 +129,7 @@ fn plans(
 ) -> Result<(Vec<Plan>, Option<Build>), Failure> {
     flags.cluster.fixed_placement = Some(true);
     (flags.run.seed, flags.run.record_states) = (Some(seed), Some(true));
-    let mut cluster = ClusterPlan::default();
-    flags.cluster.apply(&mut cluster)?;
+    let cluster = cluster_of(&flags)?;
     let build = (!args.stored).then(|| Build::of(&cluster)).transpose()?;
     if !args.stored {
         flags.workload.client.as_ref().map(client_driver::prepare).transpose()?;

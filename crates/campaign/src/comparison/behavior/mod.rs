@@ -11,6 +11,7 @@
 //! | `rerun.rs` | plans the reruns for undecided values, and decides by them | yes |
 //! | `deliberate.rs` | the accepted differences | reads files |
 //! | `outcome.rs`, `report.rs`, `page.rs` | the outcome, and text, Markdown, JSON and HTML output | yes |
+//! | `short_names.rs` | the systems' names on the page | yes |
 //! | `side.rs` | finds a system's stored runs | no |
 //! | `runs.rs` | compares the stored runs | no |
 //! | `play.rs` | plays the missing runs | no |
@@ -29,6 +30,7 @@ mod responses;
 mod roles;
 mod runs;
 mod settling;
+mod short_names;
 mod side;
 #[cfg(test)]
 mod tests;

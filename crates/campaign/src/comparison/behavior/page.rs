@@ -1,29 +1,48 @@
-//! Renders both timelines of each scenario as one self-contained HTML page.
+//! Renders a comparison as one self-contained HTML page: its status, the differences of the
+//! responses, and both timelines of each scenario.
 
 use std::path::Path;
 
 use maud::{DOCTYPE, Markup, html};
-use report::internal::page::{head, url_path};
+use report::internal::page::{head, inert, url_path};
 use report::internal::table::Text;
+use rig::internal::process::exit::Exit;
 
 use super::cell::{AlignedStep, Field, Status};
 use super::outcome::Outcome;
-use super::report::{Compared, Report};
+use super::report::{Compared, Report, Tested};
+use super::short_names::ShortNames;
 
 const COLUMNS: [Field; 5] =
     [Field::Leader, Field::Isr, Field::HighWatermark, Field::LastStableOffset, Field::Result];
 
 /// Renders the page that is stored in `dir`.
 pub fn page(report: &Report, dir: &Path) -> String {
+    let systems: Vec<&str> = report.builds.iter().map(|it| it.system.as_str()).collect();
+    let names = ShortNames::new(&systems);
+    let short: Vec<&str> = systems.iter().map(|system| names.of(system)).collect();
+    let title = match short.split_first() {
+        Some((baseline, others)) => format!("{} compared with {baseline}", others.join(", ")),
+        None => "Scenario comparison".to_owned(),
+    };
+    let (class, status) = match report.exit() {
+        Exit::Valid => ("same", "NO NEW DIFFERENCE"),
+        Exit::Invalid => ("differs", "DIFFERENT"),
+        _ => ("open", "UNDECIDED"),
+    };
     let page = html! {
         (DOCTYPE)
         html lang="en" {
-            head { (head("Scenario comparison", &[include_str!("page.css")])) }
+            head { (head(&title, &[include_str!("page.css")])) }
             body {
-                h1 { "Scenario comparison" }
-                p { (report.summary()) }
-                ul { @for line in report.build_lines() { li { (line) } } }
-                @for responses in &report.responses { (responses.html()) }
+                h1 { (title) }
+                p class={ "status " (class) } { strong { (status) } " " (report.summary()) }
+                ul { @for Tested { system, build } in &report.builds { li {
+                    b { (names.of(system)) }
+                    @if names.of(system) != system { " is " code { (system) } }
+                    @if let Some(build) = build { ": " (build) }
+                } } }
+                @for it in &report.responses { (it.html(&names.of_pair(&it.systems), dir)) }
                 @if !report.responses.is_empty() { h2 { "Scenarios" } }
                 p {
                     "Each row shows the result of a step. Before a step that acts on the cluster, it "
@@ -31,30 +50,31 @@ pub fn page(report: &Report, dir: &Path) -> String {
                     span.different { "different" } " " span.undecided { "undecided" } " "
                     span.timing { "same in a rerun that let it settle" }
                 }
-                @for scenario in &report.scenarios { (section(scenario, dir)) }
+                @for scenario in &report.scenarios { (section(scenario, &names.of_pair(&scenario.systems), dir)) }
             }
         }
     };
-    page.into_string()
+    inert(&page.into_string())
 }
 
-fn section(scenario: &Compared, dir: &Path) -> Markup {
-    let links = scenario.systems.iter().zip(&scenario.runs).filter_map(|(system, run)| {
+fn section(scenario: &Compared, systems: &[String; 2], dir: &Path) -> Markup {
+    let lines = scenario.lines(systems);
+    let reports = systems.iter().zip(&scenario.runs).filter_map(|(system, run)| {
         let page = Some(run.as_ref()?.join("report.html")).filter(|it| it.exists())?;
         Some((system, url_path(&page.strip_prefix(dir).ok()?.to_string_lossy())))
     });
     let ends = scenario.steps.iter().flat_map(|step| step.end_ms).flatten();
     let total_ms = ends.fold(1, u64::max);
     html! {
-        details id=(scenario.scenario) open[scenario.outcome <= Outcome::Deliberate && !scenario.lines().is_empty()] {
-            summary { (scenario.title()) }
-            p { @for (system, path) in links { a href={ "./" (path) } { "Run on " (system) } " " } }
-            ul { @for line in scenario.lines() { li { (Text::Prose(line).html()) } } }
+        details id=(scenario.scenario) open[scenario.outcome <= Outcome::Deliberate && !lines.is_empty()] {
+            summary { (scenario.title(systems)) }
+            p { @for (system, path) in reports { a href={ "./" (path) } { "Run on " (system) } " " } }
+            ul { @for line in lines { li { (Text::Prose(line).html()) } } }
             @if !scenario.steps.is_empty() { div.scroll { table {
                 thead {
                     tr {
                         th rowspan="2" colspan="2" { "step" }
-                        @for system in &scenario.systems { th.side colspan=(COLUMNS.len() + 1) { (system) } }
+                        @for system in systems { th.side colspan=(COLUMNS.len() + 1) { (system) } }
                     }
                     tr { @for _ in 0..2 {
                         th.side { "time" }
@@ -63,7 +83,7 @@ fn section(scenario: &Compared, dir: &Path) -> Markup {
                 }
                 tbody { @for step in &scenario.steps { tr {
                     td { (step.number) }
-                    td { code { (step.text) } }
+                    td.step { code { (step.text) } }
                     @for side in 0..2 { (state(step, side, total_ms)) }
                 } } }
             } } }

@@ -124,23 +124,22 @@ impl Compared {
         };
     }
 
-    pub(super) fn title(&self) -> String {
-        format!("{} ({}): {}", self.scenario, self.systems.join(", "), self.outcome.label())
+    pub(super) fn title(&self, systems: &[String; 2]) -> String {
+        format!("{} ({}): {}", self.scenario, systems.join(", "), self.outcome.label())
     }
 
     /// Returns the problems, the new differences, the accepted ones with their reasons, and the
     /// undecided values.
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(super) fn lines(&self, systems: &[String; 2]) -> Vec<String> {
         let mut lines = self.problems.clone();
         let mut differences: Vec<_> = self.differences.iter().collect();
         differences.sort_by_key(|it| it.deliberate.as_deref());
         for group in differences.chunk_by(|one, other| one.deliberate == other.deliberate) {
             lines.extend(group[0].deliberate.iter().map(|reason| format!("Deliberate: {reason}")));
-            lines.extend(group.iter().map(|it| it.describe(&self.systems)));
+            lines.extend(group.iter().map(|it| it.describe(systems)));
         }
-        lines.extend(
-            self.undecided.iter().map(|it| format!("undecided: {}", it.describe(&self.systems))),
-        );
+        lines
+            .extend(self.undecided.iter().map(|it| format!("undecided: {}", it.describe(systems))));
         if matches!(self.outcome, Outcome::Different | Outcome::Undecided) {
             lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         }
@@ -184,7 +183,7 @@ impl Report {
         )
     }
 
-    pub(super) fn build_lines(&self) -> impl Iterator<Item = String> {
+    fn build_lines(&self) -> impl Iterator<Item = String> {
         self.builds.iter().filter_map(|it| Some(format!("{}: {}", it.system, it.build.as_ref()?)))
     }
 
@@ -233,8 +232,8 @@ impl Report {
     fn render(&self, format: Format) -> String {
         let mut document = Document::new(format);
         for scenario in self.scenarios.iter().filter(|it| it.outcome != Outcome::Same) {
-            document.heading(&scenario.title());
-            for line in scenario.lines() {
+            document.heading(&scenario.title(&scenario.systems));
+            for line in scenario.lines(&scenario.systems) {
                 document.bullet(Text::Prose(line));
             }
             let runs =
@@ -253,7 +252,7 @@ impl Report {
         }
         document.footer(&self.summary());
         for responses in &self.responses {
-            document.line(responses.summary());
+            document.line(responses.summary(&responses.systems));
         }
         document.finish()
     }

@@ -94,7 +94,7 @@ impl Side {
             && without_proxies(stored) == without_proxies(plan)
             && stored.client == plan.client
             && stored.topic_config == plan.topic_config
-            && stored.lanes == plan.lanes
+            && (&stored.lanes, stored.plain_lanes) == (&plan.lanes, plan.plain_lanes)
             && stored.queue == plan.queue
     }
 }

@@ -1,5 +1,6 @@
 //! Groups the differences of all lanes by API, field and pair of values, and rates each API.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -7,6 +8,7 @@ use history::internal::lane::ApiVersions;
 use serde::Serialize;
 
 use super::super::outcome::Outcome;
+use super::impact::Harm;
 use super::lane::{Found, Key, LaneComparison};
 
 /// The comparison of two systems' responses to all compared lanes.
@@ -18,7 +20,7 @@ pub(in super::super) struct Responses {
     pub(super) compared_steps: usize,
     /// Ordered by outcome.
     pub(super) apis: Vec<Api>,
-    /// Ordered by outcome.
+    /// Ordered by outcome, and then by harm.
     pub(in super::super) groups: Vec<Group>,
     #[serde(skip)]
     counts: BTreeMap<String, usize>,
@@ -43,6 +45,7 @@ pub(in super::super) struct Group {
     pub(in super::super) key: Key,
     /// [`Outcome::Undecided`] until a rerun has confirmed a new difference.
     pub(in super::super) outcome: Outcome,
+    pub(super) harm: Harm,
     /// The reason why the difference is accepted, if it is.
     pub(super) deliberate: Option<String>,
     pub(super) lanes: Vec<String>,
@@ -57,6 +60,8 @@ pub(in super::super) struct Group {
 pub(super) struct Shrunk {
     pub(super) file: PathBuf,
     pub(super) steps: usize,
+    /// The lane's steps, with the APIs that they call.
+    pub(super) requests: Vec<String>,
 }
 
 impl Responses {
@@ -77,7 +82,8 @@ impl Responses {
         for (api, count) in lane.responses {
             *self.counts.entry(api).or_default() += count;
         }
-        for found in lane.found {
+        let parts = |it: Found| if reason(&it).is_some() { vec![it] } else { it.by_signature() };
+        for found in lane.found.into_iter().flat_map(parts) {
             let deliberate = reason(&found).map(str::to_owned);
             let is_own = |it: &Group| it.key == found.key && it.deliberate == deliberate;
             let index = self.groups.iter().position(is_own).unwrap_or(self.groups.len());
@@ -88,7 +94,8 @@ impl Responses {
                     None => Outcome::Undecided,
                 };
                 let (key, lanes, found) = (found.key.clone(), Vec::new(), Vec::new());
-                self.groups.push(Group { key, outcome, deliberate, lanes, scenario: None, found });
+                let (harm, scenario) = (Harm::of(&key), None);
+                self.groups.push(Group { key, outcome, harm, deliberate, lanes, scenario, found });
             }
             self.groups[index].lanes.push(found.prefix.name.clone());
             self.groups[index].found.push((scenario, found));
@@ -97,7 +104,9 @@ impl Responses {
 
     /// Rates the APIs, once the outcomes of the groups are final.
     pub(in super::super) fn conclude(&mut self) {
-        let order = |it: &Group| (it.outcome, it.deliberate.clone(), it.key.clone());
+        let order = |it: &Group| {
+            (it.outcome, it.deliberate.clone(), it.harm, Reverse(it.lanes.len()), it.key.clone())
+        };
         self.groups.sort_by_cached_key(order);
         let advertised = self.versions.iter().flat_map(BTreeMap::keys);
         let names: BTreeSet<_> = advertised.chain(self.counts.keys()).collect();

@@ -15,9 +15,11 @@ use serde_json::{Value as Json, json};
 use super::normalize::Normalizer;
 
 /// Stands for the API in the differences of a whole lane.
-const LANE: &str = "lane";
+pub(super) const LANE: &str = "lane";
+pub(super) const VERDICT: &str = "verdict";
+pub(super) const VALID: &str = "valid";
 /// Stands for the field if one side has no fields.
-const RESPONSE: &str = "response";
+pub(super) const RESPONSE: &str = "response";
 /// Stands for the field if only one side has a config as an override of the topic.
 const OVERRIDES: &str = "topic overrides";
 /// The `config_source` of such a config.
@@ -79,6 +81,22 @@ pub(in super::super) struct Found {
 }
 
 impl Found {
+    /// Splits a verdict with several signatures, if the lane is valid on the other system. Each
+    /// combination would otherwise be a difference of its own, and shrink badly.
+    pub(super) fn by_signature(self) -> Vec<Self> {
+        let Key { api, field, values } = &self.key;
+        let failed = values.iter().position(|it| it == VALID).map(|side| 1 - side);
+        let Some(side) = failed.filter(|_| api == LANE && field == VERDICT) else {
+            return vec![self];
+        };
+        let part = |signature: &str| {
+            let mut part = self.clone();
+            signature.clone_into(&mut part.key.values[side]);
+            part
+        };
+        values[side].split(", ").collect::<BTreeSet<_>>().into_iter().map(part).collect()
+    }
+
     /// Returns `FIELD=VALUE` for the arguments and configs of the steps, and `restart` after one.
     pub(in super::super) fn conditions(&self) -> BTreeSet<String> {
         fn add(name: &str, value: &Json, all: &mut BTreeSet<String>) {
@@ -142,7 +160,7 @@ pub(super) fn compare_lane(plan: &LanePlan, mut runs: [Recorded; 2]) -> LaneComp
     if let [Some(one), Some(other)] = runs.map(|run| run.verdict)
         && one != other
     {
-        let key = Key::new(LANE, "verdict", [one, other]);
+        let key = Key::new(LANE, VERDICT, [one, other]);
         result.found.push(Found { key, prefix: plan.clone(), detail: None });
     }
     result

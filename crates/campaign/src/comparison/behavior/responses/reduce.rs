@@ -17,7 +17,8 @@ use super::super::outcome::Outcome;
 use super::super::play::Player;
 use super::super::side::{Side, names};
 use super::groups::{Group, Responses, Shrunk};
-use super::lane::Key;
+use super::lane::{Found, Key};
+use super::requests::request_lines;
 use super::rounds::LANES_PER_ROUND;
 use super::stored::compare_lanes;
 use crate::rounds::Shrinker;
@@ -108,6 +109,7 @@ impl<'a> Reduction<'a> {
         for (number, group, shrinker) in confirmed {
             let (Key { api, field, values }, phases) = (&group.key, shrinker.finish());
             let (steps, [one, other]) = (length(&phases), self.sides.map(|side| &side.name));
+            let requests = request_lines(&phases);
             let lane = vec![LanePlan { name: "a".to_owned(), compared: true, phases }];
             let scenario = Scenario {
                 title: format!("{field} of {api}"),
@@ -118,7 +120,7 @@ impl<'a> Reduction<'a> {
             };
             let file = self.sides[1].dir.join(format!("difference-{number}.toml"));
             write_file(&file, &scenario.to_toml()?)?;
-            group.scenario = Some(Shrunk { file, steps });
+            group.scenario = Some(Shrunk { file, steps, requests });
         }
         Ok(())
     }
@@ -183,7 +185,8 @@ impl<'a> Reduction<'a> {
         let mut keys: Vec<Vec<Key>> = Vec::new();
         for mut lane in compared {
             lane.found.retain(|it| self.deliberate.response_reason(systems, it).is_none());
-            keys.push(lane.found.into_iter().map(|it| it.key).collect());
+            let parts = lane.found.into_iter().flat_map(Found::by_signature);
+            keys.push(parts.map(|it| it.key).collect());
         }
         keys.resize(lanes.len(), Vec::new());
         Ok(keys)

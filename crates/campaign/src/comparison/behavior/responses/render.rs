@@ -1,24 +1,30 @@
 //! Describes a comparison of responses, for a terminal, in Markdown and in HTML.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+
 use maud::{Markup, html};
 use report::internal::document::Document;
+use report::internal::page::url_path;
 use report::internal::table::{Format, Table, Text};
 use rig::internal::run::store::near;
 
 use super::super::outcome::Outcome;
 use super::groups::{Group, Responses, Shrunk};
+use super::impact::{BEHAVIORS, Harm};
 use super::lane::Key;
 use super::normalize::OPEN;
 
 const NOT_COMPARED: &str = "not compared";
 
 impl Responses {
-    pub(in super::super) fn summary(&self) -> String {
+    /// Like every method here, calls the two systems by the names in `systems`.
+    pub(in super::super) fn summary(&self, systems: &[String; 2]) -> String {
         let count = |outcome| self.groups.iter().filter(|it| it.outcome == outcome).count();
         format!(
             "Lanes of {}: {}, with {} responses in {} of {} steps. Differences: {} new, {} \
              undecided, {} deliberate, {} unsupported.",
-            self.systems.join(" and "),
+            systems.join(" and "),
             self.lanes,
             self.apis.iter().map(|api| api.responses).sum::<usize>(),
             self.compared_steps,
@@ -30,8 +36,8 @@ impl Responses {
         )
     }
 
-    fn describe(&self, group: &Group) -> String {
-        let (Key { api, field, values }, [one, other]) = (&group.key, &self.systems);
+    fn describe(group: &Group, [one, other]: &[String; 2]) -> String {
+        let Key { api, field, values } = &group.key;
         let lanes = match &*group.lanes {
             [only] => format!("lane {only}"),
             all => format!("{} lanes", all.len()),
@@ -46,11 +52,14 @@ impl Responses {
     fn sections(&self) -> impl Iterator<Item = (String, &[Group])> {
         let is_adjacent = |one: &Group, other: &Group| {
             (one.outcome, &one.deliberate) == (other.outcome, &other.deliberate)
+                && (one.outcome != Outcome::Different || one.harm == other.harm)
         };
         self.groups.chunk_by(is_adjacent).map(|groups| {
             let heading = match (&groups[0].deliberate, groups[0].outcome) {
                 (Some(reason), _) => format!("Deliberate: {reason}"),
-                (_, Outcome::Different) => "Different responses".to_owned(),
+                (_, Outcome::Different) => {
+                    format!("Different responses: {}", groups[0].harm.heading())
+                }
                 (_, Outcome::Unsupported) => "Unsupported requests".to_owned(),
                 _ => "Undecided, because no rerun confirmed a difference".to_owned(),
             };
@@ -58,8 +67,33 @@ impl Responses {
         })
     }
 
-    fn api_table(&self) -> Table {
-        let versions = self.systems.iter().map(|name| format!("versions on {name}"));
+    /// Rates each behavior by its worst API or omitted feature.
+    fn behavior_table(&self) -> Table {
+        let mut table = Table::default().columns(["behavior", "outcome", "unsupported"]);
+        table = table.numbers(["differences", "responses"]);
+        for (behavior, names) in BEHAVIORS {
+            let apis = || self.apis.iter().filter(|api| names.contains(&api.name.as_str()));
+            let groups = || self.groups.iter().filter(|it| names.contains(&it.key.api.as_str()));
+            let rated = apis().filter_map(|api| Some((api.outcome?, &api.name)));
+            let rated: Vec<_> = rated.chain(groups().map(|it| (it.outcome, &it.key.api))).collect();
+            let (lacking, compared): (Vec<_>, Vec<_>) =
+                rated.into_iter().partition(|it| it.0 == Outcome::Unsupported);
+            // What both systems have is rated, and the rest is named beside it.
+            let outcome = compared.iter().map(|it| it.0).min().or(lacking.first().map(|it| it.0));
+            let lacking: BTreeSet<&str> = lacking.iter().map(|it| it.1.as_str()).collect();
+            table.row([
+                behavior.to_owned(),
+                outcome.map_or(NOT_COMPARED, Outcome::label).to_owned(),
+                Vec::from_iter(lacking).join(", "),
+                groups().filter(|it| it.outcome == Outcome::Different).count().to_string(),
+                apis().map(|api| api.responses).sum::<usize>().to_string(),
+            ]);
+        }
+        table
+    }
+
+    fn api_table(&self, systems: &[String; 2]) -> Table {
+        let versions = systems.iter().map(|name| format!("versions on {name}"));
         let mut table =
             Table::default().columns(["API", "outcome"]).columns(versions).numbers(["responses"]);
         for api in &self.apis {
@@ -77,7 +111,8 @@ impl Responses {
     pub(in super::super) fn write(&self, document: &mut Document) {
         document.heading(&format!("APIs ({})", self.systems.join(", ")));
         if document.format == Format::Markdown {
-            document.table(&self.api_table());
+            document.table(&self.behavior_table());
+            document.table(&self.api_table(&self.systems));
         } else {
             for apis in self.apis.chunk_by(|one, other| one.outcome == other.outcome) {
                 let names: Vec<_> = apis.iter().map(|api| api.name.as_str()).collect();
@@ -89,34 +124,47 @@ impl Responses {
         for (heading, groups) in self.sections().collect::<Vec<_>>().into_iter().rev() {
             document.heading(&heading);
             for group in groups {
-                document.bullet(Text::Prose(self.describe(group)));
-                if let Some(Shrunk { file, steps }) = &group.scenario {
+                document.bullet(Text::Prose(Self::describe(group, &self.systems)));
+                if let Some(Shrunk { file, steps, .. }) = &group.scenario {
                     document.field(&count_steps(*steps), &near(file).display().to_string());
                 }
             }
         }
     }
 
-    pub(in super::super) fn html(&self) -> Markup {
+    /// Renders the part of the page that is stored in `dir`.
+    pub(in super::super) fn html(&self, systems: &[String; 2], dir: &Path) -> Markup {
         html! {
-            h2 { "Responses of " (self.systems.join(" and ")) }
-            p { (self.summary()) }
+            h2 { "Responses of " (systems.join(" and ")) }
+            p { (self.summary(systems)) }
+            (self.behavior_table().html())
             @for (heading, groups) in self.sections() {
-                details open[groups[0].outcome < Outcome::Deliberate] {
-                    summary { (heading) }
-                    ul { @for group in groups { li {
-                        (Text::Prose(self.describe(group)).html())
-                        @if let Some(Shrunk { file, steps }) = &group.scenario {
-                            ": " code { (near(file).display()) } ", " (count_steps(*steps))
-                        }
+                @let is_open = groups[0].outcome == Outcome::Different && groups[0].harm < Harm::Description;
+                details open[is_open] {
+                    summary { (heading) " (" (groups.len()) ")" }
+                    ul.differences { @for group in groups { li {
+                        (Text::Prose(Self::describe(group, systems)).html())
+                        @if let Some(shrunk) = &group.scenario { (requests_html(shrunk, dir)) }
                     } } }
                 }
             }
-            (self.api_table().html())
+            details {
+                summary { "Each API" }
+                (self.api_table(systems).html())
+            }
             details {
                 summary { "What the protocol leaves open" }
                 (open_table().html())
             }
+        }
+    }
+}
+
+fn requests_html(Shrunk { file, requests, .. }: &Shrunk, dir: &Path) -> Markup {
+    html! {
+        ol { @for line in requests { li { (Text::Prose(line.clone()).html()) } } }
+        @if let Ok(path) = file.strip_prefix(dir) {
+            a.scenario href={ "./" (url_path(&path.to_string_lossy())) } { "as a scenario" }
         }
     }
 }

@@ -76,7 +76,7 @@ fn read(run: &RunDir) -> anyhow::Result<Option<(BTreeMap<String, Recorded>, ApiV
             judged.failures_of(&lane.name).iter().map(|it| &*it.check).collect();
         checks.sort_unstable();
         lanes.entry(lane.name.clone()).or_default().verdict = Some(match lane.valid {
-            Validity::True => "valid".to_owned(),
+            Validity::True => super::lane::VALID.to_owned(),
             Validity::Unknown => "unknown".to_owned(),
             Validity::False => checks.join(", "),
         });

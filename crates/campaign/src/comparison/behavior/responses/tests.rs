@@ -119,6 +119,18 @@ fn lane_ends_at_a_difference_only_if_its_state_may_differ_afterwards() {
 }
 
 #[test]
+fn each_signature_is_a_difference_unless_their_combination_is_accepted() {
+    for (first, reason, expected) in
+        [("valid", None, 2), ("valid", Some("r"), 1), ("lane.c", None, 1)]
+    {
+        let judged = |verdict: &str| Recorded { verdict: Some(verdict.into()), ..run(&json!([])) };
+        let mut all = Responses::new(["a".into(), "b".into()]);
+        all.add(0, compare_runs([judged(first), judged("lane.a, lane.b")]), |_| reason);
+        assert_eq!(all.groups.len(), expected, "{first} {reason:?}");
+    }
+}
+
+#[test]
 fn unsettled_lane_and_failed_lane_are_never_the_same() {
     let lane = compare(&json!([[], "no leader"]), &json!([[], "no leader"]));
     assert_eq!((lane.found[0].key.is_undecided(), lane.compared_steps), (true, 1));
@@ -198,14 +210,15 @@ fn brokers_text_stays_text_in_the_page() {
     let mut all = Responses::new(["a".into(), "b".into()]);
     let steps = |value| json!([[["M", { "f": value }]]]);
     all.add(0, compare(&steps("<script>"), &steps("`<b>")), |_| None);
-    let page = all.html().into_string();
+    let page = all.html(&["a".into(), "b".into()], std::path::Path::new(".")).into_string();
     assert!(page.contains("&lt;script&gt;") && !page.contains("<b>"), "{page}");
 }
 
 #[test]
 fn rounds_depend_only_on_their_seed_and_have_valid_plans() {
-    let rounds = compared_rounds(2, 1).unwrap();
-    assert_eq!(compared_rounds(1, 1).unwrap(), rounds[..1]);
+    let shape = rig::internal::scenario::CommonShape { max_brokers: 3, has_replication: true };
+    let rounds = compared_rounds(2, 1, shape).unwrap();
+    assert_eq!(compared_rounds(1, 1, shape).unwrap(), rounds[..1]);
     assert_ne!(rounds[0].lane, rounds[1].lane);
     assert_eq!(rounds[0].plan(&PlanPatch::default()).unwrap().lanes, rounds[0].lane);
 }
