@@ -116,6 +116,21 @@ jobs:
           --volume "$PWD:/highwater" --workdir /highwater "$RUST_IMAGE"
           cargo test --locked --test e2e lies:: -- --nocapture
 
+  # `cargo test` tries only a sample of the relay's removals.
+  removals:
+    if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: >-
+          docker run --rm --privileged --init --env OPENSSL_NO_VENDOR=1
+          --env HIGHWATER_REMOVALS=all --env HIGHWATER_REQUIRE=namespaces
+          --volume "$PWD:/highwater" --workdir /highwater "$RUST_IMAGE"
+          cargo test --locked --test e2e removals:: -- --nocapture
+
   # `cargo test` runs only fixed seeds of the broker's simulation. A failure prints its seed and steps.
   simulation:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch'

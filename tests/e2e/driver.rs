@@ -1,10 +1,12 @@
 //! Helpers for running the `highwater` binary as a user would.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io::Read as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::Mutex;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -18,6 +20,8 @@ use crate::evidence::started;
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_highwater");
 /// Timeout for a run of a few seconds, allowing for a busy host.
 pub(crate) const RUN_TIMEOUT: Duration = Duration::from_secs(300);
+/// A run spends most of its time in waits.
+const CONCURRENT_RUNS: usize = 3;
 
 /// Runs `highwater` to completion.
 pub(crate) fn highwater(arguments: &[&str]) -> Output {
@@ -41,6 +45,26 @@ pub(crate) fn output_text(output: &Output) -> String {
         String::from_utf8_lossy(&output.stdout),
         String::from_utf8_lossy(&output.stderr)
     )
+}
+
+/// Applies `work`, which starts a run, to a few items at a time. The results keep their order.
+pub(crate) fn concurrently<T: Send, R: Send>(
+    items: Vec<T>,
+    work: impl Fn(T) -> R + Sync,
+) -> Vec<R> {
+    let (items, results) = (Mutex::new(items.into_iter().enumerate()), Mutex::new(BTreeMap::new()));
+    let next = || items.lock().unwrap().next();
+    thread::scope(|scope| {
+        for _ in 0..CONCURRENT_RUNS {
+            scope.spawn(|| {
+                while let Some((index, item)) = next() {
+                    let result = work(item);
+                    results.lock().unwrap().insert(index, result);
+                }
+            });
+        }
+    });
+    results.into_inner().unwrap().into_values().collect()
 }
 
 /// A run in the background.

@@ -51,6 +51,7 @@ mod needs;
 mod nights;
 mod pages;
 mod records;
+mod removals;
 mod replay;
 mod rounds;
 mod runs;
@@ -81,6 +82,7 @@ fn main() {
     app_runs::run_processor_if_requested();
     app_shapes::run_application_if_requested();
     lies::run_relay_if_requested();
+    removals::run_relay_if_requested();
     let arguments = needs::arguments();
     let trials: Vec<Trial> = [
         bad_input::trials(),
@@ -113,6 +115,7 @@ fn main() {
     .chain(ledger::trials())
     .chain(lies::trials())
     .chain(records::trials())
+    .chain(removals::trials())
     .chain(kubernetes::trials())
     .collect();
     for name in LONG {

@@ -18,8 +18,7 @@ mod scripts;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
-use std::{env, thread};
+use std::env;
 
 use libtest_mimic::Trial;
 use regex_lite::Regex;
@@ -30,6 +29,7 @@ pub(crate) use self::relay::run_relay_if_requested;
 use self::relay::{EVERYONE, Note, Order, resource_name};
 use self::run::Run;
 use self::scripts::{BESIDE_QUEUE, CONTAGIOUS, SCRIPTS, Script};
+use crate::driver::concurrently;
 use crate::needs::Need::{Namespaces, TwoCores};
 use crate::needs::trial;
 
@@ -39,8 +39,6 @@ const SELECTION: &str = "HIGHWATER_LIES";
 const SEED: &str = "HIGHWATER_LIES_SEED";
 const SAMPLE_SIZE: usize = 25;
 const LIES_PER_RUN: usize = 50;
-/// A run spends most of its time in waits.
-const CONCURRENT_RUNS: usize = 3;
 
 pub(crate) fn trials() -> Vec<Trial> {
     vec![trial("lies::each_is_caught_or_harmless", &[Namespaces, TwoCores], measure)]
@@ -137,22 +135,6 @@ fn measure() {
         problems.extend(unused.map(|entry| format!("no lie matches {entry}")));
     }
     assert!(problems.is_empty(), "update the rules or harmless.rs:\n{}", problems.join("\n"));
-}
-
-fn concurrently<T: Send, R: Send>(items: Vec<T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
-    let (items, results) = (Mutex::new(items.into_iter().enumerate()), Mutex::new(BTreeMap::new()));
-    let next = || items.lock().unwrap().next();
-    thread::scope(|scope| {
-        for _ in 0..CONCURRENT_RUNS {
-            scope.spawn(|| {
-                while let Some((index, item)) = next() {
-                    let result = work(item);
-                    results.lock().unwrap().insert(index, result);
-                }
-            });
-        }
-    });
-    results.into_inner().unwrap().into_values().collect()
 }
 
 fn scripts_on(brokers: usize) -> Vec<&'static Script> {

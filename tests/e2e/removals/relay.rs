@@ -1,0 +1,212 @@
+//! The process between the clients and the broker, which removes one thing from what the broker offers.
+
+use std::io::Write as _;
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::{env, fmt, thread};
+
+use anyhow::{Context as _, Result, ensure};
+use broker::server::api_versions::SERVED_APIS;
+use bytes::{Buf as _, Bytes};
+use kafka_protocol::messages::{
+    ApiKey, ApiVersionsResponse, DescribeConfigsResponse, FetchRequest, FetchResponse,
+    ResponseHeader,
+};
+use kafka_protocol::protocol::{Decodable, Encodable, decode_request_header_from_buffer};
+use nix::sys::signal::Signal;
+use wire::frame;
+
+use crate::gateway::read_frame;
+
+pub(super) const ARGUMENT: &str = "--removing-relay";
+pub(super) const BROKER_PORT: u16 = 9292;
+const CLIENT_PORT: u16 = 9092;
+
+/// The configs that the rig writes or reads back.
+const CONFIGS: [&str; 7] = [
+    "flush.messages",
+    "min.insync.replicas",
+    "unclean.leader.election.enable",
+    "cleanup.policy",
+    "retention.ms",
+    "retention.bytes",
+    "message.timestamp.type",
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Removal {
+    Api(ApiKey),
+    /// The versions after this one.
+    VersionsAfter(ApiKey, i16),
+    /// A config in the responses to `DescribeConfigs`.
+    Config(&'static str),
+    AllConfigs,
+    /// The partitions in the response to a Fetch request with a `max_wait_ms` of 0.
+    FetchWithoutWait,
+}
+
+impl fmt::Display for Removal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Api(api) => write!(f, "api-{api:?}"),
+            Self::VersionsAfter(api, version) => write!(f, "versions-{api:?}-after-{version}"),
+            Self::Config(name) => write!(f, "config-{name}"),
+            Self::AllConfigs => f.write_str("config-all"),
+            Self::FetchWithoutWait => f.write_str("fetch-without-wait"),
+        }
+    }
+}
+
+impl Removal {
+    /// Returns each API, all but its oldest version, the newer half of its versions, and the others.
+    pub(super) fn all() -> Vec<Self> {
+        let mut all = vec![Self::FetchWithoutWait, Self::AllConfigs];
+        all.extend(CONFIGS.map(Self::Config));
+        for served in SERVED_APIS {
+            let (api, (oldest, newest)) = (served.request.key.try_into().unwrap(), served.versions);
+            if api != ApiKey::ApiVersions {
+                all.push(Self::Api(api));
+                let kept = [oldest, i16::midpoint(oldest, newest)].into_iter();
+                all.extend(kept.filter(|it| *it < newest).map(|it| Self::VersionsAfter(api, it)));
+            }
+        }
+        all.dedup();
+        all
+    }
+
+    pub(super) const fn api(self) -> Option<ApiKey> {
+        match self {
+            Self::Api(api) | Self::VersionsAfter(api, _) => Some(api),
+            _ => None,
+        }
+    }
+
+    fn removes(self, api: i16, version: i16) -> bool {
+        match self {
+            Self::Api(removed) => removed as i16 == api,
+            Self::VersionsAfter(removed, kept) => removed as i16 == api && version > kept,
+            _ => false,
+        }
+    }
+}
+
+/// Does not return if this process was started as a relay.
+pub(crate) fn run_relay_if_requested() {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    let [ARGUMENT, name, host] = arguments.iter().map(String::as_str).collect::<Vec<_>>()[..]
+    else {
+        return;
+    };
+    // The parent has become the broker.
+    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).unwrap();
+    let removal = Removal::all().into_iter().find(|it| it.to_string() == name).unwrap();
+    let listener = TcpListener::bind((host, CLIENT_PORT)).unwrap();
+    thread::scope(|scope| {
+        for client in listener.incoming().flatten() {
+            scope.spawn(move || serve(&client, &TcpStream::connect((host, BROKER_PORT))?, removal));
+        }
+    });
+}
+
+/// A request whose response may have to change.
+struct Pending {
+    correlation_id: i32,
+    api: ApiKey,
+    version: i16,
+    has_no_wait: bool,
+}
+
+/// Each direction has a thread, because clients pipeline requests, and `acks=0` gets no response.
+fn serve(client: &TcpStream, broker: &TcpStream, removal: Removal) -> Result<()> {
+    client.set_nodelay(true)?;
+    broker.set_nodelay(true)?;
+    let (sender, receiver) = channel();
+    let close = |_: Result<()>| [client, broker].map(|it| it.shutdown(Shutdown::Both).is_ok());
+    thread::scope(|scope| {
+        scope.spawn(move || close(forward_requests(client, broker, removal, &sender)));
+        close(forward_responses(broker, client, removal, &receiver));
+    });
+    Ok(())
+}
+
+fn forward_requests(
+    mut client: &TcpStream,
+    mut broker: &TcpStream,
+    removal: Removal,
+    pending: &Sender<Pending>,
+) -> Result<()> {
+    loop {
+        let request = read_frame(&mut client)?;
+        let mut body = request.clone();
+        let header = decode_request_header_from_buffer(&mut body)?;
+        let (key, version) = (header.request_api_key, header.request_api_version);
+        // Kafka also closes the connection after a request that it does not serve.
+        ensure!(!removal.removes(key, version));
+        let api = ApiKey::try_from(key).ok().context("unknown API")?;
+        let has_no_wait =
+            api == ApiKey::Fetch && FetchRequest::decode(&mut body, version)?.max_wait_ms == 0;
+        pending.send(Pending {
+            correlation_id: header.correlation_id,
+            api,
+            version,
+            has_no_wait,
+        })?;
+        broker.write_all(&frame::encode(&request)?)?;
+    }
+}
+
+fn forward_responses(
+    mut broker: &TcpStream,
+    mut client: &TcpStream,
+    removal: Removal,
+    pending: &Receiver<Pending>,
+) -> Result<()> {
+    loop {
+        let response = read_frame(&mut broker)?;
+        let id = response.clone().get_i32();
+        let request = pending.iter().find(|it| it.correlation_id == id).context("no request")?;
+        client.write_all(&frame::encode(&remove(removal, &request, &response)?)?)?;
+    }
+}
+
+fn remove(removal: Removal, request: &Pending, response: &Bytes) -> Result<Vec<u8>> {
+    match (request.api, removal) {
+        // The response to a version that the broker lacks has another layout.
+        (ApiKey::ApiVersions, _) if response[4..6] == [0, 0] => {
+            edit(request, response, |body: &mut ApiVersionsResponse| {
+                body.api_keys.retain(|it| !removal.removes(it.api_key, it.min_version));
+                for api in &mut body.api_keys {
+                    while removal.removes(api.api_key, api.max_version) {
+                        api.max_version -= 1;
+                    }
+                }
+            })
+        }
+        (ApiKey::DescribeConfigs, Removal::Config(_) | Removal::AllConfigs) => {
+            edit(request, response, |body: &mut DescribeConfigsResponse| {
+                for result in &mut body.results {
+                    let is_kept = |name: &str| matches!(removal, Removal::Config(it) if it != name);
+                    result.configs.retain(|it| is_kept(&it.name));
+                }
+            })
+        }
+        (ApiKey::Fetch, Removal::FetchWithoutWait) if request.has_no_wait => {
+            edit(request, response, |body: &mut FetchResponse| body.responses.clear())
+        }
+        _ => Ok(response.to_vec()),
+    }
+}
+
+fn edit<T: Decodable + Encodable>(
+    &Pending { api, version, .. }: &Pending,
+    response: &Bytes,
+    change: impl FnOnce(&mut T),
+) -> Result<Vec<u8>> {
+    let mut rest = response.clone();
+    ResponseHeader::decode(&mut rest, api.response_header_version(version))?;
+    let mut edited = response[..response.len() - rest.len()].to_vec();
+    let mut body = T::decode(&mut rest, version)?;
+    change(&mut body);
+    body.encode(&mut edited, version)?;
+    Ok(edited)
+}
