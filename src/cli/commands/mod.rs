@@ -17,6 +17,7 @@ pub(super) mod lists;
 mod nightly;
 mod packaging;
 mod prove;
+mod repetition;
 mod replay;
 mod report;
 mod scenario;

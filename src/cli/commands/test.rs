@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
+use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
-use std::process::{Command, ExitStatus};
+use std::process::ExitStatus;
 
 use anyhow::Context as _;
 use campaign::internal::CoverageFiles;
 use checkers::Validity;
 use checkers::internal::Verdict;
+use cluster::namespaces::sandbox;
 use nemesis::hooks::Journal;
 use nix::sys::signal::Signal;
 use report::internal::explain::{Diagnosed, diagnose_run};
@@ -32,6 +33,7 @@ use rig::internal::run::{Ended, Prepared, prepare, run_test};
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
+use super::repetition::Repetition;
 use crate::cli::hooks::{announce_faults, plan_faults, time_pod_faults};
 use crate::cli::pods::map_pods;
 use crate::cli::supervisor::Supervised;
@@ -45,8 +47,8 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
         Some(path) => stored_plan(path, &given_flags(std::env::args_os()))?,
         None => {
             let plan = resolve(&[&args.patch])?;
-            if let Some(lack) = args.patch.lacks_for_steering(&plan).filter(|_| !args.output.quiet)
-            {
+            let is_announced = !args.output.quiet && !sandbox::is_inside();
+            if let Some(lack) = args.patch.lacks_for_steering(&plan).filter(|_| is_announced) {
                 print_notice(&if plan.is_steered() {
                     format!("the episodes ignore replicas, because steering by them needs {lack}")
                 } else {
@@ -64,16 +66,15 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     // A campaign expects one run of each command.
     let may_repeat = !is_chosen
         && std::env::var_os(PARENT).is_none()
+        && !sandbox::is_inside()
         && plan.cluster.system.definition().needs_discovery()
         && fits_wire_client(&plan);
-    let seed = args.patch.run.seed.is_none().then(|| format!("--seed={}", plan.seed));
+    // Without it, the verdict of a crashed run still advises that client.
+    let repetition = may_repeat.then(|| Repetition::prepare("--client=wire").ok()).flatten();
     let options = RunOptions { results: &args.results, output: &args.output, extensions };
-    run_plan_or(plan, &options, |crashed| {
-        if may_repeat {
-            repeat_with_wire_client(crashed, seed, &options)
-        } else {
-            conclude_crashed(crashed, &options)
-        }
+    run_plan_or(plan, &options, |crashed| match repetition {
+        Some(repetition) => repeat_with_wire_client(crashed, repetition, &options),
+        None => conclude_crashed(crashed, &options),
     })
 }
 
@@ -81,7 +82,7 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
 /// A violation that the crashed run has proven is reported instead, because it may not recur.
 fn repeat_with_wire_client(
     crashed: &RunDir,
-    seed: Option<String>,
+    repetition: Repetition,
     options: &RunOptions<'_>,
 ) -> Result<Exit, Failure> {
     let verdict = judge(&crashed.history(), &[])?;
@@ -93,9 +94,7 @@ fn repeat_with_wire_client(
         "librdkafka has crashed on this broker, in {}; repeating the run with --client wire",
         crashed.path().display()
     ));
-    let mut command = Command::new(std::env::current_exe().context("cannot find this program")?);
-    command.args(std::env::args_os().skip(1)).arg("--client=wire").args(seed);
-    Err(anyhow::Error::from(command.exec()).context("cannot repeat the run").into())
+    super::exit_of(repetition.run().context("cannot repeat the run")?)
 }
 
 /// Plans a run on an existing cluster, without changing the cluster.
