@@ -10,6 +10,7 @@ use anyhow::Context as _;
 use campaign::internal::CoverageFiles;
 use checkers::Validity;
 use checkers::internal::Verdict;
+use cluster::namespaces::sandbox;
 use nemesis::hooks::Journal;
 use nix::sys::signal::Signal;
 use report::internal::explain::{Diagnosed, diagnose_run};
@@ -21,7 +22,7 @@ use rig::internal::process::console::{Console, print_notice};
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::process::parent::PARENT;
-use rig::internal::run::crash::{Marker, Survivor};
+use rig::internal::run::crash::{Marker, Survivor, fits_wire_client};
 use rig::internal::run::extensions::Extensions;
 use rig::internal::run::hooks::{Faults, HookSource, require_healed};
 use rig::internal::run::judge::judge;
@@ -32,6 +33,7 @@ use rig::internal::run::{Ended, Prepared, prepare, run_test};
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
+use super::repetition::Repetition;
 use crate::cli::hooks::{announce_faults, plan_faults, time_pod_faults};
 use crate::cli::pods::map_pods;
 use crate::cli::supervisor::Supervised;
@@ -45,9 +47,13 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
         Some(path) => stored_plan(path, &given_flags(std::env::args_os()))?,
         None => {
             let plan = resolve(&[&args.patch])?;
-            if let Some(lack) = args.patch.lacks_for_steering(&plan).filter(|_| !args.output.quiet)
-            {
-                print_notice(&format!("the faults follow a timer, because steering needs {lack}"));
+            let is_announced = !args.output.quiet && !sandbox::is_inside();
+            if let Some(lack) = args.patch.lacks_for_steering(&plan).filter(|_| is_announced) {
+                print_notice(&if plan.is_steered() {
+                    format!("the episodes ignore replicas, because steering by them needs {lack}")
+                } else {
+                    format!("the faults follow a timer, because steering needs {lack}")
+                });
             }
             plan
         }
@@ -56,7 +62,39 @@ pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     if args.preview(&plan)? {
         return Ok(Exit::Valid);
     }
-    run_plan(plan, &RunOptions { results: &args.results, output: &args.output, extensions })
+    let is_chosen = args.plan.is_some() || args.patch.workload.client.is_some();
+    // A campaign expects one run of each command.
+    let may_repeat = !is_chosen
+        && std::env::var_os(PARENT).is_none()
+        && !sandbox::is_inside()
+        && plan.cluster.system.definition().needs_discovery()
+        && fits_wire_client(&plan);
+    // Without it, the verdict of a crashed run still advises that client.
+    let repetition = may_repeat.then(|| Repetition::prepare("--client=wire").ok()).flatten();
+    let options = RunOptions { results: &args.results, output: &args.output, extensions };
+    run_plan_or(plan, &options, |crashed| match repetition {
+        Some(repetition) => repeat_with_wire_client(crashed, repetition, &options),
+        None => conclude_crashed(crashed, &options),
+    })
+}
+
+/// Repeats this command with the rig's own client, after librdkafka has crashed the run in `crashed`.
+/// A violation that the crashed run has proven is reported instead, because it may not recur.
+fn repeat_with_wire_client(
+    crashed: &RunDir,
+    repetition: Repetition,
+    options: &RunOptions<'_>,
+) -> Result<Exit, Failure> {
+    let verdict = judge(&crashed.history(), &[])?;
+    if verdict.valid == Validity::False {
+        return conclude_crashed(crashed, options);
+    }
+    crashed.write_verdict(&verdict)?;
+    print_notice(&format!(
+        "librdkafka has crashed on this broker, in {}; repeating the run with --client wire",
+        crashed.path().display()
+    ));
+    super::exit_of(repetition.run().context("cannot repeat the run")?)
 }
 
 /// Plans a run on an existing cluster, without changing the cluster.
@@ -100,6 +138,15 @@ pub(crate) struct RunOptions<'a> {
 
 /// Runs `plan`, stores the run and prints its report.
 pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Failure> {
+    run_plan_or(plan, options, |crashed| conclude_crashed(crashed, options))
+}
+
+/// Like [`run_plan`], but leaves a run whose rig has crashed to `on_crash`.
+fn run_plan_or(
+    plan: Plan,
+    options: &RunOptions<'_>,
+    on_crash: impl FnOnce(&RunDir) -> Result<Exit, Failure>,
+) -> Result<Exit, Failure> {
     can_store_in(options.results)?;
     rig::internal::run::client_driver::prepare(&plan.client, &plan.cluster)?;
     if options.extensions.attachment.is_some() {
@@ -111,7 +158,7 @@ pub(crate) fn run_plan(plan: Plan, options: &RunOptions<'_>) -> Result<Exit, Fai
     let ended = |status| match crash_signal(status)
         .and_then(|signal| survivor.record_crash(options.results, signal.as_str()))
     {
-        Some(run_dir) => conclude_crashed(&run_dir, options),
+        Some(run_dir) => on_crash(&run_dir),
         None => super::exit_of(status),
     };
     super::in_two_processes_with(cluster.backend, outside, || run(options, plan), ended)
