@@ -38,7 +38,7 @@ jobs:
       # Disk faults need root.
       - id: run
         run: |
-          flags="highwater/pull-request.toml --budget 10m"
+          flags="highwater/pull-request.toml --budget 20m"
           [ "$IS_NIGHT" = false ] || flags="highwater/nightly.toml --budget 5h --keep 4GiB"
           sudo --preserve-env=HOME,JAVA_HOME,HIGHWATER_NOTIFY_URL ~/.cargo/bin/highwater nightly $flags
         env:

@@ -3,15 +3,15 @@
 use std::path::Path;
 
 use campaign::internal::comparison::{Comparison, Row};
-use campaign::internal::reporting::{STYLE, inert};
+use campaign::internal::reporting::STYLE;
 use maud::{DOCTYPE, Markup, html};
-use report::internal::page::{head, url_path};
+use report::internal::page::{head, inert, url_path};
 use report::internal::table::{Table, Text};
 
 use super::rows::{Filter, RunRow, counts};
 
 pub(super) fn page(title: &str, refresh: bool, body: &Markup) -> String {
-    inert(html! {
+    let page = html! {
         (DOCTYPE)
         html lang="en" {
             head {
@@ -23,7 +23,8 @@ pub(super) fn page(title: &str, refresh: bool, body: &Markup) -> String {
                 main { h1 { (title) } (body) }
             }
         }
-    })
+    };
+    inert(&page.into_string())
 }
 
 /// Renders a page with a single message.

@@ -92,8 +92,8 @@ pub mod internal {
     }
     pub mod reporting {
         pub use crate::reporting::{
-            Extent, FindingLinks, Links, Point, Report, STYLE, Status, finding_body, inert,
-            page_body, status_label,
+            Extent, FindingLinks, Links, Point, Report, STYLE, Status, finding_body, page_body,
+            status_label,
         };
     }
     pub mod rounds {

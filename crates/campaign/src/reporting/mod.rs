@@ -25,5 +25,5 @@ pub use content::{Report, Status};
 pub(crate) use details::{pair_items, section_of};
 pub(crate) use finding::{Reported, Standing};
 pub use finding_page::{FindingLinks, finding_body};
-pub use page::{Links, Point, STYLE, inert, page_body, status_label};
+pub use page::{Links, Point, STYLE, page_body, status_label};
 pub use text::Extent;

@@ -3,8 +3,7 @@
 use std::path::Path;
 
 use maud::{DOCTYPE, Markup, html};
-use report::internal::page::{head, url_path};
-use report::internal::plain_text::sanitized;
+use report::internal::page::{head, inert, url_path};
 
 use super::content::{Item, Report, RunCounts, Status};
 use super::finding::Reported;
@@ -86,14 +85,8 @@ pub(super) fn page(report: &Report, dir: &Path, trend: &[Point]) -> String {
 }
 
 pub(super) fn standalone(title: &str, body: &Markup) -> String {
-    inert(
-        html! { (DOCTYPE) html lang="en" { head { (head(title, &[STYLE])) } body { main { (body) } } } },
-    )
-}
-
-/// Returns the text of a page without control characters. Escaping leaves those that reorder text.
-pub fn inert(page: Markup) -> String {
-    page.into_string().split('\n').map(sanitized).collect::<Vec<_>>().join("\n")
+    let page = html! { (DOCTYPE) html lang="en" { head { (head(title, &[STYLE])) } body { main { (body) } } } };
+    inert(&page.into_string())
 }
 
 /// Renders commands with their labels. A line breaks only between words, unless one is too long for it.
