@@ -18,7 +18,7 @@ pub(crate) fn play(follow_up: &mut FollowUp, limit: usize) -> Vec<Task> {
         let shown = follow_up.defects.first().cloned();
         match task {
             Task::Shrink => {
-                follow_up.add_test(RegressionTest { steps: 3, rate: Rate { hits: 4, runs: 4 } })
+                follow_up.add_test(RegressionTest { steps: 3, rate: Rate { hits: 4, runs: 4 } });
             }
             Task::DiscardTest => follow_up.discard_test(),
             Task::Try(which) => {

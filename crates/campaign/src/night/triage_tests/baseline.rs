@@ -44,7 +44,7 @@ fn finding_passes_only_while_the_same_baseline_has_it() {
         for (current, status) in [(baseline, status), ("next release", Status::Failed)] {
             let current = tried(current).build.identity();
             nights.change(|it| {
-                it.findings_mut().for_each(|it| it.withdraw_other_baseline(Some(&current)))
+                it.findings_mut().for_each(|it| it.withdraw_other_baseline(Some(&current)));
             });
             assert_eq!(
                 nights.run("2", vec![loss(SCENARIO, "a.b")]).status,
