@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use history::internal::lane::{LanePlan, Step};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -24,6 +25,8 @@ use crate::clients::protocol::observe::omitted;
 
 /// The versions that have topic IDs.
 const FETCH: Versions = 13..=17;
+/// The longest `max_wait_ms` that leaves time for the response within the timeout of a request.
+const LONG_WAIT_MS: i32 = 1_500;
 const MAX_TOPIC_LENGTH: usize = 249;
 
 /// The names of a lane's resources. By default they are equal, to detect a broker that confuses
@@ -231,12 +234,49 @@ impl Routes {
             topic.topic_id = self.topic_id;
         }
         let versions = if self.brokers.support.is_plain { versions::FETCH } else { FETCH };
-        let mut response = send(connection, versions, &request).await?;
-        check_code("Fetch", response.error_code)?;
-        response
-            .responses
-            .pop()
-            .and_then(|mut it| it.partitions.pop())
-            .ok_or_else(|| omitted("Fetch"))
+        loop {
+            let mark = Mark::now();
+            let mut response = send(connection, versions.clone(), &request).await?;
+            check_code("Fetch", response.error_code)?;
+            let data = response.responses.pop().and_then(|mut it| it.partitions.pop());
+            // A broker that needs a wait may not have had enough of it on a busy host.
+            let has_short_wait = (1..LONG_WAIT_MS).contains(&request.max_wait_ms);
+            if !has_short_wait || !lacks_records(data.as_ref(), position.offset, committed) {
+                return data.ok_or_else(|| omitted("Fetch"));
+            }
+            (request.max_wait_ms, request.min_bytes) = (LONG_WAIT_MS, 1);
+            mark.rewind();
+        }
+    }
+}
+
+/// Returns true if a response for `offset` has neither an error nor the records that it must have.
+fn lacks_records(data: Option<&PartitionData>, offset: i64, committed: bool) -> bool {
+    data.is_none_or(|it| {
+        let end = if committed { it.last_stable_offset } else { it.high_watermark };
+        it.error_code == 0 && offset < end && it.records.as_ref().is_none_or(Bytes::is_empty)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_empty_response_below_the_visible_end_lacks_records() {
+        let empty = PartitionData::default().with_high_watermark(5).with_last_stable_offset(3);
+        let full = empty.clone().with_records(Some(Bytes::from_static(b"batch")));
+        let failed = empty.clone().with_error_code(1);
+        for (data, offset, committed, expected) in [
+            (None, 5, false, true),
+            (Some(&empty), 4, false, true),
+            (Some(&empty), 5, false, false),
+            (Some(&empty), 2, true, true),
+            (Some(&empty), 3, true, false),
+            (Some(&full), 0, false, false),
+            (Some(&failed), 0, false, false),
+        ] {
+            assert_eq!(lacks_records(data, offset, committed), expected, "{offset}: {data:?}");
+        }
     }
 }
