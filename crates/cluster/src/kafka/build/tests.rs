@@ -73,7 +73,8 @@ fn archive_gives_only_its_jars_and_a_cut_one_is_rejected() {
 
 #[test]
 fn what_is_missing_or_ambiguous_is_named() {
-    let cases: [(&[(&str, &[&str])], &str); 5] = [
+    type Dirs<'a> = &'a [(&'a str, &'a [&'a str])];
+    let cases: [(Dirs<'_>, &str); 5] = [
         (&[("libs", &[CLIENTS])], "kafka_2.13-*.jar"),
         (&[("core/src", &[]), ("", &["gradlew"])], "run `./gradlew jar`"),
         (
