@@ -161,6 +161,17 @@ fn typed_faults(path: &Path) {
     }
 }
 
+/// Two stored runs were wrongly VALID, because their only interception has matched no message.
+fn correct_unmatched_interception(run: &Path, then: &mut Value) {
+    let test = run.parent().expect("a directory");
+    if ["results/intercepted", "results/described"].iter().any(|it| test.ends_with(it)) {
+        for field in ["/valid", "/classes/safety", "/checkers/coverage/valid"] {
+            *then.pointer_mut(field).expect("a field") = json!("unknown");
+        }
+        assert!(stdout_of(&["check"], run, 2).contains("the intercept fault never took effect"));
+    }
+}
+
 /// Checks a history again, and asserts that it has the result that is stored at `path`.
 fn same_result(path: &Path) {
     let (run, mut then) = (directory_of(path), read_json(path));
@@ -168,6 +179,7 @@ fn same_result(path: &Path) {
         // A night keeps no history of a run that passed.
         return;
     }
+    correct_unmatched_interception(run, &mut then);
     let code = then["valid"].as_bool().map_or(2, |valid| i32::from(!valid));
     let mut now: Value = stdout_of(&["check", "--format=json"], run, code).parse().expect("JSON");
     // A later release may need fewer permissions, and compare other events, for the same verdict.

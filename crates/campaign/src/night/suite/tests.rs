@@ -178,7 +178,7 @@ fn client_flag_also_applies_to_scenarios() {
 #[test]
 fn scenario_that_the_system_cannot_run_is_unsupported() {
     for (manifest, scenario, expected) in [
-        ("max-brokers = 1", "calm", "it needs 3 brokers"),
+        ("max-brokers = 1", "zombie-leader", "it needs 3 brokers"),
         ("first-id = 0", "simultaneous-expiries", "needs node IDs that start at 1"),
     ] {
         let dir = tempfile::tempdir().unwrap();
