@@ -32,8 +32,13 @@ pub async fn read(
     if length > max_bytes {
         return Err(io::Error::other(Oversized { length, max_bytes }));
     }
-    let mut payload = vec![0; length as usize];
-    reader.read_exact(&mut payload).await?;
+    // Zeroing the buffer first would take a large part of the time to read a Fetch response.
+    let (mut payload, mut rest) = (Vec::with_capacity(length as usize), reader.take(length.into()));
+    while rest.limit() > 0 {
+        if rest.read_buf(&mut payload).await? == 0 {
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "early eof"));
+        }
+    }
     Ok(Some(payload.into()))
 }
 

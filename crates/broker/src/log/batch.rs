@@ -157,6 +157,9 @@ pub fn check(bytes: &[u8]) -> Result<(), BatchError> {
     Err(BatchError::Checksum { found: batch.crc, computed })
 }
 
+/// The number of leading bytes that [`place`] can change.
+pub(super) const PLACED_BYTES: usize = 16;
+
 /// Sets the base offset and leader epoch. The CRC covers neither.
 pub fn place(bytes: &mut [u8], base_offset: Offset, leader_epoch: LeaderEpoch) {
     if let Some(field) = bytes.get_mut(0..8) {

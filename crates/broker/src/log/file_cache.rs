@@ -16,13 +16,15 @@
 
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata, OpenOptions};
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use nix::errno::Errno;
 use nix::libc;
+use nix::sys::uio::pwritev;
 
 /// The cache of the process, because the descriptor limit is per process.
 static CACHE: Cache = Cache::new();
@@ -179,6 +181,27 @@ impl CachedFile {
 
     pub(super) fn metadata(&self) -> io::Result<Metadata> {
         self.get()?.metadata()
+    }
+
+    /// Writes all of `parts` at `position`, and returns the position after them.
+    pub(super) fn write_parts_at(
+        &self,
+        mut parts: &mut [IoSlice<'_>],
+        mut position: u64,
+    ) -> io::Result<u64> {
+        let file = self.get()?;
+        while !parts.is_empty() {
+            match pwritev(&file, parts, i64::try_from(position).map_err(io::Error::other)?) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(written) => {
+                    IoSlice::advance_slices(&mut parts, written);
+                    position += written as u64;
+                }
+                Err(Errno::EINTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(position)
     }
 
     pub(super) fn set_len(&self, bytes: u64) -> io::Result<()> {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher as _};
-use std::io;
+use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use replication::types::{LeaderEpoch, Offset};
 use tracing::info;
 
 use crate::blocking;
-use crate::log::batch::{Batch, batches};
+use crate::log::batch::{Batch, PLACED_BYTES, batches, place};
 use crate::log::checkpoint;
 use crate::log::durable_dir;
 use crate::log::file_cache::CachedFile;
@@ -193,51 +193,76 @@ impl Log {
         self.append_all(bytes)
     }
 
+    /// Appends one valid batch at the log end offset, in `epoch`. Only its first bytes are copied.
+    pub(crate) fn append_placed(
+        &mut self,
+        bytes: &[u8],
+        epoch: LeaderEpoch,
+    ) -> Result<(), LogError> {
+        let batch = Batch { base_offset: self.end, leader_epoch: epoch, ..Batch::header(bytes)? };
+        let mut head = [0; PLACED_BYTES];
+        let (old_head, rest) = bytes.split_at(PLACED_BYTES);
+        head.copy_from_slice(old_head);
+        place(&mut head, self.end, epoch);
+        self.write(&[batch], &mut [IoSlice::new(&head), IoSlice::new(rest)])
+    }
+
     fn append_all(&mut self, bytes: &[u8]) -> Result<Vec<Batch>, LogError> {
         let mut found = Vec::with_capacity(1);
         let mut expected = self.end;
         for batch in batches(bytes) {
-            let (at, batch) = batch?;
+            let (_, batch) = batch?;
             // Offset gaps are accepted because compaction creates them.
             if batch.base_offset < expected {
                 return Err(LogError::Gap { expected, found: batch.base_offset });
             }
             expected = batch.next_offset();
-            found.push((at, batch));
+            found.push(batch);
         }
-        for (at, batch) in &found {
-            self.roll_if_full(batch)?;
-            let interval = self.settings.index_interval_bytes;
-            let segment = self.last()?;
-            let position = segment.size;
-            segment.append(&bytes[*at..*at + batch.bytes])?;
-            segment.note(batch, position, interval);
+        let per_write = if self.lacks_room_for(&found)? { 1 } else { found.len().max(1) };
+        let mut rest = bytes;
+        for together in found.chunks(per_write) {
+            let own;
+            (own, rest) = rest.split_at(together.iter().map(|it| it.bytes).sum());
+            self.write(together, &mut [IoSlice::new(own)])?;
+        }
+        Ok(found)
+    }
+
+    /// Writes `parts`, which hold the consecutive `batches`, to one segment.
+    fn write(&mut self, batches: &[Batch], parts: &mut [IoSlice<'_>]) -> Result<(), LogError> {
+        if self.last()?.size > 0 && self.lacks_room_for(batches)? {
+            // A follower's batch can start later. Recovery would take that gap for lost records.
+            self.roll(self.end)?;
+        }
+        let (interval, mut position) = (self.settings.index_interval_bytes, self.last()?.size);
+        self.last()?.append(parts)?;
+        for batch in batches {
+            self.last()?.note(batch, position, interval);
+            position += batch.bytes as u64;
             // A gap before an epoch's first batch belongs to that epoch (R21).
             self.epochs_unwritten |= self.epochs.assign(batch.leader_epoch, self.end);
             self.end = batch.next_offset();
             self.dirty_bytes += batch.bytes as u64;
         }
-        Ok(found.into_iter().map(|(_, batch)| batch).collect())
+        Ok(())
     }
 
-    fn roll_if_full(&mut self, next: &Batch) -> Result<(), LogError> {
+    /// Returns true if the batches in `next` could take the active segment past one of its limits.
+    fn lacks_room_for(&mut self, next: &[Batch]) -> Result<bool, LogError> {
         let (bytes, max_index) = (self.settings.segment_bytes, self.settings.index_bytes);
         let place = (self.dir.clone(), self.last()?.base);
         let age = longest_age_ms(&self.settings, &place);
         let segment = self.last()?;
-        let full = segment.size > 0 && segment.size + next.bytes as u64 > bytes;
-        let old = segment
-            .first_timestamp
-            .is_some_and(|first| next.max_timestamp.saturating_sub(first) > age);
+        let full = segment.size + next.iter().map(|it| it.bytes as u64).sum::<u64>() > bytes;
+        let since = segment.first_timestamp.or(next.first().map(|it| it.max_timestamp));
+        let is_late =
+            |it: &Batch| since.is_some_and(|ms| it.max_timestamp.saturating_sub(ms) > age);
         // Roll before the offset overflows the indexes, which store it in 32 bits relative to the
         // base offset.
-        let far = next.last_offset() - segment.base > i64::from(i32::MAX);
-        let is_index_full = segment.index_bytes() + MAX_INDEX_ENTRY > max_index;
-        if segment.size > 0 && (full || old || far || is_index_full) {
-            // A follower's batch can start later. Recovery would take that gap for lost records.
-            self.roll(self.end)?;
-        }
-        Ok(())
+        let is_far = |it: &Batch| it.last_offset() - segment.base > i64::from(i32::MAX);
+        let is_index_full = segment.index_bytes() + MAX_INDEX_ENTRY * next.len() > max_index;
+        Ok(full || is_index_full || next.iter().any(|it| is_late(it) || is_far(it)))
     }
 
     /// Rolls a new segment at `base`.

@@ -75,16 +75,9 @@ impl Log {
         if from >= end {
             return 0;
         }
+        let first = self.segments.range(..=from).next_back().map_or(from, |(base, _)| *base);
         let mut bytes = 0;
-        for (base, segment) in &self.segments {
-            if *base >= end {
-                break;
-            }
-            if let Some((next, _)) = self.segments.range(*base + 1..).next()
-                && *next <= from
-            {
-                continue;
-            }
+        for (base, segment) in self.segments.range(first..end) {
             bytes += segment.size - segment.floor(from.max(*base)).min(segment.size);
         }
         bytes.max(1)

@@ -4,7 +4,7 @@
 //! at startup, so they need no descriptor once they are synced.
 
 use std::fs;
-use std::io;
+use std::io::{self, IoSlice};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -214,9 +214,9 @@ impl LogSegment {
     }
 
     /// Appends complete batches to the `.log` file.
-    pub(super) fn append(&mut self, bytes: &[u8]) -> Result<(), LogError> {
-        self.file.write_all_at(bytes, self.size).map_err(LogError::disk(self.log_path()))?;
-        self.size += bytes.len() as u64;
+    pub(super) fn append(&mut self, parts: &mut [IoSlice<'_>]) -> Result<(), LogError> {
+        let end = self.file.write_parts_at(parts, self.size);
+        self.size = end.map_err(LogError::disk(self.log_path()))?;
         Ok(())
     }
 

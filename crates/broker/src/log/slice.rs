@@ -42,7 +42,7 @@ impl LogSlice {
     }
 
     /// Returns true if the segment has since been truncated. Only an unclean election truncates
-    /// records visible to consumers.
+    /// records visible to consumers, but any election can truncate those that a follower fetches.
     pub fn may_have_changed(&self) -> bool {
         self.cuts.0.load(Ordering::Acquire) != self.cuts.1
     }

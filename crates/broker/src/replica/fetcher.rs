@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::join_all;
 use kafka_protocol::ResponseError;
@@ -34,7 +35,7 @@ use crate::net::connection::{Connection, RequestError};
 use crate::replica::follow::FromLeader;
 use crate::replica::leader_session::LeaderSession;
 use crate::replica::partition::Partition;
-use crate::replica::partition_fetch::{FetchOutcome, PartitionFetch};
+use crate::replica::partition_fetch::{CHECKS_EPOCHS_TAG, FetchOutcome, PartitionFetch};
 
 const FETCH_VERSION: i16 = 16;
 const LIST_OFFSETS_VERSION: i16 = 7;
@@ -384,6 +385,7 @@ fn request(
         .with_session_epoch(session.epoch)
         .with_forgotten_topics_data(session.forget_others(requested))
         .with_topics(topics)
+        .with_unknown_tagged_field(CHECKS_EPOCHS_TAG, Bytes::new())
 }
 
 /// Processes a Fetch response and returns the disk work that it started. Fails only on a disk error.

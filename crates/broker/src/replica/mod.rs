@@ -47,6 +47,7 @@ mod topic_settings;
 pub use append::{Appended, Refused};
 pub use describe::{Description, FollowerDescription};
 pub use partition::{Partition, Progress};
+pub(crate) use partition_fetch::CHECKS_EPOCHS_TAG;
 pub use read::{FetchedByFollower, Found, FoundTransactions, Isolation, ReadRequest, Requester};
 pub use replicas::{Changes, LeadershipChange, Replicas, ReplicasContext};
 pub(crate) use throttle::Quota;

@@ -7,8 +7,13 @@ use replication::leader_epoch_cache::EpochEnd;
 use replication::types::{LeaderEpoch, NodeId, Offset};
 use tracing::warn;
 
+use crate::log::batches;
 use crate::replica::follow::{FetchFrom, FromLeader};
 use crate::replica::partition::Partition;
+
+/// The tag of a Fetch request whose sender rejects a [rewritten](PartitionFetch::is_rewritten)
+/// response, so that the leader may use `sendfile`. The followers of earlier releases do not.
+pub(crate) const CHECKS_EPOCHS_TAG: i32 = 100;
 
 /// A partition in an in-flight Fetch request.
 #[derive(Clone, Debug)]
@@ -35,6 +40,13 @@ impl PartitionFetch {
             || self.from.changes_files(&response.records, response.log_start)
     }
 
+    /// Returns true if `records` show that the leader was deposed, and overwrote its log, while it
+    /// sent them from the file. Until then, a batch of its own epoch is followed only by others.
+    fn is_rewritten(&self, records: &[u8]) -> bool {
+        self.from.last_epoch == Some(self.epoch)
+            && batches(records).flatten().any(|(_, batch)| batch.leader_epoch != self.epoch)
+    }
+
     /// Applies a response without an error code. Fails only on a disk error.
     pub(super) fn apply_fetched(&self, response: &FromLeader) -> Result<FetchOutcome, String> {
         let Self { partition, leader, epoch, from } = self;
@@ -42,6 +54,10 @@ impl PartitionFetch {
         if let Some(end) = response.diverging {
             partition.diverged(*leader, *epoch, *from, end, response.log_start).map_err(disk)?;
             return Ok(FetchOutcome::Nothing);
+        }
+        if self.is_rewritten(&response.records) {
+            warn!(partition = partition.key(), "fetched records are not of the leader's epoch");
+            return Ok(FetchOutcome::Bad);
         }
         match partition.fetched(*leader, *epoch, *from, response) {
             Ok(true) => Ok(FetchOutcome::Grown),

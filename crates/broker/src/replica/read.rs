@@ -82,13 +82,26 @@ impl ReadRequest {
 pub struct Found {
     /// Whole batches.
     pub records: Bytes,
-    /// Replaces `records` for large consumer reads. Committed records do not change, so they need
-    /// not be copied.
+    /// Replaces `records` for large reads. Committed records do not change, so they need not be copied
+    /// for a consumer. A follower's can change, and are all of the leader's own epoch.
     pub slice: Option<LogSlice>,
     pub high_watermark: Offset,
     pub log_start: Offset,
     /// The diverging epoch. If set, no records were read (R23).
     pub diverging: Option<EpochEnd>,
+}
+
+impl Found {
+    /// Reads the slice into `records`. Fails if a truncation may have replaced a follower's records.
+    pub(crate) fn copy_slice(&mut self, requester: &Requester) -> Result<(), ResponseError> {
+        let Some(slice) = self.slice.take() else { return Ok(()) };
+        let records = slice.read();
+        if matches!(requester, Requester::Follower(_)) && slice.may_have_changed() {
+            return Err(ResponseError::NotLeaderOrFollower);
+        }
+        self.records = records.map_err(|error| error.response())?;
+        Ok(())
+    }
 }
 
 /// The transactional part of the result of a read.
@@ -102,7 +115,11 @@ pub struct FoundTransactions {
 impl Partition {
     /// Reads records, including those of open and aborted transactions.
     pub fn read(&self, request: &ReadRequest) -> Result<Found, ResponseError> {
-        self.read_isolated(request, Isolation::ReadUncommitted).map(|(found, _)| found)
+        let (mut found, _) = self.read_isolated(request, Isolation::ReadUncommitted)?;
+        if matches!(request.asker, Requester::Follower(_)) {
+            found.copy_slice(&request.asker)?;
+        }
+        Ok(found)
     }
 
     /// Reads records. A follower's read also updates its progress on the leader (R7).
@@ -384,7 +401,7 @@ fn fetch_of(follower: &FetchedByFollower, offset: Offset) -> FollowerFetch {
 /// Smaller reads are copied and written together with the rest of the response.
 const MIN_SLICE_BYTES: usize = 32 * 1024;
 
-/// Adds the requested records to `found`, in memory or, for a large consumer read, as a file slice.
+/// Adds the requested records to `found`, in memory or, for a large read, as a file slice.
 /// Returns the aborted transactions among them, if the requester filters those.
 fn read_or_slice(
     state: &State,
@@ -403,7 +420,10 @@ fn read_or_slice(
     } else {
         Vec::new()
     };
-    if is_committed && slice.bytes() >= MIN_SLICE_BYTES {
+    // A leader truncates only after its epoch, so that any other content of the range has another one.
+    let shows_changes = matches!(request.asker, Requester::Follower(_))
+        && request.last_fetched_epoch == Some(state.role.leader_epoch());
+    if (is_committed || shows_changes) && slice.bytes() >= MIN_SLICE_BYTES {
         found.slice = Some(slice);
     } else {
         found.records = slice.read().map_err(|error| error.response())?;

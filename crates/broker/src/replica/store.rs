@@ -1,8 +1,9 @@
 //! A log and its producer state, appended to and truncated together.
 
+use std::borrow::Cow;
 use std::path::PathBuf;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use replication::leader_epoch_cache::LeaderEpochCache;
 use replication::types::{LeaderEpoch, Millis, Offset, PartitionId};
@@ -10,7 +11,7 @@ use thiserror::Error;
 use tracing::info;
 
 use crate::clock;
-use crate::log::batch::{place, stamp};
+use crate::log::batch::stamp;
 use crate::log::compaction::{Compacted, Compaction};
 use crate::log::{
     AbortedTransaction, Batch, Log, LogDirectory, LogError, LogSettings, LogSlice, Marker,
@@ -318,12 +319,11 @@ impl Store {
                 self.producers.check_epoch(marker.producer).map(|()| Some(marker))?
             }
         };
-        let mut bytes = BytesMut::from(&checked.bytes[..]);
+        let mut bytes = Cow::Borrowed(&checked.bytes[..]);
         if log_append_time_ms.is_some() {
-            stamp(&mut bytes, now_ms);
+            stamp(bytes.to_mut(), now_ms);
         }
-        place(&mut bytes, base_offset, epoch);
-        self.log.append(&bytes)?;
+        self.log.append_placed(&bytes, epoch)?;
         self.track(&in_log, marker);
         self.require_flush_if_over_threshold();
         Ok(Written { base_offset, last_offset: placed.last_offset(), log_append_time_ms })

@@ -1,19 +1,22 @@
 //! Sends responses, using zero-copy transfer for records in log files.
 
 use std::io;
+use std::os::fd::AsRawFd as _;
 use std::time::Duration;
 
-use nix::errno::Errno;
+use nix::libc::MSG_MORE;
 use nix::sys::sendfile::sendfile64;
+use nix::sys::socket::{MsgFlags, send};
 use thiserror::Error;
 use tokio::io::{AsyncWriteExt as _, Interest};
+use tokio::net::TcpStream;
 use tokio::net::tcp::OwnedWriteHalf;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::log::LogSlice;
 use crate::server::request::Part;
 
-/// Number of bytes to which each write timeout applies.
+/// Number of bytes in memory to which each write timeout applies.
 const STEP: usize = 256 * 1024;
 
 /// A failure to send a response. The connection must be closed.
@@ -48,40 +51,58 @@ impl Sender {
     }
 
     pub(super) async fn send_parts(&mut self, parts: &[Part]) -> Result<(), SendError> {
-        for part in parts {
-            match part {
-                Part::Memory(bytes) => self.send_bytes(bytes).await?,
-                Part::Log(slice) => self.send_slice(slice).await?,
+        for (number, part) in parts.iter().enumerate() {
+            match (part, parts.get(number + 1)) {
+                (Part::Memory(bytes), Some(Part::Log(_))) => self.send_head(bytes).await?,
+                (Part::Memory(bytes), _) => self.send_bytes(bytes).await?,
+                (Part::Log(slice), _) => self.send_slice(slice).await?,
             }
         }
         Ok(())
     }
 
+    /// Sends `bytes` in one packet with the start of the records that follow, despite `TCP_NODELAY`.
+    async fn send_head(&self, bytes: &[u8]) -> Result<(), SendError> {
+        let flags = MsgFlags::from_bits_retain(MSG_MORE) | MsgFlags::MSG_NOSIGNAL;
+        self.send_all(bytes.len(), |stream, sent| {
+            Ok(send(stream.as_raw_fd(), &bytes[sent..], flags)?)
+        })
+        .await
+    }
+
     async fn send_slice(&self, slice: &LogSlice) -> Result<(), SendError> {
         let (file, begin) = slice.place();
+        self.send_all(slice.bytes(), |stream, sent| {
+            if slice.may_have_changed() {
+                return Ok(0);
+            }
+            let mut position = i64::try_from(begin + sent as u64).map_err(io::Error::other)?;
+            Ok(sendfile64(stream, file, Some(&mut position), slice.bytes() - sent)?)
+        })
+        .await
+    }
+
+    /// Calls `write` with the bytes sent so far, until there are `total`. It returns 0 if its source
+    /// was truncated.
+    async fn send_all(
+        &self,
+        total: usize,
+        write: impl Fn(&TcpStream, usize) -> io::Result<usize>,
+    ) -> Result<(), SendError> {
         let stream = self.write.as_ref();
         let mut sent = 0;
         let mut until = Instant::now() + self.write_timeout;
-        while sent < slice.bytes() {
+        while sent < total {
             let ready = timeout_at(until, stream.writable()).await;
             ready.map_err(|_| SendError::TimedOut)??;
-            if slice.may_have_changed() {
-                return Err(SendError::Cut);
-            }
-            let mut position = i64::try_from(begin + sent as u64).map_err(io::Error::other)?;
-            let most = (slice.bytes() - sent).min(STEP);
-            let written = stream.try_io(Interest::WRITABLE, || {
-                sendfile64(stream, file, Some(&mut position), most).map_err(io::Error::from)
-            });
-            match written {
-                // The file was truncated.
+            match stream.try_io(Interest::WRITABLE, || write(stream, sent)) {
                 Ok(0) => return Err(SendError::Cut),
                 Ok(written) => {
                     sent += written;
                     until = Instant::now() + self.write_timeout;
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-                Err(error) if error.raw_os_error() == Some(Errno::EINTR as i32) => {}
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
                 Err(error) => return Err(error.into()),
             }
         }
@@ -92,7 +113,7 @@ impl Sender {
 #[cfg(test)]
 mod tests {
     use tokio::io::AsyncReadExt as _;
-    use tokio::net::{TcpListener, TcpStream};
+    use tokio::net::TcpListener;
 
     use super::*;
     use crate::log::{Log, LogSettings};

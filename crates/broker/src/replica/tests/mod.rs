@@ -28,7 +28,7 @@ use uuid::Uuid;
 use super::follow::FromLeader;
 use super::partition::{Brokers, Outbox, Partition, Proposed, TopicSettings};
 use super::store::Store;
-use super::{FetchedByFollower, ReadRequest, Requester};
+use super::{FetchedByFollower, Isolation, ReadRequest, Requester};
 use crate::clock;
 use crate::config::Durability;
 use crate::fatal::Fatal;
@@ -207,6 +207,58 @@ fn record_is_visible_once_replicated_to_isr() {
     assert!(!fetch(&leader, &follower, 1));
     assert_eq!((ends(&leader), ends(&follower)), ((3, 3), (3, 3)));
     assert!(!leader.partition.read(&consumer).unwrap().records.is_empty());
+}
+
+#[test]
+fn follower_gets_a_slice_only_within_the_leader_s_epoch_and_never_a_rewritten_copy() {
+    let leader = new(1);
+    let fill = || (0..300).for_each(|_| _ = append(&leader, 20).unwrap());
+    leader.partition.lead(assignment(0, &[1, 2]));
+    fill();
+    leader.partition.lead(assignment(1, &[1, 2]));
+    fill();
+    let read = |from, last| {
+        let request = read_as(follower_requester(2), from, Some(last));
+        leader.partition.read_isolated(&request, Isolation::ReadUncommitted).unwrap().0
+    };
+    assert!(read(20, 0).slice.is_none() && read(6_000, 0).slice.is_none());
+    let (mut early, mut late) = (read(6_020, 1), read(6_020, 1));
+    assert!(early.slice.is_some() && early.copy_slice(&follower_requester(2)).is_ok());
+    assert_eq!(crate::log::batches(&early.records).count(), 299);
+    follows(&leader, 2, 2, &[1, 2]);
+    let (source, epoch) = (NodeId(2), LeaderEpoch(2));
+    let from = leader.partition.fetch_from(source, epoch).unwrap();
+    let end = EpochEnd { epoch: LeaderEpoch(1), end: Offset(11_000) };
+    leader.partition.diverged(source, epoch, from, end, Offset(0)).unwrap();
+    assert_eq!(late.copy_slice(&follower_requester(2)), Err(ResponseError::NotLeaderOrFollower));
+}
+
+#[test]
+fn follower_within_the_leader_s_epoch_rejects_batches_of_any_other() {
+    use super::partition_fetch::{FetchOutcome, PartitionFetch};
+    for (last, next, outcome) in [
+        (5, 5, FetchOutcome::Grown),
+        (3, 4, FetchOutcome::Grown),
+        (5, 4, FetchOutcome::Bad),
+        (5, 6, FetchOutcome::Bad),
+    ] {
+        let (follower, leader, epoch) = (new(2), NodeId(1), LeaderEpoch(5));
+        follows(&follower, 1, 5, &[1, 2]);
+        let apply = |records: Vec<u8>| {
+            let partition = Arc::clone(&follower.partition);
+            let from = partition.fetch_from(leader, epoch).unwrap();
+            let (high_watermark, log_start) = (Offset(0), Offset(0));
+            let response =
+                FromLeader { records: records.into(), high_watermark, log_start, diverging: None };
+            PartitionFetch { partition, leader, epoch, from }.apply_fetched(&response).unwrap()
+        };
+        assert_eq!(apply(batch(0, last, 1)), FetchOutcome::Grown);
+        assert_eq!(
+            apply([batch(1, last, 1), batch(2, next, 1)].concat()),
+            outcome,
+            "{last}, {next}"
+        );
+    }
 }
 
 #[test]

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::select_all;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchPartition;
 use kafka_protocol::messages::fetch_response::{
@@ -14,13 +15,14 @@ use kafka_protocol::messages::fetch_response::{
 use kafka_protocol::messages::{FetchRequest, FetchResponse, fetch_request};
 use kafka_protocol::protocol::StrBytes;
 use replication::types::{BrokerEpoch, LeaderEpoch, NodeId, Offset};
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
 use crate::log::LogSlice;
 use crate::log::file_cache::Lease;
 use crate::replica::{
-    FetchedByFollower, Found, FoundTransactions, Isolation, Partition, Quota, ReadRequest,
-    Requester,
+    CHECKS_EPOCHS_TAG, FetchedByFollower, Found, FoundTransactions, Isolation, Partition, Progress,
+    Quota, ReadRequest, Requester,
 };
 use crate::server::budget::{Budget, Share};
 use crate::server::fetch_session::FetchSession;
@@ -182,12 +184,18 @@ struct SliceAt {
     lease: Lease,
 }
 
-/// Returns a lease if `found` has a slice. If none is left, reads the slice into memory, so that
-/// unread responses cannot keep any number of files open.
-fn lease_or_read(found: &mut Found) -> Result<Option<Lease>, ResponseError> {
-    let lease = found.slice.as_ref().and_then(|_| Lease::take());
-    if let Some(slice) = found.slice.take_if(|_| lease.is_none()) {
-        found.records = slice.read().map_err(|error| error.response())?;
+/// Returns a lease if `found` has a slice that `request` can take. If none is left, reads the slice
+/// into memory, so that unread responses cannot keep any number of files open.
+fn lease_or_read(
+    found: &mut Found,
+    request: &FetchRequest,
+    requester: &Requester,
+) -> Result<Option<Lease>, ResponseError> {
+    let takes_slices = !matches!(requester, Requester::Follower(_))
+        || request.unknown_tagged_fields.contains_key(&CHECKS_EPOCHS_TAG);
+    let lease = found.slice.as_ref().filter(|_| takes_slices).and_then(|_| Lease::take());
+    if lease.is_none() {
+        found.copy_slice(requester)?;
     }
     Ok(lease)
 }
@@ -405,32 +413,52 @@ fn readable(targets: &[FetchTarget]) -> u64 {
 
 /// Waits until `least` bytes are readable, a partition change requires a response, or the deadline
 /// `until` passes.
+///
+/// A change costs only the time to check its own partition.
 async fn await_bytes(targets: &[FetchTarget], least: u64, until: Instant) {
-    let mut watches: Vec<_> = targets
-        .iter()
-        .filter_map(|target| target.replica.as_ref().ok())
-        .map(|replica| replica.watch())
-        .collect();
-    let started: Vec<_> = watches
-        .iter_mut()
-        .map(|watch| {
-            let progress = *watch.borrow_and_update();
-            (progress.leader_epoch, progress.leads)
-        })
-        .collect();
-    while readable(targets) < least {
-        if targets.iter().any(FetchTarget::has_new_offsets) {
+    let is_enough = |total: u64| total >= least;
+    let (mut changes, mut total) = (FuturesUnordered::new(), 0);
+    for target in targets {
+        let Ok(replica) = &target.replica else { continue };
+        let mut watch = replica.watch();
+        let started = *watch.borrow_and_update();
+        let bytes = target.readable_bytes();
+        total += bytes;
+        if is_enough(total) || target.has_new_offsets() {
             return;
         }
-        if watches.is_empty() {
-            return tokio::time::sleep_until(until).await;
-        }
-        let changed = select_all(watches.iter_mut().map(|watch| Box::pin(watch.changed())));
-        let Ok((Ok(()), which, _)) = tokio::time::timeout_at(until, changed).await else { return };
-        let now = *watches[which].borrow_and_update();
-        if now.closed || (now.leader_epoch, now.leads) != started[which] {
+        changes.push(Watched { target, watch, started, bytes }.changed());
+    }
+    if changes.is_empty() && least > 0 {
+        return tokio::time::sleep_until(until).await;
+    }
+    while let Ok(Some(Some(mut it))) = tokio::time::timeout_at(until, changes.next()).await {
+        let now = *it.watch.borrow_and_update();
+        total -= it.bytes;
+        it.bytes = it.target.readable_bytes();
+        total += it.bytes;
+        let has_new_role =
+            (now.leader_epoch, now.leads) != (it.started.leader_epoch, it.started.leads);
+        if is_enough(total) || now.closed || has_new_role || it.target.has_new_offsets() {
             return;
         }
+        changes.push(it.changed());
+    }
+}
+
+/// A partition for which a fetch waits.
+struct Watched<'a> {
+    target: &'a FetchTarget,
+    watch: watch::Receiver<Progress>,
+    started: Progress,
+    /// The readable bytes as of the last change.
+    bytes: u64,
+}
+
+impl Watched<'_> {
+    /// Waits for the next change. Returns `None` if the partition is gone.
+    async fn changed(mut self) -> Option<Self> {
+        self.watch.changed().await.ok().map(|()| self)
     }
 }
 
@@ -464,7 +492,7 @@ fn read_all(
             };
             let read = if target.gets_records { read } else { read.without_records() };
             let (mut found, transactions) = replica.read_isolated(&read, target.isolation)?;
-            Ok((lease_or_read(&mut found)?, found, transactions))
+            Ok((lease_or_read(&mut found, request, &read.asker)?, found, transactions))
         });
         let mut data = PartitionData::default().with_partition_index(target.index);
         match outcome {
