@@ -1,11 +1,15 @@
 //! Reports acknowledged records that were lost (`lost-write`) or could not be verified (`unseen`),
 //! and adds the final state of each record to the ledger.
+//!
+//! An unacknowledged record must survive too if another part of its transaction was read. The ledger
+//! does not count it, so its loss is a `torn-txn`.
 
 use history::{At, LogBoundsValue, Operation, Outcome};
 
 use super::tally::Tally;
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
+use crate::checks::transactions::torn_txn::complete_pass;
 use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::survival::expected_loss::ExpectedLosses;
 use crate::model::survival::lost_records::lost_record;
@@ -14,8 +18,11 @@ use crate::model::survival::{Fate, fate};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 
-pub(crate) const CHECKER: Checker =
-    per_partition("lost-write", &[AnomalyKind::LostWrite, AnomalyKind::Unseen], check);
+pub(crate) const CHECKER: Checker = per_partition(
+    "lost-write",
+    &[AnomalyKind::LostWrite, AnomalyKind::Unseen, AnomalyKind::TornTxn],
+    check,
+);
 
 fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
     let evidence = QueueEvidence::new(order);
@@ -34,14 +41,17 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             continue;
         }
         let fate = fate(&evidence, (value, send));
-        if let Fate::Lost(proof) = &fate {
-            findings.add(AnomalyKind::LostWrite, Validity::False, || match proof {
+        let kind = if is_acknowledged { AnomalyKind::LostWrite } else { AnomalyKind::TornTxn };
+        // The `torn-txn` checker reports what a complete read lacks.
+        if let Fate::Lost(proof) = &fate
+            && (is_acknowledged || complete_pass(order, written).is_none())
+        {
+            findings.add(kind, Validity::False, || match proof {
                 Proof::Skipped(by) => skipped(order, value, evidence.last_read(value), by),
                 Proof::OutOfBounds(bounds) => out_of_bounds(order, value, send, bounds),
             });
         }
         if !is_acknowledged {
-            // Its transaction was partly consumed. It must survive, but is not in the ledger.
             if let Fate::Removed(permission) = fate {
                 findings.waive(permission, AnomalyKind::LostWrite);
             }
