@@ -41,7 +41,7 @@ impl ActiveFault {
 #[derive(Debug, Default)]
 pub(super) struct BlackBox {
     brokers: BTreeSet<String>,
-    aims: Vec<String>,
+    discovery: DiscoveryValue,
     active: BTreeMap<u64, ActiveFault>,
     /// The partitions that have acknowledged a write.
     written: BTreeSet<String>,
@@ -55,20 +55,16 @@ impl BlackBox {
             [] => discovery.brokers.keys().cloned().collect(),
             services => services.iter().cloned().collect(),
         };
-        self.aims.clone_from(&discovery.aims);
-    }
-
-    fn is_service(&self, node: &str) -> bool {
-        node.starts_with("service-") && !self.brokers.contains(node)
+        self.discovery.clone_from(discovery);
     }
 
     /// Returns true if the run aims at any black-box situation.
     pub(super) const fn is_used(&self) -> bool {
-        !self.aims.is_empty()
+        !self.discovery.aims.is_empty()
     }
 
     pub(super) fn aims_at(&self, situation: Situation) -> bool {
-        self.aims.iter().any(|aim| aim == situation.name())
+        self.discovery.aims.iter().any(|aim| aim == situation.name())
     }
 
     /// Applies the acknowledgement of a write, and returns the situations that it completes.
@@ -147,7 +143,9 @@ impl BlackBox {
         let has_failed_over = !fault.written.is_empty() && fault.written == self.written;
         if let Some(rule) = &fault.rule {
             return match (&rule.action, rule.side) {
-                _ if !has_intercepted || !rule.nodes().any(|it| self.is_service(it)) => None,
+                _ if !has_intercepted || !rule.nodes().any(|it| self.discovery.is_service(it)) => {
+                    None
+                }
                 (Drop | Reject { .. }, Requests) => Some(Situation::ServiceRequestFailed),
                 (Drop, Responses) => Some(Situation::ServiceResponseLost),
                 (Hold | Detach, Requests) if has_failed_over => Some(Situation::ServiceRequestLate),
@@ -169,12 +167,12 @@ impl BlackBox {
     }
 
     fn shown_by_next_write(&self, fault: &ActiveFault) -> Option<Situation> {
-        let hits_service = fault.nodes.iter().any(|node| self.is_service(node));
+        let hits_service = fault.nodes.iter().any(|node| self.discovery.is_service(node));
         let ends: BTreeSet<&String> =
             fault.links.iter().flat_map(|(from, to)| [from, to]).collect();
         let is_cut_off = fault.has(Effect::NetworkPartition)
             && ends.len() == 2
-            && ends.iter().any(|end| self.is_service(end))
+            && ends.iter().any(|end| self.discovery.is_service(end))
             && ends.iter().any(|end| self.brokers.contains(*end));
         if fault.has(Effect::Crash) && hits_service {
             Some(Situation::ServiceCrash)

@@ -193,6 +193,11 @@ impl Situation {
         (Self::CrashWhileCutOff..Self::WritesHeld).contains(&self)
     }
 
+    /// Returns true if the situation needs a fault of a service. Those are the last black-box ones.
+    pub fn is_of_service(self) -> bool {
+        (Self::ServiceCrash..Self::WritesHeld).contains(&self)
+    }
+
     /// Returns true if only replica probes can show the situation.
     pub fn is_of_replication(self) -> bool {
         self < Self::CrashWhileCutOff

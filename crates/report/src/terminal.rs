@@ -14,6 +14,7 @@ use checkers::internal::diagnosis::anomaly_order::rank;
 use checkers::internal::diagnosis::history_lines::{by_line, cited_by_line};
 use checkers::internal::{Verdict, counted};
 use checkers::{Anomaly, CheckerReport, Class, Example, FaultWindow, SHORTAGE, Validity};
+use history::internal::OMITTED_PREFIX;
 use nemesis::FaultKind;
 use rig::internal::plan::text::drawn_text;
 use rig::internal::run::store::{RunDir, TestFile, near};
@@ -67,22 +68,22 @@ pub fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -
         footer
     };
     if !all && verdict.valid == Validity::True {
-        let (header, footer) = (run_header(test, true, all), footer(true));
+        let (header, footer) = (run_header(test, verdict, true, all), footer(true));
         let body = valid_report(verdict, header.lines().count() + footer.lines().count());
         return header + &body + &footer;
     }
     let diagnoses = diagnose_run(run, verdict);
     let shown = if all { Shown::All } else { Shown::FirstOf(&show_all) };
     let body = verdict_report(verdict, &diagnoses, shown);
-    let report = run_header(test, false, all) + &body + &footer(false);
+    let report = run_header(test, verdict, false, all) + &body + &footer(false);
     if all || verdict.valid != Validity::False || report.lines().count() <= MAX_INVALID_LINES {
         return report;
     }
-    run_header(test, true, all) + &invalid_summary(verdict, &diagnoses) + &footer(true)
+    run_header(test, verdict, true, all) + &invalid_summary(verdict, &diagnoses) + &footer(true)
 }
 
 /// Describes what was tested.
-fn run_header(test: &TestFile, is_brief: bool, all: bool) -> String {
+fn run_header(test: &TestFile, verdict: &Verdict, is_brief: bool, all: bool) -> String {
     let mut report = String::new();
     let plan = &test.plan;
     let cluster = &plan.cluster;
@@ -93,6 +94,8 @@ fn run_header(test: &TestFile, is_brief: bool, all: bool) -> String {
         }
         None => format!("{} {version} on {}", cluster.system, cluster.backend),
     };
+    let planned = plan.workload_names();
+    let has_run = |name: &&str| !verdict.checks.contains_key(&[OMITTED_PREFIX, name].concat());
     let _ = writeln!(
         report,
         "{system}, {}{}, workload {}, seed {}",
@@ -102,7 +105,7 @@ fn run_header(test: &TestFile, is_brief: bool, all: bool) -> String {
             1 => " + 1 controller".to_owned(),
             count => format!(" + {count} controllers"),
         },
-        plan.workload_names(),
+        planned.split(',').filter(has_run).collect::<Vec<_>>().join(","),
         plan.seed
     );
     if let Some(app) = &cluster.app {

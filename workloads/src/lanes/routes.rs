@@ -4,6 +4,10 @@
 //! therefore switches to another broker only after that broker has applied all metadata up to the
 //! lane's last use of the previous one. A leader must also serve a Fetch with the topic's ID,
 //! because requests that name the topic could otherwise reach a deleted topic's log.
+//!
+//! The barrier is a config, which shows that only if configs and leaders share one metadata log. A
+//! plain lane cannot rely on that, as Kafka with ZooKeeper shows. It therefore also compares leader
+//! epochs: those of its partition, or of a coordinator's whole topic.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,12 +78,31 @@ pub(super) enum Role {
     ShareGroupCoordinator,
 }
 
+impl Role {
+    const fn coordinator_topic(self) -> Option<&'static str> {
+        match self {
+            Self::GroupCoordinator | Self::ShareGroupCoordinator => Some("__consumer_offsets"),
+            Self::TxnCoordinator => Some("__transaction_state"),
+            Self::AnyBroker | Self::Leader(_) => None,
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Route {
     pub(super) broker: i32,
     pub(super) leader_epoch: i32,
+    /// For a plain lane, the sum of the leader epochs that decide the role, as its broker knew them.
+    epochs: i64,
     /// When a request on this route failed, on the barrier's clock.
     failed_us: Option<u64>,
+}
+
+impl Route {
+    /// Returns true if this route leads to a broker that has not learned of the tenure of `previous`.
+    const fn precedes(&self, previous: &Self) -> bool {
+        self.broker != previous.broker && self.epochs < previous.epochs
+    }
 }
 
 pub(super) struct Routes {
@@ -136,7 +159,8 @@ impl Routes {
         previous: Option<Route>,
     ) -> Result<(Lease<'static>, Route), WireError> {
         let broker = self.brokers.entry(self.entry);
-        let mut route = Route { broker, leader_epoch: requests::NO_EPOCH, failed_us: None };
+        let mut route =
+            Route { broker, leader_epoch: requests::NO_EPOCH, epochs: 0, failed_us: None };
         let mut connection = self.brokers.connect(broker).await?;
         route.broker = match role {
             Role::AnyBroker => return Ok((connection, route)),
@@ -170,8 +194,27 @@ impl Routes {
             }
             route.leader_epoch = leader_epoch;
         }
+        if self.brokers.support.is_plain && self.brokers.ids().len() > 1 {
+            route.epochs = self.epochs(&mut connection, role, route.leader_epoch).await?;
+            if previous.is_some_and(|it| route.precedes(&it)) {
+                return Err(WireError::rejected(&self.names.topic, &"the broker has been deposed"));
+            }
+        }
         self.known.insert(role, route);
         Ok((connection, route))
+    }
+
+    /// Returns 0 for a broker without leader epochs, or without topics for its coordinators.
+    async fn epochs(
+        &self,
+        connection: &mut Connection,
+        role: Role,
+        leader_epoch: i32,
+    ) -> Result<i64, WireError> {
+        let Some(name) = role.coordinator_topic() else { return Ok(leader_epoch.max(0).into()) };
+        let topics = self.brokers.describe(connection, &[name]).await?;
+        let partitions = topics.iter().flat_map(|it| &it.partitions);
+        Ok(partitions.map(|it| i64::from(it.leader_epoch.max(0))).sum())
     }
 
     async fn catch_up(
@@ -277,6 +320,20 @@ mod tests {
             (Some(&failed), 0, false, false),
         ] {
             assert_eq!(lacks_records(data, offset, committed), expected, "{offset}: {data:?}");
+        }
+    }
+
+    #[test]
+    fn only_another_broker_with_older_epochs_is_deposed() {
+        let route = |broker, epochs| Route { broker, leader_epoch: 0, epochs, failed_us: None };
+        for (broker, epochs, expected) in
+            [(1, 4, true), (1, 5, false), (1, 6, false), (2, 4, false)]
+        {
+            assert_eq!(
+                route(broker, epochs).precedes(&route(2, 5)),
+                expected,
+                "{broker}, {epochs}"
+            );
         }
     }
 }

@@ -118,7 +118,15 @@ async fn try_barrier(brokers: &Brokers) -> Result<&'static str, String> {
 /// Creates the barrier's topic, and returns the names of the configs that a broker reports for it.
 async fn described_configs(brokers: &Brokers) -> Result<Vec<String>, WireError> {
     let mut connection = brokers.connect(brokers.nth(0)).await?;
-    brokers.create_marker_topic(&mut connection).await??;
+    let mut created = brokers.create_marker_topic(&mut connection).await?;
+    // Only the controller may accept that request, as in Kafka with ZooKeeper.
+    for id in brokers.ids().into_iter().skip(1) {
+        if created.is_err() {
+            connection = brokers.connect(id).await?;
+            created = brokers.create_marker_topic(&mut connection).await?;
+        }
+    }
+    created?;
     let (request, mut retry) =
         (requests::describe_topic_configs(MARKER_TOPIC, None), Retry::within(TIMEOUT));
     loop {

@@ -2,11 +2,13 @@
 //!
 //! This applies to hooks, and to every fault on a system that is not built in. On those, a fault can
 //! fail each time for a reason that planning does not know, such as a target that the system lacks.
+//! A run that was planned to fail the brokers' services must also have reached one of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
-use history::internal::fault::{Fault, MessageAction};
+use history::internal::fault::{Fault, Link, MessageAction, MessageRule};
+use history::internal::situation::Situation;
 
 const UNMATCHED: &str = "it matched no message";
 
@@ -16,6 +18,21 @@ fn has_matched_nothing(fault: &Fault) -> bool {
     let counts = evidence.filter_map(|it| it.stopped.or(it.intercepted));
     fault.targets.rule.as_ref().is_some_and(|rule| rule.action != MessageAction::Observe)
         && counts.max() == Some(0)
+}
+
+/// Returns a reason if the run aimed at the brokers' services, but no verified fault affected one.
+fn untested_services(history: &History) -> Option<String> {
+    let discovery = history.discovery.as_ref()?;
+    discovery.aims.iter().filter_map(|it| Situation::named(it)).find(|it| it.is_of_service())?;
+    let affects_service = |fault: &Fault| {
+        let linked = fault.targets.links.iter().flatten().flat_map(Link::nodes);
+        let intercepted = fault.targets.rule.iter().flat_map(MessageRule::nodes);
+        let mut nodes = fault.nodes().iter().map(String::as_str).chain(linked).chain(intercepted);
+        nodes.any(|node| discovery.is_service(node))
+    };
+    let mut verified = history.faults().attempts.iter().filter(|it| it.is_verified());
+    (!verified.any(affects_service))
+        .then(|| "the run ended before any fault affected a service; raise --time-limit".to_owned())
 }
 
 /// Returns a reason for each such kind of fault that was attempted but never verified.
@@ -40,7 +57,7 @@ pub(crate) fn unconfirmed_faults(history: &History) -> Vec<String> {
         };
         format!("the {fault} {failure} (index {}): {problem}", report.at.index)
     });
-    reasons.collect()
+    reasons.chain(untested_services(history)).collect()
 }
 
 #[cfg(test)]
@@ -81,6 +98,23 @@ mod tests {
             run.fault("pause", "n1").heal().fault("kill", "n1").with("outcome", json!(outcome));
             let reasons = super::unconfirmed_faults(&run.history());
             assert_eq!(reasons.iter().any(|it| it.contains("kill fault never")), is_reported);
+        }
+    }
+
+    #[test]
+    fn run_that_aims_at_services_must_affect_one_that_is_no_broker() {
+        for (aim, target, is_reported) in [
+            ("service-crash", "n1", true),
+            ("service-crash", "service-broker", true),
+            ("service-crash", "service-zookeeper", false),
+            ("service-crash", "n1->service-zookeeper", false),
+            ("cold-start", "n1", false),
+        ] {
+            let mut run = Fixture::default();
+            let discovery = json!({ "aims": [aim], "broker_services": ["service-broker"] });
+            run.observe("discovery", discovery).fault("pause", target).heal();
+            let reasons = super::unconfirmed_faults(&run.history());
+            assert_eq!(reasons.len(), usize::from(is_reported), "{aim}, {target}: {reasons:?}");
         }
     }
 

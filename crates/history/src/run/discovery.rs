@@ -27,6 +27,11 @@ pub struct DiscoveryValue {
 }
 
 impl DiscoveryValue {
+    /// Returns true if `node` is a service on which the brokers depend.
+    pub fn is_service(&self, node: &str) -> bool {
+        node.starts_with("service-") && self.broker_services.iter().all(|it| it != node)
+    }
+
     pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
         self.turned_off.iter().map(|(feature, reason)| format!("turned off {feature}: {reason}"))
     }

@@ -175,6 +175,14 @@ services.stub = { command = 'a', faults = false }";
     }
 
     #[test]
+    fn seed_draws_no_topic_config_that_another_broker_could_reject() {
+        for seed in 1..=8 {
+            let plan = plan_of("", &format!("--swarm --seed {seed}"));
+            assert!(plan.drawn.iter().all(|it| !it.starts_with("--topic-config")), "{seed}");
+        }
+    }
+
+    #[test]
     fn standby_is_no_replica() {
         let plan = plan_of("standby = true\nports = [9091, 9092]", "");
         assert_eq!((plan.replication_factor, plan.cluster.has_kafka_replication()), (1, false));

@@ -59,6 +59,8 @@ fn is_supported(choice: &Choice, system: SystemKind) -> bool {
         | Choice::CompareAfterRestart(_)
         | Choice::FinalElection(_)
         | Choice::Rhythm(Rhythm::Incidents) => system.supports(Capability::ReplicaProbes),
+        // Another broker may reject any config, and the run would then have no topic. Lanes omit those.
+        Choice::Config(Scope::Topic, _) if !system.supports(Capability::ReplicaProbes) => false,
         Choice::Config(_, (MIN_ISR, "3")) => topology.max_brokers >= 3,
         // Without a short session, a crashed member would block its group for the whole run.
         Choice::Config(_, CONSUMER_PROTOCOL) => {
