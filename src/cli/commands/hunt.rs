@@ -8,9 +8,7 @@ use campaign::internal::known::{self, KnownIssues};
 use campaign::internal::notify::{Announcement, Webhook};
 use campaign::internal::reporting::Extent;
 use campaign::internal::rounds::{Search, conflicting_option};
-use campaign::internal::{
-    CoverageFiles, OptionalClients, Release, Timeout, cpus, default_jobs, run_flags,
-};
+use campaign::internal::{CoverageFiles, Release, Timeout, cpus, default_jobs, run_flags};
 use checkers::internal::counted;
 use rig::internal::plan::patch::{PlanPatch, resolve};
 use rig::internal::plan::{ClusterPlan, fresh_seed};
@@ -132,7 +130,7 @@ pub(super) fn hunt(args: &HuntArgs) -> Result<Exit, Failure> {
     };
     let runs = counted(jobs as u64, "run");
     info!("seed {seed}; up to {runs} at a time, stored in {}", dir.path().display());
-    let mut findings = execute(plan, rounds, &cluster, software)?;
+    let mut findings = execute(&plan, rounds, &cluster, software)?;
     findings.omitted.extend(openings.into_iter().filter_map(Result::err).chain(omitted));
     publish(&findings, (dir.path(), &begun_at), &args.test.output, &console, webhook)?;
     let exit = findings.validity().into();
@@ -165,22 +163,17 @@ fn publish(
     }
 }
 
-/// Runs `hunt` with the optional parts that this host can set up.
+/// Runs `hunt`, and adds what is known about the build.
 fn execute(
-    mut hunt: Hunt,
+    hunt: &Hunt,
     rounds: Option<Search>,
     cluster: &ClusterPlan,
     software: Build,
 ) -> Result<Findings, Failure> {
-    let mut clients = OptionalClients::default();
-    if rounds.is_none() || hunt.random_share > 0.0 {
-        clients.prepare(cluster, &mut hunt.patch, &mut hunt.args);
-    }
     let mut findings = runtime()?.block_on(async {
         let interrupts = Interrupts::watch()?;
-        search(&hunt, rounds, &interrupts).await
+        search(hunt, rounds, &interrupts).await
     })?;
-    findings.omitted.extend(clients.omitted());
     findings.software_changed = software.has_changed();
     if cluster.coverage && !findings.software_changed {
         match CoverageFiles::of(&hunt.results).executed(software.files()) {

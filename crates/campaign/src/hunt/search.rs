@@ -6,8 +6,9 @@ use std::time::{Duration, Instant};
 
 use cluster::Crashed;
 use history::History;
+use rig::internal::plan::client::ClientChoice;
 use rig::internal::plan::durations::as_millis;
-use rig::internal::plan::patch::PlanPatch;
+use rig::internal::plan::patch::{PlanPatch, resolve};
 use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
@@ -22,7 +23,7 @@ use crate::code_coverage::CoverageFiles;
 use crate::known::{KnownIssues, statuses};
 use crate::result::{Outcome, Release, RunRecord, command_line};
 use crate::rounds::{Coverage, Goal, Search, last_round, session_duration};
-use crate::runner::{Archive, Job, Priority, Runner, Seeds, Shard, Timeout};
+use crate::runner::{Archive, Job, OptionalClients, Priority, Runner, Seeds, Shard, Timeout};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// The minimum free disk space required to start a run.
@@ -68,7 +69,15 @@ pub struct Hunt {
 }
 
 impl Hunt {
-    fn job(&self, seed: u64) -> Job {
+    /// Returns the random run with `seed`, and sets up its client. Blocks the thread for a download.
+    fn job(&mut self, seed: u64, clients: &mut OptionalClients) -> Job {
+        let mut seeded = self.patch.clone();
+        seeded.run.seed = Some(seed);
+        if let Ok(plan) = resolve(&[&seeded])
+            && plan.client != ClientChoice::default()
+        {
+            clients.prepare(&plan.cluster, &mut self.patch, &mut self.args);
+        }
         Job::test(&self.patch, seed, self.dir(seed), self.timeout)
     }
 
@@ -96,8 +105,10 @@ impl Hunt {
 }
 
 /// The source of a hunt's jobs. Sessions of rounds and random runs draw from the same seeds.
-struct Supply<'a> {
-    hunt: &'a Hunt,
+struct Supply {
+    /// Its options select the built-in client once another has failed to install.
+    hunt: Hunt,
+    clients: OptionalClients,
     /// The seed of the next job.
     seed: u64,
     seeds: Seeds,
@@ -130,10 +141,10 @@ impl Starts {
     }
 }
 
-impl Supply<'_> {
+impl Supply {
     /// Returns a job that is expected to end within `left`, or the first one regardless.
     fn next(&mut self, rounds: Option<&mut Search>, left: Duration) -> Option<(u64, Job)> {
-        let (hunt, seed) = (self.hunt, self.seed);
+        let (hunt, seed) = (&mut self.hunt, self.seed);
         if let Some(Opening { patch, timeout, .. }) = hunt.opening(seed) {
             // It counts toward neither share, so that the next job is a session.
             (self.seed, self.longest_run) = (self.seeds.take(), Some(hunt.time_limit));
@@ -155,7 +166,7 @@ impl Supply<'_> {
         let session = search.and_then(|it| it.next_job(seed, goal, hunt.dir(seed), left));
         let (is_random, job, expected) = match session {
             Some(job) => (false, job, longest.min(left)),
-            None => (true, allows_random.then(|| hunt.job(seed))?, run_time),
+            None => (true, allows_random.then(|| hunt.job(seed, &mut self.clients))?, run_time),
         };
         self.share.start(seed, is_random, expected);
         (self.seed, self.longest_run) = (self.seeds.take(), Some(run_time));
@@ -186,7 +197,8 @@ pub async fn hunt(
     let mut findings = Findings { seed: hunt.seed, shard: hunt.shard, ..Findings::default() };
     let mut seeds = hunt.seeds();
     let mut supply = Supply {
-        hunt,
+        hunt: hunt.clone(),
+        clients: OptionalClients::default(),
         seed: seeds.take(),
         seeds,
         share: Share::default(),
@@ -224,7 +236,7 @@ pub async fn hunt(
         }
         let command = match coverage {
             Some(_) => last_round(&record.dir),
-            None => hunt.command(seed),
+            None => supply.hunt.command(seed),
         };
         if coverage.is_none() && !record.is_stopped() {
             let dir = record.dir.clone();
@@ -255,6 +267,7 @@ pub async fn hunt(
         (had_cluster && findings.runs > findings.unknown_runs).then_some(&hunt.release),
     );
     findings.known_issues = statuses(&hunt.known, &tested, &Vec::from_iter(&with_known), &[]);
+    findings.omitted.extend(supply.clients.omitted());
     findings.took_ms = as_millis(started.elapsed());
     findings.evicted = archive.into_evicted();
     Ok(findings)
