@@ -44,7 +44,7 @@ pub(crate) struct CompareArgs {
     /// Compare every response to this many rounds of 100 generated lanes.
     ///
     /// They replace the library, unless scenarios or `all` are given. --seed selects another sample.
-    #[arg(long, requires = "scenarios", value_name = "N", help_heading = "Campaign (scenarios)", value_parser = clap::value_parser!(u16).range(1..))]
+    #[arg(long = "rounds", alias = "experiments", requires = "scenarios", value_name = "N", help_heading = "Campaign (scenarios)", value_parser = clap::value_parser!(u16).range(1..))]
     pub(crate) experiments: Option<u16>,
     /// Accept the differences in this file (repeatable).
     ///

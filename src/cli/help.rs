@@ -42,6 +42,17 @@ const COMMON_FLAGS: &[&str] = &[
     "format",
 ];
 
+/// The flags that `-h` shows for the other commands with many flags.
+const SHORT_HELP: &[(&str, &[&str])] = &[
+    ("hunt", &["system", "budget", "jobs", "stop-at", "known-issues", "seed", "results", "format"]),
+    ("nightly", &["budget", "jobs", "dry-run", "new", "known-issues", "results", "format"]),
+    (
+        "compare",
+        &["systems", "scenarios", "rounds", "seeds", "time-limit", "accept", "results", "format"],
+    ),
+    ("replay", &["system", "attempts", "anomaly", "assume", "from", "jobs", "results", "format"]),
+];
+
 const TEST_EXAMPLES: &str = "\
 Examples:
   Run the in-repo broker for one minute with the default faults:
@@ -151,8 +162,8 @@ fn layout(is_long: bool) -> Command {
     let template = grouped_template(&command);
     command
         .help_template(template)
-        .mut_subcommands(|command| if is_long { command } else { shorten(command, &test_flags) })
         .mut_subcommands(group_campaign_flags)
+        .mut_subcommands(|command| if is_long { command } else { shorten(command, &test_flags) })
         .mut_subcommand("test", |test| test.after_long_help(TEST_EXAMPLES))
 }
 
@@ -187,16 +198,19 @@ fn grouped_template(command: &Command) -> String {
     text
 }
 
-/// Hides the uncommon flags of `test` from the short help of a command that accepts all of them.
+/// Hides the uncommon flags from the short help of a command that is listed in [`SHORT_HELP`], and
+/// those of `test` from that of any other command that accepts all of them.
 fn shorten(command: Command, test_flags: &[String]) -> Command {
     let is_test_flag = |flag: &Arg| test_flags.iter().any(|name| flag.get_long() == Some(name));
-    if command.get_arguments().filter(|flag| is_test_flag(flag)).count() < test_flags.len() {
+    let own = SHORT_HELP.iter().find(|(name, _)| *name == command.get_name()).map(|it| it.1);
+    let inherited = command.get_arguments().filter(|flag| is_test_flag(flag)).count();
+    if own.is_none() && inherited < test_flags.len() {
         return command;
     }
     command.after_help("Use --help for all options.").after_long_help("").mut_args(|flag| {
-        if flag.get_long().is_some_and(|name| COMMON_FLAGS.contains(&name)) {
+        if flag.get_long().is_some_and(|name| own.unwrap_or(COMMON_FLAGS).contains(&name)) {
             flag.help_heading(None)
-        } else if is_test_flag(&flag) {
+        } else if is_test_flag(&flag) || (own.is_some() && !flag.is_positional()) {
             flag.hide_short_help(true)
         } else {
             flag
@@ -206,6 +220,8 @@ fn shorten(command: Command, test_flags: &[String]) -> Command {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
 
     #[test]
@@ -240,6 +256,18 @@ mod tests {
         assert!(COMMON_FLAGS.iter().all(|flag| short.contains(&format!("--{flag} "))), "{short}");
         let long = long_help("test");
         assert!(long.contains("--linger") && long.contains("Examples:"), "{long}");
+    }
+
+    #[test]
+    fn short_help_of_the_three_uses_has_only_their_main_flags() {
+        for (name, flags) in SHORT_HELP {
+            let mut own = command().find_subcommand(name).unwrap().clone().term_width(100);
+            let short = own.render_help().to_string();
+            let listed =
+                short.lines().filter_map(|it| it.strip_prefix("      --")?.split(' ').next());
+            assert_eq!(listed.collect::<BTreeSet<_>>(), flags.iter().copied().collect(), "{short}");
+            assert!(short.lines().count() <= 30 && long_help(name).contains("--quiet"), "{short}");
+        }
     }
 
     fn long_help(name: &str) -> String {

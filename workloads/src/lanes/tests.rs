@@ -177,7 +177,7 @@ fn every_step_is_generated_stored_and_documented() {
     // The error lists every variant.
     let error = serde_json::from_str::<Step>(r#"{"op": ""}"#).unwrap_err().to_string();
     assert_eq!(generated, error.split('`').skip(3).step_by(2).collect());
-    let page = source("../docs/lanes.md");
+    let page = source("../docs/reference/lanes.md");
     for name in generated {
         assert!(page.contains(&format!("`{name}`")), "{name}");
     }

@@ -129,8 +129,8 @@ struct File {
     settings: Choices,
     #[serde(default, deserialize_with = "names")]
     scenarios: Vec<String>,
-    #[serde(default)]
-    experiments: bool,
+    #[serde(default, alias = "experiments")]
+    rounds: bool,
     #[serde(default, deserialize_with = "names")]
     bugs: Vec<String>,
     #[serde(default, deserialize_with = "names")]
@@ -174,7 +174,7 @@ impl Suite {
         let mut flags = choices.flat_map(Choices::values).chain([&file.flags]);
         flags.try_for_each(Flags::validate)?;
         let mut others = scenario_cells(&file)?;
-        for system in file.systems.iter().filter(|_| file.experiments) {
+        for system in file.systems.iter().filter(|_| file.rounds) {
             others.push(rounds_cell(system, &file.flags)?);
         }
         for bug in &file.bugs {
@@ -233,7 +233,7 @@ impl File {
             [&self.workloads, &self.faults, &self.settings].iter().any(|it| !it.is_empty());
         let is_of_matrix = |flag: &GivenFlag| !software::OPTIONS.contains(&flag.name.as_str());
         Ok(self.scenarios.is_empty()
-            || self.experiments
+            || self.rounds
             || has_tables
             || parse_flags(&self.flags.words())?.iter().any(is_of_matrix))
     }

@@ -2,7 +2,7 @@
 //!
 //! | file | purpose | pure |
 //! |---|---|---|
-//! | `rounds.rs` | generates the scenarios of `--experiments` | yes |
+//! | `rounds.rs` | generates the scenarios of `--rounds` | yes |
 //! | `normalize.rs` | removes what the protocol leaves open | yes |
 //! | `lane.rs` | finds the differences of one lane | yes |
 //! | `groups.rs` | groups the differences of all lanes, and rates each API | yes |

@@ -1,4 +1,4 @@
-//! Generates the rounds that `compare --experiments` plays on several systems.
+//! Generates the rounds that `compare --rounds` plays on several systems.
 
 use rig::internal::process::exit::Failure;
 use rig::internal::scenario::{CommonShape, Scenario};
