@@ -86,6 +86,8 @@ pub(super) enum Step {
     Stop(Id),
     Kill(Id),
     Lag(Id, Lag),
+    /// Withholds all metadata from the recipient of the latest delayed request.
+    LagRecipient,
     /// Applies this many of the entries that were held back.
     Apply(Id, usize),
     CatchUp(Id),
@@ -93,6 +95,8 @@ pub(super) enum Step {
     Fence(Id),
     /// Makes a replica the preferred one, and elects it.
     Elect(Place, Id),
+    /// Elects another replica of the partition with this index, among those that a lagging broker leads.
+    Depose(usize),
     /// Creates a topic with so many partitions, the first of which this broker leads.
     Create(&'static str, i32, Id),
     Delete(&'static str),

@@ -1,5 +1,8 @@
 //! Derives a run from a seed, which enables a random subset of the faults with random weights. No kind
 //! of step and no weight refers to a particular defect.
+//!
+//! A delayed request matters only if something changes before it arrives. Some runs therefore follow
+//! it with a fault that its recipient does not learn of.
 
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{RngExt as _, SeedableRng as _};
@@ -29,6 +32,8 @@ const BASIC: &[Kind] = &[
     |it, id| Step::Create(it.topic(), it.choose(&[1, MAX_PARTITIONS]), id),
 ];
 
+const DEPOSE: Kind = |it, _| Step::Depose(it.message());
+
 const OPTIONAL: &[Kind] = &[
     |it, _| Step::Reset(it.message()),
     |it, _| Step::Lose(it.message()),
@@ -37,6 +42,7 @@ const OPTIONAL: &[Kind] = &[
     |it, id| it.choose(&[Step::Stop(id), Step::Kill(id)]),
     |it, id| Step::Apply(id, it.choose(&[1, 2, 4])),
     |_, id| Step::Fence(id),
+    DEPOSE,
     |it, id| {
         let (topic, index) = it.place();
         Step::Elect((it.choose(&[topic, OFFSETS_TOPIC, TRANSACTIONS_TOPIC]), index), id)
@@ -64,6 +70,8 @@ pub(super) struct Swarm {
     impatience: f64,
     /// The probability that a client uses some broker's metadata instead of the current one.
     staleness: f64,
+    /// The probability that a fault overtakes a producer's delayed request.
+    pursuit: f64,
 }
 
 impl Swarm {
@@ -101,6 +109,7 @@ impl Swarm {
             flow: *[0.0, 0.3, 0.8].choose(&mut rng).unwrap(),
             impatience: *[0.05, 0.2, 0.5].choose(&mut rng).unwrap(),
             staleness: *[0.0, 0.5, 1.0].choose(&mut rng).unwrap(),
+            pursuit: *[0.0, 0.5, 1.0].choose(&mut rng).unwrap(),
             rng,
         }
     }
@@ -121,17 +130,31 @@ impl Swarm {
             let (kind, _) =
                 *self.kinds.choose_weighted(&mut self.rng, |(_, weight)| *weight).unwrap();
             let count = self.choose(&[1, 1, 1, 2]);
-            steps.extend(brokers[..count].iter().map(|id| kind(self, *id)));
-            // A topic that stays deleted would stop its clients for most of the run.
-            if let Some(&Step::Delete(topic)) = steps.last()
-                && self.rng.random_ratio(3, 4)
-            {
-                steps.push(Step::Create(topic, self.choose(&[1, MAX_PARTITIONS]), brokers[0]));
+            steps = self.steps_of(kind, &brokers[..count]);
+        }
+        let mut moves = Vec::new();
+        for step in steps {
+            let is_late = self.rng.random_bool(self.lateness);
+            moves.push((step, if is_late { self.rng.random_range(0..3) } else { NOW }));
+            if is_late && matches!(step, Step::Produce(..)) && self.rng.random_bool(self.pursuit) {
+                let other = self.choose(OPTIONAL);
+                let kind = self.choose(&[DEPOSE, other]);
+                let fault = self.steps_of(kind, &brokers[..1]);
+                moves.extend([Step::LagRecipient].into_iter().chain(fault).map(|it| (it, NOW)));
             }
         }
-        let mut hops =
-            || if self.rng.random_bool(self.lateness) { self.rng.random_range(0..3) } else { NOW };
-        steps.into_iter().map(|step| (step, hops())).collect()
+        moves
+    }
+
+    fn steps_of(&mut self, kind: Kind, brokers: &[Id]) -> Vec<Step> {
+        let mut steps: Vec<_> = brokers.iter().map(|id| kind(self, *id)).collect();
+        // A topic that stays deleted would stop its clients for most of the run.
+        if let Some(&Step::Delete(topic)) = steps.last()
+            && self.rng.random_ratio(3, 4)
+        {
+            steps.push(Step::Create(topic, self.choose(&[1, MAX_PARTITIONS]), brokers[0]));
+        }
+        steps
     }
 
     fn choose<T: Copy>(&mut self, values: &[T]) -> T {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Error, Result, bail, ensure};
 use replication::controller::topics::{self, Layout, NewTopic};
 use replication::controller::{election, fencing, reassignment};
-use replication::types::{PartitionId, TopicId};
+use replication::types::{NodeId, PartitionId, TopicId};
 use tempfile::TempDir;
 use uuid::Uuid;
 
@@ -21,9 +21,7 @@ use super::history::History;
 use super::node::Node;
 use super::producer::Producer;
 use super::requests::partition_id;
-use super::steps::{
-    BROKERS, MAX_PARTITIONS, Move, NOW, PRODUCERS, Place, Setup, Step, TOPICS, Via,
-};
+use super::steps::{BROKERS, Lag, MAX_PARTITIONS, Move, NOW, PRODUCERS, Setup, Step, TOPICS, Via};
 use super::wire::{Content, Packet, Wire};
 use crate::clock::{self, SIMULATED_MS};
 use crate::log::crash_states;
@@ -197,7 +195,13 @@ impl World {
             | Step::Apply(id, _)
             | Step::CatchUp(id) => self.run_on_broker(id, step)?,
             Step::Fence(id) => self.controller.change(|it| Ok(fencing::fence(it, node_id(id)))),
-            Step::Elect(place, id) => self.elect(place, id),
+            Step::LagRecipient => match self.delayed.last().map(|it| &it.content) {
+                Some(&Content::Request(id, _)) => self.run(Step::Lag(id, Lag::Everything))?,
+                _ => false,
+            },
+            Step::Elect(place, broker) => partition_id(self.controller.image(), place)
+                .is_some_and(|it| self.elect(it, broker)),
+            Step::Depose(index) => self.depose(index),
             Step::Create(name, count, leader) => self.create(name, count, leader),
             Step::Delete(name) => self.controller.change(|it| {
                 it.image
@@ -273,9 +277,23 @@ impl World {
         Ok(replica.progress().log_end != request.from)
     }
 
-    fn elect(&mut self, place: Place, broker: Id) -> bool {
+    fn depose(&mut self, index: usize) -> bool {
+        let lags = |it: &NodeId| self.nodes[id_of(*it)].as_ref().is_some_and(|it| it.lag.is_some());
+        let mut moves = Vec::new();
+        for topic in self.controller.image().topics() {
+            for (index, state) in &topic.partitions {
+                let Some(leader) = state.leader.filter(lags) else { continue };
+                let id = PartitionId { topic: topic.id, index: *index };
+                moves.extend(
+                    state.isr.iter().filter(|it| **it != leader).map(|it| (id, id_of(*it))),
+                );
+            }
+        }
+        index.checked_rem(moves.len()).is_some_and(|it| self.elect(moves[it].0, moves[it].1))
+    }
+
+    fn elect(&mut self, id: PartitionId, broker: Id) -> bool {
         let image = self.controller.image();
-        let Some(id) = partition_id(image, place) else { return false };
         let mut replicas = image.partition(id).unwrap().replicas.clone();
         replicas.sort_by_key(|it| *it != node_id(broker));
         let is_reordered = self
