@@ -44,6 +44,16 @@ impl<'a> LaneLoss<'a> {
             && self.election.is_none()
             && self.uncommitted.is_none()
     }
+
+    /// Returns true if a leader's log ended below an earlier high watermark, which no cleaner causes.
+    fn has_cut_log(&self) -> bool {
+        let mut committed = (0, 0);
+        self.probes.iter().filter(|it| it.leads).any(|it| {
+            let is_cut = it.state.leader_epoch > committed.0 && it.state.log_end < committed.1;
+            committed = committed.max((it.state.leader_epoch, it.state.high_watermark));
+            is_cut
+        })
+    }
 }
 
 /// Returns a sample of the leader that shows that no election dropped the records, because it had
@@ -125,7 +135,7 @@ pub(super) fn lane_losses<'a>(history: &'a History, missed: &[Missed<'a>]) -> Ve
 }
 
 /// Explains a loss that no election and no deletion accounts for. The cleaner is not to blame if
-/// `has_other_holes`, in logs without compaction.
+/// `has_other_holes`, in logs without compaction, or if the log has also lost its end.
 pub(super) fn without_election(it: &LaneLoss<'_>, has_other_holes: bool) -> Option<Conclusion> {
     let records = offset_range(it.loss.offsets?);
     let uncommitted = it.uncommitted.filter(|_| it.fate != Fate::Retried);
@@ -138,7 +148,7 @@ pub(super) fn without_election(it: &LaneLoss<'_>, has_other_holes: bool) -> Opti
             Cause::ProducerRetryMisplaced,
             format!("the leader acknowledged a retry at {records} instead of its first offset"),
         ),
-        Fate::Skipped { is_compacted: true } if !has_other_holes => (
+        Fate::Skipped { is_compacted: true } if !has_other_holes && !it.has_cut_log() => (
             Cause::CleanerRemovedLiveRecord,
             format!(
                 "the cleaner removed records at {records}, which no later record of their keys replaces"
@@ -179,6 +189,21 @@ mod tests {
         let sites = [1, 2, 1].map(site);
         let missed = sites.each_ref().map(|it| ("lost-write", it, &[0][..]));
         assert!(lane_losses(&history, &missed).iter().map(|it| it.loss.count).eq([2]));
+    }
+
+    #[test]
+    fn cleaner_is_not_blamed_for_a_hole_in_a_log_that_was_cut() {
+        for (log_end, cause) in [(9, Cause::CleanerRemovedLiveRecord), (8, Cause::LogRecordSkipped)]
+        {
+            let mut fixture = Fixture::default();
+            fixture.leader(1, 0, 9, &[1]).with("high_watermark", json!(9));
+            let history =
+                fixture.leader(1, 1, log_end, &[1]).with("epochs", json!([[0, 0]])).history();
+            let loss = Loss { anomaly: "lost-write", offsets: Some((1, 1)), ..Loss::default() };
+            let fate = Fate::Skipped { is_compacted: true };
+            let loss = LaneLoss::new(&history, loss, fate, history.probes.iter().collect());
+            assert_eq!(without_election(&loss, false).and_then(|it| it.cause), Some(cause));
+        }
     }
 
     #[test]

@@ -20,6 +20,7 @@ use super::holes::kept_by_recovery;
 use super::logged_causes::undated_segment;
 use super::probes::recreated_name;
 use super::transactions::hidden_records;
+use crate::model::replicas::METADATA_PARTITION;
 
 /// The way in which lost records disappeared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,6 +55,7 @@ const RULES: &[(Rule, Mechanism)] = &[
     (damaged_log, Mechanism::Truncated),
     (truncated_by_recovery, Mechanism::Truncated),
     (unreplicated, Mechanism::Uncommitted),
+    (damaged_metadata_log, Mechanism::ElectedOutOfSync),
     (unseen_min_isr, Mechanism::ElectedOutOfSync),
     (delayed_expansion, Mechanism::ElectedOutOfSync),
     (exposed_early, Mechanism::Truncated),
@@ -214,6 +216,26 @@ fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
     );
     let conclusion = Conclusion::new(cause, basis, text).stating(loss_case.outcome());
     Some(conclusion.citing([fault.injected().index]))
+}
+
+/// Attributes the election of a replica that never had the records to a voter that forgot the ISR.
+fn damaged_metadata_log(loss_case: &Case) -> Option<Conclusion> {
+    let Case { faults, failover, loss, .. } = loss_case;
+    failover.epoch.filter(|_| !failover.had_records)?;
+    let fault = faults.iter().find(|it| {
+        it.has_any(&[Effect::ReplicaCorruption])
+            && it.targets.key.as_deref() == Some(METADATA_PARTITION)
+            && (loss.first_sent_ns..loss_case.lost_by_ns()).contains(&it.injected().time_ns)
+    })?;
+    let text = format!(
+        "A fault damaged the metadata log of {}, so the quorum appears to have forgotten that {} \
+         lacked {}.",
+        fault.nodes().join(", "),
+        loss_case.new_leader(),
+        loss_case.records(),
+    );
+    let conclusion = Conclusion::new(Cause::QuorumDamagedLog, Basis::Inferred, text);
+    Some(conclusion.stating(loss_case.outcome()).citing([fault.injected().index]))
 }
 
 /// Attributes the loss to the disk of an eligible leader that logged a crash or an empty replica.
@@ -387,6 +409,8 @@ pub(super) fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
         (Cause::IsrSpoofedFetch, reason)
     } else if failover.had_records {
         (Cause::IsrMemberLostRecords, "It had them earlier.")
+    } else if loss_case.is_only_replica_and_acknowledged() {
+        (Cause::IsrMemberLostRecords, "It is the only replica, and had acknowledged them.")
     } else if must_have_had_records(loss_case) {
         let reason = match failover.replication {
             Replication::Committed => "They had been committed.",

@@ -209,6 +209,39 @@ fn retry_that_a_later_epoch_committed_was_lost_by_the_election_after_that() {
 }
 
 #[test]
+fn damaged_metadata_log_explains_only_the_election_of_a_replica_that_never_had_the_records() {
+    for (key, log_end, cause) in [
+        ("__cluster_metadata-0", 1, "quorum.damaged-log"),
+        ("__cluster_metadata-0", 3, "isr.member-lost-records"),
+        ("u-0", 1, "isr.member-lacked-records"),
+    ] {
+        let mut fixture = start("all", false);
+        fixture.commit(&[1, 2]).follower(2, 0, log_end, &[1, 2]);
+        fixture.fault("spoil", "n3").with("key", json!(key));
+        assert_eq!(fixture.fail_over().cause, cause, "{key}, {log_end}");
+    }
+}
+
+#[test]
+fn only_replica_had_the_records_whether_or_not_a_sample_shows_them() {
+    for (isr, is_sampled, cause) in [
+        (&[1][..], true, "isr.member-lost-records"),
+        (&[1], false, "isr.member-lost-records"),
+        (&[1, 2], false, "isr.member-lacked-records"),
+    ] {
+        let mut fixture = Fixture::default();
+        let topic = json!({ "replicas": isr.len(), "min_isr": 1, "unclean": false });
+        fixture.observe("promise", json!({ "topics": { "t": topic } }));
+        fixture.send(0, 10).leader(1, 0, 1, isr).send(1, 11).send(2, 12);
+        if is_sampled {
+            fixture.leader(1, 0, 3, isr).with("high_watermark", json!(3));
+        }
+        let diagnosis = fixture.leader(1, 2, 1, &[1]).overwrite().diagnoses().remove(0);
+        assert_eq!(diagnosis.cause, cause, "{isr:?}, {is_sampled}");
+    }
+}
+
+#[test]
 fn disk_fault_explains_a_loss_only_if_it_targeted_the_new_leader() {
     for (fault, node, cause) in [
         ("power-off", "n2", "disk.unsynced-data-lost"),

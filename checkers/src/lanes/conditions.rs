@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use history::internal::PartitionName;
-use history::internal::fault::Fault;
+use history::internal::fault::{Fault, MessageAction, MessageRule};
 use history::{Effect, History, NodeEvent, NodeLogValue};
 
 use crate::model::permissions::{
@@ -72,6 +72,16 @@ impl<'a> Conditions<'a> {
         self.faults(0, time_ns)
             .filter_map(|it| it.targets.rule.as_ref())
             .any(|rule| rule.api == "WriteTxnMarkers")
+    }
+
+    /// Returns the nodes on whose links a fault held the messages of the metadata log at `time_ns`.
+    pub(super) fn without_metadata(self, time_ns: u64) -> impl Iterator<Item = &'a str> {
+        let active =
+            self.history.faults().possible().filter(move |it| it.overlaps(time_ns, time_ns));
+        let rules = active.filter_map(|it| it.targets.rule.as_ref());
+        rules
+            .filter(|it| it.api == "quorum" && it.action == MessageAction::Hold)
+            .flat_map(MessageRule::nodes)
     }
 
     /// Returns the index, partition and target of each reassignment of `topic` by an operator.

@@ -38,6 +38,14 @@ impl Lane<'_> {
         let is_deleted = broken.subject.detail == Some(Detail::Lost { is_deleted: true });
         match broken.rule {
             _ if self.lacks_marker(broken, now) => Some("skipped-marker"),
+            Rule::HangingTransaction | Rule::UncommittedRecord
+                if self.was_verified_without_metadata(broken) =>
+            {
+                Some("deposed-coordinator")
+            }
+            Rule::HangingTransaction => {
+                first_of(&[(self.was_recreated_without_metadata(), "recreated-unseen")])
+            }
             Rule::ShareStuck => first_of(&[
                 (metadata.is_tiered() && self.share.may_start_by_duration(), "tiered-by-duration"),
                 (
@@ -164,6 +172,20 @@ impl Lane<'_> {
                 && partition.is_none_or(|own| own == name.index)
                 && self.may_be_named_in(message)
         })
+    }
+
+    /// Returns true if a broker did not reject a late batch while its metadata was held back.
+    fn was_verified_without_metadata(&self, broken: &Broken) -> bool {
+        self.late.batches_v1(broken).any(|(broker, sent_ns)| {
+            self.conditions.without_metadata(sent_ns).any(|node| node == format!("n{broker}"))
+        })
+    }
+
+    /// Returns true if the topic replaced another one while some broker's metadata was held back.
+    fn was_recreated_without_metadata(&self) -> bool {
+        let created = self.metadata.created_index.filter(|_| self.metadata.incarnations > 1);
+        created
+            .is_some_and(|it| self.conditions.without_metadata(self.start_ns(it)).next().is_some())
     }
 
     /// Returns false if Kafka's message about a skipped marker names another transactional ID.

@@ -15,6 +15,8 @@ struct Late {
     /// The later transactions of its producer epoch that were open when it arrived.
     open: Vec<u32>,
     is_in_flight: bool,
+    broker: i32,
+    sent_ns: u64,
 }
 
 impl Late {
@@ -58,8 +60,17 @@ impl LateRequests {
         if Certainty::of(write) != Certainty::Rejected {
             let (txn, is_in_flight) = (write.request.txn(), write.outcome == Outcome::NoResponse);
             let open = txn.map(|txn| transactions.open_after(txn)).unwrap_or_default();
-            self.accepted.push(Late { api, txn, partition, open, is_in_flight });
+            let (broker, sent_ns) = (write.broker, write.sent_ns);
+            self.accepted.push(Late { api, txn, partition, open, is_in_flight, broker, sent_ns });
         }
+    }
+
+    /// Returns the broker and the time of each late batch of transaction version 1 that can have
+    /// caused `broken`.
+    pub(super) fn batches_v1(&self, broken: &Broken) -> impl Iterator<Item = (i32, u64)> {
+        let is_its = |txn: Txn| !txn.v2 && broken.subject.txn.is_none_or(|it| it == txn.number);
+        let batches = self.accepted.iter().filter(|it| it.api == DelayedApi::Produce);
+        batches.filter(move |it| it.txn.is_some_and(is_its)).map(|it| (it.broker, it.sent_ns))
     }
 
     /// Returns the context of the last such request that can have caused `broken`.

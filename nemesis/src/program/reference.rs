@@ -181,7 +181,8 @@ const DISKS: &[Row] = &[
         &["corrupt t-0 on F by flip-bit"],
         "corrupts a replica on a stopped node; also `truncate 20` (bytes), `empty-segment` (the \
          last rolled one; only crash recovery checks it), `remove-directory` (the partition's), \
-         `empty-epochs`, `stale-epochs 1` (drops the newest epoch) and `set-hw 5`",
+         `empty-epochs`, `stale-epochs 1` (drops the newest epoch) and `set-hw 5`. \
+         `__cluster_metadata-0` names the metadata log",
     ),
     (&["sync all"], "flushes all written data to disk"),
 ];
@@ -271,7 +272,8 @@ const MESSAGES: &[Row] = &[
 const ADMIN: &[Row] = &[
     (
         &["reassign t-0 to L,F,N", "cancel reassign t-0"],
-        "reassigns the partition to these replicas, or cancels a reassignment in progress",
+        "reassigns the partition to these replicas, or cancels a reassignment in progress. To move a \
+         coordinator, name its partition of `__transaction_state` or `__consumer_offsets`",
     ),
     (&["elect t-0", "elect all"], "runs a preferred leader election"),
     (&["add-partitions 2 to t"], "adds partitions, which other steps cannot name"),

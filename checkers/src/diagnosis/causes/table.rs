@@ -105,6 +105,8 @@ causes! {
     ElrInterruptedStart = "elr.interrupted-start";
     /// An ELR member was elected without committed records, and no reassignment explains it.
     ElrMemberLackedRecords = "elr.member-lacked-records";
+    /// A fault damaged a voter's metadata log, and a replica without the records was then elected.
+    QuorumDamagedLog = "quorum.damaged-log";
     /// A delayed AlterPartition request added a lagging replica to the ISR.
     IsrDelayedExpansion = "isr.delayed-expansion";
     /// An ISR member was elected without committed records.
@@ -340,6 +342,17 @@ causes! {
             "lane.uncommitted-record.late-end-txn-v1",
             "lane.wrong-offset.late-end-txn-v1",
         ]);
+    /// With transaction version 1, a broker with outdated metadata verified a delayed write of an aborted
+    /// transaction, probably as its former coordinator.
+    TransactionDeposedCoordinator = "transaction.deposed-coordinator",
+        lanes(&[
+            "lane.hanging-transaction.deposed-coordinator",
+            "lane.uncommitted-record.deposed-coordinator",
+        ]);
+    /// A topic was recreated while a broker's metadata was delayed, and a transaction then never ended
+    /// in it. That broker probably sent the marker to the deleted topic.
+    TransactionMarkerForDeletedTopic = "transaction.marker-for-deleted-topic",
+        lanes(&["lane.hanging-transaction.recreated-unseen"]);
     /// The coordinator ended a transaction without the marker of a partition that had no leader. The
     /// marker of the producer's next transaction there decides both.
     TransactionSkippedMarker = "transaction.skipped-marker",

@@ -27,6 +27,40 @@ fn late_end_txn_explains_only_a_transaction_of_its_epoch_that_was_open() {
     }
 }
 
+/// Holds the messages of `api` from the controller to `node`.
+fn holding(api: &str, node: &str) -> Json {
+    let rule =
+        json!({"action": "hold", "side": "requests", "api": api, "from": ["n4"], "to": [node]});
+    json!([{"inject": {"id": 1, "phase": "done", "outcome": "installed", "effects": ["intercepted-requests"], "rule": rule}}, sleep(2)])
+}
+
+#[test]
+fn late_batch_is_blamed_on_a_deposed_coordinator_only_if_its_broker_lacked_metadata() {
+    let late = with(with(in_txn(1), "/late", true), "/sent_ns", 1_000_000_000);
+    for (fault, context) in [
+        (holding("quorum", "n1"), "deposed-coordinator"),
+        (holding("quorum", "n2"), "late-produce-v1"),
+        (holding("Fetch", "n1"), "late-produce-v1"),
+    ] {
+        let found = ids(&json!([fault, end(false, DONE), late, read(&[1])]));
+        assert_eq!(found, [format!("lane.uncommitted-record.{context}")], "{fault}");
+    }
+}
+
+#[test]
+fn hanging_transaction_is_blamed_on_a_recreation_only_if_a_broker_lacked_metadata_then() {
+    let unmet = json!({"unmet": {"goal": "stable-log", "expiry": "elapsed", "state": ""}});
+    for (events, context) in [
+        (json!([holding("quorum", "n1"), recreate()]), ".recreated-unseen"),
+        (json!([recreate(), holding("quorum", "n1")]), ""),
+        (holding("quorum", "n1"), ""),
+    ] {
+        let healed = json!({"undo": {"id": 1, "phase": "done", "heals": ["intercepted-requests"], "outcome": "healed"}});
+        let found = ids(&json!([events, healed, sleep(60), "closing", sleep(60), unmet]));
+        assert_eq!(found, [format!("lane.hanging-transaction{context}")], "{events}");
+    }
+}
+
 #[test]
 fn skipped_marker_explains_only_an_earlier_record_of_its_partition() {
     let skip = |partition| json!({"node-log": {"node": "n1", "event": "skipped-marker", "line": 7, "partition": partition}});

@@ -127,7 +127,9 @@ fn remove_directory(dir: &Path) -> io::Result<Value> {
 
 /// Returns the path and length of the last non-empty segment.
 fn tail(dir: &Path) -> io::Result<(PathBuf, u64)> {
-    for (_, path) in segments(dir)?.into_iter().rev() {
+    // The in-repo broker keeps its metadata in one file.
+    let metadata_log = Some(dir.join("metadata.log")).filter(|it| it.exists());
+    for path in segments(dir)?.into_iter().rev().map(|(_, path)| path).chain(metadata_log) {
         let length = fs::metadata(&path)?.len();
         if length > 0 {
             return Ok((path, length));

@@ -471,6 +471,10 @@ impl Run<'_> {
                 }
             }
         };
+        // A diagnosis needs the state before the first fault, which can precede the first periodic probe.
+        if plan.scenario.is_some() && plan.probing.interval_ms > 0 {
+            player.probe().await;
+        }
         let interpreter = Interpreter::new(runner, &player, &logged, mode, plan.seed);
         let upgrade = interpreter.run(program, stopped).await;
         // Stopping the load waits for pending sends, which must not prolong a user's outage, an episode

@@ -171,6 +171,11 @@ impl<'a> Player<'a> {
         }
     }
 
+    /// Records the state of every replica that responds in time.
+    pub(crate) async fn probe(&self) {
+        let _ = timeout(PROBE_TIMEOUT, self.observers.probe()).await;
+    }
+
     /// Returns true if a step that could not be completed has ended the program.
     pub(crate) const fn is_aborted(&self) -> bool {
         self.is_aborted.get()
@@ -304,7 +309,7 @@ impl Workload for Player<'_> {
             Action::ExpectFor(it, time) => return self.expect_for(step, scope, it, *time).await,
             Action::ExpectRecovery(limit) => return Ok(self.expect_recovery(*limit).await),
             Action::ExpectRejected(it) => return self.expect_rejected(step, scope, it).await,
-            Action::Probe => _ = timeout(PROBE_TIMEOUT, self.observers.probe()).await,
+            Action::Probe => self.probe().await,
             Action::ElectAll => self.elect_all().await?,
             Action::Application(it) => self.application_step(scope, it).await?,
             Action::Delete(topic) => self.delete(topic).await?,

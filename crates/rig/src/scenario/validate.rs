@@ -3,7 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checkers::internal::{COORDINATOR_TOPICS, METADATA_PARTITION};
 use cluster::no_such;
+use history::internal::topic_of;
 use history::{Effect, Key};
 use nemesis::internal::{
     Acks, Action, ApplicationStep, Condition, Injection, LOGGER, NodeTarget, Start, Step,
@@ -206,7 +208,8 @@ impl<'a> Known<'a> {
         }
         for References { key, who, label } in references_of(step) {
             let only_observes = matches!(step.action, Action::Inject(_) | Action::Await(..));
-            let key = key.filter(|_| !(self.has_app && only_observes));
+            let key =
+                key.filter(|it| !(is_internal_target(step, it) || self.has_app && only_observes));
             key.into_iter().try_for_each(|key| self.scope.key(key))?;
             who.iter().try_for_each(|who| self.check_selector(who))?;
             if let Some(label) = label.filter(|label| !self.labels.contains(label)) {
@@ -406,6 +409,17 @@ impl<'a> References<'a> {
     }
 }
 
+/// Returns true if `key` is of a topic that no scenario declares, and `step` can act on that.
+fn is_internal_target(step: &Step, key: &Key) -> bool {
+    match step.action {
+        Action::Reassign(..) => COORDINATOR_TOPICS.contains(&topic_of(key.as_str())),
+        _ => {
+            key.as_str() == METADATA_PARTITION
+                && step.fault().is_some_and(|it| it.has_effect(Effect::ReplicaCorruption))
+        }
+    }
+}
+
 /// Returns the selectors that `step` resolves.
 pub fn selectors_of(step: &Step) -> impl Iterator<Item = Selector> {
     references_of(step).flat_map(|it| it.who)
@@ -485,6 +499,8 @@ mod tests {
         for (steps, rest, message) in [
             ("read zz-0", "", "`read zz-0`: unknown partition zz-0; expected one of t-0"),
             ("expect leader of t-1 is n1", "", "unknown partition t-1"),
+            ("read __consumer_offsets-0", "", "unknown partition"),
+            ("reassign __cluster_metadata-0 to n1", "", "unknown partition"),
             ("kill leader of u-0", "", "unknown partition u-0"),
             ("kill n5", "", "unknown node n5; the cluster has n1 to n4"),
             ("kill L", "", "L is not defined"),
