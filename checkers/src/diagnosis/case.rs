@@ -73,17 +73,6 @@ impl<'a> Case<'a> {
         self.loss.was_read || self.failover.replication == Replication::Committed
     }
 
-    /// Returns true if the new leader is the partition's only replica, and so the one that acknowledged
-    /// the records. That needs no sample between the write and the loss.
-    pub(super) fn is_only_replica_and_acknowledged(&self) -> bool {
-        let is_new_leader = |probe: &Probe| {
-            self.failover.new_leader.as_deref() == Some(self.history.probed.get(probe.node))
-        };
-        self.loss.count > 0
-            && !self.probes.is_empty()
-            && self.probes.iter().all(|it| is_new_leader(it) && it.state.isr.len() <= 1)
-    }
-
     /// Returns `unclean.leader.election.enable` at the time of the election, if it is known.
     pub(super) fn allows_unclean_election(&self) -> Option<bool> {
         let (partition, until_ns) = (self.loss.partition, self.lost_by_ns());

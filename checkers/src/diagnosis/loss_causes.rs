@@ -59,6 +59,7 @@ const RULES: &[(Rule, Mechanism)] = &[
     (unseen_min_isr, Mechanism::ElectedOutOfSync),
     (delayed_expansion, Mechanism::ElectedOutOfSync),
     (exposed_early, Mechanism::Truncated),
+    (lost_by_only_replica, Mechanism::Truncated),
     (elected_from_elr, Mechanism::ElectedOutOfSync),
     (elected_outside_isr, Mechanism::ElectedOutOfSync),
     (elected_from_isr, Mechanism::Truncated),
@@ -216,6 +217,21 @@ fn disk_lost_records(loss_case: &Case) -> Option<Conclusion> {
     );
     let conclusion = Conclusion::new(cause, basis, text).stating(loss_case.outcome());
     Some(conclusion.citing([fault.injected().index]))
+}
+
+/// A single replica must be elected again, and must have had what it acknowledged. Which states of its
+/// ISR and ELR the probes happened to see in between says nothing about the cause.
+fn lost_by_only_replica(loss_case: &Case) -> Option<Conclusion> {
+    let Case { history, probes, failover, loss, .. } = loss_case;
+    let first = probes.first().filter(|_| failover.epoch.is_some() && loss.count > 0)?;
+    let is_alone = probes.iter().all(|it| it.node == first.node && it.state.isr.len() <= 1);
+    is_alone.then(|| {
+        let (node, records) = (history.probed.get(first.node), loss_case.records());
+        let text =
+            format!("{node} is the only replica, and lost {records} after acknowledging them.");
+        Conclusion::new(Cause::IsrMemberLostRecords, Basis::Observed, text)
+            .stating(loss_case.outcome())
+    })
 }
 
 /// Attributes the election of a replica that never had the records to a voter that forgot the ISR.
@@ -409,8 +425,6 @@ pub(super) fn elected_from_isr(loss_case: &Case) -> Option<Conclusion> {
         (Cause::IsrSpoofedFetch, reason)
     } else if failover.had_records {
         (Cause::IsrMemberLostRecords, "It had them earlier.")
-    } else if loss_case.is_only_replica_and_acknowledged() {
-        (Cause::IsrMemberLostRecords, "It is the only replica, and had acknowledged them.")
     } else if must_have_had_records(loss_case) {
         let reason = match failover.replication {
             Replication::Committed => "They had been committed.",

@@ -223,11 +223,13 @@ fn damaged_metadata_log_explains_only_the_election_of_a_replica_that_never_had_t
 }
 
 #[test]
-fn only_replica_had_the_records_whether_or_not_a_sample_shows_them() {
-    for (isr, is_sampled, cause) in [
-        (&[1][..], true, "isr.member-lost-records"),
-        (&[1], false, "isr.member-lost-records"),
-        (&[1, 2], false, "isr.member-lacked-records"),
+fn loss_on_the_only_replica_has_one_cause_whatever_the_probes_saw() {
+    for (isr, is_sampled, elr, cause) in [
+        (&[1][..], true, None, "isr.member-lost-records"),
+        (&[1], false, None, "isr.member-lost-records"),
+        (&[1], false, Some(json!([1])), "isr.member-lost-records"),
+        (&[1], false, Some(json!([])), "isr.member-lost-records"),
+        (&[1, 2], false, None, "isr.member-lacked-records"),
     ] {
         let mut fixture = Fixture::default();
         let topic = json!({ "replicas": isr.len(), "min_isr": 1, "unclean": false });
@@ -235,6 +237,9 @@ fn only_replica_had_the_records_whether_or_not_a_sample_shows_them() {
         fixture.send(0, 10).leader(1, 0, 1, isr).send(1, 11).send(2, 12);
         if is_sampled {
             fixture.leader(1, 0, 3, isr).with("high_watermark", json!(3));
+        }
+        if let Some(elr) = elr {
+            fixture.follower(1, 1, 1, &[]).with("elr", elr);
         }
         let diagnosis = fixture.leader(1, 2, 1, &[1]).overwrite().diagnoses().remove(0);
         assert_eq!(diagnosis.cause, cause, "{isr:?}, {is_sampled}");
