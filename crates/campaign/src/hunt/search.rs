@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
+use std::thread;
 use std::time::{Duration, Instant};
 
 use cluster::Crashed;
@@ -73,11 +74,15 @@ impl Hunt {
     fn job(&mut self, seed: u64, clients: &mut OptionalClients) -> Job {
         let mut seeded = self.patch.clone();
         seeded.run.seed = Some(seed);
-        if let Ok(plan) = resolve(&[&seeded])
-            && plan.client != ClientChoice::default()
-        {
-            clients.prepare(&plan.cluster, &mut self.patch, &mut self.args);
-        }
+        let prepare = || {
+            if let Ok(plan) = resolve(&[&seeded])
+                && plan.client != ClientChoice::default()
+            {
+                clients.prepare(&plan.cluster, &mut self.patch, &mut self.args);
+            }
+        };
+        // The client of an image needs a runtime, which cannot start on a thread of this one.
+        thread::scope(|scope| drop(scope.spawn(prepare)));
         Job::test(&self.patch, seed, self.dir(seed), self.timeout)
     }
 
