@@ -28,6 +28,7 @@ const READING: &[&str] = &[
     ".has_outage(",
     ".has_restart(",
     ".is_disturbed(",
+    ".without_metadata(",
 ];
 
 const EXPOSURE: &str = "requires writes before the last fault, or reads after it";
@@ -45,7 +46,7 @@ const READERS: &[Uses] = &[
     ("checks/coverage/exposure.rs", 2, EXPOSURE),
     ("checks/coverage/final_offsets.rs", 1, EXPOSURE),
     ("checks/coverage/idle_groups.rs", 1, "attributes a gap, which stays one"),
-    ("checks/coverage/unconfirmed_faults.rs", 1, "reports unconfirmed faults"),
+    ("checks/coverage/unconfirmed_faults.rs", 2, "reports faults that had no effect or never came"),
     ("checks/liveness/node_exits.rs", 2, "an injected stop is not a crash"),
     ("checks/liveness/recovery.rs", 3, UNHEALED),
     ("checks/liveness/sluggish.rs", 3, "measures only fault-free intervals"),
@@ -59,8 +60,8 @@ const READERS: &[Uses] = &[
     ("checks/replication/operator.rs", 1, "another fault can delay a procedure"),
     ("checks/replication/reassignments.rs", 2, SUBJECT),
     ("lanes/conclusion.rs", 2, "counts exposed records, and attributes a gap"),
-    ("lanes/conditions.rs", 5, "defines the queries for contexts, and lists reassignments"),
-    ("lanes/contexts.rs", 5, SIGNATURE),
+    ("lanes/conditions.rs", 6, "defines the queries for contexts, and lists reassignments"),
+    ("lanes/contexts.rs", 7, SIGNATURE),
     ("lanes/inheritance.rs", 1, SIGNATURE),
     ("lanes/lane.rs", 1, SIGNATURE),
     ("lanes/lane.rs", 1, UNHEALED),

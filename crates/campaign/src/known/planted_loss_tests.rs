@@ -58,7 +58,9 @@ const WITHOUT_PARTITION: &[(&str, &[&str])] = &[
         "the requests of the lane that failed",
         &[
             "delayed-end-txn-in-a-lane",
+            "deposed-coordinator-verifies",
             "late-share-state",
+            "marker-for-recreated-topic",
             "migration-during-rebalance",
             "share-by-duration-on-tiered-topic",
             "share-start-compacted-away",
