@@ -25,6 +25,7 @@ use wire::{Connection, Lease, WireError, check_code};
 
 use super::brokers::Brokers;
 use super::transcript::{Mark, send};
+use crate::clients::protocol::client;
 use crate::clients::protocol::observe::omitted;
 
 /// The versions that have topic IDs.
@@ -195,26 +196,13 @@ impl Routes {
             route.leader_epoch = leader_epoch;
         }
         if self.brokers.support.is_plain && self.brokers.ids().len() > 1 {
-            route.epochs = self.epochs(&mut connection, role, route.leader_epoch).await?;
+            route.epochs = known_epochs(&mut connection, role, route.leader_epoch).await?;
             if previous.is_some_and(|it| route.precedes(&it)) {
                 return Err(WireError::rejected(&self.names.topic, &"the broker has been deposed"));
             }
         }
         self.known.insert(role, route);
         Ok((connection, route))
-    }
-
-    /// Returns 0 for a broker without leader epochs, or without topics for its coordinators.
-    async fn epochs(
-        &self,
-        connection: &mut Connection,
-        role: Role,
-        leader_epoch: i32,
-    ) -> Result<i64, WireError> {
-        let Some(name) = role.coordinator_topic() else { return Ok(leader_epoch.max(0).into()) };
-        let topics = self.brokers.describe(connection, &[name]).await?;
-        let partitions = topics.iter().flat_map(|it| &it.partitions);
-        Ok(partitions.map(|it| i64::from(it.leader_epoch.max(0))).sum())
     }
 
     async fn catch_up(
@@ -291,6 +279,20 @@ impl Routes {
             mark.rewind();
         }
     }
+}
+
+/// Returns [`Route::epochs`]. That is 0 for a broker without leader epochs, or without topics for its coordinators.
+async fn known_epochs(
+    connection: &mut Connection,
+    role: Role,
+    leader_epoch: i32,
+) -> Result<i64, WireError> {
+    let Some(name) = role.coordinator_topic() else { return Ok(leader_epoch.max(0).into()) };
+    // A lane's own `send` would report that the topic is internal, which no lane's may be.
+    let request = requests::metadata(&[name]);
+    let topics = client::send(connection, versions::METADATA, &request).await?.topics;
+    let partitions = topics.iter().flat_map(|it| &it.partitions);
+    Ok(partitions.map(|it| i64::from(it.leader_epoch.max(0))).sum())
 }
 
 /// Returns true if a response for `offset` has neither an error nor the records that it must have.
