@@ -1,6 +1,6 @@
 //! The evidence about one loss, gathered for the rules that determine its cause.
 
-use history::internal::topic_of;
+use history::internal::{COORDINATOR_TOPICS, topic_of};
 use history::{Effect, History, NEVER, Probe};
 
 use super::broker_files::broker_logs::BrokerLogs;
@@ -11,7 +11,6 @@ use super::faults::Fault;
 use super::finding::Basis;
 use super::losses::Loss;
 use super::probes;
-use crate::model::replicas::COORDINATOR_TOPICS;
 
 pub(super) const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
 

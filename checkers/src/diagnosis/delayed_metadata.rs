@@ -28,7 +28,7 @@ fn holding<'a>(loss_case: &Case<'a>, matches: impl Fn(&MessageRule) -> bool) -> 
 
 pub(super) fn unseen_min_isr(loss_case: &Case) -> Option<Conclusion> {
     let Case { history, loss, .. } = loss_case;
-    let fault = holding(loss_case, |it| it.api == "quorum" && it.action == MessageAction::Hold)?;
+    let fault = holding(loss_case, MessageRule::holds_metadata)?;
     let min_isr_at = |time_ns| {
         let mut earlier = history.promises.iter().rev().filter(|it| it.time_ns <= time_ns);
         earlier.find_map(|it| Some((it.value.of(loss.partition)?.min_isr, it.index)))

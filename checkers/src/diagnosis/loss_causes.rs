@@ -1,7 +1,7 @@
 //! The rules that determine the cause of a loss.
 
 use history::broker::{BrokerChange, Election};
-use history::internal::{original_topic, topic_of};
+use history::internal::{METADATA_PARTITION, original_topic, topic_of};
 use history::{Effect, RetentionValue};
 
 use super::acks_one::unreplicated;
@@ -20,7 +20,6 @@ use super::holes::kept_by_recovery;
 use super::logged_causes::undated_segment;
 use super::probes::recreated_name;
 use super::transactions::hidden_records;
-use crate::model::replicas::METADATA_PARTITION;
 
 /// The way in which lost records disappeared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,10 +12,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::topic_of;
+use history::internal::{COORDINATOR_TOPICS, OFFSETS_TOPIC, topic_of};
 
 use crate::Class;
-use crate::model::replicas::{COORDINATOR_TOPICS, OFFSETS_TOPIC};
 #[allow(clippy::enum_glob_use, reason = "the tables name half of the anomalies")]
 use crate::verdict::anomaly::AnomalyKind::{self as Kind, *};
 

@@ -32,6 +32,10 @@ pub(super) enum Detail {
     ClassicOwner,
     /// `OffsetForLeaderEpoch` did not know the epoch.
     UnknownEpoch,
+    /// A deleted record would have matched the timestamp of the lookup.
+    DeletedMatch,
+    /// A Metadata response lacks some partitions of the topic.
+    OmittedPartitions,
 }
 
 /// How a lost record disappeared, as far as the lane has observed.

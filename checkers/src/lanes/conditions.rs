@@ -5,14 +5,14 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use history::internal::PartitionName;
-use history::internal::fault::{Fault, MessageAction, MessageRule};
+use history::internal::fault::{Fault, MessageRule};
+use history::internal::{COORDINATOR_TOPICS, PartitionName};
 use history::{Effect, History, NodeEvent, NodeLogValue};
 
 use crate::model::permissions::{
     Act, Outages, Permission, Permissions, SETTLE_NS, Subject, may_stop_nodes,
 };
-use crate::model::replicas::{COORDINATOR_TOPICS, MAX_LOG_DELAY_NS};
+use crate::model::replicas::MAX_LOG_DELAY_NS;
 use crate::model::starvation::stalled;
 
 /// The shortest time after which a broker gives up on the controller and forwards a request again.
@@ -79,9 +79,7 @@ impl<'a> Conditions<'a> {
         let active =
             self.history.faults().possible().filter(move |it| it.overlaps(time_ns, time_ns));
         let rules = active.filter_map(|it| it.targets.rule.as_ref());
-        rules
-            .filter(|it| it.api == "quorum" && it.action == MessageAction::Hold)
-            .flat_map(MessageRule::nodes)
+        rules.filter(|it| it.holds_metadata()).flat_map(MessageRule::nodes)
     }
 
     /// Returns the index, partition and target of each reassignment of `topic` by an operator.

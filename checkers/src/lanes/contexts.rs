@@ -4,14 +4,13 @@
 //! evidence of the defect's mechanism, on the record, transaction, member or partition that failed.
 //! The other contexts only describe the most unusual thing that the lane had done.
 
-use history::internal::skipped_transactional_id;
+use history::internal::{OFFSETS_TOPIC, skipped_transactional_id};
 use history::{Effect, NodeEvent, NodeLogValue};
 
 use super::broken::{Broken, Detail, Now};
 use super::lane::Lane;
 use super::log::Removal;
 use super::rule::{Area, Rule};
-use crate::model::replicas::OFFSETS_TOPIC;
 
 /// The rules that a replica breaks if it lacks the producer state of the remote segments.
 const OF_PRODUCER_STATE: [Rule; 3] =
@@ -82,7 +81,12 @@ impl Lane<'_> {
                     Removal::Compaction => "compacted-divergence",
                 })
             }
-            Rule::EmptyLookup | Rule::WrongLookup => first_of(&[power_loss()]),
+            Rule::EmptyLookup => first_of(&[power_loss()]),
+            Rule::WrongLookup => {
+                let follows_deleted = broken.subject.detail == Some(Detail::DeletedMatch);
+                let is_skipped = follows_deleted && self.is_remote(broken, now);
+                first_of(&[power_loss(), (is_skipped, "deleted-match")])
+            }
             Rule::WrongMaxTimestamp => {
                 first_of(&[power_loss(), (self.is_remote(broken, now), "tiered")])
             }

@@ -13,11 +13,12 @@
 //! | `change-log-dir` | `wrong-log-dir` on that node |
 //! | `expire-offsets` | `lost-offset` and `lost-txn-offset` |
 //! | `fail-over` | `coordinator-error`, a member's timeout despite its heartbeat, a cancellation that was reported as rejected, and the state that a share group's leader does not store |
+//! | `fail-over`, of a restart | a topic without some of its partitions, on a system without Kafka's replication |
 //! | `lose-response` | a library's deliveries that the history does not show |
 //! | `repeat-request` | metadata that returns to the value of an earlier request |
 //! | `ignore-config` | the default delivery limit of a share group |
 //!
-//! The last four widen the state that a model accepts, often long before the event that would break
+//! [`TOLERATED`] acts widen the state that a model accepts, often long before the event that would break
 //! a rule. [`add_tolerated`] finds what they have excused by checking the lane again without them.
 
 use std::sync::Arc;
@@ -150,6 +151,7 @@ impl Lane<'_> {
                 let between = since_ns..=now.time_ns;
                 return permissions.find(Act::SkewTimers, Subject::Cluster, between).cloned();
             }
+            Some(Detail::OmittedPartitions) => return self.partial_metadata(now),
             Some(Detail::LogDir { broker }) => return on_broker(&[Act::ChangeLogDir], broker),
             // Without an election, only a leader's own restart can bring back an older state.
             Some(Detail::OneEpoch { leader }) => {
@@ -193,6 +195,17 @@ impl Lane<'_> {
         let Conditions { permissions, .. } = self.conditions;
         let fault = permissions.find(Act::FailOver, Subject::Cluster, since_ns..=now.time_ns);
         fault.filter(|_| is_plain).cloned()
+    }
+
+    /// Returns the permission of a restarted broker to know only some partitions of a topic.
+    ///
+    /// Without a metadata log, a broker learns of each partition separately. A new controller of Kafka
+    /// with ZooKeeper sends it only those that have a live replica.
+    fn partial_metadata(&self, now: &Now) -> Option<Arc<Permission>> {
+        let since_ns = self.start_ns(now.index);
+        let mut faults = self.conditions.permitting(Act::FailOver, since_ns, now.time_ns);
+        let restart = faults.find(|it| self.conditions.has_restart(it.from_ns, it.from_ns));
+        restart.filter(|_| self.metadata.is_plain() && self.brokers.len() > 1).cloned()
     }
 
     /// Returns what a replica may do, and why, if it was out of sync after `since_ns`.

@@ -284,10 +284,11 @@ impl<'a> Lane<'a> {
                 self.transactions.check(*producer, may_expire, now);
             }
             LaneEvent::Repeated(kinds) => self.traffic.repeated = Some(kinds),
-            LaneEvent::Mismatch(Mismatch { api, field, expected, found }) => {
+            LaneEvent::Mismatch(Mismatch { api, field, expected, found, omits_partitions }) => {
                 let text =
                     format!("a {api} response has {found} as its {field}, expected {expected}");
-                now.report(Rule::MismatchedResponse, None, text);
+                let subject = Subject::default().with(Detail::OmittedPartitions, *omits_partitions);
+                now.report_on(subject, Rule::MismatchedResponse, None, text);
             }
             LaneEvent::Closing => now.is_closing = true,
             LaneEvent::Unmet { goal, expiry, state } => self.unmet(*goal, *expiry, state, now),

@@ -9,8 +9,9 @@ use history::internal::lane::{LogRead, Lookup};
 use super::broken::{Detail, Now, Subject};
 use super::rule::Rule;
 
-/// `has_removals` is true if records may have been deleted or compacted.
-pub(super) fn check(read: &LogRead, has_removals: bool, now: &mut Now) {
+/// `has_removals` is true if records may have been deleted or compacted. `deleted_ms` is the largest
+/// timestamp below the log start offset.
+pub(super) fn check(read: &LogRead, has_removals: bool, deleted_ms: Option<i64>, now: &mut Now) {
     let Some((start, end)) = read.bounds else { return };
     let records = || read.records.iter().filter(|record| record.offset < end);
     let contradicts = |(offset, time_ms): (i64, i64)| {
@@ -79,6 +80,8 @@ pub(super) fn check(read: &LogRead, has_removals: bool, now: &mut Now) {
             describe(expected.map(|it| (it.offset, it.time_ms)))
         );
         let subject = expected.map(|it| Subject::record(it.id, it.offset)).unwrap_or_default();
-        now.report_on(subject, rule, None, text);
+        let matches_deleted =
+            matches!(lookup, Lookup::Time { time_ms, .. } if deleted_ms >= Some(time_ms));
+        now.report_on(subject.with(Detail::DeletedMatch, matches_deleted), rule, None, text);
     }
 }

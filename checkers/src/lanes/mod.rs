@@ -1,5 +1,5 @@
-//! The models of lanes. A lane has its own topic, group, transactional ID and user, and sends one
-//! request at a time, so it is checked alone and in one pass.
+//! The models of lanes. A lane has its own topic, group, transactional ID and user, and waits for
+//! one request at a time, so it is checked alone and in one pass.
 //!
 //! | subject | file |
 //! |---|---|

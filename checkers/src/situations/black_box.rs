@@ -40,7 +40,6 @@ impl ActiveFault {
 
 #[derive(Debug, Default)]
 pub(super) struct BlackBox {
-    brokers: BTreeSet<String>,
     discovery: DiscoveryValue,
     active: BTreeMap<u64, ActiveFault>,
     /// The partitions that have acknowledged a write.
@@ -51,11 +50,15 @@ pub(super) struct BlackBox {
 
 impl BlackBox {
     pub(super) fn discover(&mut self, discovery: &DiscoveryValue) {
-        self.brokers = match &discovery.broker_services[..] {
-            [] => discovery.brokers.keys().cloned().collect(),
-            services => services.iter().cloned().collect(),
-        };
         self.discovery.clone_from(discovery);
+    }
+
+    /// Returns the nodes, or else the services that are the real brokers.
+    fn brokers(&self) -> BTreeSet<String> {
+        match &self.discovery.broker_services[..] {
+            [] => self.discovery.brokers.keys().cloned().collect(),
+            services => services.iter().cloned().collect(),
+        }
     }
 
     /// Returns true if the run aims at any black-box situation.
@@ -129,9 +132,10 @@ impl BlackBox {
         };
         let is_cut_off = |node: &String| {
             let mut cuts = self.active.values().filter(|it| !it.written.is_empty());
-            cuts.any(|cut| self.brokers.iter().any(|peer| cut.separates(node, peer)))
+            cuts.any(|cut| self.brokers().iter().any(|peer| cut.separates(node, peer)))
         };
-        let mut brokers = fault.nodes.intersection(&self.brokers);
+        let all = self.brokers();
+        let mut brokers = fault.nodes.intersection(&all);
         let is_reached = fault.has(Effect::Crash) && brokers.any(is_cut_off);
         self.active.insert(id, fault);
         is_reached.then_some(Situation::CrashWhileCutOff)
@@ -153,15 +157,15 @@ impl BlackBox {
             };
         }
         let is_isolated = |node: &String| {
-            self.brokers.iter().all(|peer| peer == node || fault.separates(node, peer))
+            self.brokers().iter().all(|peer| peer == node || fault.separates(node, peer))
         };
         if fault.has(Effect::Pause) {
-            let is_broker = !fault.nodes.is_disjoint(&self.brokers);
+            let is_broker = !fault.nodes.is_disjoint(&self.brokers());
             (is_broker && has_failed_over).then_some(Situation::Failback)
         } else {
-            (self.brokers.len() > 1
+            (self.brokers().len() > 1
                 && !fault.written.is_empty()
-                && self.brokers.iter().any(is_isolated))
+                && self.brokers().iter().any(is_isolated))
             .then_some(Situation::IsolatedBroker)
         }
     }
@@ -173,11 +177,11 @@ impl BlackBox {
         let is_cut_off = fault.has(Effect::NetworkPartition)
             && ends.len() == 2
             && ends.iter().any(|end| self.discovery.is_service(end))
-            && ends.iter().any(|end| self.brokers.contains(*end));
+            && ends.iter().any(|end| self.brokers().contains(*end));
         if fault.has(Effect::Crash) && hits_service {
             Some(Situation::ServiceCrash)
         } else if fault.has(Effect::Crash) {
-            fault.nodes.is_superset(&self.brokers).then_some(Situation::ColdStart)
+            fault.nodes.is_superset(&self.brokers()).then_some(Situation::ColdStart)
         } else if fault.has(Effect::Pause) {
             hits_service.then_some(Situation::ServicePause)
         } else {

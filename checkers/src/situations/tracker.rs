@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::internal::fault::{FaultEvent, MessageAction, Moment};
 use history::internal::situation::Situation;
-use history::internal::{ObserverEvent, ObserverKind, topic_of};
+use history::internal::{COORDINATOR_TOPICS, ObserverEvent, ObserverKind, topic_of};
 use history::{
     Event, Function, IsrChangeValue, Kind, MicroOp, NodeEvent, NodeLogValue, Process, PromiseValue,
     SERVED, Value,
@@ -18,7 +18,6 @@ use super::fact::{BrokerId, Fact, MIN_RETRY_NS, Probed, broker_id};
 use super::operations::Occurrences;
 use super::outages::Outages;
 use super::partition::{Context, Partition};
-use crate::model::replicas::COORDINATOR_TOPICS;
 use crate::verdict::situation_report::SituationReport;
 
 /// The errors with which a controller rejects an ISR change that builds on an old state (R35, R36).

@@ -89,7 +89,10 @@ pub mod internal {
         Complaint, Disposition, LogLevel, LogMessages, OtherLines, OtherMessage, Symptom,
     };
     pub use crate::observer::{ObserverEvent, ObserverKind, UnknownEvents};
-    pub use crate::partition_name::{PartitionName, original_topic, recreated_topic, topic_of};
+    pub use crate::partition_name::{
+        COORDINATOR_TOPICS, METADATA_PARTITION, OFFSETS_TOPIC, PartitionName, TRANSACTIONS_TOPIC,
+        original_topic, recreated_topic, topic_of,
+    };
     pub use crate::replicas::consumer_fetch::{
         PartitionRead, ReadReplicaValue, SessionFetchValue, SessionPartition,
     };

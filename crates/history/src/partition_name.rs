@@ -5,6 +5,14 @@
 
 use std::fmt;
 
+/// The topic of the group coordinator.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+/// The topic of the transaction coordinator.
+pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub const COORDINATOR_TOPICS: [&str; 2] = [OFFSETS_TOPIC, TRANSACTIONS_TOPIC];
+/// The directory of the metadata log.
+pub const METADATA_PARTITION: &str = "__cluster_metadata-0";
+
 /// A topic and a partition index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct PartitionName<'a> {

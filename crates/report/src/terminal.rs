@@ -94,8 +94,8 @@ fn run_header(test: &TestFile, verdict: &Verdict, is_brief: bool, all: bool) -> 
         }
         None => format!("{} {version} on {}", cluster.system, cluster.backend),
     };
-    let planned = plan.workload_names();
-    let has_run = |name: &&str| !verdict.checks.contains_key(&[OMITTED_PREFIX, name].concat());
+    let mut workloads = plan.workload_names();
+    workloads.retain(|name| !verdict.checks.contains_key(&[OMITTED_PREFIX, name].concat()));
     let _ = writeln!(
         report,
         "{system}, {}{}, workload {}, seed {}",
@@ -105,7 +105,7 @@ fn run_header(test: &TestFile, verdict: &Verdict, is_brief: bool, all: bool) -> 
             1 => " + 1 controller".to_owned(),
             count => format!(" + {count} controllers"),
         },
-        planned.split(',').filter(has_run).collect::<Vec<_>>().join(","),
+        workloads.join(","),
         plan.seed
     );
     if let Some(app) = &cluster.app {

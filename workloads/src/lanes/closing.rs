@@ -63,7 +63,7 @@ pub(super) fn is_shortened(goal: Goal, unmet: &[Goal]) -> bool {
 impl Lane {
     /// Ends the lane's requests, and waits for every goal.
     pub(super) async fn close(&mut self, recovered: Recovered) {
-        self.delay = None;
+        self.timeout = None;
         self.unavailable.clear();
         self.deliver(|_| true).await;
         self.record(LaneEvent::Closing);

@@ -66,7 +66,8 @@ pub(super) trait Echo: Api {
 }
 
 fn mismatch(field: &str, expected: String, found: &dyn Debug) -> Checked {
-    Err(Mismatch { api: String::new(), field: field.into(), expected, found: format!("{found:?}") })
+    let (api, field, found) = (String::new(), field.into(), format!("{found:?}"));
+    Err(Mismatch { api, field, expected, found, omits_partitions: false })
 }
 
 fn equal<T: PartialEq + Debug>(field: &str, expected: &T, found: &T) -> Checked {
@@ -376,8 +377,11 @@ fn metadata(request: &messages::MetadataRequest, response: &messages::MetadataRe
     some_entries(requested.iter().map(|it| &it.name), response.topics.iter().map(|it| &it.name))?;
     response.topics.iter().filter(|it| it.error_code == 0).try_for_each(|topic| {
         equal("internal flag", &false, &topic.is_internal)?;
-        let indexes = topic.partitions.iter().map(|it| it.partition_index);
+        let indexes = sorted(topic.partitions.iter().map(|it| it.partition_index));
+        let omits_partitions =
+            indexes.is_sorted_by(|a, b| a < b) && indexes.iter().all(|it| *it >= 0);
         entries((0..).take(indexes.len()), indexes)
+            .map_err(|it| Mismatch { omits_partitions, ..it })
     })
 }
 

@@ -338,6 +338,10 @@ impl Generator {
         Step::Resend { partition: self.partition }
     }
 
+    fn overlap(&mut self, api: DelayedApi) -> Step {
+        Step::Overlap { api, retried: self.one_in(2) }
+    }
+
     /// Returns the step that elects another replica.
     const fn rotate(&mut self) -> Step {
         Step::Lead { partition: self.partition, broker: None }

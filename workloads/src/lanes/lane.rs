@@ -101,6 +101,15 @@ pub(super) struct Transactions {
     pub(super) needs_new_epoch: bool,
 }
 
+/// Makes the client stop waiting for its next request of `api` at once.
+#[derive(Clone, Copy)]
+pub(super) struct ForcedTimeout {
+    pub(super) api: DelayedApi,
+    pub(super) retried: bool,
+    /// True if the request waits for a `deliver` step. Otherwise it races with the next ones.
+    pub(super) is_held: bool,
+}
+
 pub(super) struct Lane {
     pub(super) brokers: Arc<Brokers>,
     pub(super) names: Names,
@@ -120,8 +129,7 @@ pub(super) struct Lane {
     pub(super) share: ShareGroup,
     /// The last requested log directory of each (partition, broker).
     pub(super) moved: BTreeMap<(i32, i32), usize>,
-    /// The API whose next request is delayed, and whether the client retries it.
-    pub(super) delay: Option<(DelayedApi, bool)>,
+    pub(super) timeout: Option<ForcedTimeout>,
     pub(super) delayed: Vec<Request>,
     /// The broker defaults that are already recorded.
     pub(super) defaults: BTreeSet<Configs>,
@@ -158,7 +166,7 @@ impl Lane {
             uses_lookups: false,
             share: ShareGroup::default(),
             moved: BTreeMap::new(),
-            delay: None,
+            timeout: None,
             delayed: Vec::new(),
             defaults: BTreeSet::new(),
             compared: plan.compared.then(Compared::new),
@@ -195,10 +203,14 @@ impl Lane {
 
     /// Sends a request, with retries. Returns the outcome that the client sees.
     pub(super) async fn write(&mut self, request: Request) -> Outcome {
-        if let Some((_, retried)) =
-            self.delay.take_if(|(api, _)| Some(*api) == request.delayed_api())
+        if let Some(ForcedTimeout { retried, is_held, .. }) =
+            self.timeout.take_if(|it| Some(it.api) == request.delayed_api())
         {
-            self.delayed.push(request.clone());
+            if is_held {
+                self.delayed.push(request.clone());
+            } else {
+                Box::pin(self.send_without_waiting(request.clone())).await;
+            }
             if !retried {
                 return Outcome::NoResponse;
             }
@@ -216,6 +228,25 @@ impl Lane {
                 mark.rewind();
             }
         }
+    }
+
+    /// Sends a request on a connection of its own. It is recorded without a response, so the models
+    /// let it take effect at any later time.
+    async fn send_without_waiting(&mut self, request: Request) {
+        let role = role_of(&request);
+        let Ok((mut connection, route)) = self.routes.connect(role).await else { return };
+        self.used.insert(role);
+        self.transactions.needs_new_epoch |= request.txn().is_some_and(|txn| !txn.v2);
+        self.record(LaneEvent::Write(Write {
+            request: request.clone(),
+            outcome: Outcome::NoResponse,
+            broker: route.broker,
+            sent_ns: self.brokers.journal.now_ns(),
+            late: true,
+            append_time_ms: None,
+        }));
+        let names = self.names.clone();
+        tokio::spawn(async move { perform(&mut connection, &names, &request).await.is_ok() });
     }
 
     /// Delivers the delayed requests that `is_due` selects. The client sees no response to them.

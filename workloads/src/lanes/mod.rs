@@ -82,6 +82,7 @@ pub const LANE_BROKER_CONFIGS: &[(&str, &str)] = &[
     ("log.cleaner.backoff.ms", "300"),
     ("log.retention.check.interval.ms", "500"),
     ("offsets.retention.check.interval.ms", "1000"),
+    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
 ];
 
 const LANES: usize = 40;

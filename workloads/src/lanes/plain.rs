@@ -41,6 +41,7 @@ pub fn make_plain(plan: &mut LanePlan) {
             | Step::Inspect
             | Step::Delay { .. }
             | Step::Deliver
+            | Step::Overlap { .. }
             | Step::Sleep { .. } => true,
             Step::Delete
             | Step::AddPartition

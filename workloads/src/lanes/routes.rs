@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use history::internal::lane::{LanePlan, Step};
+use history::internal::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -82,8 +83,8 @@ pub(super) enum Role {
 impl Role {
     const fn coordinator_topic(self) -> Option<&'static str> {
         match self {
-            Self::GroupCoordinator | Self::ShareGroupCoordinator => Some("__consumer_offsets"),
-            Self::TxnCoordinator => Some("__transaction_state"),
+            Self::GroupCoordinator | Self::ShareGroupCoordinator => Some(OFFSETS_TOPIC),
+            Self::TxnCoordinator => Some(TRANSACTIONS_TOPIC),
             Self::AnyBroker | Self::Leader(_) => None,
         }
     }

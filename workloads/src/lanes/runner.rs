@@ -1,6 +1,6 @@
 //! Runs all lanes concurrently.
 //!
-//! Each lane is behind a lock of its own, and so still sends one request at a time in all three modes:
+//! Each lane is behind a lock of its own, and so still waits for one request at a time in all three modes:
 //!
 //! | mode | a phase ends | observations |
 //! |---|---|---|

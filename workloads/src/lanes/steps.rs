@@ -7,7 +7,7 @@ use history::internal::lane::{
 };
 use wire::requests::LATEST;
 
-use super::lane::Lane;
+use super::lane::{ForcedTimeout, Lane};
 use super::reads::{Query, offset_at};
 use super::routes::Role;
 use super::transcript::note_unsupported;
@@ -112,7 +112,12 @@ impl Lane {
             Step::Consumer(step) => Box::pin(self.execute_consumer(step)).await?,
             Step::Describe => self.query_coordinators().await.ok()?,
             Step::Inspect => Box::pin(self.inspect()).await,
-            Step::Delay { api, retried } => self.delay = Some((api, retried)),
+            Step::Delay { api, retried } => {
+                self.timeout = Some(ForcedTimeout { api, retried, is_held: true });
+            }
+            Step::Overlap { api, retried } => {
+                self.timeout = Some(ForcedTimeout { api, retried, is_held: false });
+            }
             Step::Deliver => self.deliver(|_| true).await,
             Step::Sleep { ms } => tokio::time::sleep(Duration::from_millis(ms.into())).await,
         }

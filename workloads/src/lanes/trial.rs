@@ -121,10 +121,11 @@ async fn described_configs(brokers: &Brokers) -> Result<Vec<String>, WireError> 
     let mut created = brokers.create_marker_topic(&mut connection).await?;
     // Only the controller may accept that request, as in Kafka with ZooKeeper.
     for id in brokers.ids().into_iter().skip(1) {
-        if created.is_err() {
-            connection = brokers.connect(id).await?;
-            created = brokers.create_marker_topic(&mut connection).await?;
+        if created.is_ok() {
+            break;
         }
+        connection = brokers.connect(id).await?;
+        created = brokers.create_marker_topic(&mut connection).await?;
     }
     created?;
     let (request, mut retry) =

@@ -13,13 +13,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use history::internal::topic_of;
+use history::internal::{OFFSETS_TOPIC, topic_of};
 use history::{History, Operation, Outcome};
 
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::model::replicas::OFFSETS_TOPIC;
 use crate::model::starvation;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
-use history::internal::fault::{Fault, Link, MessageAction, MessageRule};
+use history::internal::fault::{Fault, MessageAction};
 use history::internal::situation::Situation;
 
 const UNMATCHED: &str = "it matched no message";
@@ -25,9 +25,7 @@ fn untested_services(history: &History) -> Option<String> {
     let discovery = history.discovery.as_ref()?;
     discovery.aims.iter().filter_map(|it| Situation::named(it)).find(|it| it.is_of_service())?;
     let affects_service = |fault: &Fault| {
-        let linked = fault.targets.links.iter().flatten().flat_map(Link::nodes);
-        let intercepted = fault.targets.rule.iter().flat_map(MessageRule::nodes);
-        let mut nodes = fault.nodes().iter().map(String::as_str).chain(linked).chain(intercepted);
+        let mut nodes = fault.nodes().iter().map(String::as_str).chain(fault.link_ends());
         nodes.any(|node| discovery.is_service(node))
     };
     let mut verified = history.faults().attempts.iter().filter(|it| it.is_verified());

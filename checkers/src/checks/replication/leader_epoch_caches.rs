@@ -11,13 +11,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::internal::COORDINATOR_TOPICS;
 use history::{Capability, History, Probe};
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, LossIndex, Subject, topic_of};
-use crate::model::replicas::COORDINATOR_TOPICS;
 use crate::model::survival::compaction::may_rewrite;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};

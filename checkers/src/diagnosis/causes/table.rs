@@ -296,9 +296,9 @@ causes! {
     /// A user disappeared after a deletion and a restart.
     ScramUserLostAfterRestart = "scram.user-lost-after-restart",
         lanes(&["lane.lost-credential"]);
-    /// A timestamp lookup found nothing after DeleteRecords or compaction.
+    /// A timestamp lookup found nothing, or skipped remote segments, after DeleteRecords or compaction.
     ListOffsetsEmptyAfterDeleteRecords = "list-offsets.empty-after-delete-records",
-        lanes(&["lane.lookup-at-deleted"]);
+        lanes(&["lane.lookup-at-deleted", "lane.wrong-lookup.deleted-match"]);
     /// A timestamp lookup skipped records after a power loss.
     ListOffsetsTimeIndexLost = "list-offsets.time-index-lost",
         lanes(&[

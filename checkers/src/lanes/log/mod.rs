@@ -384,7 +384,11 @@ impl Log {
             self.check_deleted_keys(read, transactions, now);
         }
         self.locate_copies(read, topic, now);
-        lookups::check(read, has_removals || read.log_start > 0, now);
+        if !read.lookups.is_empty() {
+            let deleted = self.committed.range(..read.log_start).filter_map(|(_, it)| it.seen);
+            let deleted_ms = deleted.map(|it| it.time_ms).max();
+            lookups::check(read, has_removals || read.log_start > 0, deleted_ms, now);
+        }
     }
 
     /// Iterates over the records from `log_start` on that hold back the last stable offset while their

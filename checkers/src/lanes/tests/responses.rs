@@ -62,3 +62,26 @@ fn timestamp_has_the_only_type_that_its_topic_has_had() {
         assert!(!is_wrong(default, json!([change, unacknowledged(false)])));
     }
 }
+
+#[test]
+fn only_a_restarted_broker_without_a_metadata_log_may_omit_partitions() {
+    let is_wrong = |id: &str, omits_partitions: bool, seconds: u64| {
+        let mismatch = json!({
+            "api": "Metadata", "field": "entries", "expected": "[0]", "found": "[1]",
+            "omits_partitions": omits_partitions,
+        });
+        let events = json!([
+            {"started": {"topic": "t", "brokers": [1, 2]}},
+            {"created": {"id": id}},
+            while_down(&["n1", "n2"], json!([])),
+            sleep(seconds),
+            {"mismatch": mismatch},
+        ]);
+        rules(&events).contains(&Rule::MismatchedResponse)
+    };
+    let plain = "00000000-0000-0000-0000-000000000000";
+    assert!(!is_wrong(plain, true, 1));
+    assert!(is_wrong("a", true, 1), "Kafka's replication");
+    assert!(is_wrong(plain, false, 1), "a repeated index");
+    assert!(is_wrong(plain, true, 11), "after the permission");
+}

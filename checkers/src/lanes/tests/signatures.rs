@@ -158,6 +158,27 @@ fn tiering_explains_an_aborted_read_only_of_a_remote_record_on_a_new_replica() {
 }
 
 #[test]
+fn deleted_record_explains_only_a_lookup_that_it_matches_and_that_skips_a_remote_one() {
+    for (deleted_ms, local_start, expected) in [
+        (NOW_MS, 2, "lane.wrong-lookup.deleted-match"),
+        (NOW_MS - 1, 2, "lane.wrong-lookup"),
+        (NOW_MS, 1, "lane.wrong-lookup"),
+    ] {
+        let first = with(produce(1, at(0)), "/request/produce/records/0/time_ms", deleted_ms);
+        let before = with(read(&[1, 2, 3]), "/records/0/time_ms", deleted_ms);
+        let lookups = json!([{"time": {"time_ms": NOW_MS, "found": [2, NOW_MS]}}]);
+        let after = with(with(read(&[0, 2, 3]), "/bounds/0", 1), "/log_start", 1);
+        let found = ids(&json!([
+            [first, produce(2, at(1)), produce(3, at(2)), before],
+            delete_records(at(1)),
+            with(after, "/lookups", lookups),
+            {"storage": {"tiers": {"local_start": local_start}}},
+        ]));
+        assert_eq!(found, [expected], "{deleted_ms}, {local_start}");
+    }
+}
+
+#[test]
 fn enabling_remote_storage_again_explains_only_the_deletion_of_an_earlier_record() {
     let switch =
         json!(["true", "false", "true"].map(|it| configure("remote.storage.enable", it, DONE)));

@@ -19,15 +19,16 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::internal::COORDINATOR_TOPICS;
 use history::internal::fault::{Fault, Moment};
 use history::{Effect, History, Probe};
 
 use super::mix_topics::{MixTopic, mix_topics};
 use super::permission::{Act, Draft, Permission, Scope, Size};
 use super::topic_of;
+use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::convergence::Convergence;
 use crate::model::replicas::leadership::Term;
-use crate::model::replicas::{COORDINATOR_TOPICS, ReplicatedLog};
 
 const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
 const UNPROBED: &str = "no probe shows the partition's elections or its recovery";

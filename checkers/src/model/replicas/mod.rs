@@ -20,11 +20,6 @@ use assignments::Assignments;
 use leadership::Leadership;
 use topic_ids::{TopicIds, attributable_probes};
 
-/// The topics in which the group and transaction coordinators keep their state.
-pub const COORDINATOR_TOPICS: [&str; 2] = [OFFSETS_TOPIC, "__transaction_state"];
-/// The directory of the metadata log.
-pub const METADATA_PARTITION: &str = "__cluster_metadata-0";
-pub(crate) const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// A message in a node's log can be recorded this long after the node wrote it.
 pub(crate) const MAX_LOG_DELAY_NS: u64 = 2_000_000_000;
 

@@ -251,8 +251,8 @@ impl Log {
     /// Returns true if the batches in `next` could take the active segment past one of its limits.
     fn lacks_room_for(&mut self, next: &[Batch]) -> Result<bool, LogError> {
         let (bytes, max_index) = (self.settings.segment_bytes, self.settings.index_bytes);
-        let place = (self.dir.clone(), self.last()?.base);
-        let age = longest_age_ms(&self.settings, &place);
+        let base = self.last()?.base;
+        let age = longest_age_ms(&self.settings, &(&self.dir, base));
         let segment = self.last()?;
         let full = segment.size + next.iter().map(|it| it.bytes as u64).sum::<u64>() > bytes;
         let since = segment.first_timestamp.or(next.first().map(|it| it.max_timestamp));

@@ -41,7 +41,7 @@ impl PartitionFetch {
     }
 
     /// Returns true if `records` show that the leader was deposed, and overwrote its log, while it
-    /// sent them from the file. Until then, a batch of its own epoch is followed only by others.
+    /// sent them from the file. Until then, only batches of its own epoch follow one of that epoch.
     fn is_rewritten(&self, records: &[u8]) -> bool {
         self.from.last_epoch == Some(self.epoch)
             && batches(records).flatten().any(|(_, batch)| batch.leader_epoch != self.epoch)

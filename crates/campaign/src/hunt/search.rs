@@ -70,22 +70,6 @@ pub struct Hunt {
 }
 
 impl Hunt {
-    /// Returns the random run with `seed`, and sets up its client. Blocks the thread for a download.
-    fn job(&mut self, seed: u64, clients: &mut OptionalClients) -> Job {
-        let mut seeded = self.patch.clone();
-        seeded.run.seed = Some(seed);
-        let prepare = || {
-            if let Ok(plan) = resolve(&[&seeded])
-                && plan.client != ClientChoice::default()
-            {
-                clients.prepare(&plan.cluster, &mut self.patch, &mut self.args);
-            }
-        };
-        // The client of an image needs a runtime, which cannot start on a thread of this one.
-        thread::scope(|scope| drop(scope.spawn(prepare)));
-        Job::test(&self.patch, seed, self.dir(seed), self.timeout)
-    }
-
     /// Returns the run of `seed`, if that is among the first of the hunt.
     fn opening(&self, seed: u64) -> Option<&Opening> {
         let mut seeds = self.seeds();
@@ -96,23 +80,18 @@ impl Hunt {
         self.shard.unwrap_or(Shard::WHOLE).seeds(self.seed)
     }
 
-    /// Returns the command that repeats the run with `seed`, which is not a session.
-    fn command(&self, seed: u64) -> String {
-        let opening = self.opening(seed).map(|it| [&["test".to_owned()], &it.flags[..]].concat());
-        let mut args = opening.unwrap_or_else(|| self.args.clone());
-        args.push(format!("--seed={seed}"));
-        command_line(&args)
-    }
-
     fn dir(&self, seed: u64) -> PathBuf {
         self.results.join(seed.to_string())
     }
 }
 
 /// The source of a hunt's jobs. Sessions of rounds and random runs draw from the same seeds.
-struct Supply {
-    /// Its options select the built-in client once another has failed to install.
-    hunt: Hunt,
+struct Supply<'a> {
+    hunt: &'a Hunt,
+    /// The hunt's options and arguments. They select the built-in client once another has failed to
+    /// install.
+    patch: PlanPatch,
+    args: Vec<String>,
     clients: OptionalClients,
     /// The seed of the next job.
     seed: u64,
@@ -146,10 +125,38 @@ impl Starts {
     }
 }
 
-impl Supply {
+impl Supply<'_> {
+    /// Returns the random run with `seed`. The first that uses another client blocks the thread to
+    /// download it.
+    fn random_job(&mut self, seed: u64) -> Job {
+        if self.clients.is_empty() {
+            let mut seeded = self.patch.clone();
+            seeded.run.seed = Some(seed);
+            let prepare = || {
+                if let Ok(plan) = resolve(&[&seeded])
+                    && plan.client != ClientChoice::default()
+                {
+                    self.clients.prepare(&plan.cluster, &mut self.patch, &mut self.args);
+                }
+            };
+            // The client of an image needs a runtime, which cannot start on a thread of this one.
+            thread::scope(|scope| drop(scope.spawn(prepare)));
+        }
+        Job::test(&self.patch, seed, self.hunt.dir(seed), self.hunt.timeout)
+    }
+
+    /// Returns the command that repeats the run with `seed`, which is not a session.
+    fn command(&self, seed: u64) -> String {
+        let opening = self.hunt.opening(seed);
+        let opening = opening.map(|it| [&["test".to_owned()], &it.flags[..]].concat());
+        let mut args = opening.unwrap_or_else(|| self.args.clone());
+        args.push(format!("--seed={seed}"));
+        command_line(&args)
+    }
+
     /// Returns a job that is expected to end within `left`, or the first one regardless.
     fn next(&mut self, rounds: Option<&mut Search>, left: Duration) -> Option<(u64, Job)> {
-        let (hunt, seed) = (&mut self.hunt, self.seed);
+        let (hunt, seed) = (self.hunt, self.seed);
         if let Some(Opening { patch, timeout, .. }) = hunt.opening(seed) {
             // It counts toward neither share, so that the next job is a session.
             (self.seed, self.longest_run) = (self.seeds.take(), Some(hunt.time_limit));
@@ -161,7 +168,7 @@ impl Supply {
         let allows_random = fits(run_time)
             && self.random_starts.is_possible()
             && (rounds.is_none() || hunt.random_share > 0.0);
-        let prefers_random = allows_random && self.share.is_random_below(hunt.random_share);
+        let prefers_random = allows_random && self.share.admits_random(run_time, hunt.random_share);
         let search = rounds.filter(|_| {
             !prefers_random
                 && self.session_starts.is_possible()
@@ -171,7 +178,7 @@ impl Supply {
         let session = search.and_then(|it| it.next_job(seed, goal, hunt.dir(seed), left));
         let (is_random, job, expected) = match session {
             Some(job) => (false, job, longest.min(left)),
-            None => (true, allows_random.then(|| hunt.job(seed, &mut self.clients))?, run_time),
+            None => (true, allows_random.then(|| self.random_job(seed))?, run_time),
         };
         self.share.start(seed, is_random, expected);
         (self.seed, self.longest_run) = (self.seeds.take(), Some(run_time));
@@ -202,7 +209,9 @@ pub async fn hunt(
     let mut findings = Findings { seed: hunt.seed, shard: hunt.shard, ..Findings::default() };
     let mut seeds = hunt.seeds();
     let mut supply = Supply {
-        hunt: hunt.clone(),
+        hunt,
+        patch: hunt.patch.clone(),
+        args: hunt.args.clone(),
         clients: OptionalClients::default(),
         seed: seeds.take(),
         seeds,
@@ -241,7 +250,7 @@ pub async fn hunt(
         }
         let command = match coverage {
             Some(_) => last_round(&record.dir),
-            None => supply.hunt.command(seed),
+            None => supply.command(seed),
         };
         if coverage.is_none() && !record.is_stopped() {
             let dir = record.dir.clone();

@@ -22,11 +22,11 @@ impl Share {
         self.0.entry(seed).and_modify(|usage| usage.time = took);
     }
 
-    /// Returns true if random runs have had less than the fraction `share`.
-    pub(super) fn is_random_below(&self, share: f64) -> bool {
-        let cost = |it: &Usage| it.time.as_secs_f64();
-        let random: f64 = self.0.values().filter(|it| it.is_random).map(cost).sum();
-        random < share * self.0.values().map(cost).sum::<f64>()
+    /// Returns true if random runs stay within the fraction `share` with one more that takes `time`.
+    pub(super) fn admits_random(&self, time: Duration, share: f64) -> bool {
+        let with_run = |sum: Duration| (sum + time).as_secs_f64();
+        let random = self.0.values().filter(|it| it.is_random).map(|it| it.time).sum();
+        with_run(random) <= share * with_run(self.0.values().map(|it| it.time).sum())
     }
 }
 
@@ -37,11 +37,12 @@ mod tests {
     #[test]
     fn measured_time_replaces_the_expected_time() {
         let mut share = Share::default();
-        assert!(!share.is_random_below(0.25), "rounds go first");
+        let admits =
+            |share: &Share, fraction| share.admits_random(Duration::from_secs(30), fraction);
+        assert!(!admits(&share, 0.25) && admits(&share, 1.0), "rounds go first");
         share.start(1, false, Duration::from_secs(120));
-        share.start(2, true, Duration::from_secs(30));
-        assert!(share.is_random_below(0.25) && !share.is_random_below(0.0));
+        assert!(admits(&share, 0.25) && !admits(&share, 0.0));
         share.finish(1, Duration::from_secs(60));
-        assert!(!share.is_random_below(0.25));
+        assert!(!admits(&share, 0.25), "the run would take a third of the time");
     }
 }

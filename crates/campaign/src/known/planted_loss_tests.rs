@@ -44,6 +44,7 @@ const WITHOUT_PARTITION: &[(&str, &[&str])] = &[
             "stray-log-with-cleaner-checkpoint",
             "stray-log-with-larger-index",
             "tiered-deletion-during-failover",
+            "wiped-leader-returns",
         ],
     ),
     (
@@ -60,6 +61,7 @@ const WITHOUT_PARTITION: &[(&str, &[&str])] = &[
             "delayed-end-txn-in-a-lane",
             "deposed-coordinator-verifies",
             "late-share-state",
+            "lookup-after-remote-deletion",
             "marker-for-recreated-topic",
             "migration-during-rebalance",
             "share-by-duration-on-tiered-topic",

@@ -364,7 +364,7 @@ fn concurrent_consumers(history: &History) -> usize {
 fn stated_guarantee(history: &History) -> Option<&history::TopicPromise> {
     let mut topics = history.promises.first()?.value.topics.iter();
     topics
-        .find(|(topic, _)| !checkers::internal::COORDINATOR_TOPICS.contains(&topic.as_str()))
+        .find(|(topic, _)| !history::internal::COORDINATOR_TOPICS.contains(&topic.as_str()))
         .map(|(_, promise)| promise)
 }
 

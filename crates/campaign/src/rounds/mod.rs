@@ -14,6 +14,7 @@
 //! | file | purpose | pure |
 //! |---|---|---|
 //! | `search.rs` | generates the sessions of a campaign, and collects their results | no |
+//! | `variety.rs` | chooses the cluster of a session | yes |
 //! | `session.rs` | the description of a session | no |
 //! | `driver.rs` | runs a session's rounds, in the child process | no |
 //! | `driver/reduce.rs` | reruns a failed lane alone, and saves its smallest scenario | no |
@@ -41,6 +42,7 @@ mod store;
 mod stored_tests;
 #[cfg(test)]
 mod tests;
+mod variety;
 
 pub(crate) use coverage::Coverage;
 pub(crate) use driver::round_seed;

@@ -21,6 +21,7 @@ use super::coverage::Coverage;
 use super::report::SessionReport;
 use super::session::{Goal, Session};
 use super::store::{self, Store};
+use super::variety::Tried;
 use crate::known::KnownIssues;
 use crate::result::{Release, RunRecord, command_line};
 use crate::runner::{Job, Shard, run_flags};
@@ -102,6 +103,7 @@ pub struct Search {
     ordinal: u64,
     /// The episodes of each running session that has only aimed rounds, by its seed.
     aiming: BTreeMap<u64, Vec<Aim>>,
+    tried: Tried,
     /// The time that remains for shrinking. `None` before the first session.
     reduction_budget: Option<Duration>,
 }
@@ -140,6 +142,7 @@ impl Search {
             running: BTreeMap::new(),
             ordinal: 0,
             aiming: BTreeMap::new(),
+            tried: Tried::default(),
             reduction_budget: None,
             flags,
             known,
@@ -169,7 +172,8 @@ impl Search {
             .then(|| draw_aimed_cluster(&self.flags, seed));
         let aimed = aimed.and_then(Result::ok).filter(|base| !aims(base).is_empty());
         let tries_episodes = aimed.is_some();
-        let base = aimed.map_or_else(|| draw_cluster(&self.flags, seed, has_disks), Ok)?;
+        let draw = |seed| draw_cluster(&self.flags, seed, has_disks);
+        let base = aimed.map_or_else(|| self.tried.choose(seed, draw), Ok)?;
         let budget = left.min(session_duration(base.cluster.system));
         let mut session = Session::new(base, goal, budget, self.known.clone());
         session.limit = session.limit.min(left);
@@ -178,16 +182,22 @@ impl Search {
         Ok(Session { aims: attempts.aims, tries_episodes, ..session })
     }
 
-    /// Stops drawing tiered storage if `seed` draws it and its plugins cannot be installed.
-    fn check_tiered_storage(&mut self, seed: u64) {
+    /// Plans the next session. Stops drawing tiered storage if its plugins cannot be installed.
+    fn next_session(&mut self, seed: u64, goal: Goal, left: Duration) -> Result<Session, Failure> {
+        let mut session = self.session((seed, goal), left, self.ordinal)?;
         if self.flags.cluster.tiered_storage.is_none()
-            && let Ok(plan) = draw_cluster(&self.flags, seed, false)
-            && plan.cluster.features.tiered_storage
-            && let Err(error) = download(&plan.cluster)
+            && session.base.cluster.features.tiered_storage
+            && let Err(error) = download(&session.base.cluster)
         {
             self.flags.cluster.tiered_storage = Some(false);
             self.without_tiers = Some(format!("tiered storage ({error})"));
+            session = self.session((seed, goal), left, self.ordinal)?;
         }
+        // Aimed rounds have no episodes for most features.
+        if !session.tries_episodes {
+            self.tried.add(&session.base.cluster);
+        }
+        Ok(session)
     }
 
     /// Returns the job of the next session.
@@ -198,11 +208,10 @@ impl Search {
         dir: PathBuf,
         left: Duration,
     ) -> Option<Job> {
-        self.check_tiered_storage(seed);
         let name = self.path.with_extension("claims");
         let claims = Some(Claims(dir.with_file_name(name.file_name()?)));
         let reduction_budget = *self.reduction_budget.get_or_insert(left.mul_f64(REDUCTION_SHARE));
-        let session = self.session((seed, goal), left, self.ordinal);
+        let session = self.next_session(seed, goal, left);
         let aimed = session.as_ref().ok().filter(|it| it.tries_episodes).map(|it| aims(&it.base));
         let job = session.and_then(|it| Session { claims, reduction_budget, ..it }.job(dir));
         let job = job.inspect_err(|error| warn!("cannot plan the rounds: {error}")).ok()?;

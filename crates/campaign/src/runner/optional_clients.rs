@@ -31,6 +31,10 @@ impl OptionalClients {
         }
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Describes the drivers that are not tested.
     pub fn omitted(self) -> BTreeSet<String> {
         self.0

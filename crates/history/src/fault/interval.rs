@@ -123,14 +123,18 @@ impl Fault {
 
     /// Returns the targeted nodes, and the nodes at the ends of targeted links between nodes.
     pub fn involved_nodes(&self) -> impl Iterator<Item = &str> {
-        let links = self.targets.links.iter().flatten().filter(|link| !link.involves_clients());
-        let rule = self.targets.rule.iter().filter(|rule| !rule.involves_clients());
-        let ends = links.flat_map(Link::nodes).chain(rule.flat_map(MessageRule::nodes));
         let reported = self.injection.iter().flat_map(|report| report.evidence.keys());
         let is_node =
             |name: &&str| name.strip_prefix('n').is_some_and(|n| n.parse::<u32>().is_ok());
-        let others = ends.chain(reported.map(String::as_str)).filter(is_node);
+        let others = self.link_ends().chain(reported.map(String::as_str)).filter(is_node);
         self.nodes().iter().map(String::as_str).chain(others)
+    }
+
+    /// Iterates over the nodes and services between which the fault affects messages.
+    pub fn link_ends(&self) -> impl Iterator<Item = &str> {
+        let links = self.targets.links.iter().flatten().filter(|link| !link.involves_clients());
+        let rule = self.targets.rule.iter().filter(|rule| !rule.involves_clients());
+        links.flat_map(Link::nodes).chain(rule.flat_map(MessageRule::nodes))
     }
 
     /// Returns true if the fault involves `node`, or any node if `node` is `None`.

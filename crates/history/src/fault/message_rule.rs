@@ -32,6 +32,11 @@ impl MessageRule {
         self.from.contains(&LinkEnd::Clients) || self.to.contains(&LinkEnd::Clients)
     }
 
+    /// Returns true if the rule keeps the metadata log from a node.
+    pub fn holds_metadata(&self) -> bool {
+        self.api == "quorum" && self.action == MessageAction::Hold
+    }
+
     /// Returns the name of the error code that the rule injects.
     pub fn error(&self) -> Option<&str> {
         if let MessageAction::Reject { error } = &self.action { Some(error) } else { None }

@@ -97,6 +97,9 @@ pub struct Mismatch {
     pub field: String,
     pub expected: String,
     pub found: String,
+    /// True if a Metadata response only lacks some partitions of a topic.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omits_partitions: bool,
 }
 
 /// A request that changes state.
@@ -107,7 +110,7 @@ pub struct Write {
     pub broker: i32,
     /// Nanoseconds since the start of the run.
     pub sent_ns: u64,
-    /// True if a `delay` step held the request back, or a `resend` step repeated it.
+    /// True if the client did not see the response, because of a `delay`, `overlap` or `resend` step.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub late: bool,
     /// The `LogAppendTime` in a Produce response.

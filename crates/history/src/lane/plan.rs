@@ -193,6 +193,12 @@ pub enum Step {
     },
     /// Delivers the delayed requests.
     Deliver,
+    /// Sends the next request of `api` without waiting for its response, so that the following
+    /// requests race with it. The client sends it again if `retried` is set, and otherwise gives up.
+    Overlap {
+        api: DelayedApi,
+        retried: bool,
+    },
     /// Lets the brokers' timers run.
     Sleep {
         ms: u16,
@@ -285,6 +291,7 @@ impl Step {
             Self::Inspect => "inspect",
             Self::Delay { .. } => "delay",
             Self::Deliver => "deliver",
+            Self::Overlap { .. } => "overlap",
             Self::Sleep { .. } => "sleep",
             Self::Share(_) => "share",
         }

@@ -3,11 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::broker::{BrokerChange, BrokerEvent, Damage};
+use history::internal::METADATA_PARTITION;
 
 use super::Evidence;
 use super::fields::split_path;
 use super::metadata::{self, Decoded, Metadata};
-use super::segments::{METADATA_PARTITION, Segment, UNKNOWN_PARTITION, locate};
+use super::segments::{Segment, UNKNOWN_PARTITION, locate};
 use crate::ImportError;
 use crate::source::{Source, read_all, read_binary};
 

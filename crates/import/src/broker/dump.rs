@@ -7,12 +7,13 @@
 use std::collections::BTreeSet;
 
 use history::broker::Damage;
+use history::internal::METADATA_PARTITION;
 
 use super::Evidence;
 use super::dump_lines::{self, Batch, starts_like_batch};
 use super::fields::{after, exception_class, is_terminal_noise, number, plain};
 use super::metadata::{self, Decoded, Metadata, Stamp};
-use super::segments::{METADATA_PARTITION, Segment, UNKNOWN_PARTITION, is_live_segment, locate};
+use super::segments::{Segment, UNKNOWN_PARTITION, is_live_segment, locate};
 use crate::{ImportError, Input};
 
 const HEADINGS: [&str; 3] = ["Log starting offset: ", "Starting offset: ", "Snapshot end offset: "];

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use history::broker::{BrokerChange, BrokerEvent, Damage, SegmentProducer};
+use history::internal::METADATA_PARTITION;
 
 use super::Evidence;
 use super::batches::{Part, Scan};
 use super::dump_lines::Batch;
 use super::fields::{is_partition, split_path};
 
-pub(super) const METADATA_PARTITION: &str = "__cluster_metadata-0";
 /// The length of the zero-padded base offset in a segment's file name.
 const OFFSET_DIGITS: usize = 20;
 /// The number of damaged places of each kind that are listed for one segment.

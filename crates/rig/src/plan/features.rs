@@ -31,7 +31,7 @@ pub struct Features {
     pub(crate) follower_reads: bool,
     /// Log directories per broker, if there are several.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) log_dirs: Option<u32>,
+    pub log_dirs: Option<u32>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tiered_storage: bool,
     /// The number of zones. A node's zone, and a broker's rack, is its ID modulo this number.
@@ -115,7 +115,8 @@ impl ClusterPlan {
         self.system.definition().capabilities_of(&self.version).contains(&capability)
     }
 
-    pub(crate) fn has_dynamic_quorum(&self) -> bool {
+    #[doc(hidden)]
+    pub fn has_dynamic_quorum(&self) -> bool {
         self.has_config(DYNAMIC_QUORUM) && self.supports(Capability::DynamicQuorum)
     }
 

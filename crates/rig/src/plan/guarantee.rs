@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use checkers::internal::COORDINATOR_TOPICS;
 use cluster::Cluster;
+use history::internal::COORDINATOR_TOPICS;
 use history::{Key, PromiseValue, TopicPromise};
 
 use crate::plan::Plan;

@@ -451,13 +451,16 @@ impl Plan {
         registry::select(&names)
     }
 
-    /// Returns the value of `--workload`, followed by the workloads that other options add.
+    /// Returns the workloads of `--workload`, followed by those that other options add.
     #[doc(hidden)]
-    pub fn workload_names(&self) -> String {
-        let named = self.workload.split(',');
-        let added = self.workloads().into_iter().map(Workload::name);
-        let added = added.filter(|name| !named.clone().any(|it| it == *name));
-        added.fold(self.workload.clone(), |names, name| format!("{names},{name}"))
+    pub fn workload_names(&self) -> Vec<&str> {
+        let mut names: Vec<&str> = self.workload.split(',').collect();
+        for added in self.workloads().into_iter().map(Workload::name) {
+            if !names.contains(&added) {
+                names.push(added);
+            }
+        }
+        names
     }
 
     /// Returns the duration of the workload, including the warm-up.

@@ -4,13 +4,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use checkers::internal::COORDINATOR_TOPICS;
 use cluster::probe::internal::{FetchSession, LeadershipProbe, read_replicas};
 use cluster::probe::{ProbeError, RawConsumer, Replica, replicas, replicas_by_protocol};
 use cluster::{CpuTimes, NodeSpec};
 use futures_util::future::OptionFuture;
-use history::internal::ObserverEvent;
 use history::internal::record_check::RecordReader;
+use history::internal::{COORDINATOR_TOPICS, ObserverEvent};
 use history::{BusyValue, Capability, FetchValue, Key, Record};
 use rand::RngExt as _;
 use tokio::sync::{broadcast, mpsc};

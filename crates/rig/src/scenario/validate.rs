@@ -3,9 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::{COORDINATOR_TOPICS, METADATA_PARTITION};
 use cluster::no_such;
-use history::internal::topic_of;
+use history::internal::{COORDINATOR_TOPICS, METADATA_PARTITION, topic_of};
 use history::{Effect, Key};
 use nemesis::internal::{
     Acks, Action, ApplicationStep, Condition, Injection, LOGGER, NodeTarget, Start, Step,

@@ -29,6 +29,8 @@ use crate::target::NodeTarget;
 
 /// The numbers of episodes, repeated by their weights.
 const EPISODE_COUNTS: [usize; 8] = [0, 1, 1, 1, 1, 1, 2, 2];
+/// The probability that an episode runs with a changed broker config.
+const RECONFIGURED_PROBABILITY: f64 = 0.3;
 /// The replication factor of the partitions outside the lanes.
 const REPLICAS: usize = 3;
 /// The duration of a phase during which a fault starts.
@@ -168,11 +170,10 @@ impl<'a> Builder<'a> {
         let config = self.config;
         let has = |fault| config.faults.contains(&fault);
         let has_controller = !config.controllers.is_empty();
-        let recipes: [(u32, bool, Recipe<'a>); 8] = [
+        let recipes: [(u32, bool, Recipe<'a>); 7] = [
             (8, config.brokers.len() > 1, Self::outage),
             (4, true, Self::restart),
             (8, has_controller && config.brokers.len() > 1, Self::cascade),
-            (1, has(FaultKind::RECONFIGURE), Self::reconfiguration),
             (1, has_controller, Self::interrupted_start),
             (1, has_controller, Self::reregistration),
             (12, has(FaultKind::UPGRADE), Self::mixed_releases),
@@ -180,7 +181,10 @@ impl<'a> Builder<'a> {
         ];
         let recipes = [&recipes[..], &self.operator_recipes()].concat();
         let chosen = recipes.choose_weighted(self.rng, |it| it.0 * u32::from(it.1));
-        if let Ok((_, _, recipe)) = chosen {
+        let Ok(&(_, _, recipe)) = chosen else { return };
+        if has(FaultKind::RECONFIGURE) && self.rng.random_bool(RECONFIGURED_PROBABILITY) {
+            self.add_episode(|it| it.reconfigured(recipe));
+        } else {
             self.add_episode(recipe);
         }
     }
@@ -371,12 +375,16 @@ impl<'a> Builder<'a> {
         format!("{name} {service}")
     }
 
-    /// Changes a cluster-wide dynamic config for a phase.
-    fn reconfiguration(&mut self) -> String {
-        let change = self.sampled(FaultKind::RECONFIGURE, None);
+    /// Changes a cluster-wide dynamic config for the duration of an episode.
+    fn reconfigured(&mut self, recipe: Recipe<'a>) -> String {
+        let (change, stage) = (self.sampled(FaultKind::RECONFIGURE, None), self.round.stages.len());
         self.open(vec![numbered(change, self.round.next_id())]);
-        self.phase();
-        FaultKind::RECONFIGURE.to_string()
+        let name = recipe(self);
+        // The recipe has closed this stage in place of the phase before it.
+        if !self.round.stages[stage].is_open {
+            self.round.stages[stage - 1].is_open = false;
+        }
+        name
     }
 
     /// Starts a crashed broker while it cannot reach a controller, and ends it again.

@@ -6,13 +6,15 @@
 //! and moves the leadership while a replica is away, and reads from a replica that returns. Either
 //! the tail or the log that replaces it can be the longer one.
 //!
-//! The other lanes keep their steps. Some also get those that a comparison cannot use.
+//! The other lanes keep their steps. Some also get those that a comparison cannot use. In some lanes of
+//! both kinds, requests overlap.
 //!
 //! After the recovery, lanes make each replica prove itself: they elect it, read its log, and send
 //! their last batches again. A divergence of its producer state shows in no other way.
 
 use history::internal::lane::{
-    Announcements, Configs, CriticalMoment, LanePlan, Operation, ProducerKind, RecordShape, Step,
+    Announcements, Configs, CriticalMoment, DelayedApi, LanePlan, Operation, ProducerKind,
+    RecordShape, Step,
 };
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
@@ -25,6 +27,8 @@ use crate::shared::rng::stream;
 /// How many operations an aimed lane draws by their weights. Each may undo what another has set up,
 /// or stall the lane until the moment is over.
 const DRAWN_OPERATIONS: &[usize] = &[1, 1, 2, 3];
+/// One lane in this many has requests that overlap.
+const OVERLAPPING_LANE_INTERVAL: u32 = 3;
 const REPLICAS: usize = 3;
 /// Time in which retention and compaction run once, with the intervals that lanes ask for.
 const CLEANUP_MS: u16 = 600;
@@ -83,6 +87,9 @@ pub fn aim_lanes(
         } else {
             generator.vary(&mut lane.phases, announcements);
         }
+        if generator.one_in(OVERLAPPING_LANE_INTERVAL) {
+            generator.add_overlaps(&mut lane.phases);
+        }
     }
 }
 
@@ -97,6 +104,23 @@ impl Generator {
             }
             if proves && *moment == Some(CriticalMoment::Recovered) {
                 steps.splice(0..0, self.proof());
+            }
+        }
+    }
+
+    /// Lets a third of the writes race with the requests that follow them.
+    fn add_overlaps(&mut self, phases: &mut [Vec<Step>]) {
+        for steps in phases {
+            for step in std::mem::take(steps) {
+                let api = match step {
+                    Step::Produce { .. } => Some(DelayedApi::Produce),
+                    Step::Commit { transactional: false, .. } => Some(DelayedApi::OffsetCommit),
+                    Step::Commit { .. } => Some(DelayedApi::TxnOffsetCommit),
+                    Step::EndTransaction { .. } => Some(DelayedApi::EndTxn),
+                    _ => None,
+                };
+                steps.extend(api.filter(|_| self.one_in(3)).map(|api| self.overlap(api)));
+                steps.push(step);
             }
         }
     }

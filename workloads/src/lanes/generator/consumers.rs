@@ -25,6 +25,14 @@ const SUBSCRIBE: StepType = |it| {
     let (member, subscription) = (it.member(), it.subscription());
     Step::Consumer(ConsumerStep::Subscribe { member, subscription })
 };
+const LEAVE: StepType = |it| {
+    let (permanent, rejoins) = (it.generator.one_in(2), it.generator.one_in(2));
+    Step::Consumer(ConsumerStep::Leave { member: it.member(), permanent, rejoins })
+};
+const LOSE_RESPONSE: StepType = |it| {
+    let slow = it.generator.one_in(2);
+    it.poll(slow, true)
+};
 const ESSENTIAL: &[StepType] = &[|it| it.start(), |it| it.poll(false, false), POLL_ALL];
 const VARIED: &[&[SubscribedTopic]] =
     &[&[Own], &[Own], &[Own, Shared], &[Own, Missing], &[Shared], &[Missing]];
@@ -32,15 +40,9 @@ const VARIED: &[&[SubscribedTopic]] =
 /// Each entry is selected or omitted as a whole.
 const OPTIONAL: &[&[StepType]] = &[
     &[|it| it.poll(true, false)],
-    &[|it| {
-        let slow = it.generator.one_in(2);
-        it.poll(slow, true)
-    }],
+    &[LOSE_RESPONSE],
     &[SUBSCRIBE],
-    &[|it| {
-        let (permanent, rejoins) = (it.generator.one_in(2), it.generator.one_in(2));
-        Step::Consumer(ConsumerStep::Leave { member: it.member(), permanent, rejoins })
-    }],
+    &[LEAVE],
     &[
         |it| Step::Consumer(ConsumerStep::Crash { member: it.member() }),
         |_| Step::Consumer(ConsumerStep::Evict),
@@ -80,12 +82,14 @@ impl Generator {
         if self.one_in(4) {
             types.push(|it| if it.generator.one_in(3) { Step::Delete } else { it.create() });
         }
-        let steps = Vec::from_iter(self.one_in(3).then(|| Step::Name {
+        let mut steps = Vec::from_iter(self.one_in(3).then(|| Step::Name {
             topic: self.pick(TOPIC_SUFFIXES).to_owned(),
             ids: self.pick(ID_SUFFIXES).to_owned(),
             longest: self.one_in(4),
         }));
-        Members::new(self).phases(steps, &types, count)
+        let mut members = Members::new(self);
+        steps.push(members.create());
+        members.phases(steps, &types, count)
     }
 
     /// Generates a lane whose classic group keeps rebalancing, because its subscriptions change.
@@ -96,16 +100,47 @@ impl Generator {
     ) -> Vec<Vec<Step>> {
         let mut types = ESSENTIAL.to_vec();
         types.extend([POLL_ALL, POLL_ALL, SUBSCRIBE, SUBSCRIBE, |it| it.commit()]);
-        let members =
+        let mut members =
             Members { protocols, numbers: &[0, 1, 2], topics: VARIED, ..Members::new(self) };
-        members.phases(Vec::new(), &types, count)
+        let create = members.create();
+        members.phases(vec![create], &types, count)
+    }
+
+    /// Generates a lane whose members come and go, all with one of `protocols` and one assignor.
+    pub(super) fn uniform_phases(
+        &mut self,
+        create: Step,
+        protocols: &'static [GroupProtocol],
+        count: usize,
+    ) -> Vec<Vec<Step>> {
+        const ASSIGNORS: &[&[Option<&str>]] = &[&[None], &[Some("range")]];
+        let mut types = ESSENTIAL.to_vec();
+        types.extend([
+            SUBSCRIBE,
+            LEAVE,
+            LOSE_RESPONSE,
+            |it| it.poll(true, false),
+            |it| it.commit(),
+        ]);
+        let members = Members {
+            protocols: self.pick(&Vec::from_iter(protocols.chunks(1))),
+            assignors: self.pick(ASSIGNORS),
+            numbers: &[0, 1, 2],
+            is_static: &[false, true],
+            // The end of the run would wait for its evaluation.
+            uses_pattern: &[false],
+            topics: VARIED,
+            rebalance_timeout_ms: 300_000,
+            ..Members::new(self)
+        };
+        members.phases(vec![create], &types, count)
     }
 }
 
 impl<'a> Members<'a> {
-    /// Returns `count` phases, the first of which starts with `steps`.
+    /// Returns `count` phases, the first of which starts with `steps`. Those create the topic.
     fn phases(mut self, mut steps: Vec<Step>, types: &[StepType], count: usize) -> Vec<Vec<Step>> {
-        steps.extend([self.create(), self.start()]);
+        steps.push(self.start());
         let phases = (1..=count).map(|phase| {
             // A new pattern can take 10 s to resolve, for which the whole round would wait.
             if phase == count && phase > 1 {

@@ -12,13 +12,17 @@
 //! | lookups use a topic that has one segment and loses no record | `empty-timestamp-lookup`, `lost-timestamp` |
 //! | only a topic with `min.insync.replicas=1` and no compaction moves, and never twice at once | `empty-elr-member`, `compacted-epoch-start`, `replaced-reassignment` |
 //! | a recreated topic has no configs, and `min.insync.replicas` never changes | `inherited-topic-configs`, `erased-elr` |
-//! | no request of a transaction is delayed | `delayed-end-txn` |
+//! | no request of a transaction is delayed, and its epoch ends with one that overlaps | `delayed-end-txn` |
+//! | the members of a group agree on their protocol and assignor | `migration-during-rebalance`, `endless-rebalance` |
 
-use history::internal::lane::{Codec, LanePlan, ProducerKind, RecordShape, Step};
+use history::internal::lane::{
+    Codec, DelayedApi, GroupProtocol, LanePlan, ProducerKind, RecordShape, Step,
+};
 use rand::RngExt as _;
 
 use super::presets::{
-    COMMIT, CONFIGURE, DESCRIBE, INDEX, LOOKUP, PRODUCE, READ_END, SEGMENT_MS, Theme,
+    CANCEL, COMMIT, CONFIGURE, DESCRIBE, INDEX, LOOKUP, PRODUCE, READ_END, REASSIGN, SEGMENT_MS,
+    Theme,
 };
 use super::{Generator, MIN_ISR, StepType};
 use crate::lanes::sampler::Sampler as _;
@@ -65,6 +69,15 @@ const fn init_transactions<const V2: bool>(it: &mut Generator) -> Step {
 
 const COMPACTION: &[ConfigChoices] =
     &[("cleanup.policy", &["compact"]), ("min.cleanable.dirty.ratio", &["0.01"]), SEGMENT_MS];
+/// The configs that decide what a log keeps, and how it stores that.
+const POLICIES: &[ConfigChoices] = &[
+    ("cleanup.policy", &["compact", "compact", "compact,delete", "delete"]),
+    ("delete.retention.ms", &["1000"]),
+    ("flush.messages", &["1"]),
+    ("max.compaction.lag.ms", &["1000"]),
+    ("message.timestamp.type", &["LogAppendTime", "CreateTime"]),
+    ("min.compaction.lag.ms", &["0", "1000"]),
+];
 const ONE_IN_SYNC: ConfigChoices = (MIN_ISR, &["1"]);
 
 const IDEMPOTENT: Theme = Theme {
@@ -173,6 +186,21 @@ const KINDS: &[(&str, Theme)] = &[
             ..IDEMPOTENT
         },
     ),
+    // A client whose requests time out while the broker is still processing them.
+    (
+        "overlapped",
+        Theme {
+            sequences: &[
+                &[|it| it.overlap(DelayedApi::Produce), PRODUCE[0], READ_END[0], READ_END[1]],
+                &[|it| it.overlap(DelayedApi::OffsetCommit), COMMIT[0], COMMIT[0], DESCRIBE[0]],
+                PRODUCE,
+                READ,
+                ROTATE,
+            ],
+            per_phase: 8,
+            ..IDEMPOTENT
+        },
+    ),
     // Transactions, with version 1 as in librdkafka, and version 2 as in the Java client.
     ("txn-v1", Theme { setup: &[init_transactions::<false>], ..TRANSACTIONAL }),
     ("txn-v2", TRANSACTIONAL),
@@ -191,6 +219,36 @@ const KINDS: &[(&str, Theme)] = &[
                 READ,
                 READ,
             ],
+            ..TRANSACTIONAL
+        },
+    ),
+    // The successor of a producer initializes while its last transaction is still ending.
+    (
+        "txn-overlapped",
+        Theme {
+            sequences: &[
+                &[IN_TXN[0], |it| it.overlap(DelayedApi::EndTxn), END_TXN[1], IN_TXN[0]],
+                &[|it| it.overlap(DelayedApi::EndTxn), END_WITH_OFFSET[0], END_TXN[1], IN_TXN[0]],
+                &[init_transactions::<false>, IN_TXN[0]],
+                &[init_transactions::<true>, IN_TXN[0]],
+                READ,
+                READ,
+            ],
+            per_phase: 6,
+            ..TRANSACTIONAL
+        },
+    ),
+    // The coordinator aborts the transactions that a pause of the lane or a fault has prolonged.
+    (
+        "txn-expiring",
+        Theme {
+            setup: &[|it| Step::InitTransactions {
+                v2: it.one_in(2),
+                timeout_ms: 1_000,
+                resume: false,
+            }],
+            sequences: &[IN_TXN, IN_TXN, END_TXN, READ, READ],
+            per_phase: 6,
             ..TRANSACTIONAL
         },
     ),
@@ -289,6 +347,42 @@ const KINDS: &[(&str, Theme)] = &[
         },
     ),
     (
+        "resized",
+        Theme {
+            create: |it| it.spread_topic((3, 2), &[ONE_IN_SYNC, SEGMENT_MS]),
+            sequences: &[
+                PRODUCE,
+                PRODUCE,
+                READ_END,
+                READ,
+                RESEND,
+                &[CANCEL, REASSIGN, PRODUCE[0]],
+                &[|it| Step::Elect { partition: it.partition }],
+            ],
+            per_phase: 8,
+            ..IDEMPOTENT
+        },
+    ),
+    (
+        "policy-changed",
+        Theme {
+            create: COMPACTED.create,
+            sequences: &[
+                PRODUCE,
+                PRODUCE,
+                PRODUCE,
+                READ,
+                READ_REPLICA,
+                &[|it| {
+                    let config = it.pick(POLICIES);
+                    it.change(config)
+                }],
+            ],
+            per_phase: 8,
+            ..IDEMPOTENT
+        },
+    ),
+    (
         "recreated",
         Theme {
             sequences: &[
@@ -307,6 +401,12 @@ const KINDS: &[(&str, Theme)] = &[
     ),
 ];
 
+/// The groups with several members, and the protocols from which each draws one.
+const GROUPS: [(&str, &[GroupProtocol]); 2] = [
+    ("classic-members", &[GroupProtocol::Eager, GroupProtocol::Cooperative]),
+    ("consumer-members", &[GroupProtocol::Consumer]),
+];
+
 /// The kinds whose logs change with their age and size.
 const LASTING: [Theme; 4] = [LARGE_RECORDS, ROLLED, COMPACTED, PURGED];
 /// The number of lanes that can live as long as a cluster.
@@ -315,7 +415,17 @@ pub const LASTING_LANES: usize = LASTING.len();
 pub(in crate::lanes) fn generate_mix(seed: u64, phases: usize) -> Vec<LanePlan> {
     let lane =
         |(kind, theme): &(&str, Theme)| themed_lane(format!("mix-{kind}"), theme, seed, phases);
-    KINDS.iter().map(lane).collect()
+    let group = |(kind, protocols)| {
+        let name = format!("mix-{kind}");
+        let mut generator = Generator::new(stream(seed, &name));
+        let create = (IDEMPOTENT.create)(&mut generator);
+        LanePlan {
+            name,
+            compared: false,
+            phases: generator.uniform_phases(create, protocols, phases),
+        }
+    };
+    KINDS.iter().map(lane).chain(GROUPS.map(group)).collect()
 }
 
 /// Generates one round of the lasting lane with this `number`.
@@ -395,10 +505,13 @@ mod tests {
         for lane in (0..5).flat_map(|seed| generate_mix(seed, 12)) {
             let has = |name| steps(&lane).any(|it| it.name() == name);
             let sets = |name| steps(&lane).flat_map(Step::configs).any(|it| it.0 == name);
-            let moves = steps(&lane).any(|it| matches!(it, Step::Lead { broker: Some(_), .. }));
+            let moves = has("reassign")
+                || steps(&lane).any(|it| matches!(it, Step::Lead { broker: Some(_), .. }));
+            let replaces_move = (steps(&lane).zip(steps(&lane).skip(1)))
+                .any(|(a, b)| b.name() == "reassign" && a.name() != "cancel-reassignment");
             let is_recreated = steps(&lane).filter(|it| it.name() == "create").count() > 1;
             let is_triggered = has("delay")
-                || has("reassign")
+                || replaces_move
                 || (has("lookup") && (has("delete-records") || sets("segment.ms")))
                 || (moves && (sets("cleanup.policy") || !sets(MIN_ISR)))
                 || (is_recreated && steps(&lane).any(|it| !it.configs().is_empty()));

@@ -190,8 +190,8 @@ pub(super) const CONFIGURE: &[StepType] = &[|it| {
     let config = it.pick(HARMLESS);
     it.change(config)
 }];
-const CANCEL: StepType = |it| Step::CancelReassignment { partition: it.partition };
-const REASSIGN: StepType = |it| {
+pub(super) const CANCEL: StepType = |it| Step::CancelReassignment { partition: it.partition };
+pub(super) const REASSIGN: StepType = |it| {
     let count = it.pick(&[1, 2, 3]);
     Step::Reassign { partition: it.partition, replicas: it.replicas(count) }
 };

@@ -50,7 +50,9 @@ done
 # The issues that these show name no scenario.
 record kafka-17754-delayed-end-txn/version-1
 record "$recorded/delayed-end-txn-in-a-lane.toml"
+record "$examples/lookup-after-remote-deletion.toml"
 record "$examples/lookup-after-truncation.toml"
 record "$examples/migration-during-rebalance.toml"
 record "$examples/upgrade-of-a-forming-group.toml"
+record "$examples/wiped-leader-returns.toml"
 exit $status

@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use history::broker::{BrokerChange as Change, BrokerEvent, METADATA_LOG};
+use history::internal::METADATA_PARTITION;
 use rustc_hash::FxHashSet;
 
 use self::image::{Image, Scope};
@@ -25,7 +26,7 @@ use self::record::Record;
 use super::batches::{HEADER_BYTES, Part, Scan};
 use super::dump_lines::Batch;
 use super::fields::{after, name};
-use super::segments::{METADATA_PARTITION, UNKNOWN_PARTITION, locate, named_offset};
+use super::segments::{UNKNOWN_PARTITION, locate, named_offset};
 
 /// The number of batches that are inspected if the path does not name the partition.
 const MAX_INSPECTED: usize = 100;

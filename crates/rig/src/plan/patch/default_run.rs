@@ -193,7 +193,7 @@ mod tests {
             ("--compare-after-restart", "queue,restart"),
             ("--workload restart,queue --compare-after-restart", "restart,queue"),
         ] {
-            assert_eq!(plan(flags).unwrap().workload_names(), names, "{flags}");
+            assert_eq!(plan(flags).unwrap().workload_names().join(","), names, "{flags}");
         }
     }
 

@@ -52,9 +52,8 @@ const CONFIGS: [(&str, &[&str]); 17] = [
     ("transactional.id.expiration.ms", &["2000"]),
 ];
 /// The timers that would keep Kafka's periodic tasks from running within a round.
-const TIMERS: [(&str, &str); 3] = [
+const TIMERS: [(&str, &str); 2] = [
     ("log.initial.task.delay.ms", "500"),
-    ("transaction.abort.timed.out.transaction.cleanup.interval.ms", "1000"),
     ("transaction.remove.expired.transaction.cleanup.interval.ms", "1000"),
 ];
 /// A broker forwards one request at a time, so the default of 25 ms would make all lanes queue.

@@ -1,0 +1,105 @@
+//! Chooses the cluster that differs most from those of the earlier sessions.
+//!
+//! A hunt on Kafka starts only a few clusters an hour, so independent draws would often omit a whole
+//! feature. Each session therefore draws several candidates, and takes the one with the most untried
+//! features, and then with the most untried configs. This is adaptive random testing (Chen et al.,
+//! 2004). The first candidate wins a tie, so the draws regain their own distribution once everything
+//! has been tried.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use nemesis::Needs;
+use rand::RngExt as _;
+use rig::internal::plan::{ClusterPlan, Plan};
+use rig::internal::process::exit::Failure;
+use workloads::rng::stream;
+
+const CANDIDATES: usize = 8;
+
+/// A property of a cluster that brings code of its own into use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Feature {
+    Brokers(u32),
+    Controllers(u32),
+    DynamicQuorum,
+    TieredStorage,
+    LogDirs,
+    Disks,
+}
+
+fn features(cluster: &ClusterPlan) -> impl Iterator<Item = Feature> {
+    let all = [
+        (Feature::Brokers(cluster.brokers), true),
+        (Feature::Controllers(cluster.controllers), true),
+        (Feature::DynamicQuorum, cluster.has_dynamic_quorum()),
+        (Feature::TieredStorage, cluster.features.tiered_storage),
+        (Feature::LogDirs, cluster.features.log_dirs.is_some()),
+        (Feature::Disks, cluster.node_needs.contains(&Needs::Disks)),
+    ];
+    all.into_iter().filter_map(|(feature, applies)| applies.then_some(feature))
+}
+
+/// What the clusters of a campaign have had.
+#[derive(Debug, Default)]
+pub(super) struct Tried {
+    features: BTreeSet<Feature>,
+    configs: BTreeSet<(String, String)>,
+}
+
+impl Tried {
+    pub(super) fn add(&mut self, cluster: &ClusterPlan) {
+        self.features.extend(features(cluster));
+        self.configs.extend(cluster.system_config.clone());
+    }
+
+    fn novelty(&self, cluster: &ClusterPlan) -> (usize, usize) {
+        let configs = cluster.system_config.clone().into_iter();
+        (
+            features(cluster).filter(|it| !self.features.contains(it)).count(),
+            configs.filter(|it| !self.configs.contains(it)).count(),
+        )
+    }
+
+    /// Returns the plan of the session with `seed`. The first has one candidate, because the cluster
+    /// with the most features would be too slow for a short hunt.
+    pub(super) fn choose(
+        &self,
+        seed: u64,
+        draw: impl Fn(u64) -> Result<Plan, Failure>,
+    ) -> Result<Plan, Failure> {
+        let (mut best, mut rng) = (draw(seed)?, stream(seed, "candidates"));
+        for _ in (1..CANDIDATES).filter(|_| !self.features.is_empty()) {
+            let mut other = draw(rng.random::<u32>().into())?;
+            other.seed = seed;
+            best = std::cmp::min_by_key(best, other, |it| Reverse(self.novelty(&it.cluster)));
+        }
+        Ok(best)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rig::internal::plan::flag::GivenFlag;
+    use rig::internal::plan::patch::PlanPatch;
+    use rig::internal::plan::rounds::draw_cluster;
+
+    use super::*;
+
+    #[test]
+    fn three_clusters_have_the_features_that_their_own_seeds_lack() {
+        let flags = PlanPatch::from_flags(&[GivenFlag::new("system", "kafka")]).unwrap();
+        let draw = |seed| draw_cluster(&flags, seed, true);
+        let is_plain = |seed: &u64| !draw(*seed).unwrap().cluster.features.tiered_storage;
+        let (mut tried, mut unguided) = (Tried::default(), Tried::default());
+        for (ordinal, seed) in (0..).filter(is_plain).take(3).enumerate() {
+            let (chosen, own) = (tried.choose(seed, draw).unwrap(), draw(seed).unwrap());
+            assert_eq!(chosen.seed, seed);
+            assert!(ordinal > 0 || chosen.cluster == own.cluster);
+            tried.add(&chosen.cluster);
+            unguided.add(&own.cluster);
+        }
+        assert!(tried.features.contains(&Feature::TieredStorage), "{tried:?}");
+        assert!(tried.features.len() > unguided.features.len());
+    }
+}
