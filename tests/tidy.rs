@@ -358,6 +358,22 @@ fn relative_links_in_markdown_resolve() {
 }
 
 #[test]
+fn manual_names_no_commit() {
+    let commit = Regex::new("`[0-9]*[a-f][0-9a-f]*`").expect("a valid pattern");
+    let mut found = Vec::new();
+    for page in files().into_iter().filter(|file| is_markdown(file)) {
+        let text = fs::read_to_string(&page).expect("a page");
+        let text = text.split("\n## Stored formats\n").next().unwrap_or_default();
+        let hashes = commit.find_iter(text).map(|it| it.as_str().trim_matches('`'));
+        let hashes = hashes.filter(|it| it.len() >= 7 && it.contains(|c: char| c.is_ascii_digit()));
+        if !page.starts_with(root().join("docs/data")) {
+            found.extend(hashes.map(|it| format!("{}: {it}", page.display())));
+        }
+    }
+    assert!(found.is_empty(), "a commit belongs in docs/data/:\n{}", found.join("\n"));
+}
+
+#[test]
 fn tour_links_each_function_to_its_file() {
     let text = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("a page");
     let tour = text.split("\n## ").find(|it| it.starts_with("A tour")).expect("the tour");

@@ -207,6 +207,11 @@ fn whole_runs() -> Vec<Trial> {
         rounds::failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug,
     ));
     trials.push(trial(
+        "rounds::request_that_overlaps_reaches_the_broker_beside_its_retry",
+        &[Namespaces],
+        rounds::request_that_overlaps_reaches_the_broker_beside_its_retry,
+    ));
+    trials.push(trial(
         "rounds::session_ends_at_a_loss_of_an_earlier_rounds_records",
         &[Namespaces],
         rounds::session_ends_at_a_loss_of_an_earlier_rounds_records,

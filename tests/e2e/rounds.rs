@@ -1,5 +1,6 @@
-//! Tests the search with rounds against a broker that loses data.
+//! Tests rounds and their lanes, mostly against a broker that loses data.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
@@ -79,4 +80,21 @@ pub(crate) fn failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug() {
             highwater(&["scenario", "run", file, "--program", program, "--results", &results]);
         assert_eq!(output.status.code(), Some(code), "{}", output_text(&output));
     }
+}
+
+pub(crate) fn request_that_overlaps_reaches_the_broker_beside_its_retry() {
+    let dir = TestDir::new();
+    let scenario = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/stored/overlap.toml");
+    let output =
+        highwater(&["scenario", "run", scenario, "--results", &dir.path().to_string_lossy()]);
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
+    let history = fs::read_to_string(dir.path().join("latest/history.jsonl")).expect("a history");
+    let mut log = BTreeMap::new();
+    for line in history.lines() {
+        let event: Value = serde_json::from_str(line).expect("JSON");
+        let records = event["value"]["event"]["log"]["records"].as_array().into_iter().flatten();
+        log.extend(records.map(|it| (it["offset"].as_u64(), it["id"].as_u64())));
+    }
+    let copies = [1, 2, 3].map(|id| log.values().filter(|it| **it == Some(id)).count());
+    assert_eq!(copies, [2, 1, 1]);
 }
