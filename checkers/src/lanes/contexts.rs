@@ -59,7 +59,8 @@ impl Lane<'_> {
                     "compacted",
                 ),
             ]),
-            Rule::ShareSkipped | Rule::ShareWrongCount => first_of(&[read_committed]),
+            Rule::ShareSkipped => first_of(&[read_committed]).or_else(|| self.divergence(broken)),
+            Rule::ShareWrongCount => first_of(&[read_committed]),
             Rule::CoordinatorError => first_of(&[(
                 metadata.has_shrunk() && self.consumers.has_had_classic_member(),
                 "shrunk-topic",
@@ -75,11 +76,7 @@ impl Lane<'_> {
                 ])
             }
             Rule::LostRecord | Rule::VanishedRecord | Rule::DivergentFollower => {
-                let log = self.logs.get(&broken.partition?)?;
-                Some(match log.divergences.get(&broken.subject.record?.offset)? {
-                    Removal::Deletion => "deleted-divergence",
-                    Removal::Compaction => "compacted-divergence",
-                })
+                self.divergence(broken)
             }
             Rule::EmptyLookup => first_of(&[power_loss()]),
             Rule::WrongLookup => {
@@ -107,6 +104,15 @@ impl Lane<'_> {
             }
             _ => None,
         }
+    }
+
+    /// Returns why a replica can have kept another record at the offset that `broken` concerns.
+    fn divergence(&self, broken: &Broken) -> Option<&'static str> {
+        let log = self.logs.get(&broken.partition?)?;
+        Some(match log.divergences.get(&broken.subject.record?.offset)? {
+            Removal::Deletion => "deleted-divergence",
+            Removal::Compaction => "compacted-divergence",
+        })
     }
 
     /// Returns a context that no known issue names together with this rule.

@@ -18,8 +18,8 @@
 //! | `repeat-request` | metadata that returns to the value of an earlier request |
 //! | `ignore-config` | the default delivery limit of a share group |
 //!
-//! [`TOLERATED`] acts widen the state that a model accepts, often long before the event that would break
-//! a rule. [`add_tolerated`] finds what they have excused by checking the lane again without them.
+//! The [`TOLERATED`] acts widen the state that a model accepts, often long before the event that would
+//! break a rule. [`add_tolerated`] finds what they have excused by checking the lane again without them.
 
 use std::sync::Arc;
 

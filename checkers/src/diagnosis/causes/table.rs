@@ -242,6 +242,7 @@ causes! {
         lanes(&[
             "lane.divergent-follower.compacted-divergence",
             "lane.lost-record.compacted-divergence",
+            "lane.share-skipped.compacted-divergence",
             "lane.vanished-record.compacted-divergence",
         ]);
     /// A replica kept divergent records, or their producer state, below its leader's log start
@@ -250,6 +251,7 @@ causes! {
         lanes(&[
             "lane.divergent-follower.deleted-divergence",
             "lane.lost-record.deleted-divergence",
+            "lane.share-skipped.deleted-divergence",
             "lane.vanished-record.deleted-divergence",
         ]);
     /// A replica whose records had all been deleted truncated its log after a crash, and then led.

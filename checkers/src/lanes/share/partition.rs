@@ -280,9 +280,14 @@ impl SharePartition {
     pub(super) fn check_start(&mut self, start: i64, terms: &Terms<'_>, now: &mut Now) {
         let committed = || terms.log.into_iter().flat_map(Log::committed_ids);
         for (offset, id) in committed() {
-            if self.records.get(&offset).is_some_and(|it| it.id != id) {
+            if let Some(received) = self.records.get(&offset).filter(|it| it.id != id) {
                 let text = terms.describe(offset, "is not the one that the share group received");
-                now.report(Rule::VanishedRecord, None, text);
+                now.report_on(
+                    Subject::record(received.id, offset),
+                    Rule::VanishedRecord,
+                    None,
+                    text,
+                );
             }
         }
         // A deposed share coordinator returns an old offset, which may even predate a reset.

@@ -192,6 +192,18 @@ fn enabling_remote_storage_again_explains_only_the_deletion_of_an_earlier_record
 }
 
 #[test]
+fn divergence_also_explains_what_a_share_group_has_seen_at_its_offset() {
+    let tail = with(produce(1, at(0)), "/request/produce/acks", 1);
+    let received = with(share::deliver(1, 1), "/delivered/records/0/id", 2);
+    for (removal, context) in [(delete_records(LOST), ".deleted-divergence"), (json!([]), ".share")]
+    {
+        let divergent = json!([tail, produce(2, at(0)), received, removal, read(&[1, 0])]);
+        let found = ids(&json!([share::group(0), divergent, share::start(0)]));
+        assert_eq!(found.last(), Some(&format!("lane.vanished-record{context}")), "{found:?}");
+    }
+}
+
+#[test]
 fn removal_explains_a_divergence_only_if_the_kept_record_was_uncommitted() {
     let tail = with(produce(1, at(0)), "/request/produce/acks", 1);
     let compact = json!([configure("cleanup.policy", "compact", DONE), produce(3, at(1))]);

@@ -10,9 +10,9 @@
 //! |---|---|
 //! | `DeleteRecords` and retention remove only records from long before any outage | `deleted-divergence` |
 //! | lookups use a topic that has one segment and loses no record | `empty-timestamp-lookup`, `lost-timestamp` |
-//! | only a topic with `min.insync.replicas=1` and no compaction moves, and never twice at once | `empty-elr-member`, `compacted-epoch-start`, `replaced-reassignment` |
+//! | only a topic with `min.insync.replicas=1` and no compaction moves, and no move replaces another | `empty-elr-member`, `compacted-epoch-start`, `replaced-reassignment` |
 //! | a recreated topic has no configs, and `min.insync.replicas` never changes | `inherited-topic-configs`, `erased-elr` |
-//! | no request of a transaction is delayed, and its epoch ends with one that overlaps | `delayed-end-txn` |
+//! | no request of a transaction is delayed, and one that overlaps ends its producer epoch | `delayed-end-txn` |
 //! | the members of a group agree on their protocol and assignor | `migration-during-rebalance`, `endless-rebalance` |
 
 use history::internal::lane::{
