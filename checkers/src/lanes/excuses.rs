@@ -200,7 +200,7 @@ impl Lane<'_> {
     /// Returns the permission of a restarted broker to know only some partitions of a topic.
     ///
     /// Without a metadata log, a broker learns of each partition separately. A new controller of Kafka
-    /// with ZooKeeper sends it only those that have a live replica.
+    /// with `ZooKeeper` sends it only those that have a live replica.
     fn partial_metadata(&self, now: &Now) -> Option<Arc<Permission>> {
         let since_ns = self.start_ns(now.index);
         let mut faults = self.conditions.permitting(Act::FailOver, since_ns, now.time_ns);

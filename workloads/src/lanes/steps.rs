@@ -89,11 +89,7 @@ impl Lane {
                 self.read(partition, Query { lookups: true, ..Query::ALL }).await.ok()?;
             }
             Step::InitTransactions { v2, timeout_ms, resume } => {
-                // A client keeps its protocol version, so another version is another client.
-                let resume = resume && v2 == self.transactions.prefers_v2;
-                (self.transactions.prefers_v2, self.transactions.timeout_ms) =
-                    (v2, Some(timeout_ms));
-                self.init_transactions(resume).await;
+                self.restart_transactions(v2, timeout_ms, resume).await;
             }
             Step::EndTransaction { commit } => _ = self.end_transaction(commit).await,
             Step::Commit { partition, transactional, metadata_bytes } => {
@@ -112,16 +108,21 @@ impl Lane {
             Step::Consumer(step) => Box::pin(self.execute_consumer(step)).await?,
             Step::Describe => self.query_coordinators().await.ok()?,
             Step::Inspect => Box::pin(self.inspect()).await,
-            Step::Delay { api, retried } => {
-                self.timeout = Some(ForcedTimeout { api, retried, is_held: true });
-            }
-            Step::Overlap { api, retried } => {
-                self.timeout = Some(ForcedTimeout { api, retried, is_held: false });
+            Step::Delay { api, retried } | Step::Overlap { api, retried } => {
+                let is_held = matches!(step, Step::Delay { .. });
+                self.timeout = Some(ForcedTimeout { api, retried, is_held });
             }
             Step::Deliver => self.deliver(|_| true).await,
             Step::Sleep { ms } => tokio::time::sleep(Duration::from_millis(ms.into())).await,
         }
         Some(())
+    }
+
+    async fn restart_transactions(&mut self, v2: bool, timeout_ms: i32, resume: bool) {
+        // A client keeps its protocol version, so another version is another client.
+        let resume = resume && v2 == self.transactions.prefers_v2;
+        (self.transactions.prefers_v2, self.transactions.timeout_ms) = (v2, Some(timeout_ms));
+        self.init_transactions(resume).await;
     }
 
     async fn add_partition(&mut self) -> Option<()> {

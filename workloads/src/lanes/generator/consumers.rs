@@ -123,7 +123,7 @@ impl Generator {
             |it| it.commit(),
         ]);
         let members = Members {
-            protocols: self.pick(&Vec::from_iter(protocols.chunks(1))),
+            protocols: self.pick(&protocols.chunks(1).collect::<Vec<_>>()),
             assignors: self.pick(ASSIGNORS),
             numbers: &[0, 1, 2],
             is_static: &[false, true],
