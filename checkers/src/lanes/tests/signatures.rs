@@ -195,11 +195,11 @@ fn enabling_remote_storage_again_explains_only_the_deletion_of_an_earlier_record
 fn divergence_also_explains_what_a_share_group_has_seen_at_its_offset() {
     let tail = with(produce(1, at(0)), "/request/produce/acks", 1);
     let received = with(share::deliver(1, 1), "/delivered/records/0/id", 2);
-    for (removal, context) in [(delete_records(LOST), ".deleted-divergence"), (json!([]), ".share")]
-    {
+    for (removal, context) in [(delete_records(LOST), ".deleted-divergence"), (json!([]), "")] {
         let divergent = json!([tail, produce(2, at(0)), received, removal, read(&[1, 0])]);
         let found = ids(&json!([share::group(0), divergent, share::start(0)]));
-        assert_eq!(found.last(), Some(&format!("lane.vanished-record{context}")), "{found:?}");
+        // The group's failure has the ID of the earlier loss of its record.
+        assert_eq!(found, [(); 2].map(|()| format!("lane.lost-record{context}")));
     }
 }
 
