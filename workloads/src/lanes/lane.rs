@@ -14,6 +14,7 @@ use uuid::Uuid;
 use wire::{WireError, error_name};
 
 use super::brokers::{Brokers, Retry};
+use super::cancellations::Cancellations;
 use super::compared_state::Compared;
 use super::consumers::Consumers;
 use super::echoes::Witness;
@@ -57,6 +58,7 @@ pub(super) struct Topic {
     pub(super) bounds: BTreeMap<i32, (i64, i64)>,
     /// The last idempotent batches of each partition, outside transactions.
     pub(super) recent: BTreeMap<i32, VecDeque<Batch>>,
+    pub(super) cancellations: Cancellations,
     pub(super) lifetime: Lifetime,
 }
 

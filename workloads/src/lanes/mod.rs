@@ -22,6 +22,7 @@
 
 mod batches;
 mod brokers;
+mod cancellations;
 mod closing;
 mod compared;
 mod compared_generator;

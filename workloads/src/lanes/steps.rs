@@ -41,12 +41,15 @@ impl Lane {
             }
             Step::Reassign { partition, replicas } => {
                 let partition = self.partition(partition).await?;
+                self.topic.cancellations.allows_reassignment(partition).then_some(())?;
                 let replicas = Some(self.brokers.assign(&replicas));
                 self.admin(AdminRequest::Reassign { partition, replicas }).await;
             }
             Step::CancelReassignment { partition } => {
                 let partition = self.partition(partition).await?;
-                self.admin(AdminRequest::Reassign { partition, replicas: None }).await;
+                let outcome =
+                    self.admin(AdminRequest::Reassign { partition, replicas: None }).await;
+                self.topic.cancellations.note(partition, &outcome);
             }
             Step::Elect { partition } => {
                 let partition = self.partition(partition).await?;
