@@ -20,13 +20,14 @@ const UNPRIVILEGED_ID: u32 = 65534;
 /// reproduces it.
 pub(crate) fn valid_and_recheck_agrees(system: &str, backend: &str) {
     let results = TestDir::new();
-    // Each fault targets a leader and outlasts the 3 s send timeout.
-    let script = "2s pause leader as p; 8s heal p; 10s kill leader as k; 16s heal k; \
-                  18s partition clients-from-leader as c; 24s heal c";
+    // Each fault targets a leader. A late one still lasts for half of its 7 s, which outlasts the
+    // 3 s send timeout.
+    let script = "1s pause leader as p; 8s heal p; 10s kill leader as k; 17s heal k; \
+                  19s partition clients-from-leader as c; 26s heal c";
     let run = Running::start(
         system,
         results.path(),
-        &["--backend", backend, "--time-limit", "25s", "--nemesis-script", script],
+        &["--backend", backend, "--time-limit", "27s", "--nemesis-script", script],
     );
     let (code, said_then) = run.wait();
     assert_eq!(code, Some(0), "{said_then}");
@@ -105,18 +106,19 @@ pub(crate) fn disk_full_heals_after_disk_error() {
 
 /// Regression test: a `disk-full` fault healed during a power-off reappeared at power-on.
 pub(crate) fn disk_full_heals_during_power_off() {
-    stays_valid("1s disk-full n3 as f; 2s power-off n3 as p; 3s heal f; 4s heal p");
+    stays_valid("7s", "1s disk-full n3 as f; 2s power-off n3 as p; 3s heal f; 4s heal p");
 }
 
 /// Runs `script` with `log.durability=fsync`, asserts a valid verdict, and returns the results
 /// directory.
-fn stays_valid(script: &str) -> TestDir {
+fn stays_valid(time_limit: &str, script: &str) -> TestDir {
     let results = TestDir::new();
     let run = Running::start(
         "highwater",
         results.path(),
         &[
-            "--time-limit=7s",
+            "--time-limit",
+            time_limit,
             "--recovery-limit=20s",
             "--system-config=log.durability=fsync",
             "--nemesis-script",
@@ -131,7 +133,9 @@ fn stays_valid(script: &str) -> TestDir {
 /// A node must not keep running after its disk loses power, or it could see a sync succeed and
 /// acknowledge lost data. Most such nodes would exit on an I/O error, which the exit codes reveal.
 pub(crate) fn power_off_kills_the_nodes() {
+    // On a busy host, each restart of all nodes delays the next step by up to four seconds.
     let results = stays_valid(
+        "20s",
         "1s power-off n1,n2,n3 as a; 1300ms heal a; 2s power-off n1,n2,n3 as b; 2300ms heal b; \
          3s power-off n1,n2,n3 as c; 3300ms heal c; 4s power-off n1,n2,n3 as d; 4300ms heal d",
     );

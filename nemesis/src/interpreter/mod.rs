@@ -46,7 +46,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::{debug, info, warn};
 
-use self::queue::{Queued, postpone_heal, retry};
+use self::queue::{Queued, overdue_faults, postpone_heal, retry};
 use self::scope::Scope;
 use self::steering::Steering;
 use self::upgrade::{RemainingUpgrade, ensure};
@@ -308,11 +308,13 @@ impl<'a> Interpreter<'a> {
                 && !self.runner.is_active(id)
             {
                 retry(&mut queue, queued, self.origin.get().elapsed());
-            } else if self.runner.hooks().is_some()
-                && step.id.is_some_and(|id| self.runner.is_active(id))
-            {
+            } else if step.id.is_some_and(|id| self.runner.is_active(id)) {
                 postpone_heal(&mut queue, step, self.origin.get().elapsed());
             }
+        }
+        let overdue = overdue_faults(&queue, self.origin.get().elapsed());
+        if overdue > 0 && !self.signals.borrow().is_interrupted {
+            warn!("the run ended before {overdue} of its timed faults could start");
         }
         let remaining = queue.into_iter().filter_map(|queued| match queued.step.action {
             Action::Ensure(step) => Some(step),

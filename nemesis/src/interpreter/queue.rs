@@ -37,6 +37,12 @@ pub(super) fn postpone_heal(queue: &mut VecDeque<Queued<'_>>, injection: &Step, 
     }
 }
 
+/// Counts the faults whose time had come at `now`, but which still wait behind slower steps.
+pub(super) fn overdue_faults(queue: &VecDeque<Queued<'_>>, now: Duration) -> usize {
+    let is_fault = |step: &Step| matches!(step.action, Action::Inject(_) | Action::FaultStep(_));
+    queue.iter().filter(|it| is_fault(it.step) && it.due.is_some_and(|due| due < now)).count()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,6 +58,15 @@ mod tests {
             postpone_heal(&mut queue, injection, Duration::from_secs(now));
             assert_eq!(queue[0].due, Some(Duration::from_secs(expected)));
         }
+    }
+
+    #[test]
+    fn only_a_fault_whose_time_has_passed_is_overdue() {
+        let program: Program =
+            "at 1s: try heal 2\nat 2s: try inject kill one seed=1 as 1".parse().unwrap();
+        let steps = (1..).zip(&program.steps);
+        let queue = steps.map(|(number, step)| Queued { number, step, due: step.time() }).collect();
+        assert_eq!([2, 3].map(|now| overdue_faults(&queue, Duration::from_secs(now))), [0, 1]);
     }
 
     #[test]
