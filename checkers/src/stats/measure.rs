@@ -183,14 +183,19 @@ impl Latencies {
 }
 
 pub(crate) fn quantiles(histogram: &Histogram<u64>) -> Latency {
-    let at = |quantile| histogram.value_at_quantile(quantile).min(histogram.max());
+    let (count, max_ns) = (histogram.len() as f64, histogram.max());
+    // A lookup scans thousands of buckets, which dominates the check of a short history.
+    let at = |quantile: f64| {
+        let is_last = quantile * count > count - 1.0;
+        if is_last { max_ns } else { histogram.value_at_quantile(quantile).min(max_ns) }
+    };
     Latency {
         count: histogram.len(),
         p50_ns: at(0.5),
         p90_ns: at(0.9),
         p99_ns: at(0.99),
         p99_9_ns: at(0.999),
-        max_ns: histogram.max(),
+        max_ns,
     }
 }
 

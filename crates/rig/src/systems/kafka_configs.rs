@@ -54,8 +54,11 @@ fn check_spelling(
     known: impl Iterator<Item = &'static str>,
 ) -> Result<(), ConfigError> {
     let known: Vec<&'static str> = known.collect();
+    if known.contains(&name) {
+        return Ok(());
+    }
     match nearest(name, &known) {
-        Some(suggestion) if !known.contains(&name) && is_mistyped(name, suggestion) => {
+        Some(suggestion) if is_mistyped(name, suggestion) => {
             Err(ConfigError::Misspelled { scope, name: name.to_owned(), suggestion })
         }
         _ => Ok(()),

@@ -79,6 +79,10 @@ pub struct PlanPatch {
     pub config_files: Vec<ConfigFile>,
 }
 
+fn option_name(field: &str) -> String {
+    field.replace('_', "-")
+}
+
 impl PlanPatch {
     /// Builds a patch from options in the syntax of their flags.
     pub fn from_flags(flags: &[GivenFlag]) -> Result<Self, Failure> {
@@ -149,7 +153,8 @@ impl PlanPatch {
     /// Returns the options that are set, by name.
     pub fn entries(&self) -> Table {
         let mut copy = self.clone();
-        copy.slots().filter_map(|(name, slot)| Some((name, slot.get()?))).collect()
+        let set = copy.fields().filter_map(|(field, slot)| Some((field, slot.get()?)));
+        set.map(|(field, value)| (option_name(field), value)).collect()
     }
 
     /// Returns the patch with only the options that `keep` accepts.
@@ -164,6 +169,10 @@ impl PlanPatch {
     }
 
     fn slots(&mut self) -> impl Iterator<Item = (String, &mut dyn Slot)> {
+        self.fields().map(|(field, slot)| (option_name(field), slot))
+    }
+
+    fn fields(&mut self) -> impl Iterator<Item = (&'static str, &mut dyn Slot)> {
         let groups = [
             self.cluster.slots(),
             self.workload.slots(),
@@ -174,7 +183,7 @@ impl PlanPatch {
             self.run.slots(),
             self.probing.slots(),
         ];
-        groups.into_iter().flatten().map(|(field, slot)| (field.replace('_', "-"), slot))
+        groups.into_iter().flatten()
     }
 
     fn set(&mut self, name: &str, value: &Value) -> Result<(), String> {
