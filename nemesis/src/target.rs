@@ -8,6 +8,7 @@ use cluster::network::Plane;
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, nearest};
 use history::Key;
+use history::internal::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{Rng, RngExt};
 use thiserror::Error;
@@ -107,7 +108,7 @@ pub enum TargetError {
 /// The internal topic that the coordinators of `kind` lead.
 pub(crate) fn coordinator_topic(kind: CoordinatorKind) -> Key {
     let is_group = kind == CoordinatorKind::Group;
-    Key::from(if is_group { "__consumer_offsets" } else { "__transaction_state" })
+    Key::from(if is_group { OFFSETS_TOPIC } else { TRANSACTIONS_TOPIC })
 }
 
 impl LocatedTarget<'_> {

@@ -130,11 +130,11 @@ impl BlackBox {
             written: BTreeSet::new(),
             is_healing: false,
         };
+        let all = self.brokers();
         let is_cut_off = |node: &String| {
             let mut cuts = self.active.values().filter(|it| !it.written.is_empty());
-            cuts.any(|cut| self.brokers().iter().any(|peer| cut.separates(node, peer)))
+            cuts.any(|cut| all.iter().any(|peer| cut.separates(node, peer)))
         };
-        let all = self.brokers();
         let mut brokers = fault.nodes.intersection(&all);
         let is_reached = fault.has(Effect::Crash) && brokers.any(is_cut_off);
         self.active.insert(id, fault);
@@ -156,32 +156,31 @@ impl BlackBox {
                 _ => None,
             };
         }
-        let is_isolated = |node: &String| {
-            self.brokers().iter().all(|peer| peer == node || fault.separates(node, peer))
-        };
+        let brokers = self.brokers();
+        let is_isolated =
+            |node: &String| brokers.iter().all(|peer| peer == node || fault.separates(node, peer));
         if fault.has(Effect::Pause) {
-            let is_broker = !fault.nodes.is_disjoint(&self.brokers());
+            let is_broker = !fault.nodes.is_disjoint(&brokers);
             (is_broker && has_failed_over).then_some(Situation::Failback)
         } else {
-            (self.brokers().len() > 1
-                && !fault.written.is_empty()
-                && self.brokers().iter().any(is_isolated))
-            .then_some(Situation::IsolatedBroker)
+            (brokers.len() > 1 && !fault.written.is_empty() && brokers.iter().any(is_isolated))
+                .then_some(Situation::IsolatedBroker)
         }
     }
 
     fn shown_by_next_write(&self, fault: &ActiveFault) -> Option<Situation> {
+        let brokers = self.brokers();
         let hits_service = fault.nodes.iter().any(|node| self.discovery.is_service(node));
         let ends: BTreeSet<&String> =
             fault.links.iter().flat_map(|(from, to)| [from, to]).collect();
         let is_cut_off = fault.has(Effect::NetworkPartition)
             && ends.len() == 2
             && ends.iter().any(|end| self.discovery.is_service(end))
-            && ends.iter().any(|end| self.brokers().contains(*end));
+            && ends.iter().any(|end| brokers.contains(*end));
         if fault.has(Effect::Crash) && hits_service {
             Some(Situation::ServiceCrash)
         } else if fault.has(Effect::Crash) {
-            fault.nodes.is_superset(&self.brokers()).then_some(Situation::ColdStart)
+            fault.nodes.is_superset(&brokers).then_some(Situation::ColdStart)
         } else if fault.has(Effect::Pause) {
             hits_service.then_some(Situation::ServicePause)
         } else {

@@ -7,7 +7,7 @@
 //! has been tried.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::Needs;
 use rand::RngExt as _;
@@ -44,20 +44,23 @@ fn features(cluster: &ClusterPlan) -> impl Iterator<Item = Feature> {
 #[derive(Debug, Default)]
 pub(super) struct Tried {
     features: BTreeSet<Feature>,
-    configs: BTreeSet<(String, String)>,
+    /// The values of each config.
+    configs: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Tried {
     pub(super) fn add(&mut self, cluster: &ClusterPlan) {
         self.features.extend(features(cluster));
-        self.configs.extend(cluster.system_config.clone());
+        for (name, value) in &cluster.system_config {
+            self.configs.entry(name.clone()).or_default().insert(value.clone());
+        }
     }
 
     fn novelty(&self, cluster: &ClusterPlan) -> (usize, usize) {
-        let configs = cluster.system_config.clone().into_iter();
+        let is_tried = |name, value| self.configs.get(name).is_some_and(|it| it.contains(value));
         (
             features(cluster).filter(|it| !self.features.contains(it)).count(),
-            configs.filter(|it| !self.configs.contains(it)).count(),
+            cluster.system_config.iter().filter(|(name, value)| !is_tried(*name, *value)).count(),
         )
     }
 
@@ -68,12 +71,13 @@ impl Tried {
         seed: u64,
         draw: impl Fn(u64) -> Result<Plan, Failure>,
     ) -> Result<Plan, Failure> {
-        let (mut best, mut rng) = (draw(seed)?, stream(seed, "candidates"));
+        let (mut candidates, mut rng) = (vec![draw(seed)?], stream(seed, "candidates"));
         for _ in (1..CANDIDATES).filter(|_| !self.features.is_empty()) {
-            let mut other = draw(rng.random::<u32>().into())?;
-            other.seed = seed;
-            best = std::cmp::min_by_key(best, other, |it| Reverse(self.novelty(&it.cluster)));
+            candidates.push(draw(rng.random::<u32>().into())?);
         }
+        candidates.sort_by_cached_key(|it| Reverse(self.novelty(&it.cluster)));
+        let mut best = candidates.swap_remove(0);
+        best.seed = seed;
         Ok(best)
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cluster::Cluster;
 use cluster::probe::{Replication, committed_offsets, log_bounds, partition_view};
 use futures_util::future::join_all;
-use history::internal::ObserverEvent;
+use history::internal::{OFFSETS_TOPIC, ObserverEvent};
 use history::{CommittedValue, Key, Record};
 use nemesis::internal::{Action, Program};
 use tokio::time::sleep;
@@ -59,7 +59,7 @@ async fn fetch_offsets(
     recorder: &dyn Record,
 ) -> Vec<CommittedValue> {
     // Looking up a coordinator would create the offsets topic in a run that uses no group.
-    let offsets_topic = [Key::new("__consumer_offsets", 0)];
+    let offsets_topic = [Key::new(OFFSETS_TOPIC, 0)];
     if groups.is_empty() || partition_view(cluster.nodes(), &offsets_topic).await.keys.is_empty() {
         return Vec::new();
     }

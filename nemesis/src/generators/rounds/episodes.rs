@@ -136,15 +136,17 @@ pub(super) struct Builder<'a> {
     config: &'a RoundConfig,
     rng: &'a mut ChaCha8Rng,
     round: Round,
+    /// The first stage of the episode that is being built.
+    episode_start: usize,
 }
 
 /// Generates a round, which has only the episode `aim` if one is given.
 pub fn generate_round(config: &RoundConfig, aim: Option<Aim>, rng: &mut ChaCha8Rng) -> Round {
-    let mut builder = Builder { config, rng, round: Round::default() };
+    let mut builder = Builder { config, rng, round: Round::default(), episode_start: 0 };
     builder.send(true);
     builder.phase();
     // The lanes discover the brokers in their first phase.
-    builder.close_from(0);
+    builder.close_episode();
     if let Some(aim) = aim {
         match mistakes(config).into_iter().find(|it| it.0 == aim) {
             Some((_, recipe)) => builder.add_episode(recipe),
@@ -191,6 +193,7 @@ impl<'a> Builder<'a> {
 
     fn add_episode(&mut self, recipe: impl FnOnce(&mut Self) -> String) {
         let first = self.round.stages.len();
+        self.episode_start = first;
         let name = recipe(self);
         self.round.stages.push(recovery(self.config));
         self.round.episodes.push(Episode { name, stages: first..self.round.stages.len() });
@@ -198,7 +201,7 @@ impl<'a> Builder<'a> {
 
     /// Keeps a broker out of service for a phase, and often adds a second fault for another one.
     fn outage(&mut self) -> String {
-        let (config, first_stage) = (self.config, self.round.stages.len());
+        let config = self.config;
         let first = self.pick_outage(|_| true);
         let broker = self.one_broker();
         let mut active = vec![self.inject(first, broker.clone())];
@@ -230,7 +233,7 @@ impl<'a> Builder<'a> {
         active.shuffle(self.rng);
         self.heal(&active);
         if needs_healthy_peers {
-            self.close_from(first_stage);
+            self.close_episode();
         }
         if is_torn { TORN_WRITES.to_owned() } else { names.join(" and ") }
     }
@@ -257,7 +260,7 @@ impl<'a> Builder<'a> {
     /// Takes every broker out of service in turn, and returns them one at a time in any order. The
     /// controller must then choose among replicas that left at different offsets and configs.
     fn cascade(&mut self) -> String {
-        let (config, first_stage) = (self.config, self.round.stages.len());
+        let config = self.config;
         let mut brokers = config.brokers.clone();
         brokers.shuffle(self.rng);
         // Each partition outside the lanes has a replica that leaves after this position.
@@ -287,7 +290,7 @@ impl<'a> Builder<'a> {
             }
         }
         if damaged.is_some() {
-            self.close_from(first_stage);
+            self.close_episode();
         }
         CASCADE.to_owned()
     }
@@ -310,7 +313,7 @@ impl<'a> Builder<'a> {
 
     /// Ends one node, all brokers or all nodes, and starts them again at once.
     fn restart(&mut self) -> String {
-        let (config, first_stage) = (self.config, self.round.stages.len());
+        let config = self.config;
         let outage = self.pick_outage(|it| matches!(it, Outage::Node(it) if ENDINGS.contains(&it)));
         let is_graceful = outage == Outage::Node(NodeFault::Stop);
         let mut choices = vec![self.one_broker()];
@@ -326,7 +329,7 @@ impl<'a> Builder<'a> {
         let active = self.inject(outage, nodes);
         self.heal(&[active]);
         if outage.destroys_data(config) {
-            self.close_from(first_stage);
+            self.close_episode();
         }
         format!("restart by {}", outage.kind())
     }
@@ -377,14 +380,9 @@ impl<'a> Builder<'a> {
 
     /// Changes a cluster-wide dynamic config for the duration of an episode.
     fn reconfigured(&mut self, recipe: Recipe<'a>) -> String {
-        let (change, stage) = (self.sampled(FaultKind::RECONFIGURE, None), self.round.stages.len());
+        let change = self.sampled(FaultKind::RECONFIGURE, None);
         self.open(vec![numbered(change, self.round.next_id())]);
-        let name = recipe(self);
-        // The recipe has closed this stage in place of the phase before it.
-        if !self.round.stages[stage].is_open {
-            self.round.stages[stage - 1].is_open = false;
-        }
-        name
+        recipe(self)
     }
 
     /// Starts a crashed broker while it cannot reach a controller, and ends it again.
@@ -584,10 +582,10 @@ impl<'a> Builder<'a> {
         self.round.stages.push(Stage::of(steps));
     }
 
-    /// Keeps precise faults out of the stages from `first` on, and out of the phase before them,
+    /// Keeps precise faults out of the episode's stages so far, and out of the phase before them,
     /// whose victim might still be catching up.
-    fn close_from(&mut self, first: usize) {
-        for stage in &mut self.round.stages[first.saturating_sub(1)..] {
+    fn close_episode(&mut self) {
+        for stage in &mut self.round.stages[self.episode_start.saturating_sub(1)..] {
             stage.is_open = false;
         }
     }

@@ -2,15 +2,15 @@
 //! the health of the node that logs them.
 
 use history::broker::BrokerEvent;
-use history::internal::{Complaint, Symptom};
+use history::internal::{Complaint, OFFSETS_TOPIC, Symptom, TRANSACTIONS_TOPIC};
 
 use super::period::subject;
 
 /// Returns what depends on an internal topic, and the config of its replication factor.
 fn internal_topic(topic: &str) -> Option<(&'static str, &'static str)> {
     Some(match topic {
-        "__consumer_offsets" => ("consumer group", "offsets.topic.replication.factor"),
-        "__transaction_state" => ("transaction", "transaction.state.log.replication.factor"),
+        OFFSETS_TOPIC => ("consumer group", "offsets.topic.replication.factor"),
+        TRANSACTIONS_TOPIC => ("transaction", "transaction.state.log.replication.factor"),
         "__share_group_state" => {
             ("share group", "share.coordinator.state.topic.replication.factor")
         }

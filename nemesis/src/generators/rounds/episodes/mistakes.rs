@@ -68,7 +68,7 @@ impl Builder<'_> {
     /// Stops all brokers in turn, and returns them in any order. Only the last two can be elected:
     /// one ends with `ending` and loses data, and `meanwhile` acts on the other.
     fn maintenance(&mut self, ending: NodeFault, meanwhile: fn(&mut Self, &mut Active)) {
-        let (config, first_stage) = (self.config, self.round.stages.len());
+        let config = self.config;
         let mut brokers = config.brokers.clone();
         brokers.shuffle(self.rng);
         let (last, before) = (brokers.len() - 1, brokers.len() - 2);
@@ -97,7 +97,7 @@ impl Builder<'_> {
         for fault in &active {
             self.heal_and_await(slice::from_ref(fault), &fault.nodes);
         }
-        self.close_from(first_stage);
+        self.close_episode();
     }
 
     /// Removes the directory of the partition whose preferred leader is `broker`.
@@ -131,7 +131,7 @@ impl Builder<'_> {
 
     /// Erases a voter's disk while another voter is stopped and a third has missed some metadata.
     fn reformatted_voter(&mut self) -> String {
-        let (config, first_stage) = (self.config, self.round.stages.len());
+        let config = self.config;
         let mut nodes = config.brokers.clone();
         nodes.shuffle(self.rng);
         let Some(&[lagging, stopped, erased]) = nodes.first_chunk::<REPLICAS>() else {
@@ -147,7 +147,7 @@ impl Builder<'_> {
             [Action::Heal(isolated.id), Action::Heal(erased.id), Action::Wait(3 * config.session)];
         self.closed(early.map(Action::may_fail).into());
         self.heal(&[stopped]);
-        self.close_from(first_stage);
+        self.close_episode();
         REFORMATTED_VOTER.name.to_owned()
     }
 }

@@ -48,24 +48,24 @@ impl<'a> Builder<'a> {
 
     /// Replaces a controller after its disk has failed, or after its planned removal.
     fn replaced_controller(&mut self) -> String {
-        let (first_stage, voter) = (self.round.stages.len(), self.one_voter());
+        let voter = self.one_voter();
         if self.rng.random() {
             self.during_phase(NodeFault::RemoveController.on(voter.clone()));
         }
         let id = self.during_phase(NodeFault::ReplaceController.on(voter));
         self.heal_during_phase(id);
-        self.close_from(first_stage);
+        self.close_episode();
         FaultKind::REPLACE_CONTROLLER.to_string()
     }
 
     /// Decommissions a broker for a phase, and adds an empty one. The lanes pause during both
     /// procedures, because an operator would not assign replicas to a broker while evacuating it.
     fn decommission(&mut self) -> String {
-        let (first_stage, id) = (self.round.stages.len(), self.round.next_id());
+        let id = self.round.next_id();
         let fault = NodeFault::Decommission.on(selectors(&self.one_broker()));
         self.closed(vec![numbered(Action::FaultStep(fault), id)]);
         self.phase();
-        self.close_from(first_stage);
+        self.close_episode();
         FaultKind::DECOMMISSION.to_string()
     }
 

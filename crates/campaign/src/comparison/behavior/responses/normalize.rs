@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use history::internal::OFFSETS_TOPIC;
 use history::internal::lane::{Response, ResponseBody, StepResponses};
 use serde_json::Value as Json;
 
@@ -191,7 +192,7 @@ impl<'a> Normalizer<'a> {
             }
             Rule::Internal => {
                 let topics = value.as_array_mut().into_iter().flatten();
-                for topic in topics.filter(|it| it["topic"] == "__consumer_offsets") {
+                for topic in topics.filter(|it| it["topic"] == OFFSETS_TOPIC) {
                     topic["partitions"] = "any".into();
                 }
             }
