@@ -373,6 +373,39 @@ fn manual_names_no_commit() {
     assert!(found.is_empty(), "a commit belongs in docs/data/:\n{}", found.join("\n"));
 }
 
+/// Returns the IDs in the rows of a table that have a part outside `words`.
+fn unknown_ids<'a>(page: &'a str, words: &BTreeSet<&str>) -> Vec<&'a str> {
+    let id = Regex::new("^[a-z][a-z0-9]*([-./][a-z0-9]+)*$").expect("a valid pattern");
+    let rows = page.lines().filter(|line| line.starts_with('|'));
+    let spans = rows.flat_map(|row| row.split('`').skip(1).step_by(2));
+    let ids = spans.filter(|span| span.contains(['-', '.']) && id.is_match(span));
+    ids.filter(|id| !id.split(['.', '/']).all(|part| words.contains(part))).collect()
+}
+
+#[test]
+fn generated_tables_name_only_ids_that_exist() {
+    let is_ours = |file: &PathBuf| {
+        file.extension().is_some_and(|it| it == "toml") && !file.starts_with(root().join("tests"))
+    };
+    let mut text = String::new();
+    for file in files().into_iter().filter(is_ours).chain(sources()) {
+        text += &fs::read_to_string(&file).expect("a source");
+        text += &format!("\n{}\n", file.display());
+    }
+    let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').collect();
+    assert_eq!(unknown_ids("| `lost-write` | `lane.no-such-id` |", &words), ["lane.no-such-id"]);
+    let pages = files().into_iter().filter(|file| file.starts_with(root().join("docs/data")));
+    for page in pages.filter(|file| is_markdown(file)) {
+        let text = fs::read_to_string(&page).expect("a page");
+        let unknown = unknown_ids(&text, &words);
+        assert!(
+            unknown.is_empty() || !text.starts_with("<!-- Generated"),
+            "{} names {unknown:?}; measure those rows again with `just evidence`",
+            page.display()
+        );
+    }
+}
+
 #[test]
 fn tour_links_each_function_to_its_file() {
     let text = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("a page");

@@ -25,16 +25,6 @@ SAMPLED_BUGS = """
     metadata-length-in-chars left-before-sync snapshot-lacks-producer-ids only-first-may-exceed
     resent-gets-newest-offset delete-retention-as-time heartbeat-ignores-instance
 """
-# The generators were developed with the first seeds on Kafka 4.4.0, so the later searches use others.
-SEARCHES = {
-    "highwater": "--budget 15m --seed 1",
-    "kafka:3.5.2": "--budget 30m --seed 1",
-    "kafka:4.0.0": "--budget 30m --seed 1",
-    "kafka:4.2.0": "--budget 30m --seed 101",
-    "kafka:4.4.0": "--budget 90m --seed 201",
-}
-# The table, the systems, and the number of rounds of 100 lanes.
-COMPARED_LANES = [("responses", "highwater,kafka", 10), ("upgrade", "kafka:3.9.1,kafka:4.4.0", 3)]
 # The anomaly that each example must show, if any.
 APPLICATIONS = {
     "postgres-sink/auto-commit": "missing-output",
@@ -83,8 +73,6 @@ def scenario_claims() -> list[Claim]:
             expect = file.get("expect", {}) | variant.get("expect", {})
             needs_java = any(it.get("needs-java-client") for it in (file, variant))
             flags = " --seed 1" + (" --client java" if needs_java else "")
-            compare = f"compare --scenarios {name}{flags}"
-            claims.append(Claim("comparison", name, compare, results.comparison))
             if FINDINGS in file.get("source", []) and "anomalies" in expect.get("kafka", {}):
                 run = f"scenario run {name}{flags} --system kafka"
                 claims.append(Claim("findings", name, run, results.scenario, can_gate=True))
@@ -153,20 +141,14 @@ def application_claims() -> list[Claim]:
 def measurements() -> list[Claim]:
     bench = "bench --stock-jvm --warm-up auto --rounds 3"
     claims = [Claim("bench", "kafka", bench, results.bench, is_long=True)]
-    for table, systems, rounds in COMPARED_LANES:
-        run = f"compare --scenarios --experiments {rounds} --seed 1 --systems {systems}"
-        compare = functools.partial(results.responses, table == "upgrade")
-        claims.append(Claim(table, "lanes", run, compare, is_long=True))
+    compare = "compare --scenarios --rounds 10 --seed 1 --systems highwater,kafka"
+    claims.append(Claim("responses", "lanes", compare, results.responses, is_long=True))
     for operations in (10**6, 10**7):
         path = "target/evidence/history.jsonl"
         example = "cargo run --release --package highwater-checkers --example generate_history"
         read = functools.partial(results.checker_speed, operations)
         setup = f"{example} {operations} 1 {path}"
         claims.append(Claim("checkers", str(operations), f"check {path}", read, setup))
-    for system, flags in SEARCHES.items():
-        run = f"hunt --system {system} {flags} --known-issues builtin"
-        read = functools.partial(results.search, system)
-        claims.append(Claim("search", system, run, read, is_long=True))
     return claims
 
 

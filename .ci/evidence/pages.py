@@ -1,5 +1,4 @@
 """Renders the records as the Markdown pages in docs/data."""
-import collections
 import dataclasses
 import re
 
@@ -13,8 +12,6 @@ class Table:
     title: str
     about: str
     columns: str
-    # The column by whose values the rows are counted and ordered, if any.
-    grouped_by: int | None = None
     # The rows that are shown first, by their leading cells, and the words that replace those cells.
     highlights: dict[tuple[str, ...], str] = dataclasses.field(default_factory=dict)
 
@@ -72,26 +69,11 @@ PAGES = {
     ],
     "comparison.md": [
         Table(
-            "comparison",
-            "Behavior of the in-repo broker and Kafka",
-            "Leader, ISR, high watermark, last stable offset and error code are "
-            "[compared](../comparison.md#what-is-compared) step by step.",
-            "scenario|behavior|differences|undecided values",
-            grouped_by=1,
-        ),
-        Table(
             "responses",
             "Responses of the in-repo broker and Kafka",
             "Every field of every response to the same [generated lanes]"
             "(../comparison.md#responses), before and after a restart.",
             "API|behavior|versions of the in-repo broker|of Kafka|responses|differences",
-        ),
-        Table(
-            "upgrade",
-            "Responses of Kafka 3.9.1 and 4.4.0",
-            "The same comparison for two releases, without accepted differences. A lane ends where "
-            "3.9.1 lacks something that it needs.",
-            "API|behavior|versions of 3.9.1|of 4.4.0|responses|differences",
         ),
         Table(
             "bench",
@@ -110,15 +92,6 @@ PAGES = {
             "1 to 3.",
             "example|guarantee|verdict|ids|lost|repeated|failover",
         ),
-    ],
-    "search.md": [
-        Table(
-            "search",
-            "Searches",
-            "One hunt per system, from an empty store. The rate includes the time for tracing, "
-            "reruns and random runs.",
-            "system|minutes|lanes judged|per hour|unknown|known issues|other findings",
-        )
     ],
     "speed.md": [
         Table(
@@ -159,10 +132,6 @@ def section(table: Table, claims: list[Claim], records: dict[str, Record]) -> li
                 sources.append(source)
             rows += [[*row, str(sources.index(source) + 1)] for row in record.rows]
             blocks += [record.summary] if record.summary else []
-    if rows and (column := table.grouped_by) is not None:
-        rows.sort(key=lambda row: row[column])
-        counts = collections.Counter(row[column] for row in rows)
-        blocks.append(f"**{', '.join(f'{count} {value}' for value, count in counts.items())}.**")
     if rows and table.highlights:
         blocks += [highlights(table, rows), "The full results use the metric names of `bench.json`."]
     if rows:

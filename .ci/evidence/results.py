@@ -2,7 +2,6 @@
 import collections
 import dataclasses
 import json
-import re
 import statistics
 from typing import Any
 
@@ -102,24 +101,7 @@ def variation(name: str, entry: Any, output: Output) -> Result:
     return Result(result.holds, [cells + result.rows[0][1:]])
 
 
-def comparison(output: Output) -> Result:
-    (line,) = output.json()["scenarios"]
-
-    def where(value: Any) -> str:
-        return f"{value['field']} after `{value['first_step']}`"
-
-    reasons = [it["deliberate"] or where(it) for it in line["differences"]]
-    notes = "; ".join(dict.fromkeys(reasons + line["problems"]))
-    undecided = [
-        f"{where(it)}: {' or '.join(value or 'none reported' for value in it['values'])}"
-        for it in line["undecided"]
-    ]
-    holds = line["outcome"] in ("same", "deliberate", "unsupported")
-    row = [f"`{line['scenario']}`", line["outcome"], notes, "; ".join(undecided)]
-    return Result(holds, [row])
-
-
-def responses(may_differ: bool, output: Output) -> Result:
+def responses(output: Output) -> Result:
     report = output.json()
     (lanes,) = report["responses"]
 
@@ -157,7 +139,7 @@ def responses(may_differ: bool, output: Output) -> Result:
         f"APIs that a system lacks: {listed('unsupported')}.\n\n"
         f"APIs that both have, but no lane sends: {listed(None)}."
     )
-    failing = {"incomplete", "undecided"} | (set() if may_differ else {"different"})
+    failing = {"incomplete", "undecided", "different"}
     outcomes = {*counts.elements(), *(it["outcome"] for it in report["scenarios"])}
     return Result(outcomes.isdisjoint(failing), rows, summary=summary)
 
@@ -182,21 +164,6 @@ def application(name: str, anomaly: str | None, output: Output) -> Result:
     else:
         row.append("")
     return Result(found == [anomaly] if anomaly else verdict["valid"] is True, [row])
-
-
-def causes_of(labels: list[str]) -> list[str]:
-    """Returns the signatures in labels such as `stuck-hw (a.b), lost-write`, or else the anomalies."""
-    parts = (part for label in labels for part in re.findall(r"([^ ,(]+)(?: \(([^)]*)\))?", label))
-    return sorted({signature or anomaly for anomaly, signature in parts})
-
-
-def search(system: str, output: Output) -> Result:
-    hunt = output.json()
-    lanes, minutes = hunt["experiments"]["lanes"], hunt["took_ms"] / 60_000
-    counts = [minutes, lanes["judged"], lanes["judged"] * 60 / minutes, lanes["unknown"]]
-    known = {it["signature"] for it in hunt["known_issues"] if it["status"] == "reproduced"}
-    found = [sorted(known), causes_of(list(hunt["anomalies"]))]
-    return Result(lanes["judged"] > 0, [[system, *(f"{it:,.0f}" for it in counts), *map(names, found)]])
 
 
 def number(value: float) -> str:

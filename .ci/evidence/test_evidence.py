@@ -33,10 +33,6 @@ class Evidence(unittest.TestCase):
             stored = (ROOT / "docs/data" / file).read_text()
             self.assertEqual(stored, text, "run `just evidence --merge`")
 
-    def test_search_lists_each_cause(self):
-        labels = ["stuck-hw (a.b), node-crash (crash:E:A.b)", "stuck-hw (c)", "G1a"]
-        self.assertEqual(results.causes_of(labels), ["G1a", "a.b", "c", "crash:E:A.b"])
-
     def test_every_claim_has_a_table_and_a_unique_name(self):
         tables = {table.name for page in pages.PAGES.values() for table in page}
         self.assertEqual({claim.table for claim in CLAIMS}, tables)
@@ -56,7 +52,7 @@ class Evidence(unittest.TestCase):
         gate = next(it for it in CLAIMS if it.table == "track-record")
         order = selection.slice_order(CLAIMS, {gate.name: record(gate, 2)}, "")
         self.assertIs(order[0], gate)
-        tables = {"applications", "comparison", "findings", "track-record"}
+        tables = {"applications", "findings", "track-record"}
         self.assertEqual({claim.table for claim in order}, tables)
 
     def test_findings_are_the_commands_of_their_pages(self):
@@ -108,43 +104,24 @@ class Evidence(unittest.TestCase):
             output = results.Output(json.dumps({"lines": [line]}), 0, 0, 0)
             self.assertEqual(results.targeted_detection(output).holds, clean)
 
-    def test_comparison_counts_its_outcomes_and_lists_differences_first(self):
-        claims = [it for it in CLAIMS if it.table == "comparison"][:3]
-        known = {
-            claim.name: dataclasses.replace(record(claim, 1), rows=[[claim.subject, outcome, "", ""]])
-            for claim, outcome in zip(claims, ["same", "different", "same"])
-        }
-        page = pages.render(claims, known)["comparison.md"]
-        self.assertIn("**1 different, 2 same.**", page)
-        self.assertLess(page.index("| different |"), page.index("| same |"))
-
-    def test_comparison_lists_undecided_values(self):
-        value = {"field": "isr", "first_step": "kill L", "values": ["F,G", None]}
-        line = {"scenario": "s", "outcome": "undecided", "differences": [], "problems": []}
-        text = json.dumps({"scenarios": [line | {"undecided": [value]}]})
-        result = results.comparison(results.Output(text, 2, 0, 0))
-        self.assertFalse(result.holds)
-        (row,) = result.rows
-        self.assertEqual(row[3], "isr after `kill L`: F,G or none reported")
-
-    def test_responses_hold_only_without_an_undecided_or_forbidden_difference(self):
-        def read(outcome, may_differ):
+    def test_responses_hold_only_without_an_undecided_or_unexplained_difference(self):
+        def read(outcome):
             group = {"api": "Fetch", "field": "f", "values": ["1", "2"], "lanes": ["a"]}
             group |= {"outcome": outcome, "deliberate": None}
             api = {"name": "Fetch", "versions": [[4, 17], [4, 4]], "responses": 9, "outcome": outcome}
             lanes = {"lanes": 1, "steps": 3, "compared_steps": 2, "apis": [api], "groups": [group]}
             text = json.dumps({"scenarios": [], "responses": [lanes]})
-            return results.responses(may_differ, results.Output(text, 1, 0, 0))
+            return results.responses(results.Output(text, 1, 0, 0))
 
         row = ["Fetch", "different", "4 to 17", "4", "9", "`f` is `1`, then `2` (lanes: 1)."]
-        self.assertEqual(read("different", True).rows, [row])
-        self.assertTrue(read("different", True).holds)
-        self.assertFalse(read("different", False).holds)
-        self.assertFalse(read("undecided", True).holds)
+        self.assertEqual(read("different").rows, [row])
+        self.assertTrue(read("unsupported").holds)
+        self.assertFalse(read("different").holds)
+        self.assertFalse(read("undecided").holds)
 
     def test_claim_without_a_record_is_listed_as_not_measured(self):
-        first, second = [it for it in CLAIMS if it.table == "search"][:2]
-        page = pages.render([first, second], {first.name: record(first, 1)})["search.md"]
+        first, second = [it for it in CLAIMS if it.table == "checkers"][:2]
+        page = pages.render([first, second], {first.name: record(first, 1)})["speed.md"]
         self.assertIn("| a\\|b | 1 |", page)
         self.assertIn("| 1 | `highwater x` | `abc` | 2 cores |", page)
         self.assertIn(f"Not measured: `{second.subject}`.", page)
