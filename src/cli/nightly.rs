@@ -36,7 +36,7 @@ pub(crate) struct NightlyArgs {
     /// date followed by six zeros.
     #[arg(long, value_name = "N")]
     pub(crate) seed: Option<u64>,
-    /// Run part I of N of the cells and seeds.
+    /// Run part I of N of the test cases and seeds.
     ///
     /// Give all shards the same suite and --seed, then run `highwater nightly merge`. A shard is
     /// stored in DIR/nightly-shard-I-of-N.
@@ -57,7 +57,7 @@ pub(crate) struct NightlyArgs {
     /// Start a new nightly instead of resuming an unfinished one.
     #[arg(long)]
     pub(crate) new: bool,
-    /// Print the planned runs and the cells that cannot run on this host, then exit.
+    /// Print the planned runs and the test cases that cannot run on this host, then exit.
     ///
     /// Shows the reason for each run and its estimated duration. Downloads nothing.
     #[arg(long)]

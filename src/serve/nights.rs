@@ -146,7 +146,7 @@ mod tests {
         assert!(own.contains("&lt;b&gt;missed"), "{own}");
         for page in [own, grid(&nights, &rows.points(&nights))] {
             assert!(
-                page.contains("INCOMPLETE") && page.contains("1 required cell not tested"),
+                page.contains("INCOMPLETE") && page.contains("no verdict for 1 required test case"),
                 "{page}"
             );
         }

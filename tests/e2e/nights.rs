@@ -105,7 +105,9 @@ pub(crate) fn untested_shards_do_not_merge_into_a_passing_night() {
         "{preview}"
     );
     assert!(
-        preview.contains("runs: 0, cells: 0, time with --jobs 1: 0s, cells that would not run: 1"),
+        preview.contains(
+            "runs: 0, test cases: 0, time with --jobs 1: 0s, test cases that would not run: 1"
+        ),
         "{preview}"
     );
     nightly("suite.toml --budget=1s --seed=7 --shard=1/2 --results=a", 2);

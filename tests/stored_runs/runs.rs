@@ -95,7 +95,10 @@ fn night_stored_by_8f52f42c_is_listed_and_shown() {
     let listed = stdout_of(&["runs", "--results"], &results, 0);
     let shown = stdout_of(&["show"], &results.join("nightly/latest/summary.json"), 0);
     for text in [&listed, &shown] {
-        assert!(text.contains("FAILED: 1 new finding, 1 required cell not tested"), "{text}");
+        assert!(
+            text.contains("FAILED: 1 new finding, no verdict for 1 required test case"),
+            "{text}"
+        );
     }
     assert!(shown.contains("disk.replaced-or-corrupted"), "{shown}");
     assert!(!shown.contains("highwater explain"), "the archive lacks that run: {shown}");

@@ -69,7 +69,10 @@ impl fmt::Display for Pairs {
         let total = self.0.len() * Operation::ALL.len();
         let reached = total - self.missing().iter().map(|it| it.1.len()).sum::<usize>();
         let percent = (100 * reached).checked_div(total).unwrap_or(0);
-        write!(f, "{reached} of {total} pairs of a situation and an operation reached ({percent}%)")
+        write!(
+            f,
+            "{reached} of {total} pairs of a risky state and an operation reached ({percent}%)"
+        )
     }
 }
 

@@ -18,7 +18,7 @@ use super::{Measure, RecordSize, WarmUp};
 pub struct BenchArgs {
     /// Comma-separated systems to benchmark.
     ///
-    /// Each is NAME or NAME:VERSION. The first is compared with the others.
+    /// Each has the syntax of --system, e.g. `kafka:4.1.1` or `highwater@./build`. The first is compared with the others.
     #[arg(long, value_delimiter = ',', default_value = "highwater,kafka", value_name = "NAMES")]
     pub systems: Vec<String>,
     /// Number of trials per system.

@@ -70,10 +70,10 @@ pub mod internal {
     pub mod night {
         pub use crate::directories::subdirectories;
         pub use crate::night::{
-            BUILT_IN, Cell, Entry, FollowUpPlan, FollowUps, Frame, Manifest, Night, SUMMARY_FILE,
-            Store, Suite, Summary, cells_of_shard, conclude, entries, explain_findings, fetch,
-            junit, keep, label_builds, merge, night_names, point, prepare_cells, progress, run,
-            stored_report, summary, trend,
+            Cell, Entry, FollowUpPlan, FollowUps, Frame, GENERATED, Manifest, Night, SUMMARY_FILE,
+            Store, Suite, Summary, built_in, cells_of_shard, conclude, entries, explain_findings,
+            fetch, junit, keep, label_builds, merge, night_names, point, prepare_cells, progress,
+            run, stored_report, summary, trend,
         };
     }
     pub mod notify {

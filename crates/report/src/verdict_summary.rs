@@ -36,7 +36,7 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
             ledger.unverified,
             if_any(ledger.excused, "excused")
         );
-        rows.push(("ledger", states));
+        rows.push(("final state", states));
         rows.extend(ledger.transactions.map(|counts| ("transactions", transactions(&counts))));
     }
     rows.extend(permission_rows(&verdict.permissions).into_iter().map(|row| ("permitted", row)));

@@ -129,7 +129,7 @@ fn events(words: &[&str]) -> Result<Vec<NodeEvent>, String> {
 fn situations(words: &[&str]) -> Result<Vec<Situation>, String> {
     let situation = |words: &[&str]| {
         let (name, known) = (words.join(" "), Situation::ALL.iter().map(|it| it.name()));
-        Situation::named(&name).ok_or_else(|| no_such("situation", &name, known))
+        Situation::named(&name).ok_or_else(|| no_such("risky state", &name, known))
     };
     words.split(|word| *word == ",").map(situation).collect()
 }

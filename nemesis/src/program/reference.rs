@@ -412,7 +412,7 @@ const SCHEDULES: &[Row] = &[
     ),
     (
         &["aim deposed-leader, uncommitted-tail"],
-        "starts a block that lasts until the next `aim` of its track. Blocks whose situations the \
+        "starts a block that lasts until the next `aim` of its track. Blocks whose risky states the \
          run has not reached go first, so they must not depend on each other",
     ),
     (

@@ -94,7 +94,7 @@ fn by_cell(
         }
     }
     if compared.is_empty() {
-        return Err(Failure::usage("these nights have no cell in common"));
+        return Err(Failure::usage("these nights have no test case in common"));
     }
     if args.test.output.format == Format::Json {
         return serde_json::to_string_pretty(&compared)
@@ -103,7 +103,7 @@ fn by_cell(
     let mut all = String::new();
     for (cell, comparison) in compared {
         let title =
-            if args.markdown { format!("\n## {cell}\n") } else { format!("\ncell {cell}\n") };
+            if args.markdown { format!("\n## {cell}\n") } else { format!("\ntest case {cell}\n") };
         all.push_str(&title);
         all.push_str(&render(args, &comparison)?);
     }

@@ -106,18 +106,18 @@ pub(super) fn situations() -> String {
         let all = Situation::ALL.iter().filter(|it| is_listed(**it));
         let rows =
             all.map(|it| [code([it]), it.description().to_owned(), it.evidence().to_owned()]);
-        table(["situation", "meaning", "evidence"], rows)
+        table(["state", "meaning", "evidence"], rows)
     };
     let operations =
         Operation::ALL.iter().map(|it| [code([it.name()]), it.description().to_owned()]);
     format!(
-        "# Situations\n\nThe states in which replication or an application is at risk. A \
-         [verdict](../verdict.md#situations) lists those that its history shows. A node has \
+        "# Risky states\n\nThe states in which replication or an application is at risk. A \
+         [verdict](../verdict.md#risky-states) lists those that its history shows. A node has \
          *failed* while a verified fault has it killed, stopped, paused or cut off from the active \
          controller.\n\n## Replication\n\n{}\n## Any broker\n\nThe default run aims at these on \
          [another system](../systems.md#the-default-run).\n\n{}\n## Applications\n\nA kill, stop or partition counts \
          only if the application has had an output since the previous faults ended.\n\n{}\n## Operations\n\n\
-         Each situation of replication forms a [pair](../verdict.md#situations) with each of these \
+         Each state of replication forms a [pair](../verdict.md#risky-states) with each of these \
          requests of lanes.\n\n{}",
         situations(Situation::is_of_replication),
         situations(Situation::is_black_box),

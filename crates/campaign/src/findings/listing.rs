@@ -83,7 +83,7 @@ impl Ledger {
             }
             if fingerprints.iter().any(|it| it.signature.is_some() && it.cell.is_some()) {
                 part.push_str(
-                    "# It is accepted only in some cells, but a known issue covers all.\n",
+                    "# It is accepted only in some test cases, but a known issue covers all.\n",
                 );
             }
             parts.push(part + &to_toml(&it.issues(None))?);
@@ -124,7 +124,7 @@ impl Tracked {
             }
             (_, Some(it)) => match descriptions(self.beyond(it)) {
                 new if new.is_empty() => {
-                    "It is accepted, but not in a cell that passed on the previous build."
+                    "It is accepted, but not in a test case that passed on the previous build."
                         .to_owned()
                 }
                 new => format!("New since its acceptance: {}.", Vec::from_iter(new).join("; ")),

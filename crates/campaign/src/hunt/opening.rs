@@ -16,7 +16,7 @@ use crate::runner::Timeout;
 const WORKLOAD_SHARE: f64 = 0.75;
 /// The largest part of the time of all concurrent jobs that the default run may take.
 const MAX_SHARE: f64 = 1.0 / 3.0;
-/// The flags of the run without a nemesis. Its workloads do most of their work after the time limit.
+/// The flags of the run without faults. Its workloads do most of their work after the time limit.
 const WITHOUT_NEMESIS: [(&str, &str); 3] = [
     ("workload", "queue,conformance,log,groups,admin,restart"),
     ("nemesis", "none"),
@@ -48,7 +48,7 @@ impl Opening {
             Err(reason) => return vec![Err(format!("the default run ({reason})"))],
         };
         let second = Self::new(&own, flags, &WITHOUT_NEMESIS).map(|(opening, _)| opening);
-        vec![Ok(first), second.map_err(|reason| format!("the run without a nemesis ({reason})"))]
+        vec![Ok(first), second.map_err(|reason| format!("the run without faults ({reason})"))]
     }
 
     fn default_run(

@@ -58,7 +58,7 @@ impl Findings {
         let seeds = self.evicted.iter().map(|run| run.file_name().unwrap_or_default().display());
         let evicted = format!("for lack of space (see --keep): seeds {}", list(seeds));
         let notes = [
-            ("rounds", self.experiments.as_ref().map(ToString::to_string)),
+            ("search", self.experiments.as_ref().map(ToString::to_string)),
             ("coverage", self.coverage.as_ref().map(ToString::to_string)),
             ("seed", Some(format!("{}{shard}", self.seed))),
             ("ended early", self.ended_early.clone()),
@@ -75,7 +75,7 @@ impl Findings {
             items.push(Item::new(format!("{runs} that the end of the hunt stopped")));
         }
         let (missed, all) = (self.situations.missed().len(), self.situations.total());
-        items.extend((missed > 0).then(|| Item::new(format!("{missed} of {all} situations"))));
+        items.extend((missed > 0).then(|| Item::new(format!("{missed} of {all} risky states"))));
         items
     }
 
@@ -91,8 +91,8 @@ impl Findings {
         details.extend(self.coverage.iter().flat_map(|it| it.sections("the build")));
         details.extend([
             section_of(&self.known_issues),
-            Section::new("situations", self.situations.item("all runs")),
-            Section::new("pairs", pair_items(&self.pairs)),
+            Section::new("risky states", self.situations.item("all runs")),
+            Section::new("operations in risky states", pair_items(&self.pairs)),
             Section::new("file system calls at which nodes were killed", self.crash_items()),
         ]);
         details

@@ -274,7 +274,7 @@ pub async fn hunt(
         if last_progress.elapsed() >= PROGRESS_INTERVAL {
             last_progress = Instant::now();
             info!("{} runs: {}", findings.runs, findings.counts());
-            findings.experiments.iter().for_each(|it| info!("rounds: {it}"));
+            findings.experiments.iter().for_each(|it| info!("search: {it}"));
         }
     }
     let tested = Vec::from_iter(

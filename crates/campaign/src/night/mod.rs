@@ -69,5 +69,5 @@ pub use reproducer::explain_findings;
 pub use run::{Night, run};
 pub use store::{Manifest, SUMMARY_FILE, Store};
 pub use stored::{night_names, point, stored_report, trend};
-pub use suite::{BUILT_IN, FollowUpPlan, Suite};
+pub use suite::{FollowUpPlan, GENERATED, Suite, built_in};
 pub use summary::{Frame, Summary, summary};

@@ -99,9 +99,9 @@ impl Summary<'_> {
         let all = [
             (self.frame.interrupted, "the night is unfinished".to_owned()),
             (shards > 0, counted(shards, "incomplete shard")),
-            (required > 0, format!("{} not tested", counted(required, "required cell"))),
+            (required > 0, format!("no verdict for {}", counted(required, "required test case"))),
             (required == 0 && !has_verdict, "no run reached a verdict".to_owned()),
-            (!self.too_few_situations.is_empty(), "too few situations".to_owned()),
+            (!self.too_few_situations.is_empty(), "too few risky states".to_owned()),
         ];
         all.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
     }
@@ -110,7 +110,7 @@ impl Summary<'_> {
         let mut notes = Vec::new();
         let mut add = |label: &str, text: String| notes.push((label.to_owned(), text));
         for cell in &self.cells {
-            cell.experiments.iter().for_each(|it| add("rounds", format!("{}: {it}", cell.system)));
+            cell.experiments.iter().for_each(|it| add("search", format!("{}: {it}", cell.system)));
         }
         self.frame
             .executed
@@ -173,13 +173,13 @@ impl Summary<'_> {
             self.untested.iter().partition(|it| it.cell.optional);
         for group in required.chunk_by(|a, b| a.describe() == b.describe()) {
             let names = first_of(group.iter().map(|it| it.label()), MAX_NAMED_CELLS);
-            let cells = counted(group.len() as u64, "required cell");
+            let cells = counted(group.len() as u64, "required test case");
             items.push(
                 Item::new(format!("{cells} {}", group[0].describe())).detail(names.join(", ")),
             );
         }
         for group in optional.chunk_by(|a, b| a.status == b.status) {
-            let cells = counted(group.len() as u64, "optional cell");
+            let cells = counted(group.len() as u64, "optional test case");
             let has_one_reason = group.iter().all(|it| it.reason == group[0].reason);
             let status = if has_one_reason { group[0].describe() } else { group[0].status_text() };
             items.push(Item::new(format!("{cells} {status}")));
@@ -192,7 +192,7 @@ impl Summary<'_> {
             let (missed, all) = (counts.missed().len(), counts.total());
             items.extend(
                 (missed > 0)
-                    .then(|| Item::new(format!("{missed} of {all} situations on {system}"))),
+                    .then(|| Item::new(format!("{missed} of {all} risky states on {system}"))),
             );
         }
         items
@@ -218,21 +218,19 @@ impl Summary<'_> {
         let situations = self.situations.iter().filter_map(|(system, counts)| counts.item(system));
         let mut details = vec![
             cells,
-            Section::new("cells without a verdict", untested),
+            Section::new("test cases without a verdict", untested),
             Section::new("runs without a verdict", unknown),
             section_of(&self.known_issues),
-            Section::new("situations", situations),
+            Section::new("risky states", situations),
             Section::new(
                 "shards",
                 self.frame.shards.iter().map(|shard| Item::new(shard.describe())),
             ),
         ];
         details.extend(self.frame.executed.iter().flat_map(|(build, it)| it.sections(build)));
-        details.extend(
-            self.pairs.iter().map(|(system, pairs)| {
-                Section::new(format!("pairs on {system}"), pair_items(pairs))
-            }),
-        );
+        details.extend(self.pairs.iter().map(|(system, pairs)| {
+            Section::new(format!("operations in risky states on {system}"), pair_items(pairs))
+        }));
         for cell in &self.cells {
             details.extend(
                 cell.experiments.iter().flat_map(|it| it.sections(&format!(" of {}", cell.name))),
@@ -242,7 +240,7 @@ impl Summary<'_> {
     }
 
     fn cell_table(&self) -> Section {
-        let header = ["cell", "runs", "passed", "known", "failed", "unknown", "findings"];
+        let header = ["test case", "runs", "passed", "known", "failed", "unknown", "findings"];
         let mut rows = vec![header.map(str::to_owned).to_vec()];
         for line in self.cells.iter().filter(|line| line.started() > 0) {
             let counts = [line.started(), line.passed, line.known, line.failed, line.unknown];
@@ -251,6 +249,6 @@ impl Summary<'_> {
             row.push(line.defects().join(", "));
             rows.push(row);
         }
-        Section { rows, ..Section::new("cells", []) }
+        Section { rows, ..Section::new("test cases", []) }
     }
 }

@@ -25,7 +25,7 @@ impl Shortfall<'_> {
     pub(super) fn describe(&self) -> String {
         let Self { system, runs, reached, missed } = self;
         format!(
-            "the steered runs of {system} reached only {reached} of {} situations (runs: {runs}), \
+            "the runs of {system} that aim at risky states reached only {reached} of {} (runs: {runs}), \
              and a night needs half; raise --budget, or --time-limit in the suite",
             reached + missed.len()
         )

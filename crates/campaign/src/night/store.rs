@@ -100,7 +100,10 @@ impl Manifest {
             ("suite", self.suite != other.suite),
             ("--system-config", self.system_config != other.system_config),
             ("list of known issues", self.known_issues != other.known_issues),
-            ("list of cells or versions", !other.cells.is_empty() && self.cells != other.cells),
+            (
+                "list of test cases or versions",
+                !other.cells.is_empty() && self.cells != other.cells,
+            ),
             ("software under test", self.software.conflicts_with(&other.software)),
         ];
         differences.into_iter().find(|(_, differs)| *differs).map(|(name, _)| name)

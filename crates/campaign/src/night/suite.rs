@@ -27,8 +27,20 @@ use crate::prove::catalog;
 use crate::result::Release;
 use crate::runner::{JobTemplate, Timeout, run_flags};
 
-/// The default suite, which is also the commented template for `nightly init`.
-pub const BUILT_IN: &str = include_str!("suite.toml");
+/// The commented suite that `nightly init` writes.
+pub const GENERATED: &str = include_str!("suite.toml");
+
+/// The keys of [`GENERATED`] that have another name in the built-in suite.
+const FORMER_NAMES: [(&str, &str); 3] =
+    [("targeted", "steered"), ("random", "drawn"), ("chained", "incidents")];
+
+/// Returns the suite of a night without a file. Stored nights and acceptances refer to its cells by
+/// name, so those never change.
+pub fn built_in() -> String {
+    FORMER_NAMES.iter().fold(GENERATED.to_owned(), |text, (name, former)| {
+        text.replace(&format!("\n{name} ="), &format!("\n{former} ="))
+    })
+}
 /// Name of a matrix entry that is omitted from cell names.
 const UNNAMED: &str = "default";
 const NO_MATRIX: &str = "random runs: the suite lists only scenarios, and nothing in [faults]";
@@ -203,7 +215,7 @@ impl Suite {
                 None => cells.push(labelled.cell),
                 Some(same) if same.words == labelled.cell.words => {}
                 Some(other) => {
-                    let message = format!("two different cells are named `{}`", other.name());
+                    let message = format!("two different test cases are named `{}`", other.name());
                     return Err(Failure::bad_data(message));
                 }
             }
@@ -267,7 +279,7 @@ impl File {
         ] {
             if !is_used && flags.iter().any(|given| given.name == flag) {
                 return Err(Failure::bad_data(format!(
-                    "flags: no cell runs the build of --{flag}; check `systems` and --backend"
+                    "flags: no test case runs the build of --{flag}; check `systems` and --backend"
                 )));
             }
         }

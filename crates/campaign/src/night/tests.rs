@@ -192,7 +192,7 @@ fn markdown_lists_findings_first_and_escapes_messages() {
     let tonight = [entry("highwater", Outcome::Failed, "<b>|x|</b>")];
     let summary = summary(&cells, &tonight, &[], frame());
     let page = markdown(&summary);
-    let (new, all) = (page.find("## Findings"), page.find("## Cells"));
+    let (new, all) = (page.find("## Findings"), page.find("## Test cases"));
     assert!(new.is_some() && new < all, "{page}");
     assert!(page.contains("&lt;b>|x|&lt;/b>") && !page.contains("<b>"), "{page}");
     assert!(text(&summary).starts_with("FAILED: 1 new finding; 1 run in 10 min"));
@@ -215,7 +215,8 @@ fn cell_without_a_verdict_makes_the_night_unknown_unless_it_is_optional() {
             assert_eq!(junit_cases(&junit(&summary))[1..], [format!("kafka/kafka:{element}")]);
             for page in [text(&summary), markdown(&summary)] {
                 assert!(page.contains("failed 2 nights ago"), "{page}");
-                let is_incomplete = page.contains("INCOMPLETE: 1 required cell not tested");
+                let is_incomplete =
+                    page.contains("INCOMPLETE: no verdict for 1 required test case");
                 assert_eq!(is_incomplete, expected == Outcome::Unknown, "{page}");
             }
         }
@@ -250,7 +251,7 @@ fn rounds_cell_passes_only_if_an_experiment_was_judged() {
         let summary = summary(&cells, &tonight, &[], frame());
         assert_eq!(summary.outcome, expected);
         let brief = summary.report().text(&summary.frame.dir, Extent::Brief);
-        let is_explained = brief.contains("no round was judged");
+        let is_explained = brief.contains("no round of the search reached a verdict");
         assert_eq!(is_explained, expected == Outcome::Unknown);
         assert_eq!(summary.cells[1].classes.is_empty(), expected == Outcome::Unknown);
     }
@@ -370,7 +371,10 @@ fn night_with_too_few_situations_says_so_in_every_format() {
     let (cells, tonight) = (cells("systems=['kafka']"), [steered("kafka", Outcome::Passed, "a")]);
     let summary = summary(&cells, &tonight, &[], frame());
     for page in [text(&summary), markdown(&summary), junit(&summary)] {
-        assert!(page.contains("runs of kafka reached only 1 of 4 situations"), "{page}");
+        assert!(
+            page.contains("runs of kafka that aim at risky states reached only 1 of 4"),
+            "{page}"
+        );
     }
     assert_eq!(junit_cases(&junit(&summary))[1..], ["nightly/situations of kafka:error"]);
     assert_eq!(serde_json::json!(summary)["too_few_situations"][0]["missed"][0], "b");

@@ -104,7 +104,7 @@ pub(crate) fn decide(evidence: &Evidence, policy: Policy<'_>) -> Decision {
             classes.extend(judged.map(|class| (class, Validity::True)));
         } else if is_intact {
             ending = Ending::Incomplete;
-            reasons.insert(LANES.to_owned(), "no round was judged".to_owned());
+            reasons.insert(LANES.to_owned(), "no round of the search reached a verdict".to_owned());
         }
         // A stopped round or a rerun may have repeated a lane.
         for list in [&mut found.open, &mut found.known] {

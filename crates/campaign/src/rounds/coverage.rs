@@ -200,7 +200,7 @@ impl Coverage {
             item.field("first", format!("seed {seed}, {faults}"))
         });
         let more = (more > 0).then(|| Item::new(format!("and {more} more in the JSON summary")));
-        let title = format!("leads{scope}: unexpected errors in the nodes' logs");
+        let title = format!("unexpected errors in the nodes' logs{scope}");
         [
             Section::new(format!("failed lanes{scope}"), failed),
             Section::new(title, leads.chain(more)),
@@ -211,18 +211,20 @@ impl Coverage {
 impl fmt::Display for Coverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Tally { judged, unreached, unknown } = self.tally;
-        write!(f, "{judged} judged, {unreached} not reached, {unknown} unknown")?;
+        let rounds = counted(judged, "round");
+        write!(f, "{rounds} of faults checked, {unreached} without effect, {unknown} unknown")?;
         if let Some(LaneCounts { judged, unknown, failed, further_failures }) = &self.lanes {
             let failures: u64 = failed.values().map(|it| it.lanes).sum();
             let failed = failures.saturating_sub(*further_failures);
-            write!(f, "; lanes: {judged} judged ({failed} failed), {unknown} unknown")?;
+            let lanes = counted(*judged, "request sequence");
+            write!(f, "; {lanes} checked ({failed} failed), {unknown} unknown")?;
         }
         if !self.untraced.is_empty() {
             write!(f, "; not traced: {}", Vec::from_iter(self.untraced.clone()).join(", "))?;
         }
         match self.leads.len() {
             0 => Ok(()),
-            count => write!(f, "; {}", counted(count as u64, "lead")),
+            count => write!(f, "; {} of unexpected log error", counted(count as u64, "kind")),
         }
     }
 }

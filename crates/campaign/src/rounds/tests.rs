@@ -59,7 +59,7 @@ fn wrong_response_needs_confirmation_unless_a_lane_got_it() {
 fn session_without_a_judged_round_does_not_pass() {
     let mut run = record(&[]);
     SessionReport::default().add_to(&mut run, &KnownIssues::default());
-    assert_eq!(run.to_string(), "unknown: no round was judged");
+    assert_eq!(run.to_string(), "unknown: no round of the search reached a verdict");
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn lane_with_two_signatures_counts_as_one_failed_lane() {
     let mut one = Coverage::default();
     one.lanes.replace(counts);
     let total = Coverage::combine([&one, &one]).unwrap().to_string();
-    assert!(total.ends_with("lanes: 6 judged (4 failed), 0 unknown"), "{total}");
+    assert!(total.ends_with("6 request sequences checked (4 failed), 0 unknown"), "{total}");
 }
 
 #[test]
@@ -222,8 +222,8 @@ fn stored_summaries_add_up_and_keep_the_smallest_scenario() {
         serde_json::from_str::<Coverage>(&text).unwrap()
     };
     let mut total = Coverage::combine(&[9, 4, 7].map(stored)).unwrap();
-    let expected =
-        "3 judged, 0 not reached, 0 unknown; lanes: 117 judged (6 failed), 3 unknown; 1 lead";
+    let expected = "3 rounds of faults checked, 0 without effect, 0 unknown; 117 request sequences checked \
+         (6 failed), 3 unknown; 1 kind of unexpected log error";
     assert_eq!(total.to_string(), expected);
     assert_eq!((total.leads["E: t"].count, total.leads["E: t"].seed), (9, 9));
     assert_eq!(total.failed_lanes("lane.a").reduced.as_ref().unwrap().steps, 4);

@@ -608,9 +608,9 @@ function situations(parent) {
     const when = result.reached ? element("button", { title: "History line " + (result.index + 1), onclick: () => reveal(result) }, seconds(result.time_ns / 1e9)) : "not reached";
     return element("tr", result.reached ? {} : { class: "missed" }, ...[name, description, when, result.partition].map((cell) => element("td", {}, cell)));
   });
-  const heads = element("tr", {}, ...["situation", "meaning", "first reached", "partition"].map((cell) => element("th", {}, cell)));
+  const heads = element("tr", {}, ...["state", "meaning", "first reached", "partition"].map((cell) => element("th", {}, cell)));
   parent.append(
-    element("h2", {}, "Situations: " + reached.length + " of " + run.situations.length + " reached"),
+    element("h2", {}, "Risky states: " + reached.length + " of " + run.situations.length + " reached"),
     element("p", { class: "hint" }, "States in which a defect would become visible. The run may not have tested those that it did not reach."),
     element("div", { class: "wide" }, element("table", { class: "list" }, element("thead", {}, heads), element("tbody", {}, ...rows))),
   );

@@ -49,7 +49,7 @@ pub(super) fn situation_rows(verdict: &Verdict, named: Named) -> String {
     let list = |separator: &str, names: &[&String]| {
         let first = names.first().map(|name| format!("{separator}{name}")).unwrap_or_default();
         let rest = names.iter().skip(1).copied().cloned();
-        list_row("situations", [format!("{count}{first}")].into_iter().chain(rest))
+        list_row("risky states", [format!("{count}{first}")].into_iter().chain(rest))
     };
     match named {
         Named::None => list("", &[]),

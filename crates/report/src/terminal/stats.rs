@@ -23,7 +23,7 @@ pub(super) fn stats_report(stats: &Stats, all: bool) -> String {
     if !all && stats.fault_windows.len() > MAX_LISTED_FAULTS {
         text += &fault_table(&by_kind(&stats.fault_windows));
     } else if !stats.fault_windows.is_empty() {
-        text.push_str("\n     from      to      ok   fail   info  send p99  fault\n");
+        text.push_str("\n     from      to      ok  failed unknown  send p99  fault\n");
         text.extend(stats.fault_windows.iter().map(window_line));
     }
     text + &stalls(stats, all)
@@ -41,7 +41,7 @@ pub(super) fn operation_table(stats: &Stats, is_shown: fn(&str) -> bool) -> Stri
     if text.is_empty() {
         return text;
     }
-    format!("\n  operations          ok      fail      info       p50       p99       max\n{text}")
+    format!("\n  operations          ok    failed   unknown       p50       p99       max\n{text}")
 }
 
 /// Formats the longest stall of the cluster and of a partition, which acknowledgements elsewhere
@@ -103,7 +103,7 @@ pub(super) fn fault_table(faults: &BTreeMap<String, Vec<&FaultWindow>>) -> Strin
     };
     let width = longest.max(12);
     let mut text = format!(
-        "\n  {:<width$}        ok      fail      info     times  worst send p99\n",
+        "\n  {:<width$}        ok    failed   unknown     times  worst send p99\n",
         "faults"
     );
     for (kind, windows) in faults {
@@ -130,7 +130,7 @@ fn window_line(window: &FaultWindow) -> String {
     let p99 = window.latency.get("send").map_or(String::new(), |latency| millis(latency.p99_ns));
     let outcomes = &window.outcomes;
     format!(
-        "  {:>5.1} s {until:>7} {:>7} {:>6} {:>6} {p99:>9}  {}\n",
+        "  {:>5.1} s {until:>7} {:>7} {:>7} {:>7} {p99:>9}  {}\n",
         seconds(window.start_ns),
         outcomes.ok,
         outcomes.fail,

@@ -98,9 +98,9 @@ fn full_report_has_every_fault_with_all_its_links_and_every_stalled_partition() 
 fn summary_names_the_fewer_situations_and_full_report_names_all() {
     let mut verdict = verdict(1);
     for (reached, all, expected) in [
-        (true, false, "  situations   2 of 3 reached; not reached: c\n"),
-        (false, false, "  situations   1 of 3 reached: a\n"),
-        (false, true, "  situations   1 of 3 reached: a\n  not reached  b, c\n"),
+        (true, false, "  risky states 2 of 3 reached; not reached: c\n"),
+        (false, false, "  risky states 1 of 3 reached: a\n"),
+        (false, true, "  risky states 1 of 3 reached: a\n  not reached  b, c\n"),
     ] {
         let stored = json!({ "a": { "reached": true }, "b": { "reached": reached }, "c": {} });
         verdict.situations = serde_json::from_value(stored).unwrap();

@@ -74,8 +74,8 @@ fn preview(night: &Night) -> Preview<'_> {
 }
 
 fn text(preview: &Preview<'_>) -> String {
-    let width = preview.runs.iter().map(|run| run.cell.chars().count()).max().unwrap_or(0).max(4);
-    let mut text = format!("{:>8}  {:<width$} {:<22} why\n", "takes", "cell", "seed");
+    let width = preview.runs.iter().map(|run| run.cell.chars().count()).max().unwrap_or(0).max(9);
+    let mut text = format!("{:>8}  {:<width$} {:<22} why\n", "takes", "test case", "seed");
     for Run { cell, seed, why, expected_ms, .. } in &preview.runs {
         let (seconds, cell) = (expected_ms / 1000, sanitized(cell));
         let _ = writeln!(text, "{seconds:>6} s  {cell:<width$} {seed:<22} {why}");
@@ -98,14 +98,14 @@ fn text(preview: &Preview<'_>) -> String {
     let seconds = preview.runs.iter().map(|run| run.expected_ms).sum::<u64>() / 1000;
     let _ = writeln!(
         text,
-        "\nruns: {}, cells: {}, time with --jobs 1: {}, cells that would not run: {}",
+        "\nruns: {}, test cases: {}, time with --jobs 1: {}, test cases that would not run: {}",
         preview.runs.len(),
         cells.len(),
         humantime::format_duration(Duration::from_secs(seconds)),
         preview.not_run.len()
     );
     if preview.not_run.iter().any(|cell| !cell.optional) {
-        text.push_str("The night cannot pass unless every required cell gets a verdict.\n");
+        text.push_str("The night cannot pass unless every required test case gets a verdict.\n");
     }
     text
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 
 use campaign::internal::findings::Ledger;
 use campaign::internal::night::{
-    self, BUILT_IN, Cell, FollowUpPlan, FollowUps, Frame, Manifest, Night, Store, Suite,
+    self, Cell, FollowUpPlan, FollowUps, Frame, GENERATED, Manifest, Night, Store, Suite,
     cells_of_shard, conclude, entries, explain_findings, label_builds, prepare_cells, progress,
     summary,
 };
@@ -120,7 +120,7 @@ fn seed_of_today() -> u64 {
 
 /// Returns the text and the contents of `file`, or of the built-in suite.
 fn read_suite(file: Option<&Path>, system_config: &[String]) -> Result<(String, Suite), Failure> {
-    let text = file.map_or_else(|| Ok(BUILT_IN.to_owned()), written_text).map_err(|failure| {
+    let text = file.map_or_else(|| Ok(night::built_in()), written_text).map_err(|failure| {
         let hint = "expected a suite, such as the one that `highwater nightly init` writes";
         Failure { message: format!("{failure}; {hint}"), ..failure }
     })?;
@@ -142,7 +142,7 @@ fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>, FollowUpP
     if shard.all().any(|shard| cells_of_shard(&cells, shard).is_empty()) {
         let count = cells.len();
         return Err(Failure::usage(format!(
-            "--shard {shard}: N must be at most {count}, the number of cells"
+            "--shard {shard}: N must be at most {count}, the number of test cases"
         )));
     }
     let manifest = Manifest {
@@ -247,7 +247,7 @@ fn init(file: &Path) -> Result<Exit, Failure> {
     };
     // Never overwrite an existing suite.
     File::create_new(file)
-        .and_then(|mut file| file.write_all(BUILT_IN.as_bytes()))
+        .and_then(|mut file| file.write_all(GENERATED.as_bytes()))
         .map_err(wrong)?;
     let file = file.display();
     print(&format!("wrote {file}; `highwater nightly {file} --dry-run` shows what it would run"))?;

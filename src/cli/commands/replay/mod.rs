@@ -95,9 +95,9 @@ fn preview(incident: &Incident<'_>, replay: &Replay) -> Result<bool, Failure> {
 
 fn origin_text(incident: &Incident<'_>, replay: &Replay) -> String {
     let mut text = String::from(if incident.is_inferred() {
-        "the input has no plan, so one was inferred; any flag of `highwater test` overrides it"
+        "the options of the replay are inferred; any flag of `highwater test` overrides them"
     } else {
-        "using the recorded plan"
+        "using the recorded options"
     });
     let mut row = |label: &str, value: &str| {
         let _ = write!(text, "\n  {label:<11} {}", value.replace(char::is_control, " "));

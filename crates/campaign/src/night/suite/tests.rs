@@ -16,7 +16,7 @@ fn exclusion_with_an_unknown_name_is_rejected() {
 
 #[test]
 fn built_in_suite_expands_to_valid_cells() {
-    let cells = cells(BUILT_IN, &[]).unwrap();
+    let cells = cells(&built_in(), &[]).unwrap();
     assert!(cells.iter().any(|cell| cell.name() == "highwater drawn"));
     assert!(cells.iter().any(|cell| cell.name() == "kafka extra power"));
     assert!(!cells.iter().any(|cell| cell.name() == "kafka groups power"));
@@ -140,7 +140,10 @@ fn invalid_suite_is_rejected_before_any_run() {
         ("systems='kafka'\nbudget='1h'", "use `highwater nightly --budget`"),
         ("systems='kafka'\nfaults.a=\"--slo 'send\"", "unclosed quote"),
         ("systems='kafka'\nscenarios='nothing-*'", "no scenario matches `nothing-*`"),
-        ("systems=['highwater']\nflags='--kafka-home k'", "no cell runs the build of --kafka-home"),
+        (
+            "systems=['highwater']\nflags='--kafka-home k'",
+            "no test case runs the build of --kafka-home",
+        ),
         (
             "systems=['kafka']\nscenarios=['calm']\nflags='--program /bin/sh'\n[[without]]\nfaults='default'",
             "--program",
@@ -231,11 +234,11 @@ fn generated_suite_requires_the_cells_of_an_own_build_of_kafka() {
     std::fs::create_dir(home.path().join("libs")).unwrap();
     std::fs::write(home.path().join("libs/kafka_2.13-4.5.0-SNAPSHOT.jar"), "").unwrap();
     let systems = format!("systems = ['kafka', 'kafka@{}']", home.path().display());
-    let suite = BUILT_IN
+    let suite = GENERATED
         .replace(r#"systems = ["highwater", "kafka"]"#, &systems)
         .replace(r#"["all"]"#, "'calm'");
     let cells = cells(&suite, &[]).unwrap();
     let steered =
-        cells.iter().filter(|cell| cell.name() == format!("{} steered", cell.info.system));
+        cells.iter().filter(|cell| cell.name() == format!("{} targeted", cell.info.system));
     assert_eq!(steered.map(|cell| cell.info.optional).collect::<Vec<_>>(), [true, false]);
 }
