@@ -389,8 +389,8 @@ fn generated_tables_name_only_ids_that_exist() {
     };
     let mut text = String::new();
     for file in files().into_iter().filter(is_ours).chain(sources()) {
-        text += &fs::read_to_string(&file).expect("a source");
-        text += &format!("\n{}\n", file.display());
+        let source = fs::read_to_string(&file).expect("a source");
+        text.extend([&*file.to_string_lossy(), "\n", &source, "\n"]);
     }
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').collect();
     assert_eq!(unknown_ids("| `lost-write` | `lane.no-such-id` |", &words), ["lane.no-such-id"]);

@@ -52,7 +52,11 @@ fn count_rows(text: &mut String, name: &str, files: &[&SourceFile]) {
     let used = files.iter().map(|file| file.used).fold(0, u64::saturating_add);
     let skipped = files.iter().flat_map(|file| file.skipped.values());
     let skipped = skipped.map(|rows| rows.count).fold(0, u64::saturating_add);
-    let (format, rows) = (printable(&files[0].format), if used == 1 { "row" } else { "rows" });
+    let format = match files[0].format.as_str() {
+        "verifiable" => "output of Kafka's verifiable client",
+        other => other,
+    };
+    let (format, rows) = (printable(format), if used == 1 { "row" } else { "rows" });
     let _ = writeln!(text, "{name}: {format}, {used} {rows} used, {skipped} skipped");
 }
 

@@ -1,4 +1,4 @@
-//! Makes a chosen replica show its log, as the leader or as a follower.
+//! Moves replicas, and makes a chosen one show its log, as the leader or as a follower.
 
 use history::internal::lane::{AdminRequest, LogRead, Outcome};
 use kafka_protocol::ResponseError;
@@ -17,6 +17,21 @@ fn led_by(leader: i32, replicas: &[i32]) -> Vec<i32> {
 }
 
 impl Lane {
+    pub(super) async fn reassign(&mut self, partition: u8, replicas: &[u8]) -> Option<()> {
+        let partition = self.partition(partition).await?;
+        self.topic.cancellations.allows_reassignment(partition).then_some(())?;
+        let replicas = Some(self.brokers.assign(replicas));
+        self.admin(AdminRequest::Reassign { partition, replicas }).await;
+        Some(())
+    }
+
+    pub(super) async fn cancel_reassignment(&mut self, partition: u8) -> Option<()> {
+        let partition = self.partition(partition).await?;
+        let outcome = self.admin(AdminRequest::Reassign { partition, replicas: None }).await;
+        self.topic.cancellations.note(partition, &outcome);
+        Some(())
+    }
+
     /// Executes a `lead` step. It does nothing during a reassignment, which it would replace.
     pub(super) async fn lead(&mut self, partition: u8, broker: Option<u8>) -> Option<()> {
         let partition = self.partition(partition).await?;

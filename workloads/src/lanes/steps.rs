@@ -39,18 +39,8 @@ impl Lane {
                 self.partition(0).await?;
                 self.admin(AdminRequest::ReplaceConfigs(configs)).await;
             }
-            Step::Reassign { partition, replicas } => {
-                let partition = self.partition(partition).await?;
-                self.topic.cancellations.allows_reassignment(partition).then_some(())?;
-                let replicas = Some(self.brokers.assign(&replicas));
-                self.admin(AdminRequest::Reassign { partition, replicas }).await;
-            }
-            Step::CancelReassignment { partition } => {
-                let partition = self.partition(partition).await?;
-                let outcome =
-                    self.admin(AdminRequest::Reassign { partition, replicas: None }).await;
-                self.topic.cancellations.note(partition, &outcome);
-            }
+            Step::Reassign { partition, replicas } => self.reassign(partition, &replicas).await?,
+            Step::CancelReassignment { partition } => self.cancel_reassignment(partition).await?,
             Step::Elect { partition } => {
                 let partition = self.partition(partition).await?;
                 self.admin(AdminRequest::Elect { partition }).await;

@@ -40,6 +40,9 @@ fn notes(comparison: &Comparison) -> Vec<String> {
         "Values are medians. ^ and v: significantly higher or lower than the first column, with a \
          5% chance of any false mark in the table."
             .to_owned(),
+        "The column `runs` counts each system's runs with a value. A row that starts with a fault \
+         covers only such faults; `intercept` delays or drops single requests."
+            .to_owned(),
     ];
     let mut rows = comparison.behaviour.iter().chain(&comparison.speed);
     if rows.any(|row| row.too_few_samples.contains(&true)) {

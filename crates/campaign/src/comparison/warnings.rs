@@ -13,7 +13,7 @@ pub(super) fn warnings(column: &Column) -> Vec<String> {
     let missed: BTreeSet<_> = runs.iter().flat_map(|run| &run.figures.missed_faults).collect();
     for fault in missed {
         warnings.push(match count(&|run| run.figures.faults.contains_key(fault)) {
-            0 => format!("{name}: the requested fault {fault} never ran"),
+            0 => format!("{name}: the fault {fault} never ran; raise --time-limit"),
             ran => format!("{name}: the fault {fault} ran in only {ran} of {} runs", runs.len()),
         });
     }

@@ -194,7 +194,7 @@ impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.label {
             None if self.is_precursor => write!(f, "{} that harms no record", self.defect)?,
-            None => write!(f, "{} and what it reaches", self.defect)?,
+            None => write!(f, "{} and its effects", self.defect)?,
             Some(label) if label.starts_with(self.defect.trim_end_matches(')')) => {
                 f.write_str(label)?;
             }
@@ -206,7 +206,7 @@ impl fmt::Display for Fingerprint {
             None => {}
         }
         self.exception.iter().try_for_each(|id| write!(f, ", after {id}"))?;
-        self.cell.iter().try_for_each(|cell| write!(f, ", only in `{cell}`"))?;
+        self.cell.iter().try_for_each(|cell| write!(f, ", only in the test case `{cell}`"))?;
         if self.configs.as_ref().is_some_and(|it| !it.is_empty()) {
             f.write_str(" with the same --system-config")?;
         }

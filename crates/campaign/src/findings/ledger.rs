@@ -82,8 +82,8 @@ impl Ledger {
                 "unknown finding `{text}`; no night in this results directory has had any"
             ))),
             [] => {
-                let ids = self.findings.iter().map(|it| it.id.as_str());
-                Err(Failure::usage(no_such("finding", text, ids)))
+                let known = self.findings.iter().flat_map(|it| [&*it.id, &*it.name]);
+                Err(Failure::usage(no_such("finding", text, known)))
             }
             several => {
                 let ids = several.iter().map(|(_, it)| format!("{} on {}", it.id, it.system));

@@ -75,7 +75,10 @@ impl Findings {
             items.push(Item::new(format!("{runs} that the end of the hunt stopped")));
         }
         let (missed, all) = (self.situations.missed().len(), self.situations.total());
-        items.extend((missed > 0).then(|| Item::new(format!("{missed} of {all} risky states"))));
+        items.extend(
+            (missed > 0)
+                .then(|| Item::new(format!("{missed} of {all} risky states were not reached"))),
+        );
         items
     }
 

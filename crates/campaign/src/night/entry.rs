@@ -44,7 +44,7 @@ impl Why {
     pub const fn words(self) -> &'static str {
         match self {
             Self::FailedLately => "failed with this seed lately",
-            Self::New => "never run before",
+            Self::New => "new",
             Self::Oldest => "not run for the longest time",
             Self::NoVerdict => "no verdict yet",
             Self::Verification => "checking that a defect is gone",

@@ -283,7 +283,7 @@ impl Turn<'_> {
                         continue;
                     }
                     info!(
-                        "finding {}: shrinking for up to {} s",
+                        "finding {}: looking for a shorter test for up to {} s",
                         self.tracked.id,
                         budget.as_secs()
                     );

@@ -190,10 +190,9 @@ impl Summary<'_> {
         items.extend(omitted.into_iter().map(Item::new));
         for (system, counts) in &self.situations {
             let (missed, all) = (counts.missed().len(), counts.total());
-            items.extend(
-                (missed > 0)
-                    .then(|| Item::new(format!("{missed} of {all} risky states on {system}"))),
-            );
+            items.extend((missed > 0).then(|| {
+                Item::new(format!("{missed} of {all} risky states were not reached on {system}"))
+            }));
         }
         items
     }

@@ -169,7 +169,8 @@ pub async fn run(
         let mut experiments = search.and_then(|search| search.finish(planned.seed, &mut record));
         // An interrupted run is repeated when the night resumes, unless that would lose a finding.
         if record.interrupted && !record.has_findings() {
-            info!("{}, seed {}: stopped", night.cells[planned.cell].name(), planned.seed);
+            let (cell, seed) = (night.cells[planned.cell].name(), planned.seed);
+            info!("{cell}, seed {seed}: cut off by the end of the night, without a verdict");
             let _ = fs::remove_dir_all(&record.dir);
             continue;
         }
@@ -296,7 +297,7 @@ fn prepare_job(
         (None, Some(flags)) => flags.job(planned.seed, dir, timeout),
         (None, None) => Job::new(cell.words(planned.seed), dir, timeout),
     };
-    info!("{}, seed {}: {}", cell.name(), planned.seed, planned.why.words());
+    info!("starting {}, seed {} ({})", cell.name(), planned.seed, planned.why.words());
     Some(Job { weight, group: cell.name().to_owned(), ..job })
 }
 

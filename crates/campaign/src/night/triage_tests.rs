@@ -456,7 +456,7 @@ fn finding_that_is_back_says_what_is_new_and_counts_the_runs_of_its_anomaly() {
     assert_eq!(
         nights.run("1", runs).findings[0].sentences()[0],
         "lost-write in 1 run, and only its other anomalies in 1 more. New since its acceptance: a.b \
-         and what it reaches, only in `kafka b`."
+         and its effects, only in the test case `kafka b`."
     );
 }
 

@@ -51,7 +51,10 @@ impl Summary<'_> {
         for found in &self.results.reproductions {
             let same = self.same_cause(found);
             let text = match (same, found.causes.first()) {
-                (Some(cause), _) => format!("the same cause: {cause}"),
+                (Some(cause), _) if self.causes.contains(cause) => {
+                    format!("the same cause: {cause}")
+                }
+                (Some(cause), _) => format!("a cause of the same kind: {cause}"),
                 (None, None) => "an unknown cause".to_owned(),
                 (None, Some(cause)) if self.causes.is_empty() => {
                     format!("the cause {cause}; that of the incident is unknown")

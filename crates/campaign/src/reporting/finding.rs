@@ -37,7 +37,7 @@ impl Standing {
             Self::Ongoing => "ongoing",
             Self::Unconfirmed => "unconfirmed",
             Self::Fixed => "fixed",
-            Self::NotSeen => "not seen",
+            Self::NotSeen => "did not recur",
             Self::Accepted => "accepted",
             Self::Known => "known",
         }
@@ -55,7 +55,7 @@ impl Standing {
     pub(super) fn counted(self, count: u64) -> String {
         match self {
             Self::Back => format!("{} back", counted(count, "finding")),
-            Self::NotSeen => format!("{} not seen", counted(count, "open finding")),
+            Self::NotSeen => format!("{} that did not recur", counted(count, "open finding")),
             Self::Known => counted(count, "known issue"),
             _ => counted(count, &format!("{} finding", self.name())),
         }
@@ -200,7 +200,7 @@ impl Reported {
             if let [_, others @ ..] = self.anomalies.as_slice()
                 && !others.is_empty()
             {
-                sentences.push(format!("With it: {}.", listed(others, MAX_OTHER_ANOMALIES)));
+                sentences.push(format!("Also violated: {}.", listed(others, MAX_OTHER_ANOMALIES)));
             }
             // An undiagnosed anomaly has been merged under its own name, and is listed above.
             let causes = self.merged.iter().filter(|it| !self.anomalies.contains(it));

@@ -1,6 +1,6 @@
 //! `highwater nightly --dry-run`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
@@ -34,13 +34,16 @@ struct NotRun<'a> {
     cell: &'a str,
     optional: bool,
     reason: String,
+    /// True if no host or budget would run it.
+    #[serde(skip)]
+    is_unsupported: bool,
 }
 
-pub(super) fn print_plan(night: &Night, format: Format) -> Result<(), Failure> {
+pub(super) fn print_plan(night: &Night, format: Format, is_verbose: bool) -> Result<(), Failure> {
     let preview = preview(night);
     match format {
         Format::Json => print_json(&preview),
-        Format::Human => print(&text(&preview)),
+        Format::Human => print(&text(&preview, is_verbose)),
     }
 }
 
@@ -67,13 +70,14 @@ fn preview(night: &Night) -> Preview<'_> {
             (None, None) if has_run => continue,
             (None, None) => "would not fit the budget with --jobs 1".to_owned(),
         };
-        preview.not_run.push(NotRun { cell: cell.name(), optional: cell.info.optional, reason });
+        let (optional, is_unsupported) = (cell.info.optional, cell.info.unsupported.is_some());
+        preview.not_run.push(NotRun { cell: cell.name(), optional, reason, is_unsupported });
     }
     preview.not_run.sort_by(|a, b| b.reason.cmp(&a.reason));
     preview
 }
 
-fn text(preview: &Preview<'_>) -> String {
+fn text(preview: &Preview<'_>, is_verbose: bool) -> String {
     let width = preview.runs.iter().map(|run| run.cell.chars().count()).max().unwrap_or(0).max(9);
     let mut text = format!("{:>8}  {:<width$} {:<22} why\n", "takes", "test case", "seed");
     for Run { cell, seed, why, expected_ms, .. } in &preview.runs {
@@ -85,25 +89,38 @@ fn text(preview: &Preview<'_>) -> String {
         text.push('\n');
     }
     for flags in software {
-        let _ = writeln!(text, "software: {}", sanitized(flags));
+        let _ = writeln!(text, "under test: {}", sanitized(flags));
     }
-    for group in preview.not_run.chunk_by(|a, b| a.reason == b.reason) {
+    let (hidden, listed): (Vec<_>, Vec<_>) =
+        preview.not_run.iter().partition(|it| it.is_unsupported && it.optional && !is_verbose);
+    if !hidden.is_empty() {
+        let _ = writeln!(
+            text,
+            "\nscenarios that their system does not support: {} (-v lists them)",
+            hidden.len()
+        );
+    }
+    for group in listed.chunk_by(|a, b| a.reason == b.reason) {
         let _ = writeln!(text, "\n{}", wrapped(&group[0].reason, 0));
         for NotRun { cell, optional, .. } in group {
             let kind = if *optional { "optional" } else { "required" };
             let _ = writeln!(text, "  {} ({kind})", sanitized(cell));
         }
     }
-    let cells: BTreeSet<_> = preview.runs.iter().map(|run| run.cell).collect();
-    let seconds = preview.runs.iter().map(|run| run.expected_ms).sum::<u64>() / 1000;
+    let cells: BTreeMap<_, _> =
+        preview.runs.iter().map(|run| (run.cell, run.expected_ms)).collect();
+    let time = |ms: u64| humantime::format_duration(Duration::from_secs(ms / 1000));
     let _ = writeln!(
         text,
         "\nruns: {}, test cases: {}, time with --jobs 1: {}, test cases that would not run: {}",
         preview.runs.len(),
         cells.len(),
-        humantime::format_duration(Duration::from_secs(seconds)),
+        time(preview.runs.iter().map(|run| run.expected_ms).sum()),
         preview.not_run.len()
     );
+    if cells.len() < preview.runs.len() {
+        let _ = writeln!(text, "One run of each test case takes {}.", time(cells.values().sum()));
+    }
     if preview.not_run.iter().any(|cell| !cell.optional) {
         text.push_str("The night cannot pass unless every required test case gets a verdict.\n");
     }
@@ -119,7 +136,27 @@ mod tests {
         let flags = "--system highwater --program=./patched";
         let run =
             |seed| Run { cell: "a", seed, why: "new", expected_ms: 0, software: flags.into() };
-        let text = text(&Preview { runs: vec![run(1), run(2)], not_run: Vec::new() });
-        assert_eq!(text.matches(&format!("software: {flags}\n")).count(), 1, "{text}");
+        let text = text(&Preview { runs: vec![run(1), run(2)], not_run: Vec::new() }, false);
+        assert_eq!(text.matches(&format!("under test: {flags}\n")).count(), 1, "{text}");
+    }
+
+    #[test]
+    fn preview_times_one_pass_and_lists_unsupported_scenarios_only_if_verbose() {
+        let run =
+            |cell| Run { cell, seed: 1, why: "new", expected_ms: 2_000, software: String::new() };
+        let absent = |cell, is_unsupported| NotRun {
+            cell,
+            optional: true,
+            reason: "r".into(),
+            is_unsupported,
+        };
+        let preview = Preview {
+            runs: vec![run("a"), run("b"), run("a")],
+            not_run: vec![absent("tiered", true), absent("long", false)],
+        };
+        let brief = text(&preview, false);
+        assert!(brief.contains("One run of each test case takes 4s."), "{brief}");
+        assert!(brief.contains("long (optional)") && !brief.contains("tiered"), "{brief}");
+        assert!(text(&preview, true).contains("tiered (optional)"));
     }
 }

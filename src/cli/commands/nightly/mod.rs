@@ -101,7 +101,8 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
         follow_up_ms: follow_ups.as_ref().map_or(0, |_| as_millis(plan.share_of(args.budget))),
     };
     if args.dry_run {
-        return dry_run::print_plan(&night, args.output.format).map(|()| Exit::Valid);
+        let (format, is_verbose) = (args.output.format, args.output.verbose > 0);
+        return dry_run::print_plan(&night, format, is_verbose).map(|()| Exit::Valid);
     }
     let dir = dir.map_or_else(|| store.create_night(), Ok)?;
     night.manifest.write(&dir)?;
@@ -188,7 +189,9 @@ fn execute(
         let _progress = output.console.show(shown);
         night::run(night, dir, archive, &interrupts, |done| {
             let Some(entry) = done.last() else { return };
-            if entry.outcome != Outcome::Passed {
+            if entry.outcome == Outcome::Passed {
+                info!("{}, seed {}: passed", entry.cell, entry.seed);
+            } else {
                 let (outcome, detail) = (entry.outcome.name(), &entry.detail);
                 info!("{}, seed {}: {outcome}: {detail}", entry.cell, entry.seed);
             }

@@ -52,7 +52,7 @@ impl Builds {
 
     pub(super) fn lines(&self) -> Vec<String> {
         let recorded = self.recorded.as_ref().map_or_else(
-            || "an unknown build, because the input has no hash".to_owned(),
+            || "an unknown build, because the input does not identify it".to_owned(),
             Build::to_string,
         );
         let mut lines = self.warning.clone();

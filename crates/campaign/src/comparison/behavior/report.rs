@@ -172,7 +172,7 @@ impl Report {
         let listed = self.scenarios.iter().flat_map(|it| &it.undecided);
         let undecided: usize = listed.map(|it| it.steps.len()).sum();
         format!(
-            "Scenarios: {}. Values: {} same, {} same in a rerun that let them settle, {} different, \
+            "Scenarios: {}. Compared values: {} same, {} same after a longer wait, {} different, \
              {} undecided, {} not compared.",
             counts.join(", "),
             count(Status::Same),
