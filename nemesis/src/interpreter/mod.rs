@@ -21,6 +21,7 @@
 mod queue;
 pub(crate) mod scope;
 mod steering;
+mod timing;
 pub(crate) mod upgrade;
 
 use std::cell::Cell;
@@ -41,9 +42,8 @@ use history::internal::fault::{FaultEvent, FaultPhase, StepResult, StepValue};
 use history::internal::situation::Situation;
 use serde_json::{Value as Json, json};
 use tokio::sync::broadcast::Receiver;
-use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use self::queue::{Queued, overdue_faults, postpone_heal, retry};
@@ -323,16 +323,6 @@ impl<'a> Interpreter<'a> {
         remaining.collect()
     }
 
-    /// Lets the hooks skip a scheduled fault that their checks delay until its heal is due.
-    fn announce_heal_time(&self, queue: &VecDeque<Queued<'_>>, step: &Step) {
-        if let Some((hooks, id)) = self.runner.hooks().zip(step.id)
-            && let Some(heal) = queue.iter().find(|it| it.step.action == Action::Heal(id))
-            && let Some(due) = heal.due.and_then(|due| self.origin.get().checked_add(due))
-        {
-            hooks.set_heal_time(id, due.into_std());
-        }
-    }
-
     /// Waits for an interrupt or the time limit, and describes it.
     async fn aborted(&self) -> String {
         let expired = async {
@@ -351,66 +341,6 @@ impl<'a> Interpreter<'a> {
         self.note(queued, Some(Err(reason)));
         self.workload.abort();
         self.end();
-    }
-
-    /// Waits for the first step of `queue` to start, or for a trigger that starts a later one.
-    async fn next(
-        &self,
-        queue: &VecDeque<Queued<'_>>,
-    ) -> (usize, Result<Option<Logged>, StepError>) {
-        let mut timed = queue.iter().map_while(|it| Some((it.due?, &it.step.start))).enumerate();
-        let triggered = async {
-            let found = timed.find_map(|(index, (due, start))| match start {
-                Start::At(_, Some(trigger)) => Some((index, due, trigger)),
-                _ => None,
-            });
-            let Some((index, due, trigger)) = found else { return pending().await };
-            self.sleep_until(due.saturating_sub(trigger.lead)).await;
-            (index, Ok(Some(self.next_logged(&trigger.events).await)))
-        };
-        tokio::select! {
-            biased;
-            start = self.start(&queue[0]) => (0, start),
-            early = triggered => early,
-        }
-    }
-
-    async fn start(&self, queued: &Queued<'_>) -> Result<Option<Logged>, StepError> {
-        match &queued.step.start {
-            Start::Next => {}
-            Start::At(due, _) => self.sleep_until(queued.due.unwrap_or(*due)).await,
-            Start::With(id) => self.until(|it| it.started.contains(id)).await,
-            Start::When(condition, timeout) => {
-                let wait = Action::Await(condition.clone(), *timeout).into();
-                let wait = Step { may_fail: queued.step.may_fail, ..wait };
-                self.workload.execute(&wait, &self.scope).await?;
-            }
-            Start::Logged(events, timeout) => {
-                let logged = Deadline::after(*timeout).run(self.next_logged(events)).await;
-                let reason = |_| StepError(format!("no node logged the event within {timeout:?}"));
-                return logged.map(Some).map_err(reason);
-            }
-        }
-        Ok(None)
-    }
-
-    async fn sleep_until(&self, time: Duration) {
-        match self.origin.get().checked_add(time) {
-            Some(instant) => sleep_until(instant).await,
-            None => pending().await,
-        }
-    }
-
-    /// Waits for one of `events`, or for any if there are none. Earlier events do not count.
-    async fn next_logged(&self, events: &[NodeEvent]) -> Logged {
-        let mut logged = self.logged.resubscribe();
-        loop {
-            match logged.recv().await {
-                Ok(it) if events.is_empty() || events.contains(&it.1) => return it,
-                Ok(_) | Err(RecvError::Lagged(_)) => {}
-                Err(RecvError::Closed) => return pending().await,
-            }
-        }
     }
 
     /// Logs the progress of a step. Generated steps are too many to show by default.

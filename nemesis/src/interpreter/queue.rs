@@ -37,10 +37,12 @@ pub(super) fn postpone_heal(queue: &mut VecDeque<Queued<'_>>, injection: &Step, 
     }
 }
 
-/// Counts the faults whose time had come at `now`, but which still wait behind slower steps.
+/// Counts the faults whose time had come at `now`, but which still wait behind slower steps. One
+/// that waits for a retry has started before.
 pub(super) fn overdue_faults(queue: &VecDeque<Queued<'_>>, now: Duration) -> usize {
     let is_fault = |step: &Step| matches!(step.action, Action::Inject(_) | Action::FaultStep(_));
-    queue.iter().filter(|it| is_fault(it.step) && it.due.is_some_and(|due| due < now)).count()
+    let untried = queue.iter().filter(|it| is_fault(it.step) && it.due == it.step.time());
+    untried.filter(|it| it.due.is_some_and(|due| due < now)).count()
 }
 
 #[cfg(test)]
@@ -67,6 +69,8 @@ mod tests {
         let steps = (1..).zip(&program.steps);
         let queue = steps.map(|(number, step)| Queued { number, step, due: step.time() }).collect();
         assert_eq!([2, 3].map(|now| overdue_faults(&queue, Duration::from_secs(now))), [0, 1]);
+        let retried = Queued { due: Some(Duration::from_secs(3)), ..queue[1] };
+        assert_eq!(overdue_faults(&[retried].into(), Duration::from_secs(4)), 0);
     }
 
     #[test]
