@@ -153,6 +153,19 @@ fn nothing_runs_without_a_hypothesis() {
 }
 
 #[test]
+fn replay_warns_of_the_brokers_whose_logs_are_missing() {
+    let logs: [(&str, &[u8]); 3] = [
+        ("n2.log", include_bytes!("../docs/examples/incidents/acks1/n2/server.log")),
+        ("n1.log", include_bytes!("../docs/examples/incidents/acks1/n1/server.log")),
+        ("n3.log", include_bytes!("../docs/examples/incidents/acks1/n3/server.log")),
+    ];
+    let text = run("replay . --print-scenario", &logs[..1]);
+    assert!(text.contains("warning the logs of n1, n3 are missing"), "{text}");
+    let text = run("replay . --print-scenario", &logs);
+    assert!(text.contains("hypothesis") && !text.contains("are missing"), "{text}");
+}
+
+#[test]
 fn stored_events_of_data_files_and_tools_keep_their_findings() {
     let text = run(
         "explain h.jsonl --format json",

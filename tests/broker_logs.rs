@@ -109,7 +109,7 @@ fn failed_node_is_reported_with_its_exception_until_it_is_ready() {
     assert_alarm(attempts, &format!("at the end {expected} 2 min: BindException: in use"));
     assert_alarm(
         &format!("{attempts}; 4 n1 start; 5 n1 ready"),
-        &format!("earlier {expected} 5 min"),
+        &format!("resolved {expected} 5 min"),
     );
     assert_alarm(
         "0 n1 idle; 0 n1 ERROR Error while flushing t-0 in dir /d\njava.io.IOException: full;

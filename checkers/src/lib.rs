@@ -102,7 +102,7 @@ pub mod internal {
     pub use crate::registry::reader_of;
     pub use crate::situations::SituationTracker;
     pub use crate::verdict::Verdict;
-    pub use crate::verdict::anomaly::{definition_of, is_of_commits};
+    pub use crate::verdict::anomaly::{clause_of, definition_of, is_of_commits};
     pub use crate::verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
     pub use crate::verdict::ledger::{counted, first_of, is_zero, listed};
     pub use crate::verdict::pairs::Pairs;

@@ -113,7 +113,7 @@ pub(crate) fn untested_shards_do_not_merge_into_a_passing_night() {
     nightly("suite.toml --budget=1s --seed=7 --shard=1/2 --results=a", 2);
     assert!(nightly("merge a b", 2).contains("shard 2/2 is missing"));
     nightly("suite.toml --budget=1s --seed=7 --shard=2/2 --results=b", 2);
-    assert!(nightly("merge a b", 2).contains("not run: did not fit the budget"));
+    assert!(nightly("merge a b", 2).contains("not completed: did not fit the budget"));
     nightly("merge a b --seed=8", 65);
     let junit = fs::read_to_string(test_dir.path().join("results/nightly/latest/junit.xml"));
     assert!(junit.expect("a file").contains(r#"tests="5" failures="0" errors="3""#));

@@ -111,7 +111,7 @@ fn describe<'a>(
                 SendResult::Ok(offset) => format!("acknowledged at offset {offset}"),
                 SendResult::Aborted(offset) => format!("written at offset {offset} and aborted"),
                 SendResult::Fail => "failed".to_owned(),
-                SendResult::Info => "indeterminate".to_owned(),
+                SendResult::Info => "outcome unknown".to_owned(),
             };
             ("producer", format!("send of id {}: {result}", printable(id)))
         }

@@ -15,7 +15,7 @@ use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
 use crate::application_events::{Selection, application_events, id_at, is_input};
 use crate::fault_context::name_with_target;
 use crate::plain_text::sanitized;
-use crate::timeline_event::OffsetEvent;
+use crate::timeline_event::{Actor, OffsetEvent};
 use crate::transaction_events::{end_event, log_events};
 
 /// The time from which a timeline also shows when a fault was requested.
@@ -116,7 +116,7 @@ fn poll_events(history: &History, log: &KeyLog, offset: i64, kind: &str) -> Vec<
         for (_, value) in records.filter(|(other, _)| *other == offset) {
             let (poll, actor) = (history.op(batch.op), client(history, batch.op, "consumer"));
             let text = format!("{kind} returned {}", history.source.id(value));
-            events.push(OffsetEvent::new(poll.completed.into(), poll.completed_ns, &actor, text));
+            events.push(OffsetEvent::new(poll.completed.into(), poll.completed_ns, actor, text));
         }
     }
     events
@@ -148,7 +148,7 @@ pub(crate) fn fault_event(history: &History, event: &Note) -> Option<OffsetEvent
         }
         None => event.function.clone(),
     };
-    Some(OffsetEvent::new(event.index, event.time_ns, "nemesis", text))
+    Some(OffsetEvent::new(event.index, event.time_ns, Actor::Nemesis, text))
 }
 
 pub(crate) fn label(fault: &Fault) -> String {
@@ -166,10 +166,10 @@ fn describe_result(name: &str, value: FaultValue) -> String {
 }
 
 /// Names the client of `op`. The process numbers of imported logs mean nothing to the user.
-fn client(history: &History, op: OpId, role: &str) -> String {
+fn client(history: &History, op: OpId, role: &str) -> Actor {
     match history.source.info.client_logs {
-        Some(_) => role.to_owned(),
-        None => format!("process {}", history.processes[history.op(op).process as usize]),
+        Some(_) => role.into(),
+        None => Actor::Process(history.processes[history.op(op).process as usize]),
     }
 }
 
@@ -182,11 +182,11 @@ pub(crate) fn send_events(history: &History, sent: &Sent) -> Vec<OffsetEvent> {
         let outcome = match op.outcome {
             Outcome::Ok => "committed",
             Outcome::Fail => "not committed",
-            Outcome::Info | Outcome::Open => "indeterminate",
+            Outcome::Info | Outcome::Open => "outcome unknown",
         };
         let event = |index: u32, time_ns, state: &str| {
             let text = format!("transaction that sends {}{state}", sent.value);
-            OffsetEvent::new(index.into(), time_ns, &actor, text)
+            OffsetEvent::new(index.into(), time_ns, actor.clone(), text)
         };
         let mut events = vec![event(op.invoked, op.invoked_ns, ": begin")];
         events.extend(history.transactions.end(sent.op).map(|end| end_event(history, end)));
@@ -195,14 +195,14 @@ pub(crate) fn send_events(history: &History, sent: &Sent) -> Vec<OffsetEvent> {
     }
     let event = |index: u32, time_ns, state: &str| {
         let text = format!("send {}: {state}", history.source.id(sent.value));
-        OffsetEvent::new(index.into(), time_ns, &actor, text)
+        OffsetEvent::new(index.into(), time_ns, actor.clone(), text)
     };
     let is_timed = !history.source.origin(op.invoked).has(Origin::UNTIMED);
-    let mut events = Vec::from_iter(is_timed.then(|| event(op.invoked, op.invoked_ns, "invoke")));
+    let mut events = Vec::from_iter(is_timed.then(|| event(op.invoked, op.invoked_ns, "started")));
     let outcome = match op.outcome {
         Outcome::Ok => "acknowledged",
         Outcome::Fail => "failed",
-        Outcome::Info => "indeterminate",
+        Outcome::Info => "outcome unknown",
         Outcome::Open => return events,
     };
     events.push(event(op.completed, op.completed_ns, &format!("{outcome}{offset}")));
@@ -281,10 +281,10 @@ mod tests {
     fn offset_timeline_lists_all_events_in_history_order() {
         let actual = events("orders-0@40");
         let expected = [
-            (1, "send 7: invoke"),
+            (1, "send 7: started"),
             (2, "send 7: acknowledged at offset 40"),
-            (3, "send 8: invoke"),
-            (4, "send 8: indeterminate"),
+            (3, "send 8: started"),
+            (4, "send 8: outcome unknown"),
             (5, "kill n1, n2: installed"),
             (7, "poll returned 8"),
             (8, "kill leader: n1: healed"),

@@ -6,12 +6,12 @@ use std::collections::BTreeSet;
 use checkers::internal::diagnosis::transaction_log::{logged_at, samples};
 use history::{At, History, LsoValue, TxnEnd, TxnInitValue};
 
-use crate::timeline_event::OffsetEvent;
+use crate::timeline_event::{Actor, OffsetEvent};
 
 pub(crate) fn end_event(history: &History, end: &TxnEnd) -> OffsetEvent {
-    let actor = format!("process {}", history.processes[history.op(end.op).process as usize]);
+    let actor = Actor::Process(history.processes[history.op(end.op).process as usize]);
     let text = if end.commit { "commit requested" } else { "abort requested" };
-    OffsetEvent::new(end.index.into(), end.time_ns, &actor, text.to_owned())
+    OffsetEvent::new(end.index.into(), end.time_ns, actor, text.to_owned())
 }
 
 /// Returns the samples in which the high watermark or the last stable offset crosses `offset`, and

@@ -172,7 +172,12 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
         }
         Ok::<_, Failure>(columns)
     })?;
-    let comparison = side_by_side(&columns, seed);
+    let mut comparison = side_by_side(&columns, seed);
+    if cfg!(debug_assertions) {
+        let warning = "the clients and `highwater` are a debug build, so times are too high; \
+                       build with --release";
+        comparison.warnings.push(warning.to_owned());
+    }
     write_json(&dir.path().join("comparison.json"), &comparison)?;
     let page = dir.path().join("comparison.md");
     fs::write(&page, markdown(&comparison))

@@ -14,6 +14,7 @@ use rig::internal::plan::system::SystemKind;
 use rig::internal::process::console::{Console, print};
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
+use rig::internal::process::quoting::sanitized;
 use rig::internal::process::text_file::written_text;
 use rig::internal::run::store::{RunDir, TestFile, can_store_in, newest, read_json};
 use rig::internal::run::{Ended, prepare, run_test};
@@ -214,8 +215,13 @@ async fn play_all(
     })
 }
 
-fn summary(result: &ScenarioResult) -> String {
+fn summary(result: &ScenarioResult, plan: &Plan) -> String {
     let ScenarioResult { scenario, system, expected, outcome, .. } = result;
+    // The kind alone would blame a user's build on the stock system.
+    let cluster = &plan.cluster;
+    let is_own_build =
+        cluster.program.is_some() || cluster.kafka_home.is_some() || cluster.kafka_image.is_some();
+    let system = if is_own_build { sanitized(&cluster.system_value()) } else { system.to_string() };
     match outcome {
         Outcome::AsExpected => {
             format!("{scenario} on {system}: as expected ({})", describe(expected))
@@ -301,8 +307,27 @@ impl Batch<'_> {
             }
         }
         if output.format == Format::Human {
-            self.console.print(&summary(result))?;
+            self.console.print(&summary(result, &self.plans[index]))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rig::internal::plan::patch::PlanPatch;
+
+    use super::*;
+
+    #[test]
+    fn result_names_a_build_of_the_user() {
+        let scenarios = find(&["calm".to_owned()]).unwrap();
+        let PlannedScenario { name, expected, mut plan } =
+            plan_all(&scenarios, &PlanPatch::default()).unwrap().remove(0);
+        let (system, outcome) = (plan.cluster.system, Outcome::AsExpected);
+        let result = ScenarioResult { scenario: name, system, expected, outcome, run: None };
+        assert_eq!(summary(&result, &plan), "calm on highwater: as expected (valid)");
+        plan.cluster.program = Some("/builds/fork".into());
+        assert_eq!(summary(&result, &plan), "calm on highwater@/builds/fork: as expected (valid)");
     }
 }

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use checkers::internal::definition_of;
 use checkers::internal::diagnosis::Cause;
+use checkers::internal::{clause_of, definition_of};
 use checkers::{ANOMALIES, Class};
 use cluster::kafka::FAULT_FRIENDLY;
 use cluster::relay::{ClientApi, ErrorCode, Message, Side};
@@ -78,9 +78,12 @@ pub(super) fn anomalies() -> String {
     );
     for class in Class::ALL {
         let names = ANOMALIES.iter().filter(|name| Class::of(name) == class);
-        let rows = names.map(|name| [code([name]), definition_of(name).unwrap().to_owned()]);
+        let rows = names.map(|name| {
+            let [clause, definition] = [clause_of, definition_of].map(|of| of(name).unwrap());
+            [code([name]), clause.to_owned(), definition.to_owned()]
+        });
         let (initial, rest) = class.name().split_at(1);
-        let rows = table(["anomaly", "definition"], rows);
+        let rows = table(["anomaly", "in summaries", "definition"], rows);
         let _ = write!(text, "\n## {}{rest}\n\n{rows}", initial.to_uppercase());
     }
     text

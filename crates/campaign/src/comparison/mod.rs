@@ -68,9 +68,12 @@ pub struct Row {
     pub samples: Vec<usize>,
     /// Per column, true if there are too few runs to test it against the first.
     pub(crate) too_few_samples: Vec<bool>,
-    /// If the values are percentages of the runs, the name to show beside their counts.
+    /// The name in tables.
     #[serde(skip)]
-    pub(crate) counted_as: Option<String>,
+    pub(crate) label: String,
+    /// True if the values are percentages of the runs, which tables show as counts.
+    #[serde(skip)]
+    pub(crate) is_share: bool,
 }
 
 /// Compares each column with the first, using `shuffle_seed` for the permutation test.
@@ -124,7 +127,8 @@ fn row(columns: &[Column], metric: &Metric<'_>, shifts: &[Shift]) -> Row {
     let sign = |shift: &Shift| i8::from(*shift == Shift::Higher) - i8::from(*shift == Shift::Lower);
     Row {
         name: metric.name.clone(),
-        counted_as: metric.counted_as.clone(),
+        label: metric.label.clone(),
+        is_share: metric.unit == Unit::Percent,
         values: measured.iter().map(|values| estimate(values, metric.unit)).collect(),
         differences: shifts.iter().map(sign).collect(),
         samples: measured.iter().map(Vec::len).collect(),
@@ -175,6 +179,15 @@ mod tests {
     }
 
     #[test]
+    fn label_replaces_the_name_only_in_tables() {
+        let mut columns = [column("a", &[5.0], None)];
+        columns[0].samples[0].figures.rebalances = 2;
+        let comparison = compare(&columns, 1);
+        assert_eq!(comparison.behaviour[1].name, "partitions given or taken in groups");
+        assert!(text(&comparison).contains("assignments and revocations in groups"));
+    }
+
+    #[test]
     fn small_samples_contention_and_missed_faults_are_shown() {
         let mut columns = [column("a", &[5.0; 3], None), column("b", &[500.0; 3], None)];
         for run in &mut columns[1].samples {
@@ -186,7 +199,7 @@ mod tests {
         assert!(markdown(&comparison).contains(r"| speed | &lt;x>\|y | b | runs |"));
         assert_eq!(comparison.speed[0].differences, [0, 0]);
         for table in [text(&comparison), markdown(&comparison)] {
-            for part in ["500 ms ?", "3/3", "pause never ran", "b, 3 of 3 runs: host CPU"] {
+            for part in ["500 ms ?", "3/3", "pause fault never ran", "b, 3 of 3 runs: host CPU"] {
                 assert!(table.contains(part), "{part}: {table}");
             }
         }

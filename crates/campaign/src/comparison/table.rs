@@ -21,7 +21,7 @@ fn render(comparison: &Comparison, format: Format) -> String {
         let mut table =
             Table::default().columns([title]).numbers(&comparison.columns).numbers(["runs"]);
         for row in rows {
-            let mut cells = vec![row.counted_as.as_ref().unwrap_or(&row.name).clone()];
+            let mut cells = vec![row.label.clone()];
             cells.extend((0..row.values.len()).map(|column| cell(row, column, unit, format)));
             cells.push(row.samples.iter().map(usize::to_string).collect::<Vec<_>>().join("/"));
             table.row(cells);
@@ -40,8 +40,11 @@ fn notes(comparison: &Comparison) -> Vec<String> {
         "Values are medians. ^ and v: significantly higher or lower than the first column, with a \
          5% chance of any false mark in the table."
             .to_owned(),
-        "The column `runs` counts each system's runs with a value. A row that starts with a fault \
-         covers only such faults; `intercept` delays or drops single requests."
+        "The column \"runs\" counts each system's runs with a value. A row that starts with a fault \
+         covers only such faults; \"intercept\" delays or drops single requests."
+            .to_owned(),
+        "In a write outage, sends are pending and none is acknowledged. The total counts those of \
+         1 s or more. A client error names the client's call and Kafka's or librdkafka's error."
             .to_owned(),
     ];
     let mut rows = comparison.behaviour.iter().chain(&comparison.speed);
@@ -55,10 +58,13 @@ fn notes(comparison: &Comparison) -> Vec<String> {
 /// Formats a median and its mark. Markdown also has room for the confidence interval.
 fn cell(row: &Row, column: usize, unit: &str, format: Format) -> String {
     let (value, mark) = (row.values[column], mark(row, column));
-    let (runs, percent) = (row.samples[column], if row.counted_as.is_some() { "%" } else { "" });
-    let median = value.map_or("-".to_owned(), |it| match row.counted_as {
-        Some(_) => format!("{:.0} of {runs}", it.median * runs as f64 / 100.0),
-        None => format!("{}{unit}", rounded(it.median)),
+    let (runs, percent) = (row.samples[column], if row.is_share { "%" } else { "" });
+    let median = value.map_or("-".to_owned(), |it| {
+        if row.is_share {
+            format!("{:.0} of {runs}", it.median * runs as f64 / 100.0)
+        } else {
+            format!("{}{unit}", rounded(it.median))
+        }
     });
     match value.filter(|it| it.low < it.high) {
         // Pad the mark, so that the digits line up.

@@ -13,8 +13,8 @@ pub(super) fn warnings(column: &Column) -> Vec<String> {
     let missed: BTreeSet<_> = runs.iter().flat_map(|run| &run.figures.missed_faults).collect();
     for fault in missed {
         warnings.push(match count(&|run| run.figures.faults.contains_key(fault)) {
-            0 => format!("{name}: the fault {fault} never ran; raise --time-limit"),
-            ran => format!("{name}: the fault {fault} ran in only {ran} of {} runs", runs.len()),
+            0 => format!("{name}: the {fault} fault never ran; raise --time-limit"),
+            ran => format!("{name}: the {fault} fault ran in only {ran} of {} runs", runs.len()),
         });
     }
     if let cold @ 1.. = count(&|run| run.figures.warm_up_ms == 0) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use checkers::internal::counted;
+use checkers::internal::{clause_of, counted};
 use report::internal::document::Document;
 use report::internal::plain_text::{sanitized, shell_path};
 use report::internal::table::{Format, Table, Text};
@@ -141,8 +141,12 @@ impl Tracked {
     pub(crate) fn facts(&self) -> Vec<(&'static str, String)> {
         let join = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
         let seen = |it: &Stamp| format!("{} on {}", minute(&it.begun_at), it.build_text());
+        let described = |name: &String| match clause_of(name) {
+            Some(clause) => format!("{name} ({clause})"),
+            None => name.clone(),
+        };
         let own = [
-            ("anomalies", Some(join(&self.anomalies))),
+            ("anomalies", Some(join(&self.anomalies.iter().map(described).collect()))),
             ("merged", (!self.merged.is_empty()).then(|| join(&self.merged))),
             ("first seen", self.sightings().next().map(seen)),
             ("last seen", self.sightings().next_back().map(seen)),

@@ -283,7 +283,7 @@ impl Turn<'_> {
                         continue;
                     }
                     info!(
-                        "finding {}: looking for a shorter test for up to {} s",
+                        "finding {}: looking for a shorter test (limit: {} s)",
                         self.tracked.id,
                         budget.as_secs()
                     );
@@ -348,7 +348,8 @@ impl Turn<'_> {
             deadline,
             interrupts: self.interrupts,
         };
-        batch.run((system, &format!("finding {id} on {build}")), trial, &dir).await?;
+        let role = if which == Which::Baseline { "the baseline, " } else { "" };
+        batch.run((system, &format!("finding {id} on {role}{build}")), trial, &dir).await?;
         // Ignore the errors, which only cost space. The night has its own evidence of the other builds.
         let _ = if which == Which::Baseline {
             compress(&dir, deadline)

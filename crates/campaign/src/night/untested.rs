@@ -6,6 +6,8 @@ use super::cell::CellInfo;
 use super::entry::Entry;
 use crate::result::Outcome;
 
+const NOT_RUN: &str = "not-run";
+
 /// A cell without a judged run.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Untested<'a> {
@@ -31,7 +33,8 @@ impl Untested<'_> {
     }
 
     pub(super) fn status_text(&self) -> String {
-        self.status.replace('-', " ")
+        // The end of the night may have cut off a run that had started.
+        if self.status == NOT_RUN { "not completed" } else { self.status }.to_owned()
     }
 
     pub(super) fn label(&self) -> String {
@@ -49,8 +52,8 @@ impl Untested<'_> {
     }
 }
 
-/// Returns the untested cells, required ones first. `not_run` is the reason for those that were
-/// never started.
+/// Returns the untested cells, required ones first. `not_run` is the reason for those that have no
+/// finished run.
 pub(super) fn untested<'a>(
     cells: &'a [CellInfo],
     tonight: &'a [Entry],
@@ -62,7 +65,7 @@ pub(super) fn untested<'a>(
         let (status, reason) = match (runs.min_by_key(|it| it.precedence()), &cell.unsupported) {
             (Some(worst), _) => (worst.outcome.name(), worst.detail.as_str()),
             (None, Some(reason)) => ("unsupported", reason.as_str()),
-            (None, None) => ("not-run", not_run),
+            (None, None) => (NOT_RUN, not_run),
         };
         let last_result = (1..).zip(nights).find_map(|(nights_ago, night)| {
             Some(LastResult { outcome: verdict(cell, night)?, nights_ago })

@@ -146,9 +146,13 @@ impl Attempts<'_> {
                 return Err(Failure::unavailable(record.last_line));
             }
             if !decided[index].get() {
-                let cause = self.count(&record, &mut results[index]);
+                let (attempt, cause) = self.count(&record, &mut results[index]);
+                let outcome = match attempt {
+                    Attempt::Reproduced => "reproduced".to_owned(),
+                    _ => record.to_string(),
+                };
                 let cause = cause.map(|cause| format!("; cause: {cause}"));
-                info!("attempt {number}: {record}{}", cause.unwrap_or_default());
+                info!("attempt {number}: {outcome}{}", cause.unwrap_or_default());
                 decided[index].set(is_decided(results[index].tally));
             }
             Ok(if decided.iter().all(Cell::get) { Break(()) } else { Continue(()) })
@@ -157,8 +161,8 @@ impl Attempts<'_> {
         Ok(results)
     }
 
-    /// Adds a run to `results`, and returns its cause id.
-    fn count(&self, record: &RunRecord, results: &mut Results) -> Option<String> {
+    /// Adds a run to `results`, and returns how it counted and its cause id.
+    fn count(&self, record: &RunRecord, results: &mut Results) -> (Attempt, Option<String>) {
         let (run, mut found) = (store::newest(&record.dir), Reproduction::default());
         let is_reproduced = if let Some(outage) = self.target.outage() {
             let history = run.and_then(|run| History::read(File::open(run.history()).ok()?).ok());
@@ -202,12 +206,12 @@ impl Attempts<'_> {
                 }
                 if attempt == Attempt::Inconclusive {
                     tally.inconclusive += 1;
-                    return cause;
+                    return (attempt, cause);
                 }
             }
         }
         tally.conclusive += 1;
-        cause
+        (attempt, cause)
     }
 }
 

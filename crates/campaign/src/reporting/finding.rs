@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
-use checkers::internal::{counted, is_zero, listed};
+use checkers::internal::{clause_of, counted, is_zero, listed};
 use report::internal::plain_text::shell_path;
 use serde::{Deserialize, Serialize};
 
@@ -200,7 +200,8 @@ impl Reported {
             if let [_, others @ ..] = self.anomalies.as_slice()
                 && !others.is_empty()
             {
-                sentences.push(format!("Also violated: {}.", listed(others, MAX_OTHER_ANOMALIES)));
+                let others = others.iter().map(|name| clause_of(name).unwrap_or(name));
+                sentences.push(format!("Also found: {}.", listed(others, MAX_OTHER_ANOMALIES)));
             }
             // An undiagnosed anomaly has been merged under its own name, and is listed above.
             let causes = self.merged.iter().filter(|it| !self.anomalies.contains(it));

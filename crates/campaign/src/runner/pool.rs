@@ -174,7 +174,7 @@ impl<T: Send + 'static> Runner<T> {
         self.throttle.observe(measured, self.scheduler.slots_in_use());
         let limit = self.throttle.limit();
         if limit != before {
-            info!("{measured:.1} runnable threads per CPU: concurrency {before} -> {limit}");
+            info!("load is {measured:.1} per CPU; concurrent runs change from {before} to {limit}");
         }
     }
 }

@@ -194,12 +194,14 @@ impl Bundle<'_> {
     fn timeline(&self) -> Table {
         let entries = self.explanation.timeline.iter().filter(|it| !it.location.contains("/logs/"));
         let mut rows: Vec<_> = entries
-            .map(|it| (it.time_ns as f64, it.actor.clone(), it.description.clone(), it.cited))
+            .map(|it| (it.time_ns as f64, it.actor.to_string(), it.description.clone(), it.cited))
             .collect();
         if rows.is_empty() {
             let history = &self.input.history;
             let faults = history.nemesis.iter().filter_map(|event| fault_event(history, event));
-            rows.extend(faults.map(|it| (it.time_ns as f64, it.actor, it.description, false)));
+            rows.extend(
+                faults.map(|it| (it.time_ns as f64, it.actor.to_string(), it.description, false)),
+            );
         }
         let first_shown = rows.len().saturating_sub(MAX_CONTEXT_ROWS);
         let mut table = Table::default().numbers(["s"]).columns(["actor", "event", "evidence"]);

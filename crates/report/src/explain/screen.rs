@@ -8,7 +8,7 @@ use checkers::Validity;
 use checkers::internal::diagnosis::Diagnosis;
 use checkers::internal::diagnosis::anomaly_order::rank;
 use checkers::internal::diagnosis::history_lines::cited_by_line;
-use checkers::internal::{Verdict, counted};
+use checkers::internal::{Verdict, clause_of, counted};
 use history::internal::head_if_longer;
 
 use super::Explanation;
@@ -71,9 +71,13 @@ impl Screenful<'_> {
         anomalies.sort_by_key(|(name, it)| rank(name, it));
         let anomalies = anomalies.into_iter().map(|(name, anomaly)| {
             let example = anomaly.examples.first().map(|it| cited_by_line(&it.text, &it.ops));
+            // The example of a consequence would only repeat the timeline.
+            let is_consequence =
+                subject.diagnoses.iter().any(|it| it.consequences.contains_key(name));
+            let clause = clause_of(name).filter(|_| is_consequence).map(str::to_owned);
             Symptom {
                 name: format!("{name} x {}", anomaly.count),
-                detail: example.unwrap_or_default(),
+                detail: clause.or(example).unwrap_or_default(),
             }
         });
         causes.chain(rules).chain(anomalies).collect()
@@ -170,7 +174,7 @@ mod tests {
             time_ns: time_s * 1_000_000_000,
             timed: true,
             location: String::new(),
-            actor: String::new(),
+            actor: "".into(),
             description: time_s.to_string(),
             cited,
             role,

@@ -124,7 +124,7 @@ pub(super) fn timeline_table(
     );
     let location_width = timeline.iter().map(|it| it.location.len()).max().unwrap_or(0).min(200);
     let actor_width =
-        timeline.iter().map(|it| shown_actor(&it.actor).len()).max().unwrap_or(0).min(200);
+        timeline.iter().map(|it| it.actor.to_string().len()).max().unwrap_or(0).min(200);
     let mut day = None;
     for entry in timeline {
         let date = started_ns.filter(|_| entry.timed).map(|start| {
@@ -138,17 +138,12 @@ pub(super) fn timeline_table(
             "{} {time:>12}  {:<location_width$}  {:<actor_width$}  {}",
             if entry.cited { '*' } else { ' ' },
             entry.location,
-            shown_actor(&entry.actor),
+            entry.actor,
             entry.description
         );
         let _ = writeln!(text, "{}", sanitized(&line));
     }
     text
-}
-
-/// Replaces the history's name for the part of the rig that injects faults.
-fn shown_actor(actor: &str) -> &str {
-    if actor == "nemesis" { "fault" } else { actor }
 }
 
 #[cfg(test)]

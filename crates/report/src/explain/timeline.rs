@@ -22,7 +22,7 @@ use crate::fault_context::from_requests;
 use crate::offset_events::{
     PartitionOffset, events_at, fault_event, label, log, sample_event, send_events,
 };
-use crate::timeline_event::OffsetEvent;
+use crate::timeline_event::{Actor, OffsetEvent};
 use crate::transaction_events::cited_events;
 
 /// Maximum gap between two faults of the same timeline.
@@ -68,9 +68,8 @@ pub struct Entry {
     /// File and line, such as `history.jsonl:12`.
     #[serde(rename = "place")]
     pub(crate) location: String,
-    /// The actor of the event, such as `process 17`, `n2` or `nemesis`.
     #[serde(rename = "who")]
-    pub(crate) actor: String,
+    pub(crate) actor: Actor,
     #[serde(rename = "what")]
     pub description: String,
     /// True if the finding cites this event as evidence.
@@ -338,7 +337,7 @@ fn node_log_entries(
             time_ns: line.time_ns - started_ns,
             timed: true,
             location: format!("{file}:{}", line.line),
-            actor: node.clone(),
+            actor: Actor::from(&node),
             description: line.text,
             cited: false,
             role: Role::Detail,

@@ -52,7 +52,7 @@ impl Builds {
 
     pub(super) fn lines(&self) -> Vec<String> {
         let recorded = self.recorded.as_ref().map_or_else(
-            || "an unknown build, because the input does not identify it".to_owned(),
+            || "a build whose commit and checksum the input does not show".to_owned(),
             Build::to_string,
         );
         let mut lines = self.warning.clone();

@@ -8,8 +8,10 @@ mod shrink;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use campaign::internal::replay::{Attempts, Parameter, Summary, Tally};
+use campaign::internal::replay::{Attempts, Parameter, Summary, Tally, commented};
 use campaign::internal::write_file;
+use checkers::internal::diagnosis::overview::overview;
+use checkers::internal::listed;
 use rig::internal::process::console::{Console, print, print_notice};
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
@@ -24,6 +26,9 @@ pub(super) use self::shrink::shrink;
 use super::runtime;
 use super::stored::print_json;
 use crate::cli::{Format, ReplayArgs};
+
+/// The most nodes that a warning names.
+const MAX_NODES: usize = 5;
 
 /// Reruns an incident and reports how often its anomalies reproduce.
 pub(super) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
@@ -119,6 +124,12 @@ fn origin_text(incident: &Incident<'_>, replay: &Replay) -> String {
     for fault in &replay.unsupported {
         row("omitted", &format!("`{fault}` events, which no step can repeat"));
     }
+    let overview = overview(&incident.input.history, &incident.findings);
+    let examined = overview.map(|it| it.examined).filter(|it| it.has_logs);
+    if let Some(nodes) = examined.map(|it| it.missing_nodes).filter(|it| !it.is_empty()) {
+        let nodes = listed(nodes, MAX_NODES);
+        row("warning", &format!("the logs of {nodes} are missing, and may show another cause"));
+    }
     if let Some(diagnosis) = &incident.diagnosis {
         row("diagnosis", &format!("{} ({})", diagnosis.anomaly, diagnosis.cause));
     }
@@ -133,6 +144,10 @@ fn origin_text(incident: &Incident<'_>, replay: &Replay) -> String {
 /// Returns the scenario file of `replay`, which expects the primary anomaly.
 fn scenario_text(incident: &Incident<'_>, replay: &Replay) -> Result<Option<String>, Failure> {
     let Some(mut scenario) = replay.scenario.clone() else { return Ok(None) };
+    if replay.hypothesis.is_some() {
+        let steps = scenario.parsed_steps().map_err(Failure::internal)?;
+        scenario.steps = commented(&steps, &scenario.lane);
+    }
     let target = incident.target.narrowed(incident.diagnosis.as_ref());
     if !target.anomalies.is_empty() {
         let expected = Expectation::anomalies(target.anomalies.clone());

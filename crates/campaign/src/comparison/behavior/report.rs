@@ -171,16 +171,17 @@ impl Report {
         // An undecided value that an entry accepts is listed as a difference.
         let listed = self.scenarios.iter().flat_map(|it| &it.undecided);
         let undecided: usize = listed.map(|it| it.steps.len()).sum();
-        format!(
-            "Scenarios: {}. Compared values: {} same, {} same after a longer wait, {} different, \
-             {} undecided, {} not compared.",
-            counts.join(", "),
-            count(Status::Same),
-            count(Status::Timing),
-            count(Status::Different) + count(Status::Undecided) - undecided,
-            undecided,
-            count(Status::Unobserved)
-        )
+        let values = [
+            (count(Status::Same), "same"),
+            (count(Status::Timing), "same once both systems had settled"),
+            (count(Status::Different) + count(Status::Undecided) - undecided, "different"),
+            (undecided, "undecided because they were still changing"),
+            (count(Status::Unobserved), "not observed"),
+        ];
+        let values = values.iter().filter(|(count, _)| *count > 0);
+        let values: Vec<_> = values.map(|(count, state)| format!("{count} {state}")).collect();
+        let values = if values.is_empty() { "none".to_owned() } else { values.join(", ") };
+        format!("Scenarios: {}. Results and partition states: {values}.", counts.join(", "))
     }
 
     fn build_lines(&self) -> impl Iterator<Item = String> {

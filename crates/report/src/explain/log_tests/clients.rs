@@ -95,7 +95,7 @@ fn trouble_has_ended_only_if_the_same_process_continued() {
         explain(&[&refused, &format!("10:05:00 INFO {pid} --- a.B : Idle")])
     };
     assert_has(&log(41), &["brief retries"], &[]);
-    assert_has(&log(57), &["unavailable brokers"], &["routine"]);
+    assert_has(&log(57), &["unavailable brokers"], &["minor"]);
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn exit_belongs_to_the_trouble_that_lasted_until_then() {
     assert_has(
         &log("10:00:37"),
         &["b1:9092 for at least 36.0 s", stopped],
-        &["routine", "1 unexplained"],
+        &["minor", "1 unexplained"],
     );
     assert_has(&log("10:20:00"), &["1 unexplained error"], &[stopped]);
 }
