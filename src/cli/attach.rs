@@ -211,6 +211,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn listed_flags_exist() {
+        for list in [OWN_CLUSTER_FLAGS, FAULT_FLAGS, NEW_TOPIC_FLAGS] {
+            crate::cli::given::assert_has_flags("test", list.split(' '));
+        }
+    }
+
+    #[test]
     fn bootstrap_servers_are_normalized_and_need_a_port() {
         assert_eq!(parse_bootstrap("SSL://a:1, [::1]:2,::1:3,").unwrap(), "a:1,[::1]:2,[::1]:3");
         for text in ["", "a", "::1", "[::1]", "a:65536", ":1", "user:hunter2@a:1"] {

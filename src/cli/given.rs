@@ -16,6 +16,19 @@ pub(crate) fn given_flags(words: impl IntoIterator<Item = std::ffi::OsString>) -
     command.find_subcommand(name).map(|command| flags_of(command, matches)).unwrap_or_default()
 }
 
+/// Checks a list that is matched against given flags. These have their current names, so an alias
+/// in the list would never match.
+#[cfg(test)]
+pub(super) fn assert_has_flags<'a>(command: &str, names: impl IntoIterator<Item = &'a str>) {
+    let mut root = Cli::command();
+    root.build();
+    let command = root.find_subcommand(command).unwrap();
+    for name in names {
+        let exists = command.get_arguments().any(|flag| flag.get_long() == Some(name));
+        assert!(exists, "`{command}` has no flag --{name}");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

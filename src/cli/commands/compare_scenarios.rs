@@ -19,7 +19,7 @@ use tracing::{info, warn};
 use crate::cli::{CompareArgs, Format, given_flags};
 
 /// The flags that apply. A scenario defines its own cluster, workload and faults.
-const FLAGS: &str = "scenarios experiments systems resume stored jobs accept markdown backend \
+const FLAGS: &str = "scenarios rounds systems resume stored jobs accept markdown backend \
     client system-config topic-config kafka-home kafka-image program stock-timeouts stock-jvm jvm-option \
     ready-limit probe-interval probe-jitter recovery-limit keep-data seed name results format quiet \
     verbose";
@@ -164,5 +164,15 @@ fn directory(args: &CompareArgs) -> Result<PathBuf, Failure> {
             }
             Ok(RunDir::create_beside(&args.test.results, name)?.path().to_owned())
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listed_flags_exist() {
+        crate::cli::given::assert_has_flags("compare", FLAGS.split(' '));
     }
 }

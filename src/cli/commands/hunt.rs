@@ -205,3 +205,13 @@ fn open_rounds(
         (search, _) => Ok(search),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listed_flags_exist() {
+        crate::cli::given::assert_has_flags("hunt", OWN.iter().copied());
+    }
+}

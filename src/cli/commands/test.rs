@@ -326,3 +326,13 @@ pub(super) fn versions(prepared: &Prepared) -> BTreeMap<String, String> {
     }
     versions
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listed_flags_exist() {
+        crate::cli::given::assert_has_flags("test", ALLOWED_WITH_PLAN.iter().copied());
+    }
+}

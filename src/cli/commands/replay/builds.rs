@@ -70,3 +70,13 @@ fn command_for(command: &str, incident: &Incident<'_>, system: &str) -> String {
     let start = [command, &incident.input.name, "--system", system].map(str::to_owned);
     sanitized(&command_line(&start.into_iter().chain(flags).collect::<Vec<_>>()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listed_flags_exist() {
+        crate::cli::given::assert_has_flags("replay", BUILD_FLAGS);
+    }
+}

@@ -492,3 +492,13 @@ fn recorded_plan(input: &Input) -> Result<Option<Plan>, Failure> {
     plan.queue.validate().map_err(|error| invalid(error.to_string()))?;
     Ok(Some(plan.portable()))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listed_flags_exist() {
+        crate::cli::given::assert_has_flags("replay", SCHEDULE_FLAGS);
+    }
+}
