@@ -31,9 +31,9 @@ pub(crate) fn scenarios_are_compared_and_reused() {
     let other = compare(&["--resume", "--system-config", "min.insync.replicas=1"], 0);
     assert_ne!(other["runs"], played["runs"]);
     assert_eq!(compare(&["--stored"], 0), played, "the runs with the first configs are kept");
-    // The round has no stored run, so the comparison is incomplete.
     for flag in ["--rounds", "--experiments"] {
-        assert_eq!(compare(&["--stored", flag, "1"], 2), played, "{flag}");
+        let round = compare(&["--stored", flag, "1"], 2);
+        assert_eq!([&round["scenario"], &round["outcome"]], ["round-1", "incomplete"], "{flag}");
     }
 }
 
