@@ -147,7 +147,8 @@ def measurements() -> list[Claim]:
         path = "target/evidence/history.jsonl"
         example = "cargo run --release --package highwater-checkers --example generate_history"
         read = functools.partial(results.checker_speed, operations)
-        setup = f"{example} {operations} 1 {path}"
+        # Otherwise the kernel writes the file back during the measurement.
+        setup = f"{example} {operations} 1 {path} && sync"
         claims.append(Claim("checkers", str(operations), f"check {path}", read, setup))
     return claims
 
