@@ -95,6 +95,6 @@ pub(crate) fn request_that_overlaps_reaches_the_broker_beside_its_retry() {
         let records = event["value"]["event"]["log"]["records"].as_array().into_iter().flatten();
         log.extend(records.map(|it| (it["offset"].as_u64(), it["id"].as_u64())));
     }
-    let copies = [2, 3, 4].map(|id| log.values().filter(|it| **it == Some(id)).count());
+    let copies = [1, 2, 3].map(|id| log.values().filter(|it| **it == Some(id)).count());
     assert_eq!(copies, [2, 1, 1]);
 }

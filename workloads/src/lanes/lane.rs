@@ -235,8 +235,17 @@ impl Lane {
     /// Sends a request on a connection of its own. It is recorded without a response, so the models
     /// let it take effect at any later time.
     async fn send_without_waiting(&mut self, request: Request) {
-        let role = role_of(&request);
-        let Ok((mut connection, route)) = self.routes.connect(role).await else { return };
+        let (role, mut retry) = (role_of(&request), Retry::within(self.retry_timeout()));
+        // Just after a topic's creation or an election, the broker for `role` is not known yet.
+        let (mut connection, route) = loop {
+            if let Ok(connected) = self.routes.connect(role).await {
+                break connected;
+            }
+            if self.unavailable.contains(&role) || !retry.again().await {
+                self.unavailable.insert(role);
+                return;
+            }
+        };
         self.used.insert(role);
         self.transactions.needs_new_epoch |= request.txn().is_some_and(|txn| !txn.v2);
         self.record(LaneEvent::Write(Write {
