@@ -61,7 +61,7 @@ pub(crate) fn unsettled_difference_is_found_and_can_be_accepted() {
     let template = fs::read_to_string(path("behavior/latest/differences.toml")).expect("a file");
     fs::write(path("ours.toml"), template.replace("\"\"", "'known'")).expect("a file");
     let text = compare(&["--stored", "--accept", &path("ours.toml")], 2);
-    assert!(text.contains("Deliberate: known") && text.contains("undecided: step"), "{text}");
+    assert!(text.contains("Accepted: known") && text.contains("undecided: step"), "{text}");
 }
 
 /// One broker has a lower limit for commit metadata, which only the fourth step meets.

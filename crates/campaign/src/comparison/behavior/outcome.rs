@@ -23,7 +23,7 @@ impl Outcome {
             Self::Different => "different",
             Self::Incomplete => "incomplete",
             Self::Undecided => "undecided",
-            Self::Deliberate => "deliberately different",
+            Self::Deliberate => "different but accepted",
             Self::Unsupported => "unsupported",
             Self::Same => "same",
         }

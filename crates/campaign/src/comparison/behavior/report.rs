@@ -135,7 +135,7 @@ impl Compared {
         let mut differences: Vec<_> = self.differences.iter().collect();
         differences.sort_by_key(|it| it.deliberate.as_deref());
         for group in differences.chunk_by(|one, other| one.deliberate == other.deliberate) {
-            lines.extend(group[0].deliberate.iter().map(|reason| format!("Deliberate: {reason}")));
+            lines.extend(group[0].deliberate.iter().map(|reason| format!("Accepted: {reason}")));
             lines.extend(group.iter().map(|it| it.describe(systems)));
         }
         lines

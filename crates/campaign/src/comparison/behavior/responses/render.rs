@@ -23,7 +23,7 @@ impl Responses {
         let count = |outcome| self.groups.iter().filter(|it| it.outcome == outcome).count();
         format!(
             "Lanes of {}: {}, with {} responses in {} of {} steps. Differences: {} new, {} \
-             undecided, {} deliberate, {} unsupported.",
+             undecided, {} accepted, {} unsupported.",
             systems.join(" and "),
             self.lanes,
             self.apis.iter().map(|api| api.responses).sum::<usize>(),
@@ -56,7 +56,7 @@ impl Responses {
         };
         self.groups.chunk_by(is_adjacent).map(|groups| {
             let heading = match (&groups[0].deliberate, groups[0].outcome) {
-                (Some(reason), _) => format!("Deliberate: {reason}"),
+                (Some(reason), _) => format!("Accepted: {reason}"),
                 (_, Outcome::Different) => {
                     format!("Different responses: {}", groups[0].harm.heading())
                 }
