@@ -1,6 +1,6 @@
 //! Groups the diagnosed occurrences of a run by the IDs that identify them, and by their defects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
 
@@ -35,14 +35,34 @@ fn cause_of(diagnosis: &Diagnosis) -> Option<String> {
     (diagnosis.basis != Basis::Unknown).then(|| diagnosis.cause.clone())
 }
 
-fn of_diagnosis(verdict: &Verdict, diagnosis: &Diagnosis, check: Option<String>) -> Violation {
+fn of_diagnosis(
+    verdict: &Verdict,
+    diagnosis: &Diagnosis,
+    check: Option<String>,
+    total: &str,
+) -> Violation {
     let (key, cause) = (diagnosis.partition.clone(), cause_of(diagnosis));
     Violation {
-        example: format!("{}. {}", diagnosis.extent(), diagnosis.summary),
+        example: format!("{}. {total}{}", diagnosis.extent(), diagnosis.summary),
         signature: cause.clone().or(check.clone()),
         cause,
         ..unsigned(verdict, &diagnosis.anomaly, &Example { check, key, ..Example::default() })
     }
+}
+
+/// Returns a sentence for each cause that lost several ranges, because an example shows only one.
+fn totals_by_cause<'a>(losses: &[&'a Diagnosis]) -> BTreeMap<&'a str, String> {
+    let mut totals = BTreeMap::<&str, (u64, u64)>::new();
+    for loss in losses.iter().filter(|it| it.lost_writes > 0) {
+        let (ranges, writes) = totals.entry(&loss.cause).or_default();
+        (*ranges, *writes) = (*ranges + 1, *writes + loss.lost_writes);
+    }
+    let several = totals.into_iter().filter(|(_, (ranges, _))| *ranges > 1);
+    several
+        .map(|(cause, (ranges, writes))| {
+            (cause, format!("The run lost {writes} writes in {ranges} such ranges. "))
+        })
+        .collect()
 }
 
 /// Returns the distinct violations in `history`, losses first. Checks the history again, because
@@ -80,8 +100,10 @@ pub(super) fn of_verdict(
     let mut losses: Vec<_> = incidents.iter().map(|it| &it.diagnosis).collect();
     let mut all = Vec::new();
     sort_by_loss(&mut losses);
+    let totals = totals_by_cause(&losses);
     for diagnosis in losses {
-        let violation = of_diagnosis(verdict, diagnosis, None);
+        let total = totals.get(diagnosis.cause.as_str()).filter(|_| diagnosis.lost_writes > 0);
+        let violation = of_diagnosis(verdict, diagnosis, None, total.map_or("", String::as_str));
         let (place, offsets) = (diagnosis.partition.as_deref(), diagnosis.offsets);
         let seen = Seen { place, offsets, events: bounds(&diagnosis.events), ..seen(&violation) };
         all.push((violation, seen));
@@ -89,7 +111,7 @@ pub(super) fn of_verdict(
     for diagnosis in application::diagnose(history, verdict) {
         let mut examples = verdict.anomalies[&diagnosis.anomaly].examples.iter();
         let check = examples.find(|it| is_of_application(it)).and_then(|it| it.check.clone());
-        let violation = of_diagnosis(verdict, &diagnosis, check);
+        let violation = of_diagnosis(verdict, &diagnosis, check, "");
         // Nothing on a partition's records can explain it.
         all.push((violation.clone(), Seen { kind: None, ..seen(&violation) }));
     }

@@ -554,6 +554,23 @@ fn loss_and_its_consequences_have_a_signature_only_if_the_cause_is_known() {
     assert_eq!(signatures_of(&unexplained), [None].into());
 }
 
+#[test]
+fn example_of_a_loss_gives_the_total_of_several_ranges() {
+    for (pause_ms, expected) in [(3_000, Some("The run lost 3 writes in 2 such ranges")), (0, None)]
+    {
+        let mut fixture = Fixture::default();
+        fixture.send(0, 10).send(1, 11).send(2, 12).wait_ms(pause_ms);
+        fixture.send(3, 13).send(4, 14).send(5, 15).read_at(&[(0, 10), (2, 12), (5, 15)]);
+        let found = violations(&fixture.history(), &Verdict::default(), |_, _| None);
+        let example = &found.iter().find(|it| it.anomaly == "lost-write").unwrap().example;
+        assert_eq!(
+            example.split(". ").find(|it| it.contains("such ranges")),
+            expected,
+            "{example}"
+        );
+    }
+}
+
 /// Builds a history in which each (check, before, after) differs across a restart.
 fn restart_changes(changes: &[(&str, &str, &str)]) -> Fixture {
     let observations = changes.iter().map(|(check, before, after)| {
