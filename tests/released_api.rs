@@ -2,6 +2,7 @@
 //! rest, but does not follow a re-export from another crate.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicU64;
 
 use highwater::checkers::{
     ApplicationLedger, CheckReport, Class, Durability, FailoverLedger, Gap, GapOrigin, Ledger,
@@ -10,6 +11,7 @@ use highwater::checkers::{
 };
 use highwater::history::broker::{BrokerChange, Damage};
 use highwater::history::{Capability, Effect, History, NodeEvent};
+use highwater::workloads::LiveStats;
 use highwater::workloads::plan::Compression;
 use highwater::{BackendKind, ClusterPlan, Exit, Failure, Plan, Probing, SystemDir, SystemKind};
 
@@ -71,6 +73,11 @@ fn results_and_events_keep_the_additions_of_877d77e4() {
     let _ = |it: Ledger| -> u64 { it.excused };
     let _ = |it: SituationReport| -> Option<Vec<String>> { it.operations };
     let _ = BrokerChange::SegmentDamage { offset: None, damage: Damage::NoSegment };
+}
+
+#[test]
+fn live_stats_keep_the_addition_of_c4ee98d0() {
+    let _: fn(&LiveStats) -> &AtomicU64 = |it| &it.empty_polls;
 }
 
 #[test]

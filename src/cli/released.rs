@@ -15,8 +15,8 @@ macro_rules! releases {
     };
 }
 
-const RELEASES: [(&str, &str); 6] =
-    releases!["b35f487", "7d970f6", "846ed543", "c959a88d", "8f52f42c", "877d77e4"];
+const RELEASES: [(&str, &str); 7] =
+    releases!["b35f487", "7d970f6", "846ed543", "c959a88d", "8f52f42c", "877d77e4", "c4ee98d0"];
 
 /// Returns everything in `listing` that the current command line rejects.
 fn rejected(listing: &str) -> Vec<String> {
