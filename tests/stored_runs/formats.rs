@@ -1,10 +1,12 @@
-//! Reads every file of `8f52f42c.tar.gz` and `877d77e4.tar.gz` in `tests/stored/` completely. Never
-//! edit those archives. The second has only the formats that were added after the first.
+//! Reads every file of `8f52f42c.tar.gz`, `877d77e4.tar.gz` and `c4ee98d0.tar.gz` in `tests/stored/`
+//! completely. Never edit those archives. Each has only the formats added after the previous one.
 //!
 //! | directory | origin |
 //! |---|---|
 //! | `making/` | the script that ran that commit, and its inputs |
 //! | `results/`, `state/` | what it stored, without logs, reports and most campaigns' runs |
+//! | `inherited/` | a night that accepted a finding of its baseline |
+//! | `covered/` | a shard on Kafka with an excerpt of its coverage, and the merged night |
 //! | `imports/` | the output of `import` and `check` for Kafka's logs, data files and tools |
 //! | `plans/` | the output of `test --print-plan` |
 //! | `inputs/` | that commit's scenarios and examples, and the TOML files that it prints |
@@ -14,19 +16,21 @@
 //! and proofs, and for faults on pods. That commit's types serialize them so. Its events do not
 //! form a history.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::{fs, io, thread};
 
+use campaign::internal::CoverageFiles;
 use campaign::internal::bisect::Bisection;
 use campaign::internal::comparison::behavior::Deliberate;
 use campaign::internal::findings::Ledger;
 use campaign::internal::known;
 use campaign::internal::night::{Entry, Manifest, Suite};
 use campaign::internal::prove::Proof;
+use campaign::internal::replay::{ClusterTrials, Trials as _};
 use campaign::internal::reporting::Report;
 use checkers::internal::Verdict;
-use highwater::Plan;
+use highwater::{Failure, Plan};
 use history::internal::ObserverKind;
 use history::internal::fault::{Evidence, FaultEvent};
 use history::{Draft, Event, Process};
@@ -37,8 +41,8 @@ use rig::internal::run::hooks::HookSource;
 use rig::internal::run::leftovers::Leftovers;
 use rig::internal::run::store::{RunDir, TestFile};
 use rig::internal::scenario::Scenario;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize as _, Serialize};
 use serde_json::{Value, json};
 
 use crate::archive::{assert_contains, assert_same_result, files_in, read_json, stored_by};
@@ -66,9 +70,11 @@ const READERS: &[(&str, Reader)] = &[
     (r"/report\.json", round_trip::<Report>),
     (r"/bisect\.json", round_trip::<Bisection>),
     (r"/build\.json", round_trip::<Build>),
+    (r"/shrink\.json", shrink_trials),
+    (r"/jacoco\.exec", execution_data),
     (r"/inputs/accept\.toml", accepted_differences),
     (r"/bench\.json", bench),
-    (r"/inputs/suite\.toml", suite),
+    (r"/inputs/suite(s/.*)?\.toml", suite),
     (r"/known(-issues)?\.toml", known_issues),
     (r"/hooks(/.*)?\.toml", hooks),
     (r"/(apps/.*|app)\.toml", application),
@@ -77,10 +83,10 @@ const READERS: &[(&str, Reader)] = &[
     (r"/existing\.properties", broker_config),
 ];
 
-const SCENARIOS: &str = r"/(scenarios/.*|scenario)\.toml";
+const SCENARIOS: &str = r"/(scenarios/.*|scenario|findings/.*/test)\.toml";
 
-/// The files that the tests in `runs.rs` read.
-const READ_BY_COMMANDS: &str = r"/(summary|cluster)\.json";
+/// The files that the tests in `runs.rs` and `follow_ups.rs` read.
+const READ_BY_COMMANDS: &str = r"/(summary|cluster)\.json|/methods\.tsv\.zst|/nightly/builds/.*";
 
 /// The script's inputs, the files that examples refer to, and results that no command reads again.
 const UNREAD: &str = concat!(
@@ -90,7 +96,7 @@ const UNREAD: &str = concat!(
 
 #[test]
 fn every_archived_file_is_read_completely() {
-    let directories = ["8f52f42c", "877d77e4"].map(stored_by);
+    let directories = ["8f52f42c", "877d77e4", "c4ee98d0"].map(stored_by);
     let files: Vec<_> = directories.iter().flat_map(|it| files_in(it.path())).collect();
     let name = |path: &Path| {
         let relative = directories.iter().find_map(|it| path.strip_prefix(it.path()).ok());
@@ -195,6 +201,33 @@ fn same_result(path: &Path) {
         }
     }
     assert_same_result(&path.to_string_lossy(), &now, &then);
+}
+
+/// Asserts that the trials of `shrink` keep their fields. Their type is private, so it is inferred.
+fn shrink_trials(path: &Path) {
+    fn read_as_result_of<A, T: Serialize + DeserializeOwned>(
+        _: impl AsyncFn(&mut ClusterTrials<'static>, A) -> Result<Vec<T>, Failure>,
+        stored: &Value,
+    ) -> Value {
+        json!(BTreeMap::<String, T>::deserialize(stored).expect("trials"))
+    }
+    let then = &read_json(path)["trials"];
+    let now = read_as_result_of(async |trials, trial| trials.run(&[], trial).await, then);
+    assert_contains(&path.to_string_lossy(), &now, then);
+}
+
+/// Asserts that merging stored coverage into a file without classes keeps every probe.
+fn execution_data(path: &Path) {
+    const HEADER_BYTES: usize = 5;
+    let (run, then) = (tempfile::tempdir().expect("a directory"), fs::read(path).expect("a file"));
+    let [stored, node] =
+        ["executed/jacoco.exec", "n1/coverage/1.exec"].map(|it| run.path().join(it));
+    for (file, bytes) in [(&stored, &then[..HEADER_BYTES]), (&node, &then)] {
+        fs::create_dir_all(directory_of(file)).expect("a directory");
+        fs::write(file, bytes).expect("a file");
+    }
+    CoverageFiles::of(run.path()).add(run.path());
+    assert_eq!(fs::read(stored).expect("a file"), then, "{}", path.display());
 }
 
 fn bench(path: &Path) {

@@ -3,6 +3,7 @@
 
 mod archive;
 mod facts;
+mod follow_ups;
 mod formats;
 mod incidents;
 mod program;

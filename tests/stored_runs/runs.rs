@@ -4,6 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
+use campaign::internal::comparison::behavior::different_run;
 use serde_json::Value;
 
 use crate::archive::{assert_contains, assert_same_result, read_json, stored_by};
@@ -70,6 +71,26 @@ fn shards_stored_by_8f52f42c_merge_to_the_same_summary() {
     // This is the host that merges.
     then.as_object_mut().expect("an object").remove("host");
     assert_contains("summary", &now.parse().expect("JSON"), &then);
+}
+
+#[test]
+fn shard_stored_by_c4ee98d0_merges_to_the_same_coverage() {
+    let directory = stored_by("c4ee98d0");
+    let stored = directory.path().join("covered");
+    let results = format!("--results={}/merged", directory.path().display());
+    let arguments = ["nightly", "merge", "--format=json", &results];
+    let now: Value =
+        stdout_of(&arguments, &stored.join("nightly-shard-1-of-1"), 0).parse().expect("JSON");
+    let then = read_json(&stored.join("nightly/latest/summary.json"));
+    assert!(then["coverage"].is_object());
+    assert_contains("coverage", &now["coverage"], &then["coverage"]);
+}
+
+#[test]
+fn comparison_stored_by_c4ee98d0_names_a_run_that_differed() {
+    let directory = stored_by("c4ee98d0");
+    let comparison = directory.path().join("results/behavior/20270103T160202.212Z");
+    assert!(different_run(&comparison).is_some());
 }
 
 #[test]

@@ -1,0 +1,82 @@
+//! Commands on the follow-ups and kept builds that `c4ee98d0` stored for a fork. Its builds are the
+//! scripts `v1` to `v4`, and `v3` introduced the finding.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use campaign::internal::findings::Ledger;
+use rig::internal::run::build::Build;
+use serde::Deserialize as _;
+use serde_json::json;
+
+use crate::archive::{assert_contains, files_in, read_json, stored_by};
+use crate::program::stdout_of;
+
+const FINDING: &str = "cf02f6d8";
+
+fn show_finding(results: &Path) -> String {
+    stdout_of(&["findings", "show", FINDING, "--results"], results, 0)
+}
+
+#[test]
+fn stored_follow_up_keeps_its_conclusions_and_its_test() {
+    let directory = stored_by("c4ee98d0");
+    let results = directory.path().join("results");
+    let night = stdout_of(&["show"], &results.join("nightly/latest/summary.json"), 0);
+    for text in [show_finding(&results), night] {
+        for conclusion in ["only in this build", "first bad v3, last good v2", "a test of 2 steps"]
+        {
+            assert!(text.contains(conclusion), "{conclusion}: {text}");
+        }
+    }
+    let ledger = Ledger::read(&results).expect("a ledger");
+    assert!(ledger.find(FINDING).expect("a finding").regression_test(&results).is_some());
+    let explained = stdout_of(&["explain", FINDING, "--results"], &results, 0);
+    assert!(explained.contains("isr.member-lost-records"), "{explained}");
+}
+
+#[test]
+fn finding_accepted_for_a_stored_baseline_stays_accepted() {
+    let directory = stored_by("c4ee98d0");
+    let results = directory.path().join("inherited");
+    let file = results.join("nightly/findings.json");
+    let mut ledger = read_json(&file);
+    // The stored acceptance ends after 90 days.
+    ledger["findings"][0]["acceptance"]["until"] = json!("2099-01-01");
+    fs::write(file, ledger.to_string()).expect("a file");
+    let shown = show_finding(&results);
+    for expected in ["accepted until 2099-01-01", "also in the baseline:"] {
+        assert!(shown.contains(expected), "{expected}: {shown}");
+    }
+    // A night withdraws the acceptance if its baseline has another identity.
+    let finding = &ledger["findings"][0];
+    let baseline = Build::deserialize(&finding["follow_up"]["baseline"]["build"]).expect("a build");
+    assert_eq!(baseline.identity(), finding["acceptance"]["baseline"]["build"]);
+}
+
+#[test]
+fn stored_builds_stay_when_another_is_kept() {
+    let directory = stored_by("c4ee98d0");
+    let root = directory.path();
+    let (builds, fork) = (root.join("results/nightly/builds"), root.join("fork"));
+    let (files, then) = (files_in(&builds), read_json(&builds.join("builds.json")));
+    // Copying makes it executable.
+    fs::copy(files.iter().find(|it| it.ends_with("build")).expect("a build"), &fork)
+        .expect("a copy");
+    fs::write(fork, "#!/bin/sh\n").expect("a file");
+    let output = Command::new(env!("CARGO_BIN_EXE_highwater"))
+        .args(["nightly", "fetch", "making/fork.toml", "--results=results", "--build-label=v5"])
+        .current_dir(root)
+        .env("XDG_CACHE_HOME", root.join("cache"))
+        .output()
+        .expect("the command runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let mut now = read_json(&builds.join("builds.json"));
+    let added = now["builds"].as_array_mut().and_then(Vec::pop).expect("a build");
+    assert_eq!(added["build"]["label"], "v5");
+    assert_contains("builds.json", &now, &then);
+    for file in files {
+        assert!(file.exists(), "{} was removed", file.display());
+    }
+}
