@@ -141,15 +141,34 @@ impl Diagnosis {
     }
 }
 
+/// What one cause has lost in a run.
+#[derive(Clone, Copy, Default)]
+pub(super) struct LossTotal {
+    pub(super) ranges: u64,
+    pub(super) writes: u64,
+}
+
+pub(super) fn totals_by_cause(losses: &[impl Borrow<Diagnosis>]) -> BTreeMap<String, LossTotal> {
+    let mut totals: BTreeMap<String, LossTotal> = BTreeMap::new();
+    for it in losses.iter().map(Borrow::borrow) {
+        let total = totals.entry(it.cause.clone()).or_default();
+        total.ranges += u64::from(it.lost_writes > 0);
+        total.writes += it.lost_writes;
+    }
+    totals
+}
+
 /// Puts the cause that lost the most writes first, and an unknown one after its equals.
 pub(super) fn sort_by_loss(losses: &mut [impl Borrow<Diagnosis>]) {
-    let mut totals: BTreeMap<String, u64> = BTreeMap::new();
-    for it in losses.iter().map(Borrow::borrow) {
-        *totals.entry(it.cause.clone()).or_default() += it.lost_writes;
-    }
+    let totals = totals_by_cause(losses);
     losses.sort_by_cached_key(|it| {
         let it @ Diagnosis { cause, lost_writes, .. } = it.borrow();
-        (Reverse(totals[cause]), it.known_cause().is_none(), cause.clone(), Reverse(*lost_writes))
+        (
+            Reverse(totals[cause].writes),
+            it.known_cause().is_none(),
+            cause.clone(),
+            Reverse(*lost_writes),
+        )
     });
 }
 

@@ -1,12 +1,12 @@
 //! Groups the diagnosed occurrences of a run by the IDs that identify them, and by their defects.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use history::History;
 
 use super::application::{self, is_of_application};
 use super::broker_files::broker_logs::BrokerLogs;
-use super::finding::{Basis, Diagnosis, sort_by_loss};
+use super::finding::{Basis, Diagnosis, LossTotal, sort_by_loss, totals_by_cause};
 use super::history_lines::cited_by_line;
 use super::identity::{DefectId, defect_name};
 use super::incident::bounds;
@@ -39,30 +39,20 @@ fn of_diagnosis(
     verdict: &Verdict,
     diagnosis: &Diagnosis,
     check: Option<String>,
-    total: &str,
+    total: Option<&LossTotal>,
 ) -> Violation {
     let (key, cause) = (diagnosis.partition.clone(), cause_of(diagnosis));
+    // An example shows only one range.
+    let total = total.filter(|it| it.ranges > 1).map(|LossTotal { ranges, writes }| {
+        format!("The run lost {writes} writes in {ranges} such ranges")
+    });
+    let sentences = [Some(diagnosis.extent()), total, Some(diagnosis.summary.clone())];
     Violation {
-        example: format!("{}. {total}{}", diagnosis.extent(), diagnosis.summary),
+        example: sentences.into_iter().flatten().collect::<Vec<_>>().join(". "),
         signature: cause.clone().or(check.clone()),
         cause,
         ..unsigned(verdict, &diagnosis.anomaly, &Example { check, key, ..Example::default() })
     }
-}
-
-/// Returns a sentence for each cause that lost several ranges, because an example shows only one.
-fn totals_by_cause<'a>(losses: &[&'a Diagnosis]) -> BTreeMap<&'a str, String> {
-    let mut totals = BTreeMap::<&str, (u64, u64)>::new();
-    for loss in losses.iter().filter(|it| it.lost_writes > 0) {
-        let (ranges, writes) = totals.entry(&loss.cause).or_default();
-        (*ranges, *writes) = (*ranges + 1, *writes + loss.lost_writes);
-    }
-    let several = totals.into_iter().filter(|(_, (ranges, _))| *ranges > 1);
-    several
-        .map(|(cause, (ranges, writes))| {
-            (cause, format!("The run lost {writes} writes in {ranges} such ranges. "))
-        })
-        .collect()
 }
 
 /// Returns the distinct violations in `history`, losses first. Checks the history again, because
@@ -103,7 +93,7 @@ pub(super) fn of_verdict(
     let totals = totals_by_cause(&losses);
     for diagnosis in losses {
         let total = totals.get(diagnosis.cause.as_str()).filter(|_| diagnosis.lost_writes > 0);
-        let violation = of_diagnosis(verdict, diagnosis, None, total.map_or("", String::as_str));
+        let violation = of_diagnosis(verdict, diagnosis, None, total);
         let (place, offsets) = (diagnosis.partition.as_deref(), diagnosis.offsets);
         let seen = Seen { place, offsets, events: bounds(&diagnosis.events), ..seen(&violation) };
         all.push((violation, seen));
@@ -111,7 +101,7 @@ pub(super) fn of_verdict(
     for diagnosis in application::diagnose(history, verdict) {
         let mut examples = verdict.anomalies[&diagnosis.anomaly].examples.iter();
         let check = examples.find(|it| is_of_application(it)).and_then(|it| it.check.clone());
-        let violation = of_diagnosis(verdict, &diagnosis, check, "");
+        let violation = of_diagnosis(verdict, &diagnosis, check, None);
         // Nothing on a partition's records can explain it.
         all.push((violation.clone(), Seen { kind: None, ..seen(&violation) }));
     }
