@@ -172,6 +172,11 @@ fn whole_runs() -> Vec<Trial> {
         runs::broker_starts_after_the_first_commit,
     ));
     trials.push(trial(
+        "runs::late_fault_of_a_script_lasts_as_long_as_planned",
+        &[Namespaces],
+        runs::late_fault_of_a_script_lasts_as_long_as_planned,
+    ));
+    trials.push(trial(
         "runs::starts_from_a_private_mount",
         &[Namespaces],
         runs::starts_from_a_private_mount,

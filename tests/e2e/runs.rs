@@ -20,8 +20,7 @@ const UNPRIVILEGED_ID: u32 = 65534;
 /// reproduces it.
 pub(crate) fn valid_and_recheck_agrees(system: &str, backend: &str) {
     let results = TestDir::new();
-    // Each fault targets a leader. A late one still lasts for half of its 7 s, which outlasts the
-    // 3 s send timeout.
+    // Each fault targets a leader, and outlasts the 3 s send timeout even if it starts late.
     let script = "1s pause leader as p; 8s heal p; 10s kill leader as k; 17s heal k; \
                   19s partition clients-from-leader as c; 26s heal c";
     let run = Running::start(
@@ -48,6 +47,17 @@ pub(crate) fn valid_and_recheck_agrees(system: &str, backend: &str) {
     assert!(output_text(&listed).contains("valid"), "{}", output_text(&listed));
     let shown = highwater(&["show", "--results", &results.path().to_string_lossy()]);
     assert!(output_text(&shown).contains("VALID"), "{}", output_text(&shown));
+}
+
+/// The pause must wait for its node to restart, which takes three of its seven seconds.
+pub(crate) fn late_fault_of_a_script_lasts_as_long_as_planned() {
+    let results =
+        stays_valid("8500ms", "500ms kill n1 as k; 1s pause n1 as p; 4s heal k; 8s heal p");
+    let verdict = json(results.path(), "verdict.json");
+    let windows = verdict["stats"]["fault_windows"].as_array().expect("windows");
+    let pause = windows.iter().find(|it| it["fault"] == "pause").expect("the pause took effect");
+    let [start, end] = ["start_ns", "end_ns"].map(|it| pause[it].as_u64().expect("a time"));
+    assert!(end - start >= 6_900_000_000, "{pause}");
 }
 
 /// Every lane is valid although a broker is down for part of the run.

@@ -46,7 +46,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use self::queue::{Queued, overdue_faults, postpone_heal, retry};
+use self::queue::{Queued, overdue_faults, retry};
 use self::scope::Scope;
 use self::steering::Steering;
 use self::upgrade::{RemainingUpgrade, ensure};
@@ -143,6 +143,8 @@ pub struct Interpreter<'a> {
     limit: Option<(Deadline, Duration)>,
     /// Time zero of the program's clock.
     origin: Cell<Instant>,
+    /// The latest time zero to which late faults may move the clock.
+    latest_origin: Instant,
     last_id: Cell<u64>,
     signals: watch::Sender<Signals>,
 }
@@ -167,10 +169,17 @@ impl<'a> Interpreter<'a> {
                 Mode::Scenario(limit) => Some((Deadline::after(limit), limit)),
                 Mode::Episodes | Mode::Schedule => None,
             },
+            latest_origin: Instant::now(),
             origin: Cell::new(Instant::now()),
             last_id: Cell::new(0),
             signals: watch::Sender::default(),
         }
+    }
+
+    /// Lets late faults delay the rest of the program, and its end, by up to `max_delay` in all.
+    #[must_use]
+    pub fn with_max_delay(self, max_delay: Duration) -> Self {
+        Self { latest_origin: self.latest_origin + max_delay, ..self }
     }
 
     /// Runs `program` until it ends or `interrupted` resolves. Its faults may still be active.
@@ -309,7 +318,7 @@ impl<'a> Interpreter<'a> {
             {
                 retry(&mut queue, queued, self.origin.get().elapsed());
             } else if step.id.is_some_and(|id| self.runner.is_active(id)) {
-                postpone_heal(&mut queue, step, self.origin.get().elapsed());
+                self.preserve_duration(&mut queue, step);
             }
         }
         let overdue = overdue_faults(&queue, self.origin.get().elapsed());

@@ -28,6 +28,16 @@ pub(super) fn retry<'p>(queue: &mut VecDeque<Queued<'p>>, injection: Queued<'p>,
     }
 }
 
+/// Returns by how much the fault of `injection`, which took effect at `now`, would be shorter than
+/// planned. Every injection takes some time, so up to a tenth of the fault counts as zero.
+pub(super) fn shortfall(queue: &VecDeque<Queued<'_>>, injection: &Step, now: Duration) -> Duration {
+    let late = injection.time().zip(injection.id).and_then(|(start, id)| {
+        let end = queue.iter().find(|it| it.step.action == Action::Heal(id))?.due?;
+        now.checked_sub(start).filter(|late| *late > end.saturating_sub(start) / 10)
+    });
+    late.unwrap_or_default()
+}
+
 /// Lets a fault that took effect late, at `now`, last for at least half of its planned duration.
 pub(super) fn postpone_heal(queue: &mut VecDeque<Queued<'_>>, injection: &Step, now: Duration) {
     let (Some(start), Some(id)) = (injection.time(), injection.id) else { return };
@@ -60,6 +70,16 @@ mod tests {
             postpone_heal(&mut queue, injection, Duration::from_secs(now));
             assert_eq!(queue[0].due, Some(Duration::from_secs(expected)));
         }
+    }
+
+    #[test]
+    fn shortfall_is_the_delay_of_a_fault_that_would_lose_more_than_a_tenth() {
+        let program: Program =
+            "at 10s: try inject pause one seed=1 as 1\nat 40s: try heal 1".parse().unwrap();
+        let (injection, step) = (&program.steps[0], &program.steps[1]);
+        let queue = [Queued { number: 2, step, due: step.time() }].into();
+        let at = |now| shortfall(&queue, injection, Duration::from_secs(now)).as_secs();
+        assert_eq!([8, 13, 14, 50].map(at), [0, 0, 4, 40]);
     }
 
     #[test]

@@ -7,9 +7,9 @@ use std::time::Duration;
 use cluster::deadline::Deadline;
 use history::NodeEvent;
 use tokio::sync::broadcast::error::RecvError;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 
-use super::queue::Queued;
+use super::queue::{Queued, postpone_heal, shortfall};
 use super::{Interpreter, Logged};
 use crate::program::step::{Action, Start, Step};
 use crate::program::step_error::StepError;
@@ -23,6 +23,15 @@ impl Interpreter<'_> {
         {
             hooks.set_heal_time(id, due.into_std());
         }
+    }
+
+    /// Keeps the fault of `injection` from being short if it took effect late. Sets the clock of all
+    /// tracks back as far as the program may be delayed, and beyond that postpones only the heal.
+    pub(super) fn preserve_duration(&self, queue: &mut VecDeque<Queued<'_>>, injection: &Step) {
+        let origin = self.origin.get();
+        let max_delay = self.latest_origin.saturating_duration_since(origin);
+        self.origin.set(origin + shortfall(queue, injection, origin.elapsed()).min(max_delay));
+        postpone_heal(queue, injection, self.origin.get().elapsed());
     }
 
     /// Waits for the first step of `queue` to start, or for a trigger that starts a later one.
@@ -67,9 +76,13 @@ impl Interpreter<'_> {
     }
 
     async fn sleep_until(&self, time: Duration) {
-        match self.origin.get().checked_add(time) {
-            Some(instant) => sleep_until(instant).await,
-            None => pending().await,
+        // Another track may set the clock back meanwhile.
+        loop {
+            match self.origin.get().checked_add(time) {
+                Some(instant) if instant <= Instant::now() => return,
+                Some(instant) => sleep_until(instant).await,
+                None => pending().await,
+            }
         }
     }
 

@@ -475,7 +475,11 @@ impl Run<'_> {
         if plan.scenario.is_some() && plan.probing.interval_ms > 0 {
             player.probe().await;
         }
-        let interpreter = Interpreter::new(runner, &player, &logged, mode, plan.seed);
+        let mut interpreter = Interpreter::new(runner, &player, &logged, mode, plan.seed);
+        // A script's author chose each duration. On a user's cluster, the time limit comes first.
+        if !plan.nemesis.script.is_empty() && self.attachment.is_none() {
+            interpreter = interpreter.with_max_delay(Duration::from_millis(MAX_DELAY_MS));
+        }
         let upgrade = interpreter.run(program, stopped).await;
         // Stopping the load waits for pending sends, which must not prolong a user's outage, an episode
         // for the long delivery timeout of a steered run, or a scenario that has missed its state.
