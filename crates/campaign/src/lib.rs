@@ -71,9 +71,9 @@ pub mod internal {
         pub use crate::directories::subdirectories;
         pub use crate::night::{
             Cell, Entry, FollowUpPlan, FollowUps, Frame, GENERATED, Manifest, Night, SUMMARY_FILE,
-            Store, Suite, Summary, built_in, cells_of_shard, conclude, entries, explain_findings,
-            fetch, junit, keep, label_builds, merge, night_names, point, prepare_cells, progress,
-            run, stored_report, summary, trend,
+            Store, Suite, Summary, built_in, cells_of_shard, conclude, end, entries,
+            explain_findings, fetch, junit, keep, label_builds, merge, night_names, point,
+            prepare_cells, progress, run, stored_report, summary, trend,
         };
     }
     pub mod notify {

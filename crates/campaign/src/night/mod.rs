@@ -19,6 +19,7 @@
 //! | `untested.rs` | cells without a verdict | yes |
 //! | `shortfall.rs` | systems whose steered runs reached too few situations | yes |
 //! | `triage.rs` | which findings are known, and which scenarios to repeat | yes |
+//! | `ending.rs` | the steps after the last run, which are the next three files | no |
 //! | `conclusion.rs` | updates the entries and the ledger of findings | no |
 //! | `follow_up.rs` | spends the end of the budget on the open findings | no |
 //! | `reproducer.rs` | runs `shrink` and `explain` for them | no |
@@ -30,6 +31,7 @@
 mod agenda;
 mod cell;
 mod conclusion;
+mod ending;
 mod entry;
 mod executed;
 mod follow_up;
@@ -39,6 +41,8 @@ mod kept;
 mod merge;
 mod news;
 mod outline;
+#[cfg(test)]
+mod recorded_tests;
 mod reproducer;
 mod run;
 mod scratch;
@@ -59,6 +63,7 @@ mod untested;
 
 pub use cell::{Cell, cells_of_shard};
 pub use conclusion::conclude;
+pub use ending::end;
 pub use entry::{Entry, entries};
 pub use follow_up::FollowUps;
 pub use host::{fetch, keep, label_builds, prepare_cells};

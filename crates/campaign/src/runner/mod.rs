@@ -11,6 +11,7 @@
 //! | `optional_clients.rs` | sets up the client drivers that seeds may choose | no |
 //! | `plan_job.rs` | stores a plan for a child process | no |
 //! | `process.rs` | executes one run, or another command, in a child process | no |
+//! | `recorded.rs` | in tests, returns a recorded run instead | no |
 //! | `assess.rs` | reads and diagnoses the results of a job | no |
 //! | `ending.rs` | what the end of a process adds to its evidence; checks unfinished runs | no |
 //! | `pool.rs` | executes runs concurrently | no |
@@ -29,6 +30,8 @@ mod plan_job;
 mod pool;
 mod pressure;
 mod process;
+#[cfg(test)]
+pub(crate) mod recorded;
 mod repeat;
 mod scheduler;
 mod shard;

@@ -15,6 +15,8 @@ use serde_json::{Value as Json, json};
 
 use super::job::{Job, Timeout};
 
+pub(super) const PLAN_FILE: &str = "plan.json";
+
 /// Empties `dir`, stores `plan` in it, and returns the job that runs the plan.
 pub fn plan_job(plan: &Plan, dir: PathBuf) -> Result<Job, Failure> {
     // Ignore the error: the directory exists only if an interrupted campaign left it behind.
@@ -34,7 +36,7 @@ pub(crate) fn resolve_plans(patch: &PlanPatch, scenarios: &[Scenario]) -> Result
 
 /// Stores `plan` in `dir`, and returns the flag that runs it.
 pub(crate) fn store_plan(plan: &Json, dir: &Path) -> Result<String, Failure> {
-    let file = dir.join("plan.json");
+    let file = dir.join(PLAN_FILE);
     write_file(&file, &plan.to_string())?;
     Ok(format!("--plan={}", file.display()))
 }

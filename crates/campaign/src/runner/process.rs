@@ -65,22 +65,7 @@ pub(crate) async fn execute(
             }
         }
     }
-    let mut child = spawn(&args, &job.dir).map_err(failed)?;
-    let pid = pid_of(&child);
-    let mut was_aborted = false;
-    let status = tokio::select! {
-        biased;
-        status = child.wait() => Some(status.map_err(failed)?),
-        () = stop => {
-            was_aborted = true;
-            abort(&mut child, pid).await
-        }
-        () = tokio::time::sleep(job.timeout.wall_time()) => None,
-        never = forward_signals(interrupts, pid) => match never {},
-    };
-    if status.is_none() {
-        child.kill().await.map_err(failed)?;
-    }
+    let Ended { status, was_aborted } = run(&args, job, interrupts, stop).await.map_err(failed)?;
     let output = fs::read(job.dir.join(OUTPUT_FILE)).unwrap_or_default();
     let output = String::from_utf8_lossy(&output);
     let (took, interrupted) = (started.elapsed(), was_aborted || interrupts.is_stopped());
@@ -108,6 +93,43 @@ pub(crate) async fn execute(
     let is_issue = |finding: &Finding| known.as_ref().is_some_and(|it| it.matches(finding));
     let record = RunRecord::new(termination.complete(&assessed), assessed.assessment, &is_issue);
     Ok(RunRecord { last_line: termination.last_line, dir: job.dir.clone(), took, ..record })
+}
+
+/// How a job's process ended.
+struct Ended {
+    /// `None` if it was killed.
+    status: Option<ExitStatus>,
+    was_aborted: bool,
+}
+
+/// Runs this program with `args`, which stores its runs and its output in the job's directory.
+async fn run(
+    args: &[String],
+    job: &Job,
+    interrupts: &Interrupts,
+    stop: impl Future<Output = ()>,
+) -> io::Result<Ended> {
+    #[cfg(test)]
+    if let Some(status) = super::recorded::play(&job.dir) {
+        return Ok(Ended { status: Some(status), was_aborted: false });
+    }
+    let mut child = spawn(args, &job.dir)?;
+    let pid = pid_of(&child);
+    let mut was_aborted = false;
+    let status = tokio::select! {
+        biased;
+        status = child.wait() => Some(status?),
+        () = stop => {
+            was_aborted = true;
+            abort(&mut child, pid).await
+        }
+        () = tokio::time::sleep(job.timeout.wall_time()) => None,
+        never = forward_signals(interrupts, pid) => match never {},
+    };
+    if status.is_none() {
+        child.kill().await?;
+    }
+    Ok(Ended { status, was_aborted })
 }
 
 /// Returns the last line of `output`, or the first line of the error that ended the run. An error
@@ -140,6 +162,9 @@ fn spawn(args: &[String], dir: &Path) -> io::Result<Child> {
 }
 
 fn command(args: &[String]) -> io::Result<Command> {
+    if cfg!(test) {
+        return Err(io::Error::other("a unit test cannot start the program"));
+    }
     let mut command = Command::new(std::env::current_exe()?);
     command
         .env(PARENT, std::process::id().to_string())

@@ -23,7 +23,7 @@ use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::process::quoting::shell_path;
 use rig::internal::process::text_file::written_text;
-use rig::internal::run::store::{can_store_in, near, now_text};
+use rig::internal::run::store::{can_store_in, now_text};
 use tokio::sync::watch;
 use tracing::info;
 
@@ -200,21 +200,8 @@ fn execute(
         })
         .await
     })?;
-    // A night that tested two builds stays unfinished, so that it neither passes nor merges.
-    let replaced = night.manifest.software.replaced();
-    let frame = Frame {
-        ended_early: replaced
-            .map(|it| format!("{it} was replaced during the night"))
-            .or(over.ended_early),
-        interrupted: over.interrupted || replaced.is_some(),
-        evicted: over.evicted.iter().map(|run| near(run)).collect(),
-        ..Frame::of(dir, &night.manifest, over.spent_ms)
-    };
-    let mut frame = conclude(results, &night.manifest, &mut over.done, &night.nights, frame)?;
-    if let Some(follow_ups) = follow_ups.filter(|_| !frame.interrupted) {
-        frame = runtime.block_on(follow_ups.run(night, &mut over.done, frame, &interrupts))?;
-    }
-    let frame = runtime.block_on(explain_findings(results, frame, &interrupts))?;
+    let ending = night::end((night, follow_ups), results, dir, &mut over, &interrupts);
+    let frame = runtime.block_on(ending)?;
     output.finish(results, &summary(&cells, &over.done, &night.nights, frame))
 }
 
