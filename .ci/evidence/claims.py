@@ -145,7 +145,7 @@ def measurements() -> list[Claim]:
     claims.append(Claim("responses", "lanes", compare, results.responses, is_long=True))
     for operations in (10**6, 10**7):
         path = "target/evidence/history.jsonl"
-        example = "cargo run --release --package highwater-checkers --example generate_history"
+        example = "cargo run --release --package highwater-tools --example generate_history"
         read = functools.partial(results.checker_speed, operations)
         # Otherwise the kernel writes the file back during the measurement.
         setup = f"{example} {operations} 1 {path} && sync"

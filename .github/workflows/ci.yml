@@ -4,7 +4,7 @@ on:
   pull_request:
   push:
     branches: [main]
-  # These run everything, with the vendored OpenSSL. A commit runs one shard of the slow tests.
+  # These run everything, with the vendored OpenSSL. A commit runs one shard of the tests that take turns.
   schedule:
     - cron: "17 2 * * *"
   workflow_dispatch:

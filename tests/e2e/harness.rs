@@ -1,13 +1,22 @@
 //! Tests how the harness schedules and shards tests.
 
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+use std::{env, fs};
+
 use libtest_mimic::Trial;
 
 use crate::needs::queue::{Load, Queue};
-use crate::needs::shard::Shard;
+use crate::needs::shard::{SHARD, Shard};
 use crate::needs::trial;
+use crate::selection::{ALWAYS, CHANGES, SUBJECTS};
 
 pub(crate) fn trials() -> Vec<Trial> {
-    let cases: [(&str, fn()); 4] = [
+    let cases: [(&str, fn()); 7] = [
+        ("eight_shards_of_ci_run_every_test", eight_shards_of_ci_run_every_test),
+        ("change_adds_only_the_tests_of_its_subject", change_adds_only_the_tests_of_its_subject),
+        ("subjects_exist", subjects_exist),
         ("cores_and_test_threads_limit_the_load", cores_and_test_threads_limit_the_load),
         ("serial_tests_overlap_only_with_others", serial_tests_overlap_only_with_others),
         ("each_test_is_in_one_shard", each_test_is_in_one_shard),
@@ -63,4 +72,60 @@ fn changed_scenario_is_in_every_shard() {
     assert_eq!(selected("1/1", &[]), library);
     assert_eq!(selected("1/4", &[]), ["a", "c"]);
     assert_eq!(selected("1/4", &["b", "deleted"]), ["a", "b/one", "b/two", "c"]);
+}
+
+/// Returns the tests that this program would run with only these `variables` of the harness.
+fn selected(variables: &[(&str, &str)], includes_ignored: bool) -> BTreeSet<String> {
+    let mut program = Command::new(env::current_exe().unwrap());
+    program.env_remove(SHARD).env_remove(CHANGES).env_remove("HIGHWATER_EXCEPT");
+    program.envs(variables.iter().copied()).arg("--list");
+    let output = program.args(includes_ignored.then_some("--include-ignored")).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let text = String::from_utf8(output.stdout).unwrap();
+    let names = text.lines().filter_map(|line| {
+        let name = line.strip_suffix(": test")?;
+        name.strip_prefix("[long] ").map_or(Some(name), |it| includes_ignored.then_some(it))
+    });
+    names.map(str::to_owned).collect()
+}
+
+/// Combines the two commands of `.ci/run`: that of the clean root, and that for the other tests.
+fn eight_shards_of_ci_run_every_test() {
+    let all = selected(&[], true);
+    let shards = (1..=8).map(|number| {
+        let shard = (SHARD, &*format!("{number}/8"));
+        &selected(&[shard], false) | &selected(&[shard, ("HIGHWATER_EXCEPT", "namespaces")], true)
+    });
+    let shards: Vec<_> = shards.collect();
+    let by_default = selected(&[], false);
+    assert!(by_default.len() < all.len() / 2, "{by_default:?}");
+    for name in &all {
+        let expected = if by_default.contains(name) || ALWAYS.contains(&&**name) { 8 } else { 1 };
+        assert_eq!(shards.iter().filter(|it| it.contains(name)).count(), expected, "{name}");
+    }
+}
+
+fn change_adds_only_the_tests_of_its_subject() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let (shard, changes) = ((SHARD, "3/8"), (CHANGES, file.path().to_str().unwrap()));
+    let before = selected(&[shard], false);
+    let mut of_watch = selected(&[], true);
+    of_watch.retain(|name| name.starts_with("watch::"));
+    for (path, is_subject) in
+        [("src/watch/mod.rs", true), ("tests/e2e/watch.rs", true), ("src/watcher.rs", false)]
+    {
+        fs::write(&file, format!("README.md\n{path}\n")).unwrap();
+        let expected = if is_subject { &before | &of_watch } else { before.clone() };
+        assert_eq!(selected(&[shard, changes], false), expected, "{path}");
+    }
+}
+
+fn subjects_exist() {
+    let all = selected(&[], true);
+    for (module, paths) in SUBJECTS {
+        assert!(all.iter().any(|name| name.starts_with(&format!("{module}::"))), "{module}");
+        for path in *paths {
+            assert!(Path::new(env!("CARGO_MANIFEST_DIR")).join(path).exists(), "{path}");
+        }
+    }
 }

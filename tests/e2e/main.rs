@@ -17,6 +17,8 @@ mod client_drivers;
 mod clients;
 mod comparison;
 mod containers;
+#[path = "../../crates/cluster/tests/contract/mod.rs"]
+mod contract;
 mod coverage;
 mod driver;
 #[path = "../../crates/cluster/tests/needs/engine.rs"]
@@ -43,10 +45,13 @@ mod kafka_home;
 mod kafka_tools;
 mod kubernetes;
 mod ledger;
+mod librdkafka;
 mod lies;
 mod log_phrases;
 mod loopback;
 mod manual_cluster;
+mod mock_cluster;
+mod namespaces;
 #[path = "../../crates/cluster/tests/needs/mod.rs"]
 mod needs;
 mod nights;
@@ -56,7 +61,10 @@ mod removals;
 mod replay;
 mod rounds;
 mod runs;
+#[path = "../../checkers/tests/every_record/sample_seed.rs"]
+mod sample_seed;
 mod scenarios;
+mod selection;
 mod system_directory;
 mod watch;
 
@@ -69,21 +77,13 @@ use needs::Need::{
 };
 use needs::{Need, trial};
 
-/// Slow tests that do not run by default. The default set has similar tests.
-const LONG: [&str; 6] = [
-    "rounds::failed_lane_is_shrunk_to_a_scenario_that_needs_the_bug",
-    "runs::highwater_separate_controllers",
-    "runs::highwater_an_unclean_election_loses_acknowledged_writes",
-    "scenarios::highwater_all",
-    "scenarios::highwater_track_record",
-    "bench::records_all_metrics",
-];
-
 fn main() {
     app_runs::run_processor_if_requested();
     app_shapes::run_application_if_requested();
     lies::run_relay_if_requested();
     removals::run_relay_if_requested();
+    contract::play_role();
+    namespaces::run_case_if_requested();
     let arguments = needs::arguments();
     let trials: Vec<Trial> = [
         bad_input::trials(),
@@ -115,18 +115,15 @@ fn main() {
     .chain(kafka_findings::trials())
     .chain(kafka_home::trials())
     .chain(ledger::trials())
+    .chain(librdkafka::trials())
     .chain(lies::trials())
+    .chain(mock_cluster::trials())
+    .chain(namespaces::trials())
     .chain(records::trials())
     .chain(removals::trials())
     .chain(kubernetes::trials())
     .collect();
-    for name in LONG {
-        assert!(trials.iter().any(|trial| trial.name() == name), "there is no case {name}");
-    }
-    let marked = |trial: Trial| {
-        if LONG.contains(&trial.name()) { needs::long(trial) } else { trial }
-    };
-    needs::run(&arguments, trials.into_iter().map(marked).collect());
+    needs::run_in_turns(&arguments, selection::mark_long(trials), &selection::turns());
 }
 
 fn runs_on_each_system() -> Vec<Trial> {

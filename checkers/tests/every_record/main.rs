@@ -6,19 +6,21 @@
 //! unedited verdict had excused its record, or if a rule of Kafka allows the edit. The workloads decide
 //! the latter from the history, without the checkers' models.
 //!
-//! Each test prints its survivors by kind of traffic and by reason. By default it tries a seeded sample
+//! Each test prints its survivors by kind of traffic and by reason. By default it tries the commit's sample
 //! of [`DEFAULT_SAMPLE`] mutants. `HIGHWATER_MUTANTS` takes another number, or `all`.
 //!
 //! `record.sh` records the runs in `recorded/` again.
 
 mod lanes;
 mod queue;
+mod sample_seed;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
+use std::sync::LazyLock;
 
 use libtest_mimic::Failed;
 use rand::SeedableRng as _;
@@ -27,7 +29,7 @@ use rand_chacha::ChaCha8Rng;
 
 const MUTANTS: &str = "HIGHWATER_MUTANTS";
 const DEFAULT_SAMPLE: usize = 100;
-const SEED: u64 = 1;
+static SEED: LazyLock<u32> = LazyLock::new(sample_seed::seed);
 /// The most unexplained survivors that a failure describes for each kind of traffic and edit.
 const MAX_EXAMPLES: usize = 2;
 
@@ -40,7 +42,9 @@ macro_rules! tests {
         #[test]
         fn $name() {
             if let Err(failure) = measure(stringify!($name), $workload::mutate, $recording) {
-                panic!("{}", failure.message().unwrap_or_default());
+                let arguments = concat!("--test every_record ", stringify!($name));
+                let command = sample_seed::repetition(*SEED, MUTANTS, arguments);
+                panic!("{}\n{command}", failure.message().unwrap_or_default());
             }
         }
     )+};
@@ -71,7 +75,7 @@ fn read(recording: &str) -> io::Result<String> {
 
 /// Returns the candidates in a seeded order, and how many of them must yield a mutant.
 fn sample<T>(mut candidates: Vec<T>) -> Result<(Vec<T>, usize), Failed> {
-    candidates.shuffle(&mut ChaCha8Rng::seed_from_u64(SEED));
+    candidates.shuffle(&mut ChaCha8Rng::seed_from_u64((*SEED).into()));
     let requested = std::env::var_os(MUTANTS);
     let count = match requested.as_ref().map(|it| it.to_string_lossy()).as_deref() {
         None => DEFAULT_SAMPLE,

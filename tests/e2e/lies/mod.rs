@@ -32,11 +32,10 @@ use self::scripts::{BESIDE_QUEUE, CONTAGIOUS, SCRIPTS, Script};
 use crate::driver::concurrently;
 use crate::needs::Need::{Namespaces, TwoCores};
 use crate::needs::trial;
+use crate::sample_seed;
 
 /// Environment variable with `all`, or a regular expression that selects lies.
 const SELECTION: &str = "HIGHWATER_LIES";
-/// Environment variable with the seed of the sample that runs without a selection.
-const SEED: &str = "HIGHWATER_LIES_SEED";
 const SAMPLE_SIZE: usize = 25;
 const LIES_PER_RUN: usize = 50;
 
@@ -105,6 +104,9 @@ enum Column {
 }
 
 fn measure() {
+    let seed = sample_seed::seed();
+    let command = sample_seed::repetition(seed, SELECTION, "--test e2e lies::");
+    println!("{command}");
     let (selection, table) = (env::var(SELECTION).ok().filter(|it| !it.is_empty()), Table::new());
     let mut cases = derive(selection.is_some());
     match selection.as_deref() {
@@ -113,7 +115,7 @@ fn measure() {
             let pattern = Regex::new(pattern).unwrap();
             cases.retain(|it| pattern.is_match(&it.lie.to_string()));
         }
-        None => sample(&mut cases),
+        None => sample(&mut cases, seed),
     }
     let mut outcomes = tell_to_lanes(&cases);
     cases.retain(|case| match outcomes.get(&case.lie) {
@@ -134,7 +136,11 @@ fn measure() {
         let unused = entries.filter(|entry| !lies.iter().any(|it| entry.is_match(it)));
         problems.extend(unused.map(|entry| format!("no lie matches {entry}")));
     }
-    assert!(problems.is_empty(), "update the rules or harmless.rs:\n{}", problems.join("\n"));
+    assert!(
+        problems.is_empty(),
+        "update the rules or harmless.rs:\n{}\n{command}",
+        problems.join("\n")
+    );
 }
 
 fn scripts_on(brokers: usize) -> Vec<&'static Script> {
@@ -188,9 +194,7 @@ fn derive(is_complete: bool) -> Vec<Case> {
 }
 
 /// Keeps a sample of the lies that can share one run.
-fn sample(cases: &mut Vec<Case>) {
-    let seed = env::var(SEED).map_or(1, |it| it.parse().expect("the seed is a number"));
-    println!("{SEED}={seed}");
+fn sample(cases: &mut Vec<Case>, seed: u32) {
     let mut others = scripts_on(2).iter().map(|it| it.claims).collect::<Vec<_>>();
     others.push(CONTAGIOUS);
     let others = whole_match(&others.join("|"));

@@ -21,11 +21,10 @@ use crate::driver::{PROGRAM, concurrently, highwater, json, output_text};
 use crate::evidence::TestDir;
 use crate::needs::Need::{Namespaces, TwoCores};
 use crate::needs::trial;
+use crate::sample_seed;
 
 /// Environment variable with `all`, or a regular expression that selects cases.
 const SELECTION: &str = "HIGHWATER_REMOVALS";
-/// Environment variable with the seed of the sample that runs without a selection.
-const SEED: &str = "HIGHWATER_REMOVALS_SEED";
 /// A hunt gets the next budget if the host was too slow for one round.
 const BUDGETS_S: [u32; 3] = [20, 60, 180];
 const USAGE_EXIT: i32 = 64;
@@ -50,7 +49,7 @@ impl fmt::Display for Case {
     }
 }
 
-fn selected() -> Vec<Case> {
+fn selected(seed: u32) -> Vec<Case> {
     let (test, hunt) =
         (|removal| Case { is_hunt: false, removal }, |removal| Case { is_hunt: true, removal });
     let removals = Removal::all();
@@ -62,24 +61,24 @@ fn selected() -> Vec<Case> {
             all.filter(|it| pattern.is_match(&it.to_string())).collect()
         }
         None => {
-            let seed: usize = env::var(SEED).map_or(1, |it| it.parse().expect("a number"));
-            println!("{SEED}={seed}");
             // Real brokers lack the first two.
             let known = [hunt(Removal::Config("flush.messages")), test(Removal::FetchWithoutWait)];
-            known.into_iter().chain([test(removals[seed % removals.len()])]).collect()
+            known.into_iter().chain([test(removals[seed as usize % removals.len()])]).collect()
         }
     }
 }
 
 fn try_selected() {
-    let cases = selected();
+    let seed = sample_seed::seed();
+    let cases = selected(seed);
     assert!(!cases.is_empty(), "{SELECTION} matches no case");
     let problems = concurrently(cases, |case| {
         // A panic keeps the directory, and lets the other cases go on.
         std::panic::catch_unwind(|| case.check()).is_err().then(|| case.to_string())
     });
     let problems: Vec<_> = problems.into_iter().flatten().collect();
-    assert!(problems.is_empty(), "these cases failed: {}", problems.join(", "));
+    let command = sample_seed::repetition(seed, SELECTION, "--test e2e removals::");
+    assert!(problems.is_empty(), "these cases failed: {}\n{command}", problems.join(", "));
 }
 
 impl Case {

@@ -141,7 +141,7 @@ fn mutate_slice<'a, T: Subject + 'a>(
     let mut candidates: Vec<_> =
         subjects.flat_map(|it| edits.iter().map(move |edit| (it, edit))).collect();
     // Otherwise every slice would get the same sample.
-    candidates.shuffle(&mut ChaCha8Rng::seed_from_u64(SEED + tally.mutants as u64));
+    candidates.shuffle(&mut ChaCha8Rng::seed_from_u64(u64::from(*SEED) + tally.mutants as u64));
     for (subject, (edit, anomalies, apply)) in candidates {
         if tally.mutants >= limit {
             break;

@@ -22,7 +22,7 @@ use cluster::namespaces::sandbox;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use not_run::NotRun;
 use queue::Queue;
-use shard::{SHARD, Shard};
+use shard::{SHARD, Shard, Turn};
 
 pub(crate) use machine::Need;
 
@@ -68,7 +68,7 @@ fn not_run(reason: &str, case: &str) {
 
 /// Reports that `case` belongs to another shard.
 pub(crate) fn in_other_shard(case: &str) {
-    not_run(&format!("tests of other shards: unset {SHARD} to run them"), case);
+    not_run(&format!("tests of other shards: set {SHARD}=1/1 to run them"), case);
 }
 
 fn needs_of(trial: &Trial) -> Vec<Need> {
@@ -171,10 +171,19 @@ pub(crate) fn run_in_sandbox(arguments: &Arguments, trials: Vec<Trial>, needs: &
     run(&Arguments { test_threads: Some(1), ..arguments.clone() }, trials)
 }
 
+/// Like [`run_in_turns`], for tests that all take turns.
+pub(crate) fn run(arguments: &Arguments, trials: Vec<Trial>) -> ! {
+    run_in_turns(arguments, trials, &|_| Turn::InShard)
+}
+
 /// Runs `trials`, prints the skipped tests and how to enable them, and exits.
-pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
+pub(crate) fn run_in_turns(
+    arguments: &Arguments,
+    trials: Vec<Trial>,
+    turn_of: &dyn Fn(&Trial) -> Turn,
+) -> ! {
+    let mut trials = take_turns(arguments, trials, turn_of);
     trials.retain(|trial| trial.has_ignored_flag() || !Need::all_excepted(&needs_of(trial)));
-    retain_shard(arguments, &mut trials);
     if !arguments.list {
         let is_left =
             |trial: &&Trial| !arguments.is_filtered_out(trial) && arguments.is_ignored(trial);
@@ -195,17 +204,35 @@ pub(crate) fn run(arguments: &Arguments, mut trials: Vec<Trial>) -> ! {
     conclusion.exit()
 }
 
-/// Removes the Kafka and Docker tests of other shards.
-fn retain_shard(arguments: &Arguments, trials: &mut Vec<Trial>) {
-    let (shard, mut indexes) = (Shard::from_environment(), 0..);
-    trials.retain(|trial| {
-        let is_sharded = needs_of(trial).iter().any(|need| need.takes_long());
-        let is_kept = !is_sharded || indexes.next().is_some_and(|index| shard.contains(index));
-        if !is_kept && !arguments.is_filtered_out(trial) {
-            in_other_shard(trial.name());
+/// Removes the tests of other shards. Unless a shard or a filter asks for those that take turns, marks
+/// them as long.
+fn take_turns(
+    arguments: &Arguments,
+    trials: Vec<Trial>,
+    turn_of: &dyn Fn(&Trial) -> Turn,
+) -> Vec<Trial> {
+    let shard = Shard::from_environment();
+    let is_requested = std::env::var_os(SHARD).is_some()
+        || arguments.filter.is_some()
+        || arguments.include_ignored;
+    // The long tests are counted apart, so that each shard has its share of them.
+    let mut counts = [0, 0];
+    let kept = trials.into_iter().filter_map(|trial| {
+        let (turn, count) = (turn_of(&trial), &mut counts[usize::from(trial.has_ignored_flag())]);
+        let is_due = shard.contains(*count);
+        *count += usize::from(turn != Turn::Always);
+        match turn {
+            Turn::InShard if !is_requested => Some(long(trial)),
+            Turn::InShard if !is_due => {
+                if !arguments.is_filtered_out(&trial) {
+                    in_other_shard(trial.name());
+                }
+                None
+            }
+            _ => Some(trial),
         }
-        is_kept
     });
+    kept.collect()
 }
 
 /// Queues the selected tests and returns the number of threads for them. The queue can start any

@@ -1,7 +1,17 @@
-//! Divides the slow tests and the scenarios into shards, so that CI can run one shard per commit.
+//! Divides the tests that take turns and the scenarios into shards, so that CI can run one shard per commit.
 
 /// Environment variable that selects a shard, such as `2/4`.
-pub(super) const SHARD: &str = "HIGHWATER_TEST_SHARD";
+pub(crate) const SHARD: &str = "HIGHWATER_TEST_SHARD";
+
+/// When a test runs. A long one also needs `--include-ignored`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Turn {
+    Always,
+    /// In its shard. Without shards, only with a filter or `--include-ignored`.
+    InShard,
+    /// Now, because its subject has changed. It keeps its place in a shard, so that no other moves.
+    Changed,
+}
 
 /// Every `count`th test, starting with test `number`. Both count from 1.
 #[derive(Clone, Copy)]

@@ -1,0 +1,36 @@
+//! Checks a history and prints the elapsed time and peak memory use:
+//! `cargo run --release -p highwater-tools --example time_check -- FILE`.
+#![allow(clippy::print_stdout, reason = "command-line program")]
+
+use std::error::Error;
+use std::fs::{self, File};
+use std::time::Instant;
+
+fn main() -> Result<(), Box<dyn Error>> {
+    let path = std::env::args().nth(1).ok_or("usage: time_check FILE")?;
+    let bytes = fs::metadata(&path)?.len();
+    let begun = Instant::now();
+    let history = history::History::read(File::open(&path)?)?;
+    let read = begun.elapsed();
+    let verdict = checkers::judge(&history);
+    let judging = begun.elapsed().saturating_sub(read);
+    let all = read + judging;
+    let stats = &verdict.stats;
+    println!("{bytes} bytes, {} lines, {} operations", stats.events, stats.operations);
+    println!("read in {read:.2?}, checked in {judging:.2?}, total {all:.2?}");
+    println!("verdict: {}", verdict.valid);
+    for (name, anomaly) in &verdict.anomalies {
+        println!("{name}: {} ({})", anomaly.count, anomaly.valid);
+    }
+    for (name, report) in &verdict.checkers {
+        for reason in &report.reasons {
+            println!("{name}: {reason}");
+        }
+    }
+    // VmHWM is the peak resident set size on Linux.
+    let process = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    for line in process.lines().filter(|line| line.starts_with("VmHWM")) {
+        println!("{line}");
+    }
+    Ok(())
+}
