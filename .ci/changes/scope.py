@@ -1,34 +1,21 @@
-"""Finds the files that a change touches, and the checks that they need.
+"""Finds the files that a change touches, and the steps of CI that they need.
 
-A wrong decision must cost time and never skip a check, so a file that belongs to no crate selects
-all crates, and a change without a known base selects everything.
+A wrong decision must cost time and never skip a check, so a change without a known base selects
+everything.
 """
-import json
+import os
 import subprocess
-from dataclasses import dataclass
+import tempfile
 from pathlib import Path, PurePosixPath
 
 # A clean clone does not record which commits are new, and a push can have many.
 RECENT_HOURS = 4
-# Nothing but the root package reads these directories.
-ROOT_DIRECTORIES = ("src", "tests/e2e")
 # The seeded bugs are edits of these crates' sources.
 SEEDED_DIRECTORIES = ("crates/broker", "crates/replication", "crates/seeded-bugs")
-SEEDED_PACKAGE = "highwater-seeded-bugs"
-# Its dependencies affect only features, so it passes no change of theirs on.
-FEATURES_PACKAGE = "highwater-build-features"
 
 
 class NoSuchBase(Exception):
     """The requested base is not a commit that shares history with HEAD."""
-
-
-@dataclass(frozen=True)
-class Package:
-    name: str
-    # Relative to the workspace's root, and `.` for the root package.
-    directory: str
-    dependencies: frozenset[str]
 
 
 def git(root: Path, *arguments: str) -> str:
@@ -37,12 +24,26 @@ def git(root: Path, *arguments: str) -> str:
     return result.stdout.strip() if result.returncode == 0 else ""
 
 
-def files_since(root: Path, base: str | None) -> list[str]:
-    """Returns the changed, deleted and untracked files, or all files if there is no base."""
-    tracked = ["diff", "--name-only", "--no-renames", "-z", base, "--"] if base else ["ls-files", "-z"]
-    commands = [tracked, ["ls-files", "--others", "--exclude-standard", "-z"]]
-    output = "".join(subprocess.check_output(["git", *it], cwd=root, text=True) for it in commands)
-    return sorted(set(output.split("\0")) - {""})
+def working_tree(root: Path) -> str:
+    """Stores the working tree, with its untracked files, as a tree object. Leaves the index alone."""
+    with tempfile.TemporaryDirectory() as directory:
+        env = os.environ | {"GIT_INDEX_FILE": f"{directory}/index"}
+        for command in (["read-tree", "HEAD"], ["add", "--all"]):
+            subprocess.run(["git", *command], cwd=root, env=env, check=True)
+        return subprocess.check_output(["git", "write-tree"], cwd=root, env=env, text=True).strip()
+
+
+def files_between(root: Path, base: str | None, tree: str) -> list[str]:
+    """Returns the changed, added and deleted files, or all files if there is no base."""
+    command = ["diff-tree", "--no-renames", base, tree] if base else ["ls-tree", tree]
+    command[1:1] = ["-r", "-z", "--name-only"]
+    return sorted(set(subprocess.check_output(["git", *command], cwd=root, text=True).split("\0")) - {""})
+
+
+def passed_tree(root: Path, file: Path) -> str | None:
+    """Returns the last tree that passed, unless Git has pruned it."""
+    tree = file.read_text().strip() if file.exists() else ""
+    return tree if git(root, "cat-file", "-t", "--end-of-options", tree) == "tree" else None
 
 
 def find_base(root: Path, requested: str) -> str | None:
@@ -55,22 +56,10 @@ def find_base(root: Path, requested: str) -> str | None:
     oldest = git(root, "rev-list", "--walk-reflogs", "HEAD").split()[-1:]
     starts = (git(root, "merge-base", it, "HEAD") for it in ["origin/HEAD", "origin/main", *oldest])
     start = next(filter(None, starts), None)
-    if start and files_since(root, start):
+    if start and files_between(root, start, working_tree(root)):
         return start
     before = int(git(root, "log", "-1", "--format=%ct")) - RECENT_HOURS * 3600
     return git(root, "rev-list", "-1", "--first-parent", f"--min-age={before}", "HEAD") or None
-
-
-def workspace(root: Path) -> list[Package]:
-    command = ["cargo", "metadata", "--no-deps", "--format-version", "1"]
-    return [
-        Package(
-            package["name"],
-            str(Path(package["manifest_path"]).parent.relative_to(root)),
-            frozenset(it["name"] for it in package["dependencies"] if "path" in it),
-        )
-        for package in json.loads(subprocess.check_output(command, cwd=root))["packages"]
-    ]
 
 
 def is_in(file: str, directories: tuple[str, ...]) -> bool:
@@ -90,19 +79,3 @@ def changes_seeded_bugs(files: list[str]) -> bool:
 def changed_scenarios(files: list[str]) -> list[str]:
     paths = map(PurePosixPath, files)
     return [it.stem for it in paths if str(it.parent) == "scenarios" and it.suffix == ".toml"]
-
-
-def affected_packages(files: list[str], packages: list[Package]) -> list[str]:
-    """Returns the packages that own one of the files, and all that depend on those."""
-    own = {it.name: ROOT_DIRECTORIES if it.directory == "." else (it.directory,) for it in packages}
-    affected: set[str] = set()
-    for file in files:
-        # Many crates embed or test the scenarios, the examples and the documentation.
-        affected |= {name for name in own if is_in(file, own[name])} or own.keys()
-    users = [it for it in packages if it.name != FEATURES_PACKAGE]
-    while more := {it.name for it in users if it.dependencies & affected} - affected:
-        affected |= more
-    # Its tests apply the edits to the broker's sources.
-    if any(is_in(file, SEEDED_DIRECTORIES) for file in files):
-        affected.add(SEEDED_PACKAGE)
-    return sorted(affected)

@@ -6,30 +6,8 @@ from pathlib import Path
 
 import scope
 
-ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = scope.workspace(ROOT)
-
-
-def affected(*files):
-    return {name.removeprefix("highwater-") for name in scope.affected_packages(files, PACKAGES)}
-
 
 class Selection(unittest.TestCase):
-    def test_crate_selects_its_dependents(self):
-        expected = {"nemesis", "rig", "report", "campaign", "bench", "highwater"}
-        self.assertEqual(affected("nemesis/src/lib.rs"), expected)
-        self.assertEqual(affected("src/main.rs", "tests/e2e/main.rs"), {"highwater"})
-        self.assertEqual(affected(), set())
-
-    def test_file_outside_the_crates_selects_all(self):
-        for file in ["scenarios/calm.toml", "docs/findings.md", "Cargo.lock", "nemesis.txt"]:
-            self.assertEqual(len(affected(file)), len(PACKAGES), file)
-
-    def test_broker_selects_the_tests_of_its_edits_but_not_their_other_users(self):
-        self.assertIn("seeded-bugs", affected("crates/broker/src/lib.rs"))
-        self.assertNotIn("replication", affected("crates/broker/src/lib.rs"))
-        self.assertNotIn("history", affected("crates/seeded-bugs/bugs/log.toml"))
-
     def test_only_manifests_and_cargo_configuration_change_the_build(self):
         for file in ["Cargo.toml", "crates/wire/Cargo.toml", "Cargo.lock", ".cargo/librdkafka.mk"]:
             self.assertTrue(scope.changes_build([file]), file)
@@ -39,11 +17,6 @@ class Selection(unittest.TestCase):
         for crate in ["broker", "replication", "seeded-bugs"]:
             self.assertTrue(scope.changes_seeded_bugs([f"crates/{crate}/src/lib.rs"]), crate)
         self.assertFalse(scope.changes_seeded_bugs(["crates/broker/README.md", "src/lib.rs"]))
-
-    def test_listed_directories_and_packages_exist(self):
-        for it in scope.ROOT_DIRECTORIES + scope.SEEDED_DIRECTORIES:
-            self.assertTrue((ROOT / it).is_dir(), it)
-        self.assertLess({scope.SEEDED_PACKAGE, scope.FEATURES_PACKAGE}, {it.name for it in PACKAGES})
 
     def test_changed_scenarios_are_those_of_the_library(self):
         files = ["scenarios/a.toml", "scenarios/README.md", "scenarios/track-record/b.toml"]
@@ -76,7 +49,7 @@ class Base(unittest.TestCase):
         self.root = self.top / "clone"
 
     def files(self, requested=""):
-        return scope.files_since(self.root, scope.find_base(self.root, requested))
+        return scope.files_between(self.root, scope.find_base(self.root, requested), scope.working_tree(self.root))
 
     def test_clean_clone_has_the_recent_commits(self):
         self.clone()
@@ -100,3 +73,16 @@ class Base(unittest.TestCase):
         self.assertEqual(self.files("HEAD~"), ["second"])
         for wrong in ["mian", "--all"]:
             self.assertRaises(scope.NoSuchBase, self.files, wrong)
+
+    def test_tree_that_passed_covers_its_untracked_files_and_their_later_commit(self):
+        (self.root / "new").write_text("new")
+        passed = self.top / "passed"
+        self.assertIsNone(scope.passed_tree(self.root, passed))
+        passed.write_text(scope.working_tree(self.root))
+        self.assertEqual(scope.git(self.root, "status", "--short"), "?? new")
+        self.commit("new", 12)
+        (self.root / "old").unlink()
+        base = scope.passed_tree(self.root, passed)
+        self.assertEqual(scope.files_between(self.root, base, scope.working_tree(self.root)), ["old"])
+        passed.write_text("1" * 40)
+        self.assertIsNone(scope.passed_tree(self.root, passed))
