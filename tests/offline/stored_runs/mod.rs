@@ -1,5 +1,4 @@
 //! Compatibility with data stored by earlier releases (CONTRIBUTING.md, "Promises").
-#![allow(clippy::expect_used, reason = "tests panic on failure")]
 
 mod archive;
 mod facts;

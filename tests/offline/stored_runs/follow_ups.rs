@@ -10,8 +10,8 @@ use rig::internal::run::build::Build;
 use serde::Deserialize as _;
 use serde_json::json;
 
-use crate::archive::{assert_contains, files_in, read_json, stored_by};
-use crate::program::stdout_of;
+use super::archive::{assert_contains, files_in, read_json, stored_by};
+use super::program::stdout_of;
 
 const FINDING: &str = "cf02f6d8";
 

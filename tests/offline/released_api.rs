@@ -28,9 +28,10 @@ fn moved_types_keep_their_paths() {
 
 #[test]
 fn results_of_checkers_keep_their_paths() {
-    let history =
-        History::read(&include_bytes!("../checkers/tests/cases/lost-write/caught-hole.jsonl")[..])
-            .unwrap();
+    let history = History::read(
+        &include_bytes!("../../checkers/tests/cases/lost-write/caught-hole.jsonl")[..],
+    )
+    .unwrap();
     let Verdict { valid, classes, .. } = judge(&history);
     assert_eq!((valid, classes[&Class::Safety]), (Validity::False, Validity::False));
     let _: Option<(Ledger, TransactionLedger, ApplicationLedger, FailoverLedger)> = None;

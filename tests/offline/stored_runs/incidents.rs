@@ -4,7 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::program::{highwater, primary_diagnosis, stdout_of};
+use super::program::{highwater, primary_diagnosis, stdout_of};
 
 /// Returns a directory with client output and broker logs from Apache Kafka 4.4.0.
 fn incident(name: &str) -> std::path::PathBuf {

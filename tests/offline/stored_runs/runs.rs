@@ -7,8 +7,8 @@ use std::process::Command;
 use campaign::internal::comparison::behavior::different_run;
 use serde_json::Value;
 
-use crate::archive::{assert_contains, assert_same_result, read_json, stored_by};
-use crate::program::{highwater, primary_diagnosis, stdout_of};
+use super::archive::{assert_contains, assert_same_result, read_json, stored_by};
+use super::program::{highwater, primary_diagnosis, stdout_of};
 
 #[test]
 fn stored_runs_keep_their_verdicts() {

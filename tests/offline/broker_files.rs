@@ -1,5 +1,4 @@
 //! What `explain` and `replay` make of segments, dumps, metadata logs and `--describe` output.
-#![allow(clippy::expect_used, reason = "tests panic on failure")]
 
 use std::fs;
 use std::process::Command;
@@ -136,8 +135,8 @@ fn describe_output_shows_unhealthy_partitions_groups_and_voters() {
 #[test]
 fn unclean_election_is_explained_from_a_controllers_metadata_log() {
     for archive in [
-        &include_bytes!("stored/metadata-3.9.tar.gz")[..],
-        include_bytes!("stored/metadata-4.4.tar.gz"),
+        &include_bytes!("../stored/metadata-3.9.tar.gz")[..],
+        include_bytes!("../stored/metadata-4.4.tar.gz"),
     ] {
         assert_explains(&[("a.tar.gz", archive)], "elected n1 for epoch 2 in an unclean election");
         assert_explains(&[("a.tar.gz", archive)], "end with a shutdown of n1, n2, n3");
@@ -155,9 +154,9 @@ fn nothing_runs_without_a_hypothesis() {
 #[test]
 fn replay_warns_of_the_brokers_whose_logs_are_missing() {
     let logs: [(&str, &[u8]); 3] = [
-        ("n2.log", include_bytes!("../docs/examples/incidents/acks1/n2/server.log")),
-        ("n1.log", include_bytes!("../docs/examples/incidents/acks1/n1/server.log")),
-        ("n3.log", include_bytes!("../docs/examples/incidents/acks1/n3/server.log")),
+        ("n2.log", include_bytes!("../../docs/examples/incidents/acks1/n2/server.log")),
+        ("n1.log", include_bytes!("../../docs/examples/incidents/acks1/n1/server.log")),
+        ("n3.log", include_bytes!("../../docs/examples/incidents/acks1/n3/server.log")),
     ];
     let text = run("replay . --print-scenario", &logs[..1]);
     assert!(text.contains("warning the logs of n1, n3 are missing"), "{text}");
@@ -169,7 +168,7 @@ fn replay_warns_of_the_brokers_whose_logs_are_missing() {
 fn stored_events_of_data_files_and_tools_keep_their_findings() {
     let text = run(
         "explain h.jsonl --format json",
-        &[("h.jsonl", include_bytes!("stored/broker-files.jsonl"))],
+        &[("h.jsonl", include_bytes!("../stored/broker-files.jsonl"))],
     );
     for finding in [
         "log.invalid-bytes",

@@ -45,9 +45,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize as _, Serialize};
 use serde_json::{Value, json};
 
-use crate::archive::{assert_contains, assert_same_result, files_in, read_json, stored_by};
-use crate::program::stdout_of;
-use crate::runs::assert_all_metrics_compare;
+use super::archive::{assert_contains, assert_same_result, files_in, read_json, stored_by};
+use super::program::stdout_of;
+use super::runs::assert_all_metrics_compare;
 
 /// Reads a file, and panics if any part of it is lost.
 type Reader = fn(&Path);

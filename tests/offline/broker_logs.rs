@@ -1,5 +1,4 @@
 //! What `explain` says about short broker logs: a minimal case and a near miss for each rule.
-#![allow(clippy::expect_used, reason = "tests panic on failure")]
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

@@ -1,0 +1,7 @@
+//! Tests the program and the library on files, without a cluster.
+#![allow(clippy::expect_used, reason = "tests panic on failure")]
+
+mod broker_files;
+mod broker_logs;
+mod released_api;
+mod stored_runs;
