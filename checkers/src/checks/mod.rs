@@ -6,6 +6,7 @@ pub(crate) mod checker;
 pub(crate) mod client_logs;
 pub(crate) mod coverage;
 pub(crate) mod custom;
+pub(crate) mod decisions;
 pub(crate) mod durability;
 pub(crate) mod findings;
 pub(crate) mod groups;

@@ -115,6 +115,7 @@ impl Incident {
                 | Kind::ReadUncommittedHw,
                 Truncated | ElectedOutOfSync,
             ) => overlaps || self.is_concurrent(example),
+            (Kind::IllegalDecision, ElectedOutOfSync) => self.is_concurrent(example),
             // The epoch caches from before and after the truncation conflict. A divergence on disk
             // names no offsets, and outlasts the incident.
             (Kind::ReplicaDivergence, Truncated | ElectedOutOfSync) => {

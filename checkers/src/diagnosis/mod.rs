@@ -9,7 +9,7 @@
 //! | causes of a loss | `loss_causes.rs`, `acks_one.rs`, `clean_shutdowns.rs`, `emptied_logs.rs` |
 //! | what a summary states about replicas and configs | `facts.rs` |
 //! | its consequences | `incident.rs` |
-//! | causes of other anomalies | `recognizers.rs`, `patterns.rs`, `injected.rs`, `divergence.rs`, `misplaced_epochs.rs`, `transactions.rs` |
+//! | causes of other anomalies | `recognizers.rs`, `patterns.rs`, `injected.rs`, `divergence.rs`, `lagging_members.rs`, `misplaced_epochs.rs`, `transactions.rs` |
 //! | causes of an application's anomalies | `application.rs` |
 //! | causes that the nodes' logs show | `logged_causes.rs` |
 //! | findings from imported broker files, their outages and their summary | `broker_files/` |
@@ -48,6 +48,7 @@ mod holes;
 mod identity;
 mod incident;
 mod injected;
+mod lagging_members;
 mod lane_losses;
 #[cfg(test)]
 mod late_request_tests;

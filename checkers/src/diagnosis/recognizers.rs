@@ -31,6 +31,8 @@ const RECOGNIZERS: &[(&[A], Recognizer)] = &[
     (&[A::HangingTxn, A::LsoRegression], |it| it.deleted_divergence_unstable()),
     (&[A::StuckReplica], |it| it.deleted_divergence_stuck()),
     (&[A::ReplicaDivergence, A::InconsistentOffsets, A::IsrInvalid], |it| it.diverged_follower()),
+    (&[A::IsrInvalid], |it| it.member_after_unseen_min_isr()),
+    (&[A::IsrInvalid], |it| it.member_after_delayed_expansion()),
     (&[A::TruncationBelowHw], |it| it.adopted_high_watermark()),
     (&[A::StuckReplica], |it| it.follower_after_io_error()),
     (&[A::StuckReplica], |it| it.late_registration()),

@@ -38,6 +38,17 @@ const GROUPS: &[Kind] = &[FencedCommit, OffsetCommitAhead, OffsetCommitLost, Wro
 /// What each kind of event can produce on its partition. Each precedes everything that it produces.
 const REACH: &[(Kind, &[&[Kind]])] = &[
     (
+        IllegalDecision,
+        &[&[
+            UncheckedIsrChange,
+            IsrInvalid,
+            TruncationBelowHw,
+            HwRegression,
+            LostWrite,
+            WrongLeader,
+        ]],
+    ),
+    (
         UncheckedIsrChange,
         &[&[IsrInvalid, HwViolation, AckUnderReplicated, HwRegression, LostWrite]],
     ),
@@ -100,6 +111,7 @@ pub fn is_precursor(anomaly: &str) -> bool {
         AckUnderReplicated,
         HwRegression,
         HwViolation,
+        IllegalDecision,
         IsrInvalid,
         ReplicaBounds,
         TruncationBelowHw,

@@ -3,6 +3,7 @@
 pub(crate) mod capabilities;
 pub(crate) mod cleanup_configs;
 pub(crate) mod cursor;
+pub(crate) mod decisions;
 pub(crate) mod delivery;
 pub(crate) mod downtime;
 pub(crate) mod epoch_bumps;

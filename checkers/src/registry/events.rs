@@ -38,6 +38,7 @@ const fn use_of(kind: Kind) -> Use {
         Kind::ReadReplica => Use::Checked(&crate::checks::protocol::read_replicas::CHECKER),
         Kind::Assignment => Use::Checked(&crate::checks::replication::reassignments::CHECKER),
         Kind::DeposedLeader => Use::Checked(&crate::checks::replication::deposed_leader::CHECKER),
+        Kind::Decision => Use::Checked(&crate::checks::decisions::CHECKER),
         Kind::NodeLog => Use::Checked(&crate::checks::replication::node_logs::CHECKER),
         Kind::Disk | Kind::Log => Use::Checked(&crate::checks::replication::disks::CHECKER),
         Kind::DiskUnread | Kind::Discovery => {

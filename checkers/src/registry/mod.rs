@@ -19,7 +19,7 @@ use crate::checks::checker::{Checker, Scope};
 use crate::checks::custom::{self, CustomChecker};
 use crate::checks::findings::Findings;
 use crate::checks::{
-    client_logs, coverage, durability, groups, liveness, protocol, records, replication,
+    client_logs, coverage, decisions, durability, groups, liveness, protocol, records, replication,
     transactions, visibility,
 };
 use crate::lanes;
@@ -69,6 +69,7 @@ pub(crate) const CHECKERS: &[&Checker] = &[
     &liveness::recovery::CHECKER,
     &replication::replica_state::CHECKER,
     &visibility::CHECKER,
+    &decisions::CHECKER,
     &durability::log_start::CHECKER,
     &durability::final_ends::LOG_START,
     &durability::final_ends::LOG_END,

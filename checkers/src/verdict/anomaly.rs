@@ -109,6 +109,9 @@ anomalies! {
         /// acks=all; or a leader advanced its high watermark while the ISR was below
         /// `min.insync.replicas`, or past records that fewer than that many replicas hold.
         HwViolation = "hw-violation": "a record counted as committed too early",
+        /// The controller committed a leader, an ISR, an ELR or the end of a reassignment that the
+        /// replication rules forbid. Records need not have been lost yet.
+        IllegalDecision = "illegal-decision": "the controller broke a replication rule",
         /// One offset has several values.
         InconsistentOffsets = "inconsistent-offsets": "one offset had different records",
         /// An application's output has an id that no input had.
@@ -123,7 +126,8 @@ anomalies! {
         IntSendSkip = "int-send-skip": "the sends of one operation have gaps",
         /// A replica in the ISR lacked committed records, was in the ELR too, or was excluded by a
         /// scenario; or one partition epoch had two ISRs, or one leader epoch two leaders; or a
-        /// leader was outside its own ISR.
+        /// leader was outside its own ISR; or a replica in the ELR lacked committed records; or a
+        /// replica used a role or an ISR that the controller had not committed.
         IsrInvalid = "isr-invalid": "an ISR or its leader was invalid",
         /// An acknowledged value is missing: a later read went past it, or it is outside the
         /// leader's log.

@@ -113,6 +113,10 @@ pub mod internal {
         pub use crate::clients::client_error::*;
     }
 
+    pub mod decision {
+        pub use crate::replicas::decision::*;
+    }
+
     pub mod fault {
         pub use crate::fault::*;
     }

@@ -39,6 +39,7 @@ use crate::observation::{OBSERVATION, Observation};
 use crate::replicas::consumer_fetch::{
     READ_REPLICA, ReadReplicaValue, SESSION_FETCH, SessionFetchValue,
 };
+use crate::replicas::decision::DecisionValue;
 use crate::replicas::fetched::{FETCH, FOLLOWER_FETCH, FetchValue};
 use crate::replicas::isr_change::{ISR_CHANGE, IsrChangeValue};
 use crate::replicas::leadership::{
@@ -124,6 +125,7 @@ observer_events! {
     SessionFetch(SessionFetchValue) = SESSION_FETCH, "a response in a fetch session";
     ReadReplica(ReadReplicaValue) = READ_REPLICA, "a redirection to a follower";
     Assignment(AssignmentValue) = ASSIGNMENT, "a partition's replicas";
+    Decision(DecisionValue) = "decision", "a decision of the controller";
     DeposedLeader(DeposedLeaderValue) = DEPOSED_LEADER, "a former leader's response";
     NodeLog(NodeLogValue) = NODE_LOG, "a node's log message";
     Disk(DiskValue) = DISK, "a replica's on-disk state";

@@ -49,7 +49,10 @@ pub use times::time as time_of;
 /// Items for Highwater's own crates, which may change in any release.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::broker::shared::{java_phrases, kafka_node_events, log_messages};
+    pub use crate::broker::shared::{
+        AppliedEntries, MetadataBatch, MetadataStates, java_phrases, kafka_node_events,
+        log_messages,
+    };
     pub use crate::conversion::convert_with_progress;
     pub use crate::ids::json_ids;
     pub use crate::options::LogKind;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use checkers::internal::{Verdict, counted};
+use checkers::internal::{DECISIONS_COMPLETE, Verdict, counted};
 use checkers::{
     ANOMALIES, ApplicationLedger, CheckStatus, Durability, TransactionLedger, Validity, Visibility,
 };
@@ -16,6 +16,8 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     rows.extend(verdict.durability.as_ref().map(|it| ("durability", durability(it))));
     rows.extend(verdict.visibility.as_ref().map(|it| ("visibility", visibility(it))));
+    let gap = verdict.checks.get(DECISIONS_COMPLETE).and_then(|check| check.reason.as_deref());
+    rows.extend(gap.map(|reason| ("elections", format!("only sampled: {}", sanitized(reason)))));
     let application = verdict.ledger.as_ref().and_then(|ledger| ledger.application.as_ref());
     rows.extend(application.into_iter().flat_map(application_rows));
     rows.extend(verdict.client.clone().map(|client| ("client", client)));

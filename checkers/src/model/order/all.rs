@@ -11,6 +11,7 @@ use history::{At, Change, History, KeyLog, LogBoundsValue, NameId, OpId, Outcome
 use super::PartitionOrder;
 use super::values::PartitionValues;
 use crate::algorithms::parallel::{into_map_parallel, join, map_parallel};
+use crate::model::decisions::Decisions;
 use crate::model::permissions::{Act, Permissions, Subject};
 use crate::model::replicas::{ReplicatedLog, replicated_logs};
 use crate::model::survival::horizon::Horizon;
@@ -71,6 +72,7 @@ pub(crate) struct Orders<'a> {
     pub(crate) seen_txns: OpSet,
     pub(crate) permissions: Arc<Permissions<'a>>,
     pub(crate) replicas: Vec<ReplicatedLog<'a>>,
+    pub(crate) decisions: Decisions<'a>,
     logs_rebalances: bool,
     kept: BTreeMap<&'a str, i64>,
     removals: Removals<'a>,
@@ -103,6 +105,7 @@ impl<'a> Orders<'a> {
             kept: kept(history, &permissions),
             permissions,
             replicas,
+            decisions: Decisions::new(history),
             removals: Removals::new(history),
             bounds,
             horizon,

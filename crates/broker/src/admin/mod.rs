@@ -7,6 +7,7 @@
 //! | `/v1/partitions` | the state of each local replica |
 //! | `/v1/clock` | this node's wall clock, in epoch milliseconds |
 //! | `/v1/metadata` | the metadata as this node has applied it |
+//! | `/v1/metadata-log` | the latest entries that this node has applied |
 
 /// The Prometheus metrics of a node.
 pub mod metrics {
@@ -17,7 +18,7 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::Router;
-use axum::extract::State;
+use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
@@ -52,6 +53,7 @@ pub(crate) async fn accept(
         .route("/v1/partitions", get(partitions))
         .route("/v1/clock", get(wall_clock))
         .route("/v1/metadata", get(metadata))
+        .route("/v1/metadata-log", get(metadata_log))
         .with_state(admin);
     let until = async move {
         // Ignore the error: it means that the node has already shut down.
@@ -90,6 +92,18 @@ async fn partitions(State(admin): State<AdminState>) -> Json<Value> {
 
 async fn wall_clock() -> Json<Value> {
     Json(json!({ "wall_ms": clock::wall_ms() }))
+}
+
+#[derive(serde::Deserialize)]
+struct LogRange {
+    from: Option<i64>,
+}
+
+async fn metadata_log(
+    State(admin): State<AdminState>,
+    Query(range): Query<LogRange>,
+) -> Json<Value> {
+    Json(admin.services.quorum.describe_log(range.from))
 }
 
 async fn metadata(State(admin): State<AdminState>) -> Json<Value> {

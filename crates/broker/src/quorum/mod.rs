@@ -8,6 +8,7 @@
 //! | reading those files at startup, and signs of a loss | `files` |
 //! | telling a cluster from a later one of the same name | `incarnation` |
 //! | the state machine, and snapshots of it | `state_machine` |
+//! | the latest applied entries, for observers | `journal` |
 //! | messages between nodes | `network` |
 //! | entries that are too large for one message | `parts` |
 //! | a voter that may have lost entries or its vote | `standing`, `rejoin` |
@@ -21,6 +22,7 @@ mod elections;
 pub(crate) mod entry;
 mod files;
 pub(crate) mod incarnation;
+mod journal;
 mod log_format;
 mod network;
 mod node;

@@ -206,6 +206,22 @@ impl Quorum {
         self.identity.fatal.current().or(conflict)
     }
 
+    /// Describes this node's log, with the applied entries from index `from` on.
+    pub(crate) fn describe_log(&self, from: Option<i64>) -> serde_json::Value {
+        let (applied_index, entries) = self.machine.applied_since(from);
+        // The vote is read last, so no later leader can have truncated the log that is described.
+        let last_index = self.store.last().and_then(|it| i64::try_from(it.index).ok());
+        let vote = self.store.vote();
+        let leadership = self.leadership.borrow().clone();
+        serde_json::json!({
+            "term": vote.leader_id.term,
+            "leads": leadership.i_lead && leadership.term == vote.leader_id.term,
+            "last_index": last_index.unwrap_or(-1).max(applied_index),
+            "applied_index": applied_index,
+            "entries": entries.iter().map(Arc::as_ref).collect::<Vec<_>>(),
+        })
+    }
+
     pub(crate) fn identity(&self) -> Identity {
         self.identity.clone()
     }

@@ -11,12 +11,13 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
+use super::journal::{self, AppliedEntry, Journal};
 use super::types::{LogId, Membership, RaftEntry, SnapshotMeta, StorageError, Types, WasApplied};
 use super::{Applied, QuorumError};
 use crate::blocking;
 use crate::log::checkpoint::write_atomically;
 use crate::log::durable_dir;
-use crate::quorum::entry::Metadata;
+use crate::quorum::entry::{Entry, Metadata};
 
 const PREFIX: &str = "snapshot-";
 /// Number of snapshots to retain.
@@ -42,6 +43,7 @@ struct Inner {
     publisher: watch::Sender<Applied>,
     newest: Option<(SnapshotMeta, Vec<u8>)>,
     stored: watch::Sender<InSnapshot>,
+    journal: Journal,
 }
 
 /// Last log id of the newest durable snapshot, or the error that stopped snapshotting.
@@ -79,6 +81,7 @@ impl Machine {
             publisher: watch::Sender::new(Applied { state: Arc::default(), index: -1 }),
             newest: None,
             stored: watch::Sender::new(Ok(None)),
+            journal: Journal::default(),
         };
         let mut names = snapshots(dir).map_err(disk)?;
         while let Some(path) = names.pop() {
@@ -109,6 +112,20 @@ impl Machine {
     /// Returns the log ID of the last applied entry.
     pub(super) fn last_applied(&self) -> Option<LogId> {
         self.lock().applied
+    }
+
+    /// Returns the last applied index, and the retained entries from index `from` on. Without `from`,
+    /// returns the current state as one entry.
+    pub(super) fn applied_since(&self, from: Option<i64>) -> (i64, Vec<Arc<AppliedEntry>>) {
+        let inner = self.lock();
+        let index = index_of(inner.applied);
+        let summary = |id: &LogId| {
+            Arc::new(AppliedEntry::new(index, id.leader_id.term, journal::summary(&inner.state.0)))
+        };
+        match from {
+            Some(from) => (index, inner.journal.since(from)),
+            None => (index, inner.applied.iter().map(summary).collect()),
+        }
     }
 
     /// Subscribes to the position of the newest durable snapshot.
@@ -190,6 +207,18 @@ impl Inner {
         });
     }
 
+    fn apply_and_retain(&mut self, entry: RaftEntry) -> WasApplied {
+        let term = entry.log_id.leader_id.term;
+        let mut records = match &entry.payload {
+            EntryPayload::Normal(proposal) => proposal.entry.records.clone(),
+            EntryPayload::Blank | EntryPayload::Membership(_) => Vec::new(),
+        };
+        let was_applied = self.apply(entry);
+        records.retain(|_| was_applied.0);
+        self.journal.push(AppliedEntry::new(index_of(self.applied), term, Entry { records }));
+        was_applied
+    }
+
     fn apply(&mut self, entry: RaftEntry) -> WasApplied {
         self.applied = Some(entry.log_id);
         match entry.payload {
@@ -250,7 +279,7 @@ impl RaftStateMachine<Types> for Machine {
         I::IntoIter: OptionalSend,
     {
         let mut inner = self.lock();
-        let taken = entries.into_iter().map(|entry| inner.apply(entry)).collect();
+        let taken = entries.into_iter().map(|entry| inner.apply_and_retain(entry)).collect();
         inner.publish();
         Ok(taken)
     }

@@ -14,6 +14,7 @@ mod leader_epoch_caches;
 mod leadership;
 mod log_bounds;
 mod log_scan;
+mod metadata_log;
 mod offsets;
 mod partition_metadata;
 mod progress;
@@ -65,6 +66,7 @@ pub mod internal {
     pub use super::fetch_session::FetchSession;
     pub use super::leadership::LeadershipProbe;
     pub use super::log_scan::scan_log;
+    pub use super::metadata_log::{applied_entries, fetch_metadata_log};
     pub use super::read_replicas::read_replicas;
     pub use super::topics::create_assigned_topics;
     pub use super::topics_on_demand::{create_on_demand, existing_topics};

@@ -36,6 +36,7 @@ use crate::note::Note;
 use crate::observation::Observation;
 use crate::observer::UnknownEvents;
 use crate::replicas::consumer_fetch::{ReadReplicaValue, SessionFetchValue};
+use crate::replicas::decision::DecisionValue;
 use crate::replicas::fetched::Fetched;
 use crate::replicas::isr_change::IsrChangeValue;
 use crate::replicas::leadership::{AssignmentValue, DeposedLeaderValue};
@@ -378,6 +379,9 @@ pub struct History {
     /// The event of each entry of `retention`.
     #[doc(hidden)]
     pub retention_requests: Vec<Moment>,
+    /// `decision` events.
+    #[doc(hidden)]
+    pub decisions: Vec<At<DecisionValue>>,
     /// `cleanup-config` events.
     #[doc(hidden)]
     pub cleanup_configs: Vec<At<CleanupValue>>,

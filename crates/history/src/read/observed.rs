@@ -108,6 +108,7 @@ pub(super) fn store(
         Event::SessionFetch(value) => push(&mut history.session_fetches, at, value),
         Event::ReadReplica(value) => push(&mut history.read_replicas, at, value),
         Event::Assignment(value) => push(&mut history.assignments, at, value),
+        Event::Decision(value) => push(&mut history.decisions, at, value),
         Event::DeposedLeader(value) => push(&mut history.deposed_leaders, at, value),
         Event::NodeLog(value) => push(&mut history.node_logs, at, value),
         Event::Recovery(value) => push(&mut history.recovery, at, value),

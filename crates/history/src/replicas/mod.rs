@@ -1,6 +1,7 @@
 //! Events about the state of brokers and their replicas.
 
 pub(crate) mod consumer_fetch;
+pub(crate) mod decision;
 pub(crate) mod fetched;
 pub(crate) mod isr_change;
 pub(crate) mod leadership;

@@ -171,6 +171,9 @@ pub(crate) fn is_about_replication(line: &str) -> bool {
 pub(crate) mod shared {
     pub use super::client_log::java_phrases;
     pub use super::messages::node_events::kafka_node_events;
+    pub use super::metadata::applied_entries::AppliedEntries;
+    pub use super::metadata::committed::MetadataBatch;
+    pub use super::metadata::states::MetadataStates;
     pub use super::server_log::log_messages;
 }
 

@@ -90,7 +90,7 @@ fn rows(verdict: &Verdict, omitted: Omission) -> String {
             text == "no violations" && Class::ALL.iter().any(|class| class.name() == *label)
         });
     rows.retain(|(label, _)| {
-        omitted < Omission::Names || !matches!(*label, "episodes" | "outputs")
+        omitted < Omission::Names || !matches!(*label, "elections" | "episodes" | "outputs")
     });
     let is_permission = |(label, _): &(&str, String)| *label == "permitted";
     let permissions = rows.iter().filter(|it| is_permission(it)).count();

@@ -11,6 +11,7 @@ mod carried;
 pub(crate) mod client_driver;
 pub(crate) mod compatibility;
 pub(crate) mod crash;
+mod decisions;
 mod discovery;
 mod disks;
 pub(crate) mod extensions;

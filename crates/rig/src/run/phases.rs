@@ -45,6 +45,7 @@ use super::attachment::{Assignment, Attachment};
 use super::bring_up::{Prepared, Startup};
 use super::build::{BUILD_KEY, Build};
 use super::client_driver;
+use super::decisions::Decisions;
 use super::discovery::{self, Adapted};
 use super::disks;
 use super::feedback::Feedback;
@@ -231,6 +232,7 @@ impl Run<'_> {
         self.record_promises(promise.as_ref(), test.build.as_ref());
         Box::pin(reported_configs::record(self.plan, &cluster, &*recorder)).await;
         self.host.carried.record(&*recorder);
+        let decisions = Box::pin(Decisions::start(self.plan, &cluster, recorder.clone())).await;
         let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
         let mut nemesis_runner = self.nemesis_runner(&cluster, Arc::clone(&faults))?;
         let probe_requests = ProbeRequests::new();
@@ -294,6 +296,7 @@ impl Run<'_> {
         let replay = Box::pin(application::read_back(app.as_deref(), &recovery)).await?;
         client_driver::finish(driver).await?;
         drop(watching);
+        Box::pin(decisions.finish()).await;
         discovery::record_trailing_bytes(&cluster, &*self.recorder);
         node_logs.poll();
         phase.send_replace("reading disks");

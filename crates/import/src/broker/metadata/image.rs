@@ -7,13 +7,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::broker::{BrokerChange as Change, Election};
 
-use super::record::{Broker, BrokerChange, Config, Partition, Record};
+use super::record::{
+    BROKER_RESOURCE, Broker, BrokerChange, Config, NO_LEADER, Partition, RECOVERING, Record,
+    TOPIC_RESOURCE,
+};
 use crate::broker::messages::configs::is_imported;
-
-const NO_LEADER: i32 = -1;
-const RECOVERING: i8 = 1;
-const TOPIC_RESOURCE: i8 = 2;
-const BROKER_RESOURCE: i8 = 4;
 
 /// What a change applies to.
 pub(super) enum Scope {
@@ -78,6 +76,8 @@ impl Image {
             }
             Record::Config(config) => self.configure(config),
             Record::Topic(_)
+            | Record::UnregisterBroker(_)
+            | Record::Feature(_)
             | Record::BeginTransaction
             | Record::EndTransaction
             | Record::AbortTransaction

@@ -8,9 +8,15 @@
 //! - The records of an aborted transaction (KIP-868) are discarded, because no node applied them.
 //! - A snapshot is applied before the record at its end offset, and so bridges missing segments.
 //! - Event times never decrease, although they come from the clocks of successive controllers.
+//!
+//! A run instead reads the committed batches from the controllers (`committed.rs`,
+//! `applied_entries.rs`), and records the states that they produce (`states.rs`).
 
+pub(super) mod applied_entries;
+pub(super) mod committed;
 mod image;
 mod record;
+pub(super) mod states;
 #[cfg(test)]
 mod tests;
 

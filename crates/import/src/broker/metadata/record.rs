@@ -8,6 +8,11 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::Deserialize;
 use serde_json::value::RawValue;
 
+pub(super) const NO_LEADER: i32 = -1;
+pub(super) const RECOVERING: i8 = 1;
+pub(super) const TOPIC_RESOURCE: i8 = 2;
+pub(super) const BROKER_RESOURCE: i8 = 4;
+
 /// The version of the frame around each record.
 const FRAME_VERSION: u64 = 1;
 /// The newest known layout of `PartitionRecord` and `PartitionChangeRecord`.
@@ -17,6 +22,8 @@ const MAX_PARTITION_VERSION: u64 = 2;
 pub(super) enum Record {
     RegisterBroker(Broker),
     BrokerChange(BrokerChange),
+    UnregisterBroker(Broker),
+    Feature(Feature),
     Topic(Topic),
     RemoveTopic(Topic),
     /// Empties the ELRs of a topic, or of all topics if the name is empty.
@@ -35,6 +42,8 @@ pub(super) enum Record {
 pub(super) struct Broker {
     #[serde(alias = "brokerId")]
     pub(super) id: i32,
+    #[serde(rename = "brokerEpoch")]
+    pub(super) epoch: i64,
     pub(super) fenced: bool,
     pub(super) in_controlled_shutdown: bool,
     pub(super) log_dirs: Vec<String>,
@@ -70,10 +79,13 @@ pub(super) struct Partition {
     pub(super) topic_id: String,
     pub(super) replicas: Option<Vec<i32>>,
     pub(super) adding_replicas: Option<Vec<i32>>,
+    pub(super) removing_replicas: Option<Vec<i32>>,
     pub(super) isr: Option<Vec<i32>>,
     /// -1 if there is none, and -2 if it is unchanged.
     pub(super) leader: Option<i32>,
     pub(super) leader_epoch: Option<i32>,
+    #[serde(rename = "partitionEpoch")]
+    pub(super) epoch: Option<i32>,
     /// 1 after an unclean election.
     pub(super) leader_recovery_state: Option<i8>,
     pub(super) eligible_leader_replicas: Option<Vec<i32>>,
@@ -90,6 +102,14 @@ pub(super) struct Config {
     pub(super) value: Option<String>,
 }
 
+#[derive(Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub(super) struct Feature {
+    pub(super) name: String,
+    #[serde(alias = "featureLevel")]
+    pub(super) level: i16,
+}
+
 impl Record {
     /// Parses a payload of `kafka-dump-log --cluster-metadata-decoder`.
     pub(super) fn from_json(json: &str) -> serde_json::Result<Self> {
@@ -103,6 +123,8 @@ impl Record {
         let data = envelope.data.get();
         Ok(match envelope.r#type {
             "REGISTER_BROKER_RECORD" => Self::RegisterBroker(from_str(data)?),
+            "UNREGISTER_BROKER_RECORD" => Self::UnregisterBroker(from_str(data)?),
+            "FEATURE_LEVEL_RECORD" => Self::Feature(from_str(data)?),
             "TOPIC_RECORD" => Self::Topic(from_str(data)?),
             "PARTITION_RECORD" => Self::Partition(from_str(data)?),
             "CONFIG_RECORD" => Self::Config(from_str(data)?),
@@ -130,6 +152,11 @@ impl Record {
         let (api_key, version) = (input.unsigned()?, input.unsigned()?);
         Some(match api_key {
             0 => Self::RegisterBroker(input.broker(version)?),
+            1 => Self::UnregisterBroker(Broker {
+                id: input.int32()?,
+                epoch: input.int64()?,
+                ..Broker::default()
+            }),
             2 => Self::Topic(Topic { name: input.string()?, id: input.uuid()? }),
             3 | 5 if version > MAX_PARTITION_VERSION => return None,
             3 => Self::Partition(Box::new(input.partition(version)?)),
@@ -143,6 +170,7 @@ impl Record {
             7 => Self::BrokerChange(BrokerChange { fenced: 1, ..input.broker_change()? }),
             8 => Self::BrokerChange(BrokerChange { fenced: -1, ..input.broker_change()? }),
             9 => Self::RemoveTopic(Topic { id: input.uuid()?, ..Topic::default() }),
+            12 => Self::Feature(Feature { name: input.string()?, level: input.int16()? }),
             17 => Self::BrokerChange(input.broker_change()?),
             23 => Self::BeginTransaction,
             24 => Self::EndTransaction,
@@ -189,8 +217,16 @@ impl<'a> Decoder<'a> {
         Some(self.take(1)?[0].cast_signed())
     }
 
+    fn int16(&mut self) -> Option<i16> {
+        Some(i16::from_be_bytes(*self.take(2)?.first_chunk()?))
+    }
+
     fn int32(&mut self) -> Option<i32> {
         Some(i32::from_be_bytes(*self.take(4)?.first_chunk()?))
+    }
+
+    fn int64(&mut self) -> Option<i64> {
+        Some(i64::from_be_bytes(*self.take(8)?.first_chunk()?))
     }
 
     fn uuid(&mut self) -> Option<String> {
@@ -222,8 +258,10 @@ impl<'a> Decoder<'a> {
         let id = self.int32()?;
         // IsMigratingZkBroker.
         self.take((version >= 2).into())?;
-        // IncarnationId, BrokerEpoch, EndPoints, Features and Rack.
-        self.take(16 + 8)?;
+        // IncarnationId.
+        self.take(16)?;
+        let epoch = self.int64()?;
+        // EndPoints, Features and Rack.
         self.array(|it| it.string().and(it.string()).and(it.take(4)).and(it.tagged_fields()))?;
         self.array(|it| it.string().and(it.take(4)).and(it.tagged_fields()))?;
         self.string()?;
@@ -233,7 +271,7 @@ impl<'a> Decoder<'a> {
             Some((0, field)) => field.array(Self::uuid)?,
             _ => Vec::new(),
         };
-        Some(Broker { id, fenced, in_controlled_shutdown, log_dirs })
+        Some(Broker { id, epoch, fenced, in_controlled_shutdown, log_dirs })
     }
 
     fn broker_change(&mut self) -> Option<BrokerChange> {
@@ -257,14 +295,14 @@ impl<'a> Decoder<'a> {
             topic_id: self.uuid()?,
             replicas: Some(self.ids()?),
             isr: Some(self.ids()?),
-            // RemovingReplicas comes first.
-            adding_replicas: Some(self.ids().and(self.ids())?),
+            removing_replicas: Some(self.ids()?),
+            adding_replicas: Some(self.ids()?),
             leader: Some(self.int32()?),
             leader_epoch: Some(self.int32()?),
+            epoch: Some(self.int32()?),
             ..Partition::default()
         };
-        // PartitionEpoch and Directories.
-        self.int32()?;
+        // Directories.
         if version >= 1 {
             self.array(|it| it.take(16))?;
         }
@@ -287,6 +325,7 @@ impl<'a> Decoder<'a> {
                 0 => change.isr = Some(field.ids()?),
                 1 => change.leader = Some(field.int32()?),
                 2 => change.replicas = Some(field.ids()?),
+                3 => change.removing_replicas = Some(field.ids()?),
                 4 => change.adding_replicas = Some(field.ids()?),
                 5 => change.leader_recovery_state = Some(field.int8()?),
                 6 => change.eligible_leader_replicas = Some(field.ids()?),

@@ -1,0 +1,59 @@
+//! Validates the controller's record (`model/decisions/`) against the replication rules.
+//!
+//! A broken rule loses records only if the right replicas then fail. These checks need no such fault:
+//!
+//! | module | checks |
+//! |---|---|
+//! | `transitions` | each state of a partition, given the previous one |
+//! | `departures` | what a fenced, stopping or crashed broker remains a member of |
+//! | `members` | that each member of the ISR and the ELR holds the committed records |
+//! | `adoption` | that replicas use only the roles and ISRs in the record |
+//! | `sampled_elr` | the ELRs in probes that the record does not cover |
+//!
+//! The rules are the ones that Kafka and the in-repo broker share, and use the code of neither.
+
+mod adoption;
+mod departures;
+mod members;
+mod rule;
+mod sampled_elr;
+#[cfg(test)]
+mod tests;
+mod transitions;
+
+use history::History;
+
+use crate::checks::checker::{Checker, gray_box};
+use crate::checks::findings::Findings;
+use crate::model::order::Orders;
+use crate::verdict::anomaly::AnomalyKind::{IllegalDecision, IsrInvalid};
+use crate::verdict::class::Class;
+use crate::verdict::names::DECISIONS_COMPLETE;
+
+pub(crate) const CHECKER: Checker = gray_box("decisions", &[IllegalDecision, IsrInvalid], check);
+
+fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let decisions = &orders.decisions;
+    if let Some(gap) = decisions.gap {
+        // An import has no samples either.
+        if history.system.is_some() || !history.decisions.is_empty() {
+            findings.skipped(DECISIONS_COMPLETE, Class::Safety, gap.to_string());
+        }
+        sampled_elr::check(orders, history, findings);
+    } else {
+        findings.passed(DECISIONS_COMPLETE, Class::Safety);
+    }
+    if decisions.all().next().is_none() {
+        return;
+    }
+    transitions::check(decisions, findings);
+    departures::check(orders, history, findings);
+    let members = members::Evidence::new(orders, history);
+    for log in &orders.replicas {
+        let topic_id = log.probes.first().map_or("", |probe| history.probed.get(probe.topic_id));
+        if let Some(record) = decisions.of(log.name, topic_id) {
+            adoption::check(log, record, findings);
+            members.check(log, record, findings);
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! The controller's own record: every state of every partition, in the order of the metadata log.
+//!
+//! The order is exact, but the time of a decision is known only within the bounds of its batch.
+//! A state is therefore certain from its own latest time until the earliest time of the next one.
+//! Brokers learn of a decision later, and may act on the previous state until they do.
+//!
+//! The record is always a prefix of the decisions. It ends early at a [`Gap`], and says nothing about
+//! the time after that. It starts with the state before the workload, so a round does not show the
+//! elections of earlier rounds.
+
+mod configs;
+pub(crate) mod partition;
+mod replay;
+pub(crate) mod state;
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use history::internal::METADATA_PARTITION;
+use history::internal::decision::{DecisionValue, GapReason};
+use history::{At, Effect, History};
+
+use self::partition::PartitionRecord;
+pub(crate) use self::replay::Departure;
+use self::replay::Replay;
+use self::state::Bounds;
+
+/// Why the record is incomplete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Gap {
+    NotRecorded,
+    Unread(GapReason),
+    /// The history is an excerpt, or its run did not finish.
+    Truncated,
+    /// The quorum may have forgotten decisions after a fault.
+    Damaged,
+}
+
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotRecorded => f.write_str("the history has no metadata log"),
+            Self::Unread(reason) => reason.fmt(f),
+            Self::Truncated => f.write_str("the history has only part of the metadata log"),
+            Self::Damaged => f.write_str("a fault damaged the metadata log"),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Decisions<'a> {
+    /// The incarnations of each partition, oldest first, by the brokers' name for it.
+    partitions: BTreeMap<&'a str, Vec<PartitionRecord<'a>>>,
+    pub(crate) departures: Vec<Departure<'a>>,
+    pub(crate) gap: Option<Gap>,
+    /// Every decision before this time is in the record.
+    pub(crate) known_until_ns: u64,
+}
+
+impl<'a> Decisions<'a> {
+    pub(crate) fn new(history: &'a History) -> Self {
+        let missing = |gap| Self { gap: Some(gap), ..Self::default() };
+        let Some((first, rest)) = history.decisions.split_first() else {
+            return missing(Gap::NotRecorded);
+        };
+        let (controllers, initial) = match &first.value {
+            DecisionValue::Start { controllers, changes } => (controllers, changes),
+            DecisionValue::Gap { reason } => return missing(Gap::Unread(*reason)),
+            _ => return missing(Gap::Truncated),
+        };
+        let (mut replay, damaged) = (Replay::new(controllers), first_damage(history, controllers));
+        replay.apply(
+            Bounds { index: first.index, earliest_ns: 0, latest_ns: first.time_ns },
+            initial,
+        );
+        let (mut gap, mut known_until_ns) = (Some(Gap::Truncated), 0);
+        for (expected, &At { index, time_ns, ref value }) in (0..).zip(rest) {
+            match value {
+                _ if damaged.is_some_and(|it| it < index) => gap = Some(Gap::Damaged),
+                DecisionValue::Batch { number, asked_ns, changes, .. } if *number == expected => {
+                    known_until_ns = time_ns.min(*asked_ns).max(known_until_ns);
+                    replay.apply(
+                        Bounds { index, earliest_ns: known_until_ns, latest_ns: time_ns },
+                        changes,
+                    );
+                    continue;
+                }
+                DecisionValue::End { batches, asked_ns } if *batches == expected => {
+                    (gap, known_until_ns) = (None, *asked_ns);
+                }
+                DecisionValue::Gap { reason } => gap = Some(Gap::Unread(*reason)),
+                _ => {}
+            }
+            break;
+        }
+        let Replay { mut partitions, departures, .. } = replay;
+        for record in partitions.values_mut().flatten() {
+            record.is_complete = gap.is_none() || record.deleted.is_some();
+            record.known_until_ns = record.deleted.map_or(known_until_ns, |it| it.earliest_ns);
+        }
+        Self { partitions, departures, gap, known_until_ns }
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &PartitionRecord<'a>> {
+        self.partitions.values().flatten()
+    }
+
+    /// Returns the record of `partition`, as brokers name it. An empty `topic_id` matches only if the
+    /// partition had a single incarnation.
+    pub(crate) fn of(&self, partition: &str, topic_id: &str) -> Option<&PartitionRecord<'a>> {
+        match self.partitions.get(partition)?.as_slice() {
+            [only] if topic_id.is_empty() => Some(only),
+            all => all.iter().find(|it| it.topic_id == topic_id),
+        }
+    }
+}
+
+/// Returns the name of the node with this broker or controller ID.
+pub(crate) fn node_of(history: &History, id: i32) -> String {
+    let mut discovered = history.discovery.iter().flat_map(|it| &it.brokers);
+    discovered
+        .find(|(_, own)| **own == id)
+        .map_or_else(|| format!("n{id}"), |(node, _)| node.clone())
+}
+
+/// Returns the index of the first fault that destroyed synced metadata of a voter. A controller that
+/// is replaced leaves the voters instead.
+fn first_damage(history: &History, controllers: &[i32]) -> Option<u64> {
+    let voters: Vec<String> = controllers.iter().map(|id| node_of(history, *id)).collect();
+    let damages = history.faults().possible().filter(|fault| {
+        let is_corrupted = fault.has_any(&[Effect::ReplicaCorruption])
+            && fault.targets.key.as_deref() == Some(METADATA_PARTITION);
+        let is_wiped = fault.has_any(&[Effect::DiskLoss]) && !fault.has_any(&[Effect::VoterChange]);
+        (is_corrupted || is_wiped) && fault.nodes().iter().any(|node| voters.contains(node))
+    });
+    damages.map(|fault| fault.requested.index).min()
+}
