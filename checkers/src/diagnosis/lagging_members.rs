@@ -41,7 +41,7 @@ impl Symptom<'_> {
             // After any other change, the controller must have rejected the request's partition epoch.
             let previous = states.iter().rfind(|it| it.at.index < joined.index);
             membership.is_in_isr
-                && previous.is_some_and(|it| it.at.earliest_ns <= fault.injected().time_ns)
+                && previous.is_some_and(|it| it.at.earliest_ns < fault.injected().time_ns)
                 && released.index < joined.index
                 && joined.earliest_ns <= fault.end().time_ns.saturating_add(DELIVERY_NS)
         })?;
@@ -50,7 +50,7 @@ impl Symptom<'_> {
         Some(inferred(Cause::IsrDelayedExpansion, text).citing([fault.injected().index]))
     }
 
-    /// Returns a fault that intercepted matching messages of the leader, and `explains` the cited
+    /// Returns a fault that intercepted matching messages of the leader, and `explains` the latest
     /// membership of the probed replica.
     fn interception(
         &self,
@@ -60,15 +60,15 @@ impl Symptom<'_> {
         let Self { history, faults, example } = self;
         let rules = faults.iter().filter_map(|it| Some((*it, it.targets.rule.as_ref()?)));
         let mut rules = rules.filter(|(_, rule)| matches(rule)).peekable();
-        rules.peek()?;
+        // Other kinds of `isr-invalid` name no offsets.
+        rules.peek().and(example.offsets.first())?;
         let position =
             history.probes.binary_search_by_key(example.ops.last()?, |it| it.index).ok()?;
         let (probe, decisions) = (&history.probes[position], Decisions::new(history));
         let record =
             decisions.of(history.probed.get(probe.key), history.probed.get(probe.topic_id))?;
         let memberships = record.memberships(probe.id);
-        let membership =
-            memberships.iter().rfind(|it| example.ops.contains(&it.joined.at.index))?;
+        let membership = memberships.iter().rfind(|it| it.joined.at.latest_ns <= probe.asked_ns)?;
         let leader = node_of(history, membership.joined.value.leader?);
         let found = rules.find(|(fault, rule)| {
             rule.nodes().any(|node| node == leader) && explains(fault, membership, &record.states)

@@ -39,7 +39,7 @@ pub(super) fn check(orders: &Orders<'_>, history: &History, findings: &mut Findi
                 && value.isr.contains(broker)
                 && (value.leader.is_some() || value.isr.len() > 1)
             {
-                Rule::Fencing.report(findings, &value.key, &[state.at.index, at.index], || {
+                Rule::Fencing.report(findings, &value.key, &[at.index], || {
                     format!(
                         "the controller deactivated broker {broker}, but kept {}",
                         describe(value)
@@ -47,7 +47,7 @@ pub(super) fn check(orders: &Orders<'_>, history: &History, findings: &mut Findi
                 });
             }
             if let Some(crash) = crash.filter(|_| is_eligible(state)) {
-                Rule::UncleanShutdown.report(findings, &value.key, &[state.at.index, crash, at.index], || {
+                Rule::UncleanShutdown.report(findings, &value.key, &[crash, at.index], || {
                     let kept = describe(value);
                     format!("broker {broker} was killed and registered again, but the controller kept {kept}")
                 });

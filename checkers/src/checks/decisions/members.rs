@@ -147,12 +147,15 @@ impl Replica<'_> {
         findings: &mut Findings,
     ) {
         findings.add(IsrInvalid, Validity::False, || {
-            let events @ [joined, committed, read] = [membership.joined.at.index, claim.index, end.index];
+            let (joined, committed, read) = (membership.joined, claim.index, end.index);
+            // The first event dates an example, so a membership that began earlier is not cited.
+            let events = [committed, committed.max(joined.at.index), read];
             let text = format!(
-                "the controller had {} in the {} (index {joined}) after offset {} was committed (index \
-                 {committed}), but its log then ended at {} (index {read})",
+                "the controller had {} in the {} (since partition epoch {}) after offset {} was \
+                 committed (index {committed}), but its log then ended at {} (index {read})",
                 self.node,
                 if membership.is_in_isr { "ISR" } else { "ELR" },
+                joined.value.partition_epoch,
                 claim.last(),
                 end.offset,
             );

@@ -46,6 +46,7 @@ rules! {
     ActiveBroker = "active-broker":
         "A broker that is unregistered, fenced or shutting down must not join the ISR or be elected",
     ElrEntry = "elr-entry": "Only a member of the ISR may enter the ELR",
+    LastKnownLeader = "last-known-leader": "Only the leader may become the last known leader",
     ElrCleared = "elr-cleared":
         "The ELR must be empty once the ISR has min.insync.replicas members, because the leader then \
          commits without it",

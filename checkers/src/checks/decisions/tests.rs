@@ -200,6 +200,10 @@ fn cases(rule: Rule) -> &'static [&'static str] {
             "recreate b; fence 3; set isr={123|12}",
         ],
         Rule::ElrEntry => &["set isr=12; set isr=1 elr={23|2}"],
+        Rule::LastKnownLeader => &[
+            "ALONE; set leader= isr= elr=12 last={2|1}",
+            "OFFLINE; set replicas=23 elr=2 last={3|2}",
+        ],
         Rule::ElrCleared => &[
             "ALONE; set isr=13 elr={2|}",
             "min-isr {2|3}; set isr=12 elr=3",

@@ -33,7 +33,7 @@ pub(super) fn check(decisions: &Decisions<'_>, findings: &mut Findings) {
             let new =
                 broken_by_state(after).filter(|rule| broken_by_state(before).all(|it| it != *rule));
             for rule in new.chain(transition.broken(cap)) {
-                rule.report(findings, record.name, &[before.at.index, after.at.index], || {
+                rule.report(findings, record.name, &[after.at.index], || {
                     let (before, after) = (describe(before.value), describe_with_configs(after));
                     format!("the controller changed {before} to {after}")
                 });
@@ -98,6 +98,7 @@ impl Transition<'_> {
             (Rule::IsrEntry, self.is_expanded_by_leader()),
             (Rule::ActiveBroker, self.promotes_only_active()),
             (Rule::ElrEntry, after.elr.iter().all(|id| before.has_member(*id))),
+            (Rule::LastKnownLeader, self.remembers_leader()),
             (Rule::ElrRetained, self.retains_members(min_isr_cap)),
             (Rule::Reassignment, self.completes_in_sync()),
         ])
@@ -164,6 +165,16 @@ impl Transition<'_> {
         self.joined().chain(elected).all(|id| !self.state.inactive.contains(&id))
     }
 
+    /// The in-repo controller substitutes another member if a reassignment removes the last leader.
+    fn remembers_leader(&self) -> bool {
+        let Self { before, after, .. } = self;
+        let leaders = before.leader.iter().chain(&before.last_known_elr);
+        let may_be = |id: i32| {
+            leaders.clone().any(|it| *it == id || (!self.is_assigned(*it) && before.has_member(id)))
+        };
+        after.last_known_elr.iter().all(|id| !self.is_assigned(*id) || may_be(*id))
+    }
+
     /// Kafka clears the ELR whenever `min.insync.replicas` is written.
     fn retains_members(&self, min_isr_cap: usize) -> bool {
         let State { configs, batch, .. } = self.state;
@@ -188,7 +199,13 @@ impl Transition<'_> {
 pub(super) fn describe(state: &PartitionState) -> String {
     let PartitionState { leader, leader_epoch, replicas, isr, elr, adding, removing, .. } = state;
     let leader = leader.map_or_else(|| "no leader".to_owned(), |id| format!("leader {id}"));
-    let lists = [("ELR", elr), ("replicas", replicas), ("adding", adding), ("removing", removing)];
+    let lists = [
+        ("ELR", elr),
+        ("last known leader", &state.last_known_elr),
+        ("replicas", replicas),
+        ("adding", adding),
+        ("removing", removing),
+    ];
     let lists = lists
         .iter()
         .filter(|(_, ids)| !ids.is_empty())
