@@ -63,7 +63,6 @@ const READERS: &[Uses] = &[
     ("lanes/conclusion.rs", 2, "counts exposed records, and attributes a gap"),
     ("lanes/conditions.rs", 6, "defines the queries for contexts, and lists reassignments"),
     ("lanes/contexts.rs", 7, SIGNATURE),
-    ("lanes/excuses.rs", 1, "narrows a permission to the faults that restart nodes"),
     ("lanes/inheritance.rs", 1, SIGNATURE),
     ("lanes/lane.rs", 1, SIGNATURE),
     ("lanes/lane.rs", 1, UNHEALED),

@@ -90,7 +90,8 @@ pub mod internal {
     pub use crate::lanes::{
         LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, Lanes, PastEvents, SHARE,
         SHARE_BROKER_CONFIGS, add_share_steps, aim_lanes, events_to_carry, generate_compared_lanes,
-        generate_lanes, generate_lasting_lane, lane_configs, make_plain, mix_lanes, try_lanes,
+        generate_lanes, generate_lasting_lane, lane_configs, lasting_mix_topics, make_plain,
+        mix_lanes, try_lanes,
     };
     pub use crate::presets::PRESETS;
     pub use crate::queue::final_reads::Reads;

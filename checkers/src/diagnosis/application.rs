@@ -23,6 +23,7 @@ use crate::application::model::fate::{Fate, Fates, Loss, Range, cluster_may_lose
 use crate::application::model::observations::{Record, Sighting};
 use crate::application::model::order::Inversion;
 use crate::application::model::{failover, order};
+use crate::model::decisions::Decisions;
 use crate::model::permissions::Permissions;
 use crate::model::replicas::replicated_logs;
 use crate::verdict::anomaly::AnomalyKind;
@@ -281,8 +282,9 @@ impl<'a> Run<'a> {
     /// Keeps a conclusion from blaming the application for what the cluster was permitted to do.
     fn qualified(&self, mut conclusion: Conclusion, record: &Record<'_>) -> Conclusion {
         let history = self.fates.seen.history;
-        let permissions =
-            self.permissions.get_or_init(|| Permissions::new(history, &replicated_logs(history)));
+        let permissions = self.permissions.get_or_init(|| {
+            Permissions::new(history, &replicated_logs(history, &Decisions::new(history)))
+        });
         let Some(permission) = cluster_may_lose(permissions, record) else { return conclusion };
         if conclusion.basis == Basis::Observed {
             conclusion.basis = Basis::Inferred;

@@ -14,7 +14,7 @@ use crate::verdict::lane_report::LaneGap;
 pub(crate) const CHECKER: Checker = gray_box("lanes", Rule::ANOMALIES, check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
-    with_judgments(history, &orders.permissions, |lane| {
+    with_judgments(history, &orders.replicas, &orders.permissions, |lane| {
         let (result, key) = (lane.result(), format!("lane {}", lane.name));
         for failure in &result.failures {
             let anomaly = failure.signature.rule.anomaly();
@@ -31,9 +31,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         for (occurrence, permission) in &lane.waived {
             findings.waive(permission, occurrence.rule.anomaly());
         }
-        lane.exemptions.report(&mut findings.waivers);
+        lane.exemptions.report(lane.name, &mut findings.waivers);
         findings.lanes.push(result.into_report(&lane));
         findings.ledger.append(lane.ledger);
-        findings.visibility.append(lane.visibility);
     });
 }

@@ -7,6 +7,7 @@ use super::judgment::{Judgment, Key};
 use super::lane::Lane;
 use super::rule::Rule;
 use super::transactions::TxnState;
+use crate::model::survival::expected_loss::UNCLEAN_ELECTION;
 use crate::verdict::gaps::GapOrigin::{Cluster, Test, Unexplained};
 use crate::verdict::lane_report::LaneGap;
 use crate::verdict::ledger::{RecordState, counted};
@@ -39,14 +40,21 @@ impl<'a> Lane<'a> {
                 let mut state = record.state;
                 if state == RecordState::Unverified
                     && is_blocked
-                    && let Some(permission) =
-                        self.loss(Some(partition), self.start_ns(record.confirmed), now.time_ns)
+                    && let Some(permission) = self.record_loss(
+                        Some(partition),
+                        self.start_ns(record.confirmed),
+                        now.time_ns,
+                    )
                 {
                     let key = Key { rule: Rule::LostRecord, record: Some(id), index: None };
                     judgment.waived.insert(key, permission);
                     state = RecordState::Excused;
                 }
                 judgment.ledger.count(state);
+                if self.expected_losses.contains(&id) {
+                    let expected = &mut judgment.ledger.expected_losses;
+                    *expected.entry(UNCLEAN_ELECTION.to_owned()).or_default() += 1;
+                }
                 judgment.ledger.exposed_to_faults += u64::from(Some(record.index) < last_fault);
             }
         }

@@ -6,11 +6,12 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use history::internal::fault::{Fault, MessageRule};
+use history::internal::lane::{Request, Write};
 use history::internal::{COORDINATOR_TOPICS, PartitionName};
 use history::{Effect, History, NodeEvent, NodeLogValue};
 
 use crate::model::permissions::{
-    Act, Outages, Permission, Permissions, SETTLE_NS, Subject, may_stop_nodes,
+    Act, Outages, Permission, Permissions, SETTLE_NS, Size, Subject, admin_api, may_stop_nodes,
 };
 use crate::model::replicas::MAX_LOG_DELAY_NS;
 use crate::model::starvation::stalled;
@@ -59,13 +60,40 @@ impl<'a> Conditions<'a> {
     ) -> BTreeSet<i32> {
         let nodes: BTreeSet<&str> =
             self.faults(from_ns, to_ns).flat_map(Fault::involved_nodes).collect();
-        brokers.iter().copied().filter(|id| nodes.contains(format!("n{id}").as_str())).collect()
+        let is_disturbed = |id: &i32| self.history.brokers.nodes(*id).any(|it| nodes.contains(it));
+        brokers.iter().copied().filter(is_disturbed).collect()
     }
 
-    /// Returns true if a copy of a forwarded request may still be in flight after its response.
-    pub(super) fn may_repeat(self, sent_ns: u64, received_ns: u64) -> bool {
-        received_ns.saturating_sub(sent_ns) >= FORWARDING_TIMEOUT_NS
-            || self.permits(Act::RepeatRequest, sent_ns, received_ns)
+    /// Returns the first permission for one of `acts` on the node of broker `id`.
+    pub(super) fn on_broker(
+        self,
+        acts: &[Act],
+        id: i32,
+        during_ns: RangeInclusive<u64>,
+    ) -> Option<&'a Arc<Permission>> {
+        let mut nodes = self.history.brokers.nodes(id);
+        nodes.find_map(|node| self.permissions.any(acts, Subject::Node(node), during_ns.clone()))
+    }
+
+    /// Iterates over the permissions to repeat an admin request, whose response came at `received_ns`.
+    pub(super) fn repetitions(
+        self,
+        write: &'a Write,
+        received_ns: u64,
+    ) -> impl Iterator<Item = &'a Arc<Permission>> {
+        self.permitting(Act::RepeatRequest, write.sent_ns, received_ns).filter(|it| {
+            let Request::Admin(request) = &write.request else { return false };
+            !matches!(it.size, Size::Requests(api) if api != admin_api(request))
+        })
+    }
+
+    /// Returns the time until which a copy of a forwarded request may be in flight after its response.
+    /// A broker that has given up on the controller leaves a request without any response.
+    pub(super) fn repeatable_until_ns(self, write: &'a Write, received_ns: u64) -> Option<u64> {
+        if received_ns.saturating_sub(write.sent_ns) >= FORWARDING_TIMEOUT_NS {
+            return Some(u64::MAX);
+        }
+        self.repetitions(write, received_ns).map(|it| self.outages.settled_ns(it.until_ns)).max()
     }
 
     pub(super) fn has_intercepted_markers(self, time_ns: u64) -> bool {
@@ -88,7 +116,7 @@ impl<'a> Conditions<'a> {
         let own = faults.filter_map(|it| {
             let (_, partition) =
                 it.targets.key.as_ref()?.rsplit_once('-').filter(|it| it.0 == topic)?;
-            let ids = it.targets.to.iter().flatten().filter_map(|it| it.get(1..)?.parse().ok());
+            let ids = it.targets.to.iter().flatten().filter_map(|it| self.history.brokers.id(it));
             Some((it.requested.index, partition.parse().ok()?, ids.collect()))
         });
         own.collect()

@@ -187,7 +187,9 @@ impl Lane<'_> {
     /// Returns true if a broker did not reject a late batch while its metadata was held back.
     fn was_verified_without_metadata(&self, broken: &Broken) -> bool {
         self.late.batches_v1(broken).any(|(broker, sent_ns)| {
-            self.conditions.without_metadata(sent_ns).any(|node| node == format!("n{broker}"))
+            self.conditions
+                .without_metadata(sent_ns)
+                .any(|node| self.conditions.history.brokers.id(node) == Some(broker))
         })
     }
 

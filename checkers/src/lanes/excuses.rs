@@ -2,7 +2,7 @@
 //!
 //! A rule that follows from a loss can be excused only by a loss of the data that it concerns,
 //! after that data was last observed. `model/permissions/outages.rs` decides whether such a loss
-//! was permitted. The other permissions explain only these rules:
+//! was possible, and `guarantee.rs` there whether the lost records themselves are excused. The other permissions explain only these rules:
 //!
 //! | permission | explains |
 //! |---|---|
@@ -24,7 +24,7 @@
 use std::sync::Arc;
 
 use history::At;
-use history::internal::lane::LaneValue;
+use history::internal::lane::{LaneEvent, LaneValue};
 
 use super::broken::{Broken, Detail, Leadership, Now};
 use super::conditions::Conditions;
@@ -32,19 +32,13 @@ use super::judgment::Judgment;
 use super::lane::{Lane, replay};
 use super::rule::{Area, Loss, Rule};
 use crate::model::permissions::{Act, Copies, Permission, Scope, Size, Subject};
+use crate::model::replicas::lane_topics::UNCLEAN;
 
 /// The acts that the models tolerate themselves, the most specific first.
 const TOLERATED: &[Act] =
     &[Act::IgnoreConfig, Act::RepeatRequest, Act::LoseResponse, Act::FailOver];
-const UNCLEAN: &str = "unclean.leader.election.enable";
-
-fn node_name(id: i32) -> String {
-    format!("n{id}")
-}
-
-fn node_names(ids: &[i32]) -> Vec<String> {
-    ids.iter().copied().map(node_name).collect()
-}
+/// The rules that state the loss of a committed record, and not a consequence of one.
+const RECORD_LOSSES: [Rule; 3] = [Rule::LostRecord, Rule::DeletedEarly, Rule::VanishedRecord];
 
 /// Adds the occurrences that the [`TOLERATED`] acts have prevented to the waived ones. The acts are
 /// withheld cumulatively, and an occurrence belongs to the latest permission for the act without
@@ -66,14 +60,30 @@ pub(super) fn add_tolerated(
     }
     for (last, act) in TOLERATED.iter().enumerate() {
         for occurrence in further(&TOLERATED[..=last]) {
-            if let Some(permission) = conditions.permitting(*act, 0, occurrence.time_ns).last() {
-                waived.entry(occurrence.key).or_insert_with(|| Arc::clone(permission));
+            let permission = if *act == Act::RepeatRequest {
+                let mut earlier = events.iter().rev().filter(|it| it.index <= occurrence.index);
+                earlier.find_map(|event| match &event.value.event {
+                    LaneEvent::Write(write) => {
+                        conditions.repetitions(write, event.time_ns).next().cloned()
+                    }
+                    _ => None,
+                })
+            } else {
+                conditions.permitting(*act, 0, occurrence.time_ns).last().cloned()
+            };
+            if let Some(permission) = permission {
+                waived.entry(occurrence.key).or_insert(permission);
             }
         }
     }
 }
 
 impl Lane<'_> {
+    fn node_names(&self, ids: &[i32]) -> Vec<String> {
+        let brokers = &self.conditions.history.brokers;
+        ids.iter().flat_map(|id| brokers.nodes(*id)).map(str::to_owned).collect()
+    }
+
     /// Returns where a partition may be stored, or else where each partition may.
     pub(super) fn copies(&self, partition: Option<i32>) -> Vec<Copies> {
         let metadata = &self.metadata;
@@ -82,7 +92,10 @@ impl Lane<'_> {
             let moves = metadata.move_indices(partition).chain(self.storage.moves_of(partition));
             Copies {
                 partition: Some(format!("{}-{partition}", self.topic)),
-                assignments: assignments.map(|(ids, count)| (node_names(ids), count)).collect(),
+                topic_id: metadata.live.unwrap_or_default().to_owned(),
+                assignments: assignments
+                    .map(|(ids, count)| (self.node_names(ids), count))
+                    .collect(),
                 moves_ns: moves.map(|index| self.start_ns(index)).collect(),
                 is_synced: metadata.is_synced(),
                 has_unclean_elections: metadata.values(UNCLEAN).contains(&"true"),
@@ -96,7 +109,10 @@ impl Lane<'_> {
     fn coordinator_copies(&self) -> Copies {
         let mut defaults = self.metadata.defaults.iter();
         Copies {
-            assignments: vec![(node_names(self.brokers), self.conditions.coordinator_replicas())],
+            assignments: vec![(
+                self.node_names(self.brokers),
+                self.conditions.coordinator_replicas(),
+            )],
             is_synced: self.metadata.is_synced(),
             has_unclean_elections: defaults
                 .any(|it| it.get(UNCLEAN).is_some_and(|it| it == "true")),
@@ -117,22 +133,28 @@ impl Lane<'_> {
         self.start_ns(index.unwrap_or(0))
     }
 
-    /// Returns the permission to lose what a partition held at `since_ns`.
-    pub(super) fn loss(
+    /// Returns the permission to lose a record that a partition held at `since_ns`.
+    pub(super) fn record_loss(
         &self,
         partition: Option<i32>,
         since_ns: u64,
         now_ns: u64,
     ) -> Option<Arc<Permission>> {
         let outages = self.conditions.outages;
-        self.copies(partition).iter().find_map(|copies| outages.loss(copies, since_ns, now_ns))
+        self.copies(partition).iter().find_map(|it| outages.record_loss(it, since_ns, now_ns))
+    }
+
+    pub(super) fn follows_unclean_election(&self, broken: &Broken, now: &Now) -> bool {
+        let (outages, since_ns) = (self.conditions.outages, self.since_ns(broken));
+        let copies = self.copies(broken.partition);
+        copies.iter().any(|it| outages.unclean_election(it, since_ns, now.time_ns).is_some())
     }
 
     pub(super) fn permission(&self, broken: &Broken, now: &Now) -> Option<Arc<Permission>> {
         let Conditions { permissions, outages, .. } = self.conditions;
         let since_ns = self.since_ns(broken);
         let on_broker = |acts: &[Act], id: i32| {
-            permissions.any(acts, Subject::Node(&node_name(id)), since_ns..=now.time_ns).cloned()
+            self.conditions.on_broker(acts, id, since_ns..=now.time_ns).cloned()
         };
         if broken.rule == Rule::RejectedBatch {
             let between = self.start_ns(now.index)..=now.time_ns;
@@ -141,7 +163,7 @@ impl Lane<'_> {
         if let Some(leader) = broken.subject.leader
             && let Some(permission) = self
                 .new_leader(broken, leader, now)
-                .or_else(|| on_broker(&[Act::RestoreCheckpoint, Act::Exit], leader.broker))
+                .or_else(|| on_broker(&Act::RESTARTS, leader.broker))
         {
             return Some(permission);
         }
@@ -155,14 +177,20 @@ impl Lane<'_> {
             Some(Detail::LogDir { broker }) => return on_broker(&[Act::ChangeLogDir], broker),
             // Without an election, only a leader's own restart can bring back an older state.
             Some(Detail::OneEpoch { leader }) => {
-                let restart = on_broker(&[Act::RestoreCheckpoint, Act::Exit], leader)?;
+                let restart = on_broker(&Act::RESTARTS, leader)?;
                 if broken.rule == Rule::StableRegressed {
                     return Some(restart);
                 }
             }
             _ => {}
         }
-        let of_log = || self.loss(broken.partition, since_ns, now.time_ns);
+        if RECORD_LOSSES.contains(&broken.rule) && broken.subject.leader.is_none() {
+            return self.record_loss(broken.partition, since_ns, now.time_ns);
+        }
+        let of_log = || {
+            let copies = self.copies(broken.partition);
+            copies.iter().find_map(|it| outages.loss(it, since_ns, now.time_ns))
+        };
         let of_coordinator = || outages.loss(&self.coordinator_copies(), since_ns, now.time_ns);
         let loss = match broken.rule.follows_from() {
             Loss::Nothing => return None,
@@ -192,8 +220,8 @@ impl Lane<'_> {
             return Some(Arc::new(draft.since(now.index, since_ns).until(now.time_ns)));
         }
         // Another system may fail over without a new leader epoch.
-        let Conditions { permissions, .. } = self.conditions;
-        let fault = permissions.find(Act::FailOver, Subject::Cluster, since_ns..=now.time_ns);
+        let acts = [Act::ReplaceLeader, Act::LoseUnreplicated];
+        let fault = self.conditions.on_broker(&acts, leader.broker, since_ns..=now.time_ns);
         fault.filter(|_| is_plain).cloned()
     }
 
@@ -203,8 +231,7 @@ impl Lane<'_> {
     /// with `ZooKeeper` sends it only those that have a live replica.
     fn partial_metadata(&self, now: &Now) -> Option<Arc<Permission>> {
         let since_ns = self.start_ns(now.index);
-        let mut faults = self.conditions.permitting(Act::FailOver, since_ns, now.time_ns);
-        let restart = faults.find(|it| self.conditions.has_restart(it.from_ns, it.from_ns));
+        let restart = self.conditions.permitting(Act::OmitPartitions, since_ns, now.time_ns).next();
         restart.filter(|_| self.metadata.is_plain() && self.brokers.len() > 1).cloned()
     }
 

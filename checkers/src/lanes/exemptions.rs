@@ -1,10 +1,11 @@
-//! The permissions that follow from a lane's own requests, where a rule cannot decide a producer or a
-//! key. Unlike an excused loss, they leave the lane's model exact.
+//! The permissions that follow from a lane's own requests, where a rule cannot decide a producer, a
+//! key or a member. Unlike an excused loss, they leave the lane's model exact.
 //!
 //! | permission | granted by | until | counts |
 //! |---|---|---|---|
 //! | `forget-producer` | the deletion or expiry of a producer's last batch | its next acknowledged batch | the retries that may be appended again, and the rules that the leader broke |
 //! | `compact` | an indeterminate write | a read shows where it is | the missing records of its key |
+//! | `keep-member` | a failed join or leave | the group shows the lane's member alone | the rules of a sole member that the group broke |
 //!
 //! The verdict lists each from its cause to its last use, on one partition.
 
@@ -58,11 +59,15 @@ impl Exemptions {
         self.0.values().flat_map(|it| &it.counted).filter_map(|it| it.1)
     }
 
-    pub(super) fn report(&self, waivers: &mut Waivers) {
+    pub(super) fn report(&self, lane: &str, waivers: &mut Waivers) {
         for ((partition, act, cause), uses) in &self.0 {
-            let size = if *act == Act::Compact { Size::OneKey } else { Size::OneProducer };
-            let draft =
-                Permission::draft(*act, cause.name, Scope::Replicas(partition.clone()), size);
+            let replicas = Scope::Replicas(partition.clone());
+            let (scope, size) = match act {
+                Act::Compact => (replicas, Size::OneKey),
+                Act::KeepMember => (Scope::Group(format!("of lane {lane}")), Size::Unbounded),
+                _ => (replicas, Size::OneProducer),
+            };
+            let draft = Permission::draft(*act, cause.name, scope, size);
             let permission = Arc::new(draft.since(cause.index, uses.from_ns).until(uses.until_ns));
             uses.counted.iter().for_each(|(what, _)| waivers.add(&permission, what, 1));
         }

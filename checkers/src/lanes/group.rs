@@ -10,10 +10,11 @@ use std::sync::Arc;
 use history::internal::lane::{Committed, GroupRequest, Member, Outcome, Reply, Write};
 
 use super::broken::{Now, Subject};
+use super::exemptions::{Cause, Exemption};
 use super::register::{Certainty, Register, alternatives};
 use super::rule::Rule;
 use super::transactions::{Transactions, TxnState};
-use crate::model::permissions::Permission;
+use crate::model::permissions::{Act, Permission};
 
 #[derive(Clone, Copy, Debug)]
 struct Proposal {
@@ -70,21 +71,54 @@ fn describe(it: &Committed) -> String {
     format!("{} (epoch {}, {} bytes of metadata)", it.offset, it.leader_epoch, it.metadata_bytes)
 }
 
+/// The permission for the group to have a member that the lane does not know, and so to rebalance. It
+/// ends when `DescribeGroups` shows the lane's member alone, once no such request can be in flight.
+#[derive(Clone, Copy, Debug)]
+struct Stranger {
+    cause: Cause,
+    in_flight_until_ns: u64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Group<'a> {
     offsets: BTreeMap<i32, Offset>,
     /// A deletion of the group may still be in flight.
     has_pending_deletion: bool,
-    /// The member, its assignment and the index of its join, unless the group may be rebalancing.
+    /// The member, its assignment and the index of its join, unless the lane has left or failed to join.
     stable: Option<(&'a Member, &'a str, u64)>,
-    /// After a failed join or leave, the group may have a member that the lane does not know.
-    is_uncertain: bool,
+    stranger: Option<Stranger>,
     member_id: Option<&'a str>,
     has_static_member: bool,
 }
 
 impl<'a> Group<'a> {
-    pub(super) fn write(&mut self, request: &'a GroupRequest, write: &'a Write, now: &mut Now) {
+    fn admit_stranger(&mut self, name: &'static str, until_ns: u64, now: &Now) {
+        let new = Stranger { cause: Cause { name, index: now.index }, in_flight_until_ns: 0 };
+        let stranger = self.stranger.get_or_insert(new);
+        stranger.in_flight_until_ns = stranger.in_flight_until_ns.max(until_ns);
+    }
+
+    /// Reports a rule that holds only while the lane's member is the only one.
+    fn report(&self, rule: Rule, earlier: Option<u64>, text: String, now: &mut Now) {
+        let Some(Stranger { cause, .. }) = self.stranger else {
+            return now.report(rule, earlier, text);
+        };
+        now.exempt(Exemption {
+            act: Act::KeepMember,
+            cause,
+            what: rule.anomaly().name(),
+            record: None,
+        });
+    }
+
+    /// A request without a response has arrived by `settled_ns`, if it ever does.
+    pub(super) fn write(
+        &mut self,
+        (request, write): (&'a GroupRequest, &'a Write),
+        settled_ns: u64,
+        now: &mut Now,
+    ) {
+        let until_ns = if write.outcome == Outcome::NoResponse { settled_ns } else { 0 };
         let (certainty, index) = (Certainty::of(write), now.index);
         match request {
             &GroupRequest::Commit { partition, value, ref member, txn } => {
@@ -108,7 +142,7 @@ impl<'a> Group<'a> {
                         "a commit by {} of generation {} succeeded after {} had joined generation {}",
                         old.id, old.generation, new.id, new.generation
                     );
-                    now.report(Rule::FencedCommit, Some(joined), text);
+                    self.report(Rule::FencedCommit, Some(joined), text, now);
                 }
             }
             GroupRequest::DeleteOffset { partition } => {
@@ -121,30 +155,31 @@ impl<'a> Group<'a> {
             GroupRequest::Join { assignment: sent, .. } => {
                 self.stable = None;
                 let Outcome::Ok(Reply::Joined { member, assignment }) = &write.outcome else {
-                    self.is_uncertain = true;
-                    return;
+                    return self.admit_stranger("a failed JoinGroup", until_ns, now);
                 };
                 // A static member whose leave was never sent outlasts this rebalance, and causes
                 // another one when it fails to sync.
-                self.is_uncertain |= self.has_static_member && !member.is_static;
+                if self.has_static_member && !member.is_static {
+                    self.admit_stranger("a static member that did not leave", 0, now);
+                }
                 self.has_static_member = member.is_static;
                 // A static member that restarts keeps its assignment.
                 let is_restart =
                     self.member_id.replace(&member.id) != Some(&member.id) && member.is_static;
-                if !self.is_uncertain {
-                    self.stable = Some((member, assignment, index));
-                    if assignment != sent && !is_restart {
-                        let text = format!(
-                            "SyncGroup returned the assignment {assignment:?}, expected {sent:?}"
-                        );
-                        now.report(Rule::WrongAssignment, None, text);
-                    }
+                self.stable = Some((member, assignment, index));
+                if assignment != sent && !is_restart {
+                    let text = format!(
+                        "SyncGroup returned the assignment {assignment:?}, expected {sent:?}"
+                    );
+                    self.report(Rule::WrongAssignment, None, text, now);
                 }
             }
             GroupRequest::Leave { .. } => {
                 self.stable = None;
                 self.has_static_member = false;
-                self.is_uncertain |= certainty != Certainty::Applied;
+                if certainty != Certainty::Applied {
+                    self.admit_stranger("a failed LeaveGroup", until_ns, now);
+                }
             }
         }
     }
@@ -205,15 +240,23 @@ impl<'a> Group<'a> {
         now.report_on(Subject::txn(txn.map(|it| it.1)), rule, offset.register.written, text);
     }
 
-    pub(super) fn check_members(&self, found: &BTreeMap<String, String>, now: &mut Now) {
-        if let Some((member, assignment, index)) = self.stable
-            && found.get(&member.id).is_none_or(|it| it != assignment)
-        {
+    /// Checks a `DescribeGroups` response that was requested after `since_ns`.
+    pub(super) fn check_members(
+        &mut self,
+        found: &BTreeMap<String, String>,
+        since_ns: u64,
+        now: &mut Now,
+    ) {
+        let Some((member, assignment, index)) = self.stable else { return };
+        if found.get(&member.id).is_none_or(|it| it != assignment) {
             let text = format!(
                 "the group has the assignments {found:?}, expected {assignment:?} for {}",
                 member.id
             );
-            now.report(Rule::WrongAssignment, Some(index), text);
+            self.report(Rule::WrongAssignment, Some(index), text, now);
+        } else if found.len() == 1 && !assignment.is_empty() {
+            // A rebalancing group shows empty assignments.
+            self.stranger.take_if(|it| it.in_flight_until_ns <= since_ns);
         }
     }
 }

@@ -13,7 +13,6 @@ use super::rule::Rule;
 use super::signature::LaneSignature;
 use crate::model::permissions::Permission;
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::guarantees::VisibilityEvidence;
 use crate::verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
 use crate::verdict::ledger::Ledger;
 use crate::verdict::{Example, Validity};
@@ -125,7 +124,6 @@ pub(crate) struct Judgment<'a> {
     pub(super) gap: Option<LaneGap>,
     pub(super) former_checks: FormerChecks,
     pub(super) ledger: Ledger,
-    pub(super) visibility: VisibilityEvidence,
 }
 
 impl Judgment<'_> {

@@ -18,14 +18,13 @@ use super::group::Group;
 use super::judgment::{Judgment, Key, LaneFailure, LostRecord, Occurrence, Site};
 use super::last_stable::LastStable;
 use super::late::LateRequests;
-use super::log::{Log, Topic};
+use super::log::{Log, NextRead, Topic};
 use super::metadata::Metadata;
 use super::register::Certainty;
 use super::rule::Rule;
 use super::share::{ShareGroup, Surroundings};
 use super::signature::LaneSignature;
 use super::storage::Storage;
-use super::timeline;
 use super::timestamps::Timestamps;
 use super::traffic::TrafficEvidence;
 use super::transactions::Transactions;
@@ -42,6 +41,12 @@ pub(super) struct Lane<'a> {
     pub(super) conditions: Conditions<'a>,
     /// The events up to the last observation.
     events: &'a [&'a At<LaneValue>],
+    /// All reads of leaders with their times, by partition and index.
+    leader_reads: BTreeMap<(i32, u64), (u64, &'a LogRead)>,
+    /// The indices of all requests to delete the topic.
+    topic_deletions: BTreeSet<u64>,
+    /// The index of each answered request that may be repeated, and the time until which.
+    repetitions: Vec<(u64, u64)>,
     pub(super) topic: &'a str,
     pub(super) brokers: &'a [i32],
     started_ms: i64,
@@ -66,6 +71,8 @@ pub(super) struct Lane<'a> {
     pub(super) surveyed: BTreeSet<i32>,
     /// The partitions of which a read on the healed cluster ended below its end offset.
     pub(super) stalled: BTreeSet<i32>,
+    /// The lost records that the run's own unclean elections explain.
+    pub(super) expected_losses: BTreeSet<u32>,
 }
 
 /// Checks a lane as if its topics could have the `inherited` configs of their predecessors.
@@ -83,6 +90,15 @@ pub(super) fn replay<'a>(
     for &event in events {
         match &event.value.event {
             LaneEvent::Defaults(defaults) => lane.metadata.defaults.push(defaults),
+            LaneEvent::Log(read) if read.bounds.is_some() => {
+                lane.leader_reads.insert((read.partition, event.index), (event.time_ns, read));
+            }
+            LaneEvent::Write(Write {
+                request: Request::Admin(AdminRequest::Delete { .. }),
+                ..
+            }) => {
+                lane.topic_deletions.insert(event.index);
+            }
             LaneEvent::Storage(StorageEvent::Tiers { local_start, .. }) => {
                 let partition = lane.partition_of_last_read(event.index);
                 lane.storage
@@ -92,14 +108,12 @@ pub(super) fn replay<'a>(
             _ => {}
         }
     }
-    let (mut now, mut comparisons) = (Now::default(), timeline::compare(lane.events));
-    lane.judgment.visibility = comparisons.evidence;
+    let mut now = Now::default();
     for &event in lane.events {
         (now.index, now.time_ns, now.wall_ms) = (event.index, event.time_ns, event.value.wall_ms);
         now.skew_ms = conditions.skew_ms(event.time_ns);
         now.partition = None;
         lane.apply(&event.value.event, &mut now);
-        now.broken.extend(comparisons.broken.remove(&event.index).into_iter().flatten());
         lane.last_stable.check_commits(&lane.transactions, &mut now);
         for broken in std::mem::take(&mut now.broken) {
             lane.classify(&broken, &now);
@@ -138,6 +152,9 @@ impl<'a> Lane<'a> {
             judgment: Judgment { name, ..Judgment::default() },
             conditions,
             events,
+            leader_reads: BTreeMap::new(),
+            topic_deletions: BTreeSet::new(),
+            repetitions: Vec::new(),
             topic: "",
             brokers: &[],
             started_ms: 0,
@@ -158,6 +175,7 @@ impl<'a> Lane<'a> {
             creation: None,
             surveyed: BTreeSet::new(),
             stalled: BTreeSet::new(),
+            expected_losses: BTreeSet::new(),
         }
     }
 
@@ -166,6 +184,26 @@ impl<'a> Lane<'a> {
             LaneEvent::Log(read) => Some(read.partition),
             _ => None,
         })
+    }
+
+    /// Returns the first read of the partition's leader from the current event on.
+    fn next_read(&self, partition: i32, broker: i32, now: &Now) -> Option<NextRead> {
+        let (_, &(time_ns, read)) = self
+            .leader_reads
+            .range((partition, now.index)..=(partition, self.deletion_after(now)))
+            .next()?;
+        let since_ns = self.start_ns(now.index);
+        let restart = self.conditions.on_broker(&Act::RESTARTS, read.broker, since_ns..=time_ns);
+        Some(NextRead {
+            log_start: read.log_start.max(read.bounds?.0),
+            is_same_broker: read.broker == broker,
+            has_restarted: restart.is_some(),
+        })
+    }
+
+    /// Returns the index of the next request to delete the topic, or `u64::MAX`.
+    fn deletion_after(&self, now: &Now) -> u64 {
+        self.topic_deletions.range(now.index..).next().copied().unwrap_or(u64::MAX)
     }
 
     pub(super) fn start_ns(&self, index: u64) -> u64 {
@@ -186,6 +224,9 @@ impl<'a> Lane<'a> {
         if let Some((partition, id)) = partition.zip(record).filter(|_| is_loss) {
             let state = if permission.is_some() { RecordState::Excused } else { RecordState::Lost };
             self.logs.entry(partition).or_default().set_state(id, state);
+            if permission.is_none() && self.follows_unclean_election(broken, now) {
+                self.expected_losses.insert(id);
+            }
         }
         if let Some(permission) = permission {
             self.judgment.waived.entry(key).or_insert(permission);
@@ -236,6 +277,10 @@ impl<'a> Lane<'a> {
         for (index, partition, target) in self.reassignments.extract_if(.., |it| it.0 < now.index) {
             self.metadata.may_have_moved(partition, target, index);
         }
+        let has_ended = |it: &mut (u64, u64)| it.1 < start_ns(self.events, now.index);
+        for (index, _) in self.repetitions.extract_if(.., has_ended) {
+            self.metadata.settle(index);
+        }
         match event {
             LaneEvent::Started { topic, brokers, preset } => {
                 self.judgment.former_checks = FormerChecks::new(preset.as_deref(), self.events);
@@ -276,7 +321,8 @@ impl<'a> Lane<'a> {
             LaneEvent::Members(members)
                 if !now.may_have_elapsed(self.started_ms, SESSION_TIMEOUT_MS) =>
             {
-                self.group.check_members(members, now);
+                let since_ns = self.start_ns(now.index);
+                self.group.check_members(members, since_ns, now);
             }
             LaneEvent::Transactional { producer } => {
                 let expiration_ms = self.metadata.lowest("transactional.id.expiration.ms");
@@ -308,11 +354,14 @@ impl<'a> Lane<'a> {
         if now.is_closing && read.bounds.is_some_and(|(_, end)| read.next < end) {
             self.stalled.insert(read.partition);
         }
+        let next_read = self.next_read(read.partition, read.broker, now);
         let log = self.logs.entry(read.partition).or_default();
+        log.next_read = next_read;
         log.check(read, &self.metadata.cleanup_configs(), &mut self.transactions, now);
         self.timestamps.read(read, self.metadata.is_append_time(), now);
         self.last_stable.read(read, log, &self.transactions, now);
         self.traffic.read(read, now);
+        log.high_watermark.check(read, now);
         let retained = self.storage.retained_from(read, self.brokers, &self.metadata);
         log.retained_from = log.retained_from.into_iter().chain(retained).min();
     }
@@ -342,12 +391,20 @@ impl<'a> Lane<'a> {
                 self.timestamps.produce(batch, write, self.metadata.is_append_time(), now);
                 let configs = &self.metadata.cleanup_configs();
                 let topic = Topic { configs, transactions: &self.transactions };
-                self.logs.entry(batch.partition).or_default().produce(batch, write, topic, now);
+                // Another broker shows only what it has replicated from this one.
+                let is_replicated = batch.acks == -1 && Certainty::of(write) != Certainty::Rejected;
+                let next_read = self.next_read(batch.partition, write.broker, now);
+                let log = self.logs.entry(batch.partition).or_default();
+                log.next_read = next_read.filter(|it| it.is_same_broker || is_replicated);
+                log.produce(batch, write, topic, now);
             }
             Request::DeleteRecords { partition, before } => {
                 self.logs.entry(*partition).or_default().deletions.request(*before, write, now);
             }
-            Request::Group(request) => self.group.write(request, write, now),
+            Request::Group(request) => {
+                let settled_ns = self.conditions.outages.settled_ns(now.time_ns);
+                self.group.write((request, write), settled_ns, now);
+            }
             Request::Txn(_) => {}
         }
         self.traffic.write(write, &self.metadata, now);
@@ -359,13 +416,15 @@ impl<'a> Lane<'a> {
         let is_absent = write.outcome.is_error(&["RESOURCE_NOT_FOUND", "UNKNOWN_TOPIC_ID"]);
         let certainty = if is_absent { Certainty::Applied } else { Certainty::of(write) };
         if certainty != Certainty::Rejected && self.metadata.writes_min_isr(request) {
-            // No probes show a lane's leaders, so only faults can suggest an offline partition.
+            // Not every lane is probed, so only faults can suggest an offline partition.
             let disturbed = conditions.disturbed_brokers(self.brokers, write.sent_ns, now.time_ns);
             self.metadata.has_changed_min_isr_offline |= self.metadata.may_depend_on(&disturbed);
         }
         self.metadata.write(request, certainty, now.index);
-        if conditions.may_repeat(write.sent_ns, now.time_ns) {
+        if let Some(until_ns) = conditions.repeatable_until_ns(write, now.time_ns) {
             self.metadata.write(request, Certainty::Unknown, now.index);
+            self.repetitions
+                .extend((certainty != Certainty::Unknown).then_some((now.index, until_ns)));
         }
         if !self.metadata.stays_tiered() {
             self.storage.tiered_brokers.clear();

@@ -9,18 +9,17 @@ use super::cleanup_configs::{CLEANUP_CONFIGS, Cleanup, CleanupConfigs, VIEWS_TO_
 use super::reassignments::Reassignments;
 use super::register::{Certainty, Register, alternatives};
 use super::rule::Rule;
+pub(super) use crate::model::replicas::lane_topics::MIN_ISR;
+use crate::model::replicas::lane_topics::NO_TOPIC_ID;
 
-/// The topic ID in a plain lane. Its brokers may place the replicas as they like.
-const NO_TOPIC_ID: &str = "00000000-0000-0000-0000-000000000000";
 const REMOTE_STORAGE: &str = "remote.storage.enable";
-pub(super) const MIN_ISR: &str = "min.insync.replicas";
 
 #[derive(Debug, Default)]
 pub(super) struct Metadata<'a> {
     /// Every set of defaults that a broker reported.
     pub(super) defaults: Vec<&'a Configs>,
     /// The ID of the topic, until its deletion is requested.
-    live: Option<&'a str>,
+    pub(super) live: Option<&'a str>,
     deleted: BTreeMap<&'a str, u64>,
     pub(super) incarnations: usize,
     /// The index of the first request that may have created the current topic.
@@ -126,6 +125,14 @@ impl<'a> Metadata<'a> {
             }
             AdminRequest::Validate(_) | AdminRequest::Elect { .. } | AdminRequest::NewProducer => {}
         }
+    }
+
+    /// Notes that no copy of the request at `index` is in flight any more.
+    pub(super) fn settle(&mut self, index: u64) {
+        self.configs.values_mut().chain([&mut self.other_configs]).for_each(|it| it.settle(index));
+        self.replicas.values_mut().for_each(|it| it.settle(index));
+        self.credentials.values_mut().for_each(|it| it.settle(index));
+        self.partitions.settle(index);
     }
 
     /// Returns true if `request` sets the topic's `min.insync.replicas`, or may delete it.

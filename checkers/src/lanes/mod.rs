@@ -5,7 +5,7 @@
 //! |---|---|
 //! | the topic, its configs and replicas, and the user | `metadata.rs`, `cleanup_configs.rs`, `reassignments.rs` |
 //! | a partition's records and producers | `log/`, `lookups.rs`, `timestamps.rs` |
-//! | its high watermark and last stable offset, for the shared rules | `timeline.rs`, `last_stable.rs` |
+//! | its last stable offset, for the shared rules | `last_stable.rs` |
 //! | the share group | `share/` |
 //! | log directories and the remote tier | `storage.rs` |
 //! | the transactional ID | `transactions.rs` |
@@ -47,7 +47,6 @@ mod signature;
 mod storage;
 #[cfg(test)]
 mod tests;
-mod timeline;
 mod timestamps;
 mod traffic;
 mod transactions;
@@ -57,7 +56,9 @@ use std::collections::BTreeMap;
 use history::internal::lane::LaneValue;
 use history::{At, History};
 
+use crate::model::decisions::Decisions;
 use crate::model::permissions::{Outages, Permissions};
+use crate::model::replicas::{ReplicatedLog, replicated_logs};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::lane_report::LaneReport;
@@ -70,6 +71,7 @@ pub use signature::LaneSignature;
 /// Checks each lane of a history, in the order of their names.
 fn with_judgments(
     history: &History,
+    logs: &[ReplicatedLog<'_>],
     permissions: &Permissions<'_>,
     mut visit: impl FnMut(Judgment<'_>),
 ) {
@@ -80,7 +82,7 @@ fn with_judgments(
     if lanes.is_empty() {
         return;
     }
-    let outages = &Outages::new(history, permissions);
+    let outages = &Outages::new(history, logs, permissions);
     let conditions = Conditions { history, permissions, outages, withheld: &[] };
     for (name, events) in lanes {
         let mut judgment = inheritance::judge(name, &events, conditions);
@@ -92,7 +94,8 @@ fn with_judgments(
 /// Returns every failure of the lanes, of which a verdict has only the first with each signature.
 pub(crate) fn failures(history: &History) -> Vec<(AnomalyKind, Example, Site)> {
     let mut all = Vec::new();
-    with_judgments(history, &Permissions::new(history, &[]), |lane| {
+    let logs = replicated_logs(history, &Decisions::new(history));
+    with_judgments(history, &logs, &Permissions::new(history, &logs), |lane| {
         all.extend(lane.failures().map(|(failure, site)| {
             (failure.signature.rule.anomaly(), failure.example(lane.name), site)
         }));
@@ -105,8 +108,9 @@ pub fn with_lane_checker<T>(
     history: &History,
     test: impl FnOnce(&dyn Fn(&[At<LaneValue>]) -> LaneReport) -> T,
 ) -> T {
-    let permissions = &Permissions::new(history, &[]);
-    let outages = &Outages::new(history, permissions);
+    let logs = &replicated_logs(history, &Decisions::new(history));
+    let permissions = &Permissions::new(history, logs);
+    let outages = &Outages::new(history, logs, permissions);
     test(&|events| {
         let name = events.first().map_or("", |it| &it.value.lane);
         let conditions = Conditions { history, permissions, outages, withheld: &[] };

@@ -72,8 +72,8 @@ impl Certainty {
 #[derive(Clone, Debug)]
 pub(super) struct Register<T> {
     current: Vec<T>,
-    /// The values of the writes that may be in flight.
-    pending: Vec<T>,
+    /// The values and indices of the writes that may be in flight.
+    pending: Vec<(T, u64)>,
     /// The values and indices of the unconfirmed writes since the last acknowledged one.
     unconfirmed: Vec<(T, u64)>,
     /// Every value since the last reset, because a lagging broker may still act on an old one.
@@ -104,7 +104,7 @@ impl<T: Clone + PartialEq> Register<T> {
     pub(super) fn write(&mut self, value: &T, certainty: Certainty, index: u64) {
         match certainty {
             Certainty::Rejected => {}
-            Certainty::Unknown => include(&mut self.pending, value),
+            Certainty::Unknown => include(&mut self.pending, &(value.clone(), index)),
             Certainty::Unconfirmed => {
                 self.remember(value);
                 self.unconfirmed.push((value.clone(), index));
@@ -123,6 +123,15 @@ impl<T: Clone + PartialEq> Register<T> {
         self.end_sweep();
         include(&mut self.current, value);
         self.remember(value);
+    }
+
+    /// Notes that the write at `index` is no longer in flight. It may have taken effect just now.
+    pub(super) fn settle(&mut self, index: u64) {
+        let settled: Vec<_> =
+            self.pending.extract_if(.., |(_, written)| *written == index).collect();
+        for (value, _) in &settled {
+            self.allow(value);
+        }
     }
 
     /// Starts again with one of `values`. Indeterminate writes can still arrive.
@@ -168,7 +177,7 @@ impl<T: Clone + PartialEq> Register<T> {
     }
 
     pub(super) fn possible(&self) -> impl Iterator<Item = &T> {
-        self.current.iter().chain(&self.pending).chain(self.unconfirmed.iter().map(|it| &it.0))
+        self.current.iter().chain(self.pending.iter().chain(&self.unconfirmed).map(|(it, _)| it))
     }
 
     pub(super) fn ever(&self) -> impl Iterator<Item = &T> {
@@ -178,7 +187,7 @@ impl<T: Clone + PartialEq> Register<T> {
     /// Iterates over the values on which a broker may have acted after the event at `index`.
     pub(super) fn after(&self, index: u64) -> impl Iterator<Item = &T> {
         let past = self.past.iter().filter(move |(_, ended)| ended.is_none_or(|it| it > index));
-        past.map(|(value, _)| value).chain(&self.pending)
+        past.map(|(value, _)| value).chain(self.pending.iter().map(|(value, _)| value))
     }
 
     pub(super) const fn has_pending(&self) -> bool {

@@ -1,10 +1,12 @@
 mod consumers;
 mod excuses;
+mod guarantee;
 mod permissions;
 mod presets;
 mod responses;
 mod scopes;
 mod signatures;
+mod timeline;
 mod visibility;
 
 use std::collections::BTreeSet;
@@ -18,13 +20,17 @@ use super::register::{Certainty, Register};
 use super::rule::Rule;
 use super::with_judgments;
 use crate::Validity;
+use crate::model::decisions::Decisions;
 use crate::model::permissions::Permissions;
+use crate::model::replicas::replicated_logs;
 
 mod share;
 
 const NOW_MS: i64 = 1_000_000;
 const DONE: &str = "done";
 const LOST: &str = "no-response";
+/// As `sent_ns`, stands for the time of its own event.
+const JUST_NOW: &str = "just now";
 
 /// Returns `event` with the value at a JSON pointer, relative to its content, replaced.
 fn with(mut event: Json, pointer: &str, value: impl Into<Json>) -> Json {
@@ -139,7 +145,10 @@ fn sleep(seconds: u64) -> Json {
 
 fn judge_lanes(history: &History) -> Vec<LaneResult> {
     let mut results = Vec::new();
-    with_judgments(history, &Permissions::new(history, &[]), |lane| results.push(lane.result()));
+    let logs = replicated_logs(history, &Decisions::new(history));
+    with_judgments(history, &logs, &Permissions::new(history, &logs), |lane| {
+        results.push(lane.result());
+    });
     results
 }
 
@@ -168,10 +177,16 @@ fn history_with_defaults(defaults: &Json, events: &Json) -> History {
             event = json!({"members": {}});
         } else if let Some(requested_ns) = event.pointer_mut("/log/requested_ns") {
             *requested_ns = time.into();
+        } else if let Some(asked_ns) = event.pointer_mut("/probe/asked_ns") {
+            *asked_ns = time.into();
+        } else if event["write"]["sent_ns"] == JUST_NOW {
+            event["write"]["sent_ns"] = time.into();
+        } else if let Some([kind, f, value]) = event["client"].as_array().map(Vec::as_slice) {
+            return json!({"index": index, "time": time, "process": 0, "type": kind, "f": f, "value": value});
         }
         let lane = ("observer", "lane", json!({"lane": "x", "wall_ms": NOW_MS, "event": event}));
         let fault = ["power-off", "power-on", "reassign", "kill", "start", "partition", "inject", "undo"].into_iter().find_map(|f| Some(("nemesis", f, event.get(f)?.clone())));
-        let logged = ["node-log", "recovery", "promise"].into_iter().find_map(|f| Some(("observer", f, event.get(f)?.clone())));
+        let logged = ["node-log", "recovery", "promise", "discovery", "probe", "decision"].into_iter().find_map(|f| Some(("observer", f, event.get(f)?.clone())));
         let (process, f, value) = fault.or(logged).unwrap_or(lane);
         json!({"index": index, "time": time, "process": process, "type": "info", "f": f, "value": value})
     });

@@ -1,11 +1,11 @@
-//! Finds the intervals in which a node certainly had no process.
+//! Finds the intervals in which a node certainly had no running process.
 //!
 //! An interval starts when a fault reports the node's exit code. It ends at the first event that may
 //! start the node: a heal of that fault, another fault on the node, or a `boot` step. There is none
 //! if an earlier fault on the node was still active, because its heal may start the node, or if the
 //! node responded to a probe meanwhile, as it does if a supervisor restarts it.
 //!
-//! [`Downtime::with_pauses`] applies the same rules to a verified pause.
+//! The same rules apply to a verified pause.
 
 use std::collections::BTreeMap;
 
@@ -26,23 +26,11 @@ struct Interval {
     until_ns: u64,
 }
 
-/// Returns the event from which a fault is known to have stopped a node.
-type Stop = fn(&str, &Fault) -> Option<Moment>;
-
 /// The disjoint intervals of each node, by their start times.
 pub(crate) struct Downtime<'a>(BTreeMap<&'a str, BTreeMap<u64, Interval>>);
 
 impl<'a> Downtime<'a> {
     pub(crate) fn new(history: &'a History) -> Self {
-        Self::of(history, exit)
-    }
-
-    /// Includes the intervals in which a node's process was suspended.
-    pub(crate) fn with_pauses(history: &'a History) -> Self {
-        Self::of(history, |node, fault| exit(node, fault).or_else(|| pause(fault)))
-    }
-
-    fn of(history: &'a History, stop: Stop) -> Self {
         let mut faults: BTreeMap<&str, Vec<&Fault>> = BTreeMap::new();
         for fault in history.faults().possible() {
             for node in fault.nodes() {
@@ -51,7 +39,7 @@ impl<'a> Downtime<'a> {
         }
         let by_node = faults
             .iter()
-            .map(|(node, faults)| (*node, intervals(node, faults, &starts(history, node), stop)));
+            .map(|(node, faults)| (*node, intervals(node, faults, &starts(history, node))));
         let mut downtime = Self(by_node.collect());
         for probe in &history.probes {
             let node = history.probed.get(probe.node);
@@ -88,11 +76,11 @@ fn intervals(
     node: &str,
     faults: &[&Fault],
     starts: &[(Moment, StartEvent<'_>)],
-    stop: Stop,
 ) -> BTreeMap<u64, Interval> {
     let (mut intervals, mut active_until) = (BTreeMap::new(), None);
     for fault in faults {
-        if let Some(exited) = stop(node, fault).filter(|_| active_until < Some(fault.requested)) {
+        let stopped = exit(node, fault).or_else(|| pause(fault));
+        if let Some(exited) = stopped.filter(|_| active_until < Some(fault.requested)) {
             let first = starts.partition_point(|(at, _)| at.time_ns < fault.requested.time_ns);
             let next = starts[first..]
                 .iter()

@@ -3,11 +3,13 @@
 //!
 //! Committed offsets form a prefix, so a claim implies all lower ones. Between two samples, the
 //! timeline keeps only the highest client claim of each kind, with the number that it stands for.
-//! Its size therefore depends on the number of samples, not on the number of records.
+//! Its size therefore depends on the number of samples, not on the number of records. A lane sends
+//! few requests, so all of its claims are kept.
 
 use std::collections::BTreeMap;
 
 use history::internal::application::{ApplicationValue, Location, Mode, SendResult};
+use history::internal::lane::{self, LaneEvent, Reply, Request};
 use history::{At, ExtraValue, History, KeyLog, Operation, Outcome};
 use rustc_hash::FxHashMap;
 
@@ -31,19 +33,16 @@ pub(crate) enum Source<'a> {
     /// A response without a leader epoch, to the `log` workload, a fetch session or the clients of an
     /// application's topics.
     Response,
-    Lane(LaneSource),
+    /// A lane's batch with acks=all was acknowledged.
+    LaneAcknowledgement,
+    /// A lane's read returned records, or a high watermark above them.
+    LaneRead,
 }
 
-/// A response to a lane that implies a [`Claim`], other than a high watermark.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum LaneSource {
-    Acknowledgement,
-    /// A Fetch returned the records. They were below its own high watermark unless `is_ahead`.
-    Records {
-        is_ahead: bool,
-    },
-    Lookup,
-    LastStable,
+impl Source<'_> {
+    pub(crate) const fn is_acknowledgement(self) -> bool {
+        matches!(self, Self::Acknowledgement { .. } | Self::LaneAcknowledgement)
+    }
 }
 
 /// Evidence that all offsets below `end` were committed by `time_ns`.
@@ -118,25 +117,12 @@ impl<'a> Timeline<'a> {
         }
         Self { log, operations, claims, leaders: samples, terms }
     }
-
-    /// Creates the timeline of a client that sends one request at a time, and never returns to a
-    /// deposed leader. Its next sample therefore bounds the leader epoch of each of its `claims`.
-    pub(crate) fn of_client(log: &'a ReplicatedLog<'a>, claims: &[Claim<'a>]) -> Self {
-        let samples: Vec<&Sample<'_>> = log.samples.iter().collect();
-        let bounded = claims.iter().map(|claim| {
-            let next = requested_from(&samples, claim.time_ns).first();
-            Claim { epoch: next.map(|sample| sample.epoch), ..*claim }
-        });
-        let all = log.samples.iter().map(Claim::of_sample).chain(bounded);
-        let claims = all.filter(|claim| claim.end > 0).collect();
-        Self::new(log, None, claims, samples)
-    }
 }
 
 /// Builds timelines. Holds the events that the history does not group by partition.
 pub(crate) struct Timelines<'a> {
     history: &'a History,
-    downtime: Downtime<'a>,
+    pub(crate) downtime: Downtime<'a>,
     responses: BTreeMap<&'a str, Vec<Claim<'a>>>,
     /// Inclusive ranges of the values that were not sent with acks=all. They are sorted, and each
     /// end is the highest so far.
@@ -152,12 +138,7 @@ impl<'a> Timelines<'a> {
         for ranges in exempt.values_mut() {
             prepare_ranges(ranges);
         }
-        Self {
-            history,
-            downtime: Downtime::with_pauses(history),
-            responses: responses(history),
-            exempt,
-        }
+        Self { history, downtime: Downtime::new(history), responses: responses(history), exempt }
     }
 
     pub(crate) fn of(&self, log: &'a ReplicatedLog<'a>) -> Timeline<'a> {
@@ -179,17 +160,22 @@ impl<'a> Timelines<'a> {
         claims.extend(
             log.client_name.and_then(|name| self.responses.get(name)).into_iter().flatten(),
         );
+        claims.extend(of_lane(history, log));
         claims.retain(|claim| claim.end > 0);
         for claim in &mut claims {
-            claim.epoch = claim.epoch.or_else(|| match claim.source {
-                Source::Acknowledgement { .. } | Source::Poll { .. } => {
+            let bound = match claim.source {
+                Source::Replica(_) | Source::LaneRead if claim.epoch.is_some() => continue,
+                Source::Acknowledgement { .. }
+                | Source::LaneAcknowledgement
+                | Source::Poll { .. } => {
                     log.leadership.latest_since(&self.downtime, claim.since_ns, claim.time_ns)
                 }
                 // A follower may repeat a high watermark of any age.
-                Source::Replica(_) | Source::Response | Source::Lane(_) => {
+                Source::Replica(_) | Source::Response | Source::LaneRead => {
                     log.leadership.latest_at(claim.time_ns)
                 }
-            });
+            };
+            claim.epoch = claim.epoch.into_iter().chain(bound).min();
         }
         Timeline::new(log, operations, claims, samples)
     }
@@ -240,6 +226,47 @@ fn set_send_times(history: &History, log: &KeyLog, polls: &mut [Claim<'_>]) {
         let send = value_of(poll).and_then(|value| sends[&value]);
         poll.since_ns = send.map_or(0, |op| history.op(op).invoked_ns.min(poll.time_ns));
     }
+}
+
+/// Returns the claims of the lane that owns `log`. A lane knows which broker has responded, so that
+/// broker's next probe bounds the epoch.
+fn of_lane<'a>(history: &History, log: &ReplicatedLog<'a>) -> Vec<Claim<'a>> {
+    // The response to a retry may acknowledge what an earlier attempt appended.
+    let mut first_attempts_ns = FxHashMap::default();
+    let events = log.lane.iter().flat_map(|lane| &lane.events);
+    let claims = events.filter_map(|&&At { index, time_ns, ref value }| {
+        let epoch_on = |broker| log.leadership.latest_on(history.brokers.node(broker)?, time_ns);
+        let (end, since_ns, epoch, source) = match &value.event {
+            LaneEvent::Write(write) => {
+                let Request::Produce(batch) = &write.request else { return None };
+                // A late batch may repeat one of an earlier topic or run.
+                let sent_ns = if write.late { 0 } else { write.sent_ns.min(time_ns) };
+                let attempts = batch
+                    .records
+                    .iter()
+                    .map(|it| *first_attempts_ns.entry(it.id).or_insert(sent_ns));
+                let since_ns = attempts.min()?;
+                let lane::Outcome::Ok(Reply::Offset(base)) = write.outcome else { return None };
+                let end = base.saturating_add_unsigned(batch.records.len() as u64);
+                let end = (batch.acks == -1).then_some(end)?;
+                (end, since_ns, epoch_on(write.broker), Source::LaneAcknowledgement)
+            }
+            LaneEvent::Log(read) => {
+                let served = read.records.iter().map(|it| it.offset.saturating_add(1));
+                let reported = read.bounds.map(|(_, latest)| latest.max(read.high_watermark));
+                // A follower may serve a log that its leader has replaced since the send.
+                let sent_ns = || first_attempts_ns.get(&read.records.last()?.id).copied();
+                let since_ns =
+                    read.bounds.and(read.requested_ns).or_else(sent_ns).unwrap_or(0).min(time_ns);
+                let epoch =
+                    read.leader_epoch.filter(|it| *it >= 0).or_else(|| epoch_on(read.broker));
+                (served.chain(reported).max()?, since_ns, epoch, Source::LaneRead)
+            }
+            _ => return None,
+        };
+        Some(Claim { epoch, ..Claim::new(end, index, (since_ns, time_ns), source) })
+    });
+    claims.collect()
 }
 
 fn responses(history: &History) -> BTreeMap<&str, Vec<Claim<'_>>> {

@@ -44,8 +44,9 @@ pub(crate) fn situations(history: &History) -> BTreeMap<String, SituationReport>
         tracker.apply(at, fact);
     }
     let first_fault = history.faults().possible().map(|it| it.requested.time_ns).min();
-    let paired =
-        tracker.occurrences().map(|it| it.operations(&history.lanes, first_fault.unwrap_or(0)));
+    let paired = tracker
+        .occurrences()
+        .map(|it| it.operations((&history.lanes, &history.brokers), first_fault.unwrap_or(0)));
     let report = |situation: Situation| {
         let operations = paired.as_ref().filter(|_| situation.is_of_replication()).map(|all| {
             all.get(&situation).into_iter().flatten().map(|it| it.name().to_owned()).collect()

@@ -12,10 +12,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::At;
+use history::internal::Brokers;
 use history::internal::lane::{LaneEvent, LaneValue, Operation, Request};
 use history::internal::situation::Situation;
 
-use super::fact::BrokerId;
+use super::fact::{BrokerId, broker_id};
 
 const WINDOW_NS: u64 = 3_000_000_000;
 
@@ -44,7 +45,7 @@ impl Occurrences {
     /// Returns the operations of `lanes` in each situation, from `since_ns` on.
     pub(super) fn operations(
         &self,
-        lanes: &[At<LaneValue>],
+        (lanes, brokers): (&[At<LaneValue>], &Brokers),
         since_ns: u64,
     ) -> BTreeMap<Situation, BTreeSet<Operation>> {
         let mut found = BTreeMap::<Situation, BTreeSet<Operation>>::new();
@@ -64,6 +65,8 @@ impl Occurrences {
             };
             let from_ns = sent_ns.min(*time_ns).saturating_sub(WINDOW_NS);
             let to_ns = time_ns.saturating_add(WINDOW_NS);
+            // The evidence has the numbers of nodes.
+            let broker = broker.map(|id| brokers.node(id).and_then(broker_id).unwrap_or(id));
             let own = broker.map_or(Recipient::Unbound, Recipient::Broker);
             let operations = Operation::of(event);
             for (situation, evidence) in &self.0 {
@@ -111,7 +114,7 @@ mod tests {
     fn is_paired(leaders: &[i32], events: &[At<LaneValue>], since_s: u64) -> bool {
         let mut occurrences = Occurrences::default();
         occurrences.add(Situation::UncommittedTail, 10 * S, leaders);
-        !occurrences.operations(events, since_s * S).is_empty()
+        !occurrences.operations((events, &Brokers::default()), since_s * S).is_empty()
     }
 
     #[test]

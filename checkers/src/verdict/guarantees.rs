@@ -55,6 +55,9 @@ pub struct VisibilityEvidence {
     pub high_watermarks: u64,
     /// The claims that the next high watermark neither confirmed nor contradicted.
     pub uncompared: u64,
+    /// The claims of lanes whose partitions were not probed. Only their own later reads bound them.
+    #[serde(default)]
+    pub unprobed: u64,
     /// The leaders' high watermarks that were sampled periodically.
     pub leader_samples: u64,
     /// The replicas' log end offsets that were sampled while they had no permission to lose records.
@@ -72,6 +75,7 @@ impl VisibilityEvidence {
         self.acknowledgements += other.acknowledgements;
         self.high_watermarks += other.high_watermarks;
         self.uncompared += other.uncompared;
+        self.unprobed += other.unprobed;
         self.leader_samples += other.leader_samples;
         self.log_ends += other.log_ends;
     }

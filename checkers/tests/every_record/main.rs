@@ -11,6 +11,7 @@
 //!
 //! `record.sh` records the runs in `recorded/` again.
 
+mod broker_ids;
 mod lanes;
 mod queue;
 mod sample_seed;
@@ -26,6 +27,8 @@ use libtest_mimic::Failed;
 use rand::SeedableRng as _;
 use rand::seq::SliceRandom as _;
 use rand_chacha::ChaCha8Rng;
+
+use self::lanes::early;
 
 const MUTANTS: &str = "HIGHWATER_MUTANTS";
 const DEFAULT_SAMPLE: usize = 100;
@@ -51,6 +54,8 @@ macro_rules! tests {
 }
 
 tests! {
+    early_responses_on_highwater: early in "highwater",
+    early_responses_on_kafka: early in "kafka",
     lanes_on_highwater: lanes in "highwater",
     lanes_on_kafka: lanes in "kafka",
     lanes_of_a_round: lanes in "round",

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use crate::Mutate;
 use crate::consumers::{final_offset, steps};
-use crate::faults::{FAULTS, Fault, Placement, Site};
-use crate::lanes::{fetch_with_older_high_watermark, lose_tail};
+use crate::faults::{FAULTS, Placement, Site};
+use crate::lanes::{fetch_with_older_high_watermark, lose_tail_in_power_loss};
 use crate::records::UNSENT;
 use crate::trace::{Trace, merge, observer, operation};
 
@@ -122,12 +122,7 @@ pub(crate) const MUTATIONS: &[(&str, Mutate)] = &[
     ("faults-throughout", |trace| add_faults(trace, Placement::Beside, None)),
     ("faults-on-one-broker", |trace| add_faults(trace, Placement::OneBroker, None)),
     ("lane-fetch-with-older-high-watermark", fetch_with_older_high_watermark),
-    ("lane-tail-lost-in-power-loss-of-all-replicas", |trace| {
-        lose_tail(trace)?;
-        let site = Site::new(trace, None, Some(trace.workload_end() - 1));
-        *trace = Placement::Later.insert(trace, &site, &[Fault::named("power-off")?.clone()]);
-        Some(())
-    }),
+    ("weaker-lane-loses-its-tail-in-power-loss-of-all-replicas", lose_tail_in_power_loss),
 ];
 
 fn unwritten_send(trace: &mut Trace, kind: &str, error: &str) -> Option<()> {

@@ -4,6 +4,7 @@ use serde_json::{Value as Json, json};
 
 use crate::Expected::{Invalid, Unknown};
 use crate::Violation;
+use crate::faults::{Fault, Placement, Site};
 use crate::trace::{Trace, int, list, merge, observer};
 
 pub(crate) const VIOLATIONS: &[Violation] = &[
@@ -152,7 +153,7 @@ pub(crate) fn fetch_with_older_high_watermark(trace: &mut Trace) -> Option<()> {
 }
 
 /// Removes the last record before a closing write, which then gets its offset.
-pub(crate) fn lose_tail(trace: &mut Trace) -> Option<()> {
+fn lose_tail(trace: &mut Trace) -> Option<()> {
     in_lane(trace, |trace| {
         let (read, lost) = old_record(trace, |read, position| {
             let records = list(&read["records"]);
@@ -172,6 +173,17 @@ pub(crate) fn lose_tail(trace: &mut Trace) -> Option<()> {
             move_end(read, -1);
         })
     })
+}
+
+/// Like [`lose_tail`], after a power loss of all brokers, in a lane with a lower minimum ISR than the queue.
+pub(crate) fn lose_tail_in_power_loss(trace: &mut Trace) -> Option<()> {
+    lose_tail(trace)?;
+    for event in events(trace, |it| it["defaults"].is_object()) {
+        edit(trace, event)["defaults"]["min.insync.replicas"] = json!("1");
+    }
+    let site = Site::new(trace, None, Some(trace.workload_end() - 1));
+    *trace = Placement::Later.insert(trace, &site, &[Fault::named("power-off")?.clone()]);
+    Some(())
 }
 
 /// Returns the brokers that never had the only replica of a lane's partition.

@@ -14,6 +14,7 @@ mod lane;
 mod legacy;
 mod model;
 mod names;
+mod node_name;
 mod note;
 pub mod observation;
 mod observer;
@@ -88,6 +89,8 @@ pub mod internal {
     pub use crate::imported::log_entries::{
         Complaint, Disposition, LogLevel, LogMessages, OtherLines, OtherMessage, Symptom,
     };
+    pub use crate::model::brokers::Brokers;
+    pub use crate::node_name::NodeName;
     pub use crate::observer::{ObserverEvent, ObserverKind, UnknownEvents};
     pub use crate::partition_name::{
         COORDINATOR_TOPICS, METADATA_PARTITION, OFFSETS_TOPIC, PartitionName, TRANSACTIONS_TOPIC,

@@ -109,7 +109,8 @@ fn visibility(Visibility { valid, anomalies, reason, evidence, .. }: &Visibility
     ];
     let [reads, acks, watermarks] = counts.map(|(count, noun)| counted(count, noun));
     let uncompared = if_any(evidence.uncompared, "not compared");
-    let counts = format!("{reads}, {acks} and {watermarks} checked{uncompared}");
+    let unprobed = if_any(evidence.unprobed, "on partitions without probes");
+    let counts = format!("{reads}, {acks} and {watermarks} checked{uncompared}{unprobed}");
     match valid {
         Validity::True if evidence.log_ends == 0 => {
             format!("holds: {counts}; replicas not observed")

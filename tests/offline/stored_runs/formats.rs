@@ -193,6 +193,14 @@ fn same_result(path: &Path) {
     if let Some(Value::Object(visibility)) = then.get_mut("visibility") {
         visibility.remove("evidence");
     }
+    let lanes = then.get_mut("lanes").and_then(Value::as_array_mut);
+    for (position, lane) in lanes.into_iter().flatten().enumerate() {
+        if let Some(Value::Array(excused)) = lane.as_object_mut().expect("a lane").remove("excused")
+        {
+            let mut still = now["lanes"][position]["excused"].as_array().into_iter().flatten();
+            assert!(still.all(|id| excused.contains(id)), "{lane} excuses further records");
+        }
+    }
     for result in [&mut now, &mut then] {
         if let Some(Value::Array(diagnoses)) = result.get_mut("diagnoses") {
             for it in diagnoses {

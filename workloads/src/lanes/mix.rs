@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use history::internal::lane::{LanePlan, MIX};
+use history::internal::lane::{LanePlan, MIX, Step};
 
 use super::LANE_BROKER_CONFIGS;
 use super::generator::generate_mix;
+use super::routes::Names;
 use super::runner::{Lanes, PHASE_MS};
 use crate::shared::stop::Stop;
 use crate::workload::context::Context;
@@ -23,6 +24,14 @@ const MAX_PHASES: u64 = 150;
 pub fn mix_lanes(seed: u64, time_limit_ms: u64) -> Vec<LanePlan> {
     let phases = (time_limit_ms / PHASE_MS).clamp(1, MAX_PHASES);
     generate_mix(seed, phases.try_into().unwrap_or(1))
+}
+
+/// Returns the topics of a run's mix that are never recreated. A probe by protocol names its topic in
+/// several requests, and so could combine two incarnations of another.
+pub fn lasting_mix_topics(seed: u64) -> Vec<String> {
+    let mut lanes = mix_lanes(seed, MAX_PHASES * PHASE_MS);
+    lanes.retain(|lane| !lane.phases.iter().flatten().any(|step| matches!(step, Step::Delete)));
+    lanes.iter().map(|lane| Names::of(lane).topic).collect()
 }
 
 pub(crate) struct Mix;

@@ -66,7 +66,7 @@ pub(crate) use generator::{ADMIN, GROUPS, LOG, LanePreset};
 pub use generator::{LASTING_LANES, aim_lanes, generate_lanes, generate_lasting_lane};
 pub use lasting::{PastEvents, events_to_carry};
 pub(crate) use mix::Mix;
-pub use mix::mix_lanes;
+pub use mix::{lasting_mix_topics, mix_lanes};
 pub use plain::make_plain;
 pub use runner::Lanes;
 pub(crate) use share::Share;

@@ -50,8 +50,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     departures::check(orders, history, findings);
     let members = members::Evidence::new(orders, history);
     for log in &orders.replicas {
-        let topic_id = log.probes.first().map_or("", |probe| history.probed.get(probe.topic_id));
-        if let Some(record) = decisions.of(log.name, topic_id) {
+        if let Some(record) = decisions.of(log.name, log.topic_id) {
             adoption::check(log, record, findings);
             members.check(log, record, findings);
         }

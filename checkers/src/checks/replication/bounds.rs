@@ -3,7 +3,7 @@
 //! Kafka serves reads while it cuts a log, and updates the high watermark last:
 //! `UnifiedLog.truncateTo` and `truncateFullyAndStartAt` first rebuild the producer state. A probe
 //! that is not atomic can therefore combine the new ends of a log with its old high watermark. Such
-//! a probe proves nothing if both of these hold:
+//! a probe is waived (`truncate-log`) if both of these hold:
 //!
 //! - The log can have been cut on that side since the replica's last probe within bounds.
 //! - The high watermark is that of the first probe out of bounds since then, which is at most
@@ -12,10 +12,12 @@
 //! Whether the cut itself was allowed is decided by `regressions.rs` and `durability/log_start.rs`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use history::{History, NameId, Probe, ReplicaState};
 
 use crate::checks::findings::Findings;
+use crate::model::permissions::{Act, Permission, Scope, Size};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 
@@ -39,11 +41,21 @@ pub(super) fn check(history: &History, probes: &[&Probe], findings: &mut Finding
             continue;
         }
         earlier.outside.push(probe);
-        if earlier.may_be_cutting(probe) {
+        let (key, node) = (history.probed.get(probe.key), history.probed.get(probe.node));
+        if let Some(first) = earlier.start_of_cut(probe) {
+            let scope = Scope::Replica { partition: key.to_owned(), node: node.to_owned() };
+            let draft = Permission::draft(
+                Act::TruncateLog,
+                "a truncation in progress",
+                scope,
+                Size::Unbounded,
+            );
+            let until_ns = first.answered_ns.saturating_add(MAX_CUT_NS);
+            let permission = Arc::new(draft.since(first.index, first.asked_ns).until(until_ns));
+            findings.waive(&permission, AnomalyKind::ReplicaBounds);
             continue;
         }
         findings.add(AnomalyKind::ReplicaBounds, Validity::False, || {
-            let (key, node) = (history.probed.get(probe.key), history.probed.get(probe.node));
             let text = format!(
                 "{key}: {node} has high watermark {high_watermark} outside its log (start offset \
                  {start}, end offset {end})."
@@ -53,18 +65,20 @@ pub(super) fn check(history: &History, probes: &[&Probe], findings: &mut Finding
     }
 }
 
-impl Earlier<'_> {
-    /// Returns true if `probe`, the last of `self.outside`, can have overlapped a cut of the log.
-    fn may_be_cutting(&self, probe: &Probe) -> bool {
+impl<'a> Earlier<'a> {
+    /// If `probe`, the last of `self.outside`, can have overlapped a cut of the log, returns the first
+    /// probe of that cut.
+    fn start_of_cut(&self, probe: &'a Probe) -> Option<&'a Probe> {
         let finished = self.within.partition_point(|it| it.answered_ns <= probe.asked_ns);
         let last = self.within[..finished].last();
         let older =
             self.outside.partition_point(|it| last.is_some_and(|last| it.index < last.index));
-        let first = self.outside.get(older).unwrap_or(&probe);
-        !probe.is_atomic()
+        let first = self.outside.get(older).copied().unwrap_or(probe);
+        let may_be_cutting = !probe.is_atomic()
             && may_be_cut(last.map(|it| &it.state), probe)
             && first.state.high_watermark == probe.state.high_watermark
-            && probe.asked_ns.saturating_sub(first.answered_ns) <= MAX_CUT_NS
+            && probe.asked_ns.saturating_sub(first.answered_ns) <= MAX_CUT_NS;
+        may_be_cutting.then_some(first)
     }
 }
 
@@ -79,4 +93,22 @@ fn may_be_cut(before: Option<&ReplicaState>, probe: &Probe) -> bool {
     let may_be_truncated =
         before.is_some_and(|it| it.log_end > now.log_end || it.leader_epoch != now.leader_epoch);
     !probe.leads && (has_new_start || may_be_truncated)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn probe_during_a_truncation_is_a_waiver_with_evidence_and_an_end() {
+        let case = include_bytes!(
+            "../../../tests/cases/replica-bounds/near-miss-log-is-being-truncated.jsonl"
+        );
+        let history = History::read(&case[..]).unwrap();
+        let permissions = crate::internal::judge(&history).permissions;
+        let [used] = &permissions[..] else { panic!("{permissions:?}") };
+        assert_eq!(used.permits, "truncate-log");
+        assert_eq!(used.waived, [("replica-bounds".to_owned(), 1)].into());
+        assert!(used.evidence.is_some() && used.until_ns.is_some(), "{used:?}");
+    }
 }

@@ -1,7 +1,7 @@
 //! Checks that committed records were on at least `min.insync.replicas` replicas (R19). Reports
 //! `ack-under-replicated` for an acknowledgement, and `hw-violation` for any other claim.
 //!
-//! A replica lacked a record if a later probe shows a shorter log, or if its node was down from the
+//! A replica lacked a record if a later probe shows a shorter log, or if its node was down or paused from the
 //! send until the acknowledgement. A restarted replica often catches up before its first probe.
 //!
 //! Before Kafka 3.7, the high watermark also advanced with a smaller ISR (KAFKA-15583). Claims other
@@ -46,17 +46,17 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
         };
         let events = lacking.values().copied().chain([claim.index]);
         let offset = claim.last();
-        if let Source::Acknowledgement { op, value } = claim.source {
+        if claim.source.is_acknowledgement() {
             findings.add(AckUnderReplicated, Validity::False, || {
                 let text = format!(
-                    "value {value} at offset {offset} was acknowledged, but was then or later \
-                     missing from {nodes}; acks=all requires {required} of {replicas} replicas"
+                    "offset {offset} was acknowledged, but was then or later missing from {nodes}; \
+                     acks=all requires {required} of {replicas} replicas"
                 );
-                partition
-                    .example(&text, events)
-                    .offsets([offset])
-                    .values([value])
-                    .lines([op.invoked])
+                let Source::Acknowledgement { op, value } = claim.source else {
+                    return partition.example(&text, events).offsets([offset]);
+                };
+                let example = partition.example(&format!("value {value} at {text}"), events);
+                example.offsets([offset]).values([value]).lines([op.invoked])
             });
         } else if is_strict && claim.end > reported_end && reported_epochs.insert(claim.epoch) {
             findings.add(HwViolation, Validity::False, || {
@@ -77,13 +77,16 @@ fn shortfall<'a>(
     min_isr: &MinIsr,
     claim: &Claim<'_>,
 ) -> Option<Shortfall<'a>> {
-    let exit = |node: &str| match claim.source {
-        Source::Acknowledgement { .. } => {
-            partition.downtime.exit_before(node, claim.since_ns, claim.time_ns)
-        }
-        _ => None,
+    let exit = |node: &str| {
+        let exit = partition.downtime.exit_before(node, claim.since_ns, claim.time_ns);
+        exit.filter(|_| claim.source.is_acknowledgement())
     };
+    let log = partition.timeline.log;
+    // A lane has placed its replicas itself, so they need no probe.
+    let placed =
+        log.lane.as_ref().and_then(|_| log.assignments.during(claim.since_ns, claim.time_ns));
     let known = partition.log_ends.probed_before(claim.since_ns);
+    let known = known.chain(placed.into_iter().flat_map(|it| it.nodes));
     let mut lacking: BTreeMap<_, _> = known.filter_map(|it| Some((it, exit(it)?.index))).collect();
     let behind = partition.log_ends.lacking(claim.end, (claim.since_ns, claim.time_ns));
     lacking.extend(behind.map(|(node, probe)| (node, probe.index)));
@@ -92,7 +95,7 @@ fn shortfall<'a>(
     let since_ns = uncommitted_ns(partition, claim);
     let (mut required, mut replicas) =
         (min_isr.min_since(since_ns, claim.index, may_lead), min_isr.replicas());
-    let assignments = &partition.timeline.log.assignments;
+    let assignments = &log.assignments;
     match assignments.during(since_ns, claim.time_ns) {
         Some(assigned) => {
             lacking.retain(|node, _| assigned.nodes.contains(node));
@@ -109,8 +112,10 @@ fn shortfall<'a>(
 fn uncommitted_ns(partition: &Partition<'_>, claim: &Claim<'_>) -> u64 {
     let timeline = &partition.timeline;
     let sample = match claim.source {
-        Source::Acknowledgement { .. } | Source::Poll { .. } => return claim.since_ns,
-        Source::Response | Source::Lane(_) => return 0,
+        Source::Acknowledgement { .. } | Source::LaneAcknowledgement | Source::Poll { .. } => {
+            return claim.since_ns;
+        }
+        Source::Response | Source::LaneRead => return 0,
         Source::Replica(sample) => sample,
     };
     let start = timeline.log.leadership.terms.get(&sample.epoch).and_then(|term| term.start);

@@ -6,11 +6,10 @@
 //!
 //! - The leader may be deposed: a later epoch can have committed the offset.
 //! - The leader is new, and inherited the offset with an outdated high watermark. It must reject
-//!   `ListOffsets` until it has caught up (KIP-207), so this excuses only probes, and fetches
-//!   that follow no such request.
+//!   `ListOffsets` until it has caught up (KIP-207), so this excuses only probes and fetches.
 //!
 //! Another broker does not show where its epochs start. It has not inherited a record that was sent
-//! after it was seen to lead, unless a fault has replaced it without a new epoch (`fail-over`).
+//! after it was seen to lead, unless a fault on it let a peer replace it without a new epoch (`fail-over`).
 //!
 //! The first sample that confirms a claim is a claim itself, so one comparison suffices. A claim
 //! counts as checked only if its very next sample decides it: after a lower sample, a later one cannot
@@ -23,7 +22,7 @@ use crate::checks::findings::Findings;
 use crate::model::permissions::{Act, Subject};
 use crate::model::replicas::leadership::Term;
 use crate::model::replicas::{Response, Sample};
-use crate::model::timeline::{Claim, LaneSource, Source, Timeline, requested_from};
+use crate::model::timeline::{Claim, Source, requested_from};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::{self, HwRegression, HwViolation};
 use crate::verdict::class::Class;
@@ -49,11 +48,12 @@ struct Decision<'a> {
     comparison: Comparison,
 }
 
-/// Returns true if another check reports a leader that lacks a claim's record at the given time.
-type IsLeftToLedger<'f> = &'f dyn Fn(&Claim<'_>, u64) -> bool;
-
 pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
     let timeline = &partition.timeline;
+    if timeline.log.samples.is_empty() {
+        findings.visibility.unprobed += timeline.claims.len() as u64;
+        return;
+    }
     for samples in timeline.terms.values() {
         check_monotonic(partition, samples, findings);
         check_served(partition, samples, findings);
@@ -61,8 +61,7 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
     let periodic = timeline.leaders.iter().filter(|it| !matches!(it.response, Response::Bounds(_)));
     findings.visibility.leader_samples += periodic.count() as u64;
     let mut reported = BTreeSet::new();
-    let is_left_to_ledger = |claim: &Claim<'_>, ns| partition.is_left_to_ledger(claim, ns);
-    for decision in decide(timeline, &is_left_to_ledger, &mut findings.visibility) {
+    for decision in decide(partition, &mut findings.visibility) {
         let Decision { claim, sample, is_next, comparison } = decision;
         match comparison {
             Comparison::Confirmed if is_next && is_follower_fetch(&claim) => {
@@ -76,29 +75,9 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
     }
 }
 
-/// Returns each claim of a [client's timeline](Timeline::of_client) that a sample contradicts, in
-/// the order of the samples. The caller looks for permissions.
-pub(crate) fn contradictions<'a>(
-    timeline: &Timeline<'a>,
-    evidence: &mut VisibilityEvidence,
-) -> Vec<(Claim<'a>, &'a Sample<'a>)> {
-    let decisions = decide(timeline, &|_, _| false, evidence).into_iter();
-    let contradicted = decisions.filter(|it| matches!(it.comparison, Comparison::Contradicted(_)));
-    let mut all: Vec<_> = contradicted.map(|it| (it.claim, it.sample)).collect();
-    let own = timeline.terms.values().flat_map(|samples| decreases(samples));
-    all.extend(own.map(|(before, sample)| (Claim::of_sample(before), sample)));
-    all.sort_by_key(|(claim, sample)| {
-        (sample.requested_ns, matches!(claim.source, Source::Replica(_)))
-    });
-    all
-}
-
 /// Compares each claim with the later samples, and counts it in `evidence`.
-fn decide<'a>(
-    timeline: &Timeline<'a>,
-    is_left_to_ledger: IsLeftToLedger<'_>,
-    evidence: &mut VisibilityEvidence,
-) -> Vec<Decision<'a>> {
+fn decide<'a>(partition: &Partition<'a>, evidence: &mut VisibilityEvidence) -> Vec<Decision<'a>> {
+    let timeline = &partition.timeline;
     // A poll is the most direct evidence, so examples prefer it.
     let mut claims: Vec<_> = timeline.claims.iter().collect();
     claims.sort_by_key(|claim| !matches!(claim.source, Source::Poll { .. }));
@@ -106,18 +85,16 @@ fn decide<'a>(
     for &claim in claims {
         let later = requested_from(&timeline.leaders, claim.time_ns).iter().take(MAX_SAMPLES);
         let decision = later.enumerate().find_map(|(skipped, &sample)| {
-            let comparison = compare(timeline, &claim, sample, is_left_to_ledger)?;
+            let comparison = compare(partition, &claim, sample)?;
             Some(Decision { claim, sample, is_next: skipped == 0, comparison })
         });
         *match claim.source {
             _ if decision.as_ref().is_none_or(|it| !it.is_next) => &mut evidence.uncompared,
-            Source::Poll { .. } | Source::Lane(LaneSource::Records { .. }) => &mut evidence.polls,
-            Source::Acknowledgement { .. } | Source::Lane(LaneSource::Acknowledgement) => {
+            Source::Poll { .. } | Source::LaneRead => &mut evidence.polls,
+            Source::Acknowledgement { .. } | Source::LaneAcknowledgement => {
                 &mut evidence.acknowledgements
             }
-            Source::Replica(_) | Source::Response | Source::Lane(_) => {
-                &mut evidence.high_watermarks
-            }
+            Source::Replica(_) | Source::Response => &mut evidence.high_watermarks,
         } += claim.count;
         decisions.extend(decision);
     }
@@ -126,24 +103,23 @@ fn decide<'a>(
 
 /// Returns `None` if `sample` neither confirms nor contradicts the earlier `claim`.
 fn compare(
-    timeline: &Timeline<'_>,
+    partition: &Partition<'_>,
     claim: &Claim<'_>,
     sample: &Sample<'_>,
-    is_left_to_ledger: IsLeftToLedger<'_>,
 ) -> Option<Comparison> {
     if claim.end <= sample.high_watermark {
         return Some(Comparison::Confirmed);
     }
     let epoch = claim.epoch.filter(|epoch| *epoch <= sample.epoch)?;
     // Some systems let any broker serve a partition, without changing its epoch.
-    let term = timeline.log.leadership.terms.get(&sample.epoch);
+    let term = partition.timeline.log.leadership.terms.get(&sample.epoch);
     let term = term.filter(|term| term.leaders.len() == 1)?;
     let is_new = term.start.is_some_and(|(start, _)| start < claim.end);
     let is_missing = sample.log_end().is_some_and(|log_end| log_end < claim.end);
     let is_own = epoch == sample.epoch && matches!(claim.source, Source::Replica(it) if it.leads);
     if is_own
         || (is_new && epoch < sample.epoch)
-        || (is_missing && is_left_to_ledger(claim, sample.received_ns))
+        || (is_missing && partition.is_left_to_ledger(claim, sample.received_ns))
     {
         Some(Comparison::ReportedElsewhere)
     } else if is_missing || matches!(sample.response, Response::Bounds(_)) {
@@ -151,7 +127,7 @@ fn compare(
     } else if is_new || (epoch == sample.epoch && is_sent_to(term, claim)) {
         Some(Comparison::Contradicted(HwViolation))
     } else {
-        matches!(sample.response, Response::LatestOffset | Response::FetchAfterLookup)
+        matches!(sample.response, Response::LatestOffset)
             .then_some(Comparison::Contradicted(HwRegression))
     }
 }
@@ -189,7 +165,7 @@ fn report(
         .or_else(|| {
             let term = timeline.log.leadership.terms.get(&epoch)?;
             let failover =
-                permissions.find(Act::FailOver, partition.subject(), since_ns..=received_ns);
+                permissions.find(Act::ReplaceLeader, Subject::Node(node), since_ns..=received_ns);
             failover.filter(|_| {
                 matches!(sample.response, Response::Fetch(_)) && is_sent_to(term, claim)
             })
@@ -229,11 +205,8 @@ fn decreases<'a>(samples: &[&'a Sample<'a>]) -> Vec<(&'a Sample<'a>, &'a Sample<
     let mut received = received.into_iter().peekable();
     let (mut highest, mut found) = (None::<&Sample<'_>>, Vec::new());
     for &sample in samples {
-        // One event of a lane has two samples.
-        let precedes = |it: &&Sample<'_>| {
-            it.received_ns <= sample.requested_ns
-                && (it.index, it.received_ns) < (sample.index, sample.received_ns)
-        };
+        let precedes =
+            |it: &&Sample<'_>| it.received_ns <= sample.requested_ns && it.index < sample.index;
         while let Some(earlier) = received.next_if(precedes) {
             highest =
                 highest.filter(|it| it.high_watermark >= earlier.high_watermark).or(Some(earlier));

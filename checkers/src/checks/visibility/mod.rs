@@ -14,11 +14,11 @@
 //! Two more checkers compare contents instead of offsets: a record that a consumer read
 //! (`vanished`), or a batch that the observer read (`served_batches`), must not be replaced.
 //!
-//! The first rule also checks the timelines of lanes (`lanes/timeline.rs`).
+//! A partition has one timeline, whether the queue or a lane uses it.
 
 mod copies;
 mod elections;
-pub(crate) mod high_watermark;
+mod high_watermark;
 mod isr;
 mod log_ends;
 pub(crate) mod served_batches;
@@ -58,7 +58,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         findings.skipped("under-replicated", Class::Safety, reason);
     }
     let (timelines, shrinks) = (Timelines::new(history), isr::Shrinks::new(history));
-    let (permissions, downtime) = (&*orders.permissions, &Downtime::new(history));
+    let (permissions, downtime) = (&*orders.permissions, &timelines.downtime);
     let results = map_parallel(&orders.replicas, |log| {
         let (mut timeline, mut findings) = (timelines.of(log), Findings::default());
         let mut losses = LossIndex::new(permissions, log.name);
@@ -69,7 +69,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             downtime,
             timeline,
             log_ends: LogEnds::new(log, permissions),
-            min_isr: MinIsr::new(history, log.name, &log.probes),
+            min_isr: MinIsr::new(history, log),
             last_reads: OnceCell::new(),
         };
         high_watermark::check(&partition, &mut findings);
@@ -145,11 +145,11 @@ impl Partition<'_> {
 fn describe(claim: &Claim<'_>) -> String {
     let (offset, index) = (claim.last(), claim.index);
     match claim.source {
-        Source::Acknowledgement { .. } => {
+        Source::Acknowledgement { .. } | Source::LaneAcknowledgement => {
             format!("offset {offset} was acknowledged with acks=all (index {index})")
         }
         Source::Poll { .. } => format!("offset {offset} was consumed (index {index})"),
-        Source::Response | Source::Lane(_) => {
+        Source::Response | Source::LaneRead => {
             format!("offset {offset} was reported as committed (index {index})")
         }
         Source::Replica(Sample { node, epoch, leads: true, .. }) => {

@@ -55,6 +55,14 @@ impl RecordDeletions {
         }
     }
 
+    /// Returns the request that may have moved the log start offset past a record.
+    pub(super) fn covering(&self, offset: i64, sent: &Sent) -> Option<Cause> {
+        let mut requests = self.requests.iter().rev();
+        let request =
+            requests.find(|it| offset < it.before && (it.is_in_flight || sent.index < it.index))?;
+        Some(Cause { name: "DeleteRecords", index: request.index })
+    }
+
     /// Keeps only the requests that can still reach the topic's successor.
     pub(super) fn delete_topic(&mut self) {
         self.requests.retain(|it| it.is_in_flight);
@@ -98,8 +106,8 @@ impl Log {
         }
     }
 
-    /// Returns what may have moved the log start offset past a record.
-    pub(super) fn deletion(
+    /// Returns the cause if retention may have moved the log start offset past a record.
+    pub(super) fn expiry(
         &self,
         offset: i64,
         sent: &Sent,
@@ -109,16 +117,13 @@ impl Log {
         let cleanup = topic.cleanup(sent);
         let drops_remote_log =
             cleanup.drops_remote_log && self.retained_from.is_none_or(|from| offset < from);
-        if (Cleanup { drops_remote_log, ..cleanup }).may_expire(sent.earliest_ms(), now) {
-            return Some(Cause { name: "retention", index: sent.index });
-        }
-        let mut requests = self.deletions.requests.iter().rev();
-        let request =
-            requests.find(|it| offset < it.before && (it.is_in_flight || sent.index < it.index))?;
-        Some(Cause { name: "DeleteRecords", index: request.index })
+        let may_expire =
+            Cleanup { drops_remote_log, ..cleanup }.may_expire(sent.earliest_ms(), now);
+        may_expire.then_some(Cause { name: "retention", index: sent.index })
     }
 
     pub(super) fn may_delete(&self, offset: i64, sent: &Sent, topic: Topic<'_>, now: &Now) -> bool {
-        self.deletion(offset, sent, topic, now).is_some()
+        self.expiry(offset, sent, topic, now).is_some()
+            || self.deletions.covering(offset, sent).is_some()
     }
 }

@@ -8,6 +8,7 @@
 
 mod cleanup;
 mod compaction;
+mod high_watermark;
 mod producers;
 mod unreplicated;
 
@@ -18,6 +19,8 @@ use history::internal::lane::{Batch, LogRead, Outcome, ReadRecord, Reply, SentRe
 
 use self::cleanup::RecordDeletions;
 pub(super) use self::cleanup::Removal;
+use self::high_watermark::HighWatermark;
+pub(super) use self::producers::NextRead;
 use self::producers::ProducerState;
 use self::unreplicated::Unreplicated;
 use super::broken::{Detail, Fate, Now, Record, Subject};
@@ -168,6 +171,9 @@ pub(super) struct Log {
     /// By record ID, the offsets at which an attempt may have left a copy that no read has shown.
     unplaced: BTreeMap<u32, Range<i64>>,
     unreplicated: Vec<Unreplicated>,
+    pub(super) high_watermark: HighWatermark,
+    /// The read of a leader that can refute a deletion before the current event.
+    pub(super) next_read: Option<NextRead>,
     /// The epoch of the last read of a leader.
     leader_epoch: i32,
     /// By record ID, including the records of deleted topics.
@@ -197,6 +203,7 @@ impl Log {
         (self.unreplicated, self.leader_epoch) = (Vec::new(), 0);
         self.sent.values_mut().for_each(|sent| sent.offsets.clear());
         self.committed.clear();
+        self.high_watermark = HighWatermark::default();
         self.producers.clear();
         self.divergences.clear();
         self.retained_from = None;
@@ -268,6 +275,10 @@ impl Log {
         let Some(base) = base else { return };
         let (index, txn) = (now.index, batch.txn.map(|txn| txn.number));
         let is_replicated = batch.acks == -1;
+        if is_replicated {
+            self.high_watermark
+                .acknowledge(base.saturating_add_unsigned(batch.records.len() as u64), now);
+        }
         if is_replicated && is_new {
             // What a leader appended before this batch precedes it in every log that has both.
             let settled = self.unplaced.iter_mut().filter(|(id, _)| !self.in_flight.contains(id));

@@ -4,6 +4,8 @@
 //! forgotten a producer only while that producer's last batch may be below a log start offset, or is
 //! older than `producer.id.expiration.ms`. Its next acknowledged batch ends that. A retry that can
 //! have arrived meanwhile may be appended again, and no other may.
+//!
+//! Retention configs only allow a deletion. The next read can show that there was none ([`NextRead`]).
 
 use std::collections::BTreeSet;
 
@@ -27,6 +29,26 @@ struct LastWrite {
 impl LastWrite {
     fn subject(self) -> Subject {
         Subject::record(self.record.id, self.record.offset).since(self.index)
+    }
+}
+
+/// What the next read of a leader shows about earlier log start offsets.
+///
+/// A follower adopts its leader's log start offset with the records that it fetches, so the offset falls
+/// only when a replica restarts from a checkpoint. The segments that it deleted itself never return.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::lanes) struct NextRead {
+    pub(in crate::lanes) log_start: i64,
+    /// True if it reads the broker of the current event.
+    pub(in crate::lanes) is_same_broker: bool,
+    /// True if its broker may have restarted since the current event.
+    pub(in crate::lanes) has_restarted: bool,
+}
+
+impl NextRead {
+    /// Returns true if retention cannot have deleted `offset` by the current event.
+    const fn retains(self, offset: i64) -> bool {
+        self.log_start <= offset && (self.is_same_broker || !self.has_restarted)
     }
 }
 
@@ -60,7 +82,9 @@ impl Log {
             if now.may_have_elapsed(it.earliest_ms, topic.cleanup(sent).producer_expiration_ms) {
                 return Some(Cause { name: "producer.id.expiration.ms", index: sent.index });
             }
-            let deletion = self.deletion(offset, sent, topic, now)?;
+            let is_retained = self.next_read.is_some_and(|read| read.retains(offset));
+            let expiry = self.expiry(offset, sent, topic, now).filter(|_| !is_retained);
+            let deletion = expiry.or_else(|| self.deletions.covering(offset, sent))?;
             self.committed.range(..offset).rev().all(may_be_gone).then_some(deletion)
         })
     }

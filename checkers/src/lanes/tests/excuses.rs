@@ -5,7 +5,7 @@ use crate::GapOrigin;
 use crate::internal::judge;
 
 /// Recreates the topic on `replicas`, in a cluster of four brokers.
-fn placed_on(replicas: &[i32]) -> Json {
+pub(super) fn placed_on(replicas: &[i32]) -> Json {
     let mut events = recreate();
     events[1] = with(create(), "/request/admin/create/replicas", json!([replicas]));
     json!([{"started": {"topic": "t", "brokers": [1, 2, 3, 4]}}, events])
@@ -127,14 +127,5 @@ fn gap_has_the_origin_that_the_lane_shows() {
         let events = json!([produce(1, at(0)), "closing", closing, view(), "finished"]);
         let gap = judge_lanes(&history(&events)).remove(0).gap.unwrap();
         assert_eq!((gap.origin, gap.is_explained), (origin, is_explained), "{closing}");
-    }
-}
-
-#[test]
-fn claim_without_a_later_high_watermark_is_not_counted_as_checked() {
-    for (last, expected) in [(json!([]), (0, 1)), (read(&[1]), (1, 1))] {
-        let verdict = judge(&history(&json!([produce(1, at(0)), last])));
-        let evidence = verdict.visibility.unwrap().evidence;
-        assert_eq!((evidence.acknowledgements, evidence.uncompared), expected);
     }
 }

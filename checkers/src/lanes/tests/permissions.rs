@@ -7,7 +7,7 @@ use super::*;
 use crate::internal::judge;
 
 /// Surrounds `events` with a fault on `node` that has `effect`.
-fn during(effect: &str, node: &str, events: impl Into<Json>) -> Json {
+pub(super) fn during(effect: &str, node: &str, events: impl Into<Json>) -> Json {
     let events: Json = events.into();
     json!([
         {"inject": {"id": 9, "phase": "asked", "nodes": [node], "effects": [effect]}},
@@ -135,4 +135,55 @@ fn verdict_has_the_result_of_each_lane() {
         (lanes.len(), lanes[0].valid, checks),
         (1, Validity::False, vec!["lane.lost-record"])
     );
+}
+
+#[test]
+fn interception_repeats_only_a_request_that_it_can_match_and_only_until_the_recovery() {
+    let events = |(api, from): (&str, &str), seconds| {
+        let mut first = during("intercepted-requests", "n1", configure("c", "1", DONE));
+        let rule =
+            json!({"action": "hold", "side": "requests", "api": api, "from": [from], "to": ["n2"]});
+        first[0]["inject"]["rule"] = rule.clone();
+        first[1]["inject"]["rule"] = rule;
+        let second = with(configure("c", "2", DONE), "/sent_ns", JUST_NOW);
+        let stale = with(view(), "/topic/configs", json!({"c": "1"}));
+        json!([first, {"recovery": {}}, sleep(seconds), second, stale])
+    };
+    for rule in [("any", "n1"), ("Envelope", "n1"), ("IncrementalAlterConfigs", "n1")] {
+        assert_excused(Rule::WrongConfig, "repeat-request", &events(rule, 9));
+        assert_eq!(rules(&events(rule, 11)), [Rule::WrongConfig], "{rule:?}");
+    }
+    for rule in [("Fetch", "n1"), ("quorum", "n1"), ("CreateTopics", "n1"), ("any", "clients")] {
+        assert_eq!(rules(&events(rule, 9)), [Rule::WrongConfig], "{rule:?}");
+    }
+}
+
+#[test]
+fn failed_join_excuses_a_rebalance_until_the_group_shows_one_member() {
+    let member = json!({"id": "m", "generation": 2, "is_static": false});
+    let sync = json!({"member": member, "assignment": "a"});
+    let join = |outcome: Json| write(json!({"group": {"join": sync}}), outcome);
+    let joined = join(json!({"joined": sync}));
+    let events = |failure: &str, before: Json, members: Json| json!([join(failure.into()), before, joined, {"members": members}, {"members": {"m": "b"}}]);
+    let (alone, recovered) = (|| json!({"m": "a"}), json!([{"recovery": {}}, sleep(11)]));
+    for excused in [
+        events("NOT_COORDINATOR", json!([]), json!({"m": "a", "other": ""})),
+        events(LOST, json!([]), alone()),
+    ] {
+        assert_excused(Rule::WrongAssignment, "keep-member", &excused);
+    }
+    assert_eq!(rules(&events("NOT_COORDINATOR", json!([]), alone())), [Rule::WrongAssignment]);
+    assert_eq!(rules(&events(LOST, recovered, alone())), [Rule::WrongAssignment]);
+}
+
+#[test]
+fn another_system_fails_over_only_to_a_peer_after_a_fault_on_the_leader() {
+    let plain = json!([create(), {"created": {"id": "00000000-0000-0000-0000-000000000000"}}]);
+    let events = |brokers: Json, paused| {
+        let (written, fault) = (scopes::leader_only(1, 0), after("pause", paused, 0));
+        json!([{"discovery": {"brokers": brokers}}, plain, written, fault, "closing", read(&[0])])
+    };
+    assert_excused(Rule::LostRecord, "fail-over", &events(json!({"n1": 1, "n2": 2}), "n1"));
+    assert_eq!(rules(&events(json!({"n1": 1, "n2": 2}), "n2")), [Rule::LostRecord]);
+    assert_eq!(rules(&events(json!({"n1": 1}), "n1")), [Rule::LostRecord]);
 }

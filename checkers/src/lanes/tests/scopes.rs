@@ -16,11 +16,11 @@ fn sequenced(sequence: u32, outcome: impl Into<Json>) -> Json {
     )
 }
 
-fn leader_only(id: u32, offset: i64) -> Json {
+pub(super) fn leader_only(id: u32, offset: i64) -> Json {
     with(produce(id, at(offset)), "/request/produce/acks", 1)
 }
 
-fn in_epoch(epoch: i32, ids: &[u32]) -> Json {
+pub(super) fn in_epoch(epoch: i32, ids: &[u32]) -> Json {
     let mut event = read(ids);
     event["log"]["leader_epoch"] = epoch.into();
     event["log"]["requested_ns"] = 0.into();
@@ -249,4 +249,21 @@ fn mix_of_an_earlier_release_needs_a_success_of_each_frequent_kind() {
     };
     let reason = "no non-idempotent write succeeded; the last one got UNKNOWN_SERVER_ERROR";
     assert_eq!([4, 5].map(gap), [None, Some(reason.to_owned())]);
+}
+
+#[test]
+fn retention_excuses_a_second_copy_only_if_the_log_start_may_have_moved() {
+    let small = configure("retention.bytes", "1", DONE);
+    let twice = json!([sequenced(0, at(0)), with(sequenced(0, at(1)), "/late", true)]);
+    let elsewhere = with(read(&[1, 1]), "/broker", 2);
+    for (later, is_excused) in [
+        (read(&[1, 1]), false),
+        (json!([while_down(&["n1"], json!([])), read(&[1, 1])]), false),
+        (elsewhere.clone(), false),
+        (json!([while_down(&["n2"], json!([])), elsewhere]), true),
+        (starting_at(1, &[0, 1]), true),
+    ] {
+        let found = rules(&json!([excuses::placed_on(&[1, 2]), small, twice, later]));
+        assert_eq!(found, if is_excused { vec![] } else { vec![Rule::DuplicateRecord] }, "{later}");
+    }
 }

@@ -16,8 +16,8 @@ pub(crate) mod state;
 use std::collections::BTreeMap;
 use std::fmt;
 
-use history::internal::METADATA_PARTITION;
 use history::internal::decision::{DecisionValue, GapReason};
+use history::internal::{METADATA_PARTITION, NodeName};
 use history::{At, Effect, History};
 
 use self::partition::PartitionRecord;
@@ -117,10 +117,10 @@ impl<'a> Decisions<'a> {
 
 /// Returns the name of the node with this broker or controller ID.
 pub(crate) fn node_of(history: &History, id: i32) -> String {
-    let mut discovered = history.discovery.iter().flat_map(|it| &it.brokers);
-    discovered
-        .find(|(_, own)| **own == id)
-        .map_or_else(|| format!("n{id}"), |(node, _)| node.clone())
+    history
+        .brokers
+        .node(id)
+        .map_or_else(|| NodeName::new(id.cast_unsigned()).to_string(), str::to_owned)
 }
 
 /// Returns the index of the first fault that destroyed synced metadata of a voter. A controller that

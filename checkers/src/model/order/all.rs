@@ -95,7 +95,8 @@ impl<'a> Orders<'a> {
         let mut setups = history.setups.values().flatten();
         let (horizon, has_multi_sends) =
             join(|| Horizon::new(history), || history.operations.iter().any(|op| op.sends > 1));
-        let replicas = replicated_logs(history);
+        let decisions = Decisions::new(history);
+        let replicas = replicated_logs(history, &decisions);
         let permissions = Arc::new(Permissions::new(history, &replicas));
         let mut orders = Self {
             partitions,
@@ -105,7 +106,7 @@ impl<'a> Orders<'a> {
             kept: kept(history, &permissions),
             permissions,
             replicas,
-            decisions: Decisions::new(history),
+            decisions,
             removals: Removals::new(history),
             bounds,
             horizon,

@@ -50,7 +50,7 @@ pub(super) fn all<'a>(
         fault.effects.iter().for_each(|effect| grant.of_effect(*effect, &mut permissions));
         permissions.push(grant.permit(Act::Reorder, Scope::All).until(grant.after_end(SETTLE_NS)));
         if !history.lanes.is_empty() || history.discovery.is_some() {
-            permissions.extend(lanes::permissions(fault));
+            permissions.extend(lanes::permissions(history, fault));
         }
     }
     permissions.extend(replica_losses::permissions(history, logs, &damages));

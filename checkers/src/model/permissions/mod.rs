@@ -17,10 +17,10 @@
 mod delete_records;
 mod fault_index;
 mod grants;
+mod guarantee;
 mod lanes;
 pub(crate) mod late_requests;
 mod loss_index;
-mod mix_topics;
 mod open_commits;
 mod outages;
 mod periods;
@@ -42,6 +42,7 @@ pub(crate) use history::internal::topic_of;
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::assignments::Nodes;
 
+pub(crate) use lanes::admin_api;
 pub(crate) use loss_index::LossIndex;
 pub(crate) use outages::{Copies, Outages, may_stop_nodes};
 pub(crate) use periods::Periods;

@@ -1,9 +1,10 @@
-//! Grants permissions for a partition whose replicas are known, but not its ISR or its elections.
+//! Decides whether the partition of a lane, or a coordinator, may have lost committed data.
 //!
 //! Damage to one replica loses committed data only if that replica is elected, and a controller
 //! elects it only if no other replica is in the ISR. A loss is therefore permitted if, between the
 //! damage and the next recovery, every other replica may have been out of sync. With unclean
-//! elections, an outage takes the place of the damage.
+//! elections, an outage takes the place of the damage, unless the partition's timeline shows that no such
+//! election happened. A lost record itself is excused only outside the run's guarantee (`guarantee.rs`).
 //!
 //! | cause | replicas that may be out of sync | until |
 //! |---|---|---|
@@ -17,16 +18,18 @@
 //!
 //! Invariant: data that was written or read after that recovery is not covered.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use history::internal::fault::{Fault, Moment};
 use history::{Effect, History, NodeEvent, RecoveryValue};
 
-use super::Permissions;
+use super::guarantee::Guarantee;
 use super::permission::{Act, Permission, Scope, Size};
 use super::replica_losses::Damage;
+use super::{Permissions, SETTLE_NS, Subject};
 use crate::model::downtime::has_restarted;
+use crate::model::replicas::{ReplicatedLog, find_log};
 use crate::model::starvation::is_stall;
 
 /// How long after a recovery the replicas of other topics may still be catching up.
@@ -48,6 +51,7 @@ pub(crate) fn may_stop_nodes(fault: &Fault) -> bool {
 pub(crate) struct Copies {
     /// `None` for the internal topics.
     pub(crate) partition: Option<String>,
+    pub(crate) topic_id: String,
     /// Each possible assignment, as some nodes and the number of them that have a replica.
     pub(crate) assignments: Vec<(Vec<String>, usize)>,
     /// The time of each request to move a replica.
@@ -89,17 +93,31 @@ struct Outage<'a> {
 
 /// The damages and outages of a history.
 pub(crate) struct Outages<'a> {
+    logs: &'a [ReplicatedLog<'a>],
+    permissions: &'a Permissions<'a>,
+    guarantee: Guarantee<'a>,
     damages: Vec<&'a Damage<'a>>,
     intervals: Vec<Outage<'a>>,
     recoveries_ns: Vec<u64>,
 }
 
 impl<'a> Outages<'a> {
-    pub(crate) fn new(history: &'a History, permissions: &'a Permissions<'a>) -> Self {
+    pub(crate) fn new(
+        history: &'a History,
+        logs: &'a [ReplicatedLog<'a>],
+        permissions: &'a Permissions<'a>,
+    ) -> Self {
         let recoveries = history.recovery.iter().filter(|it| is_recovered(&it.value));
         let recoveries_ns = recoveries.map(|it| it.time_ns).collect();
         let damages = permissions.damages.iter().filter(|it| it.can_spread()).collect();
-        let mut all = Self { damages, intervals: Vec::new(), recoveries_ns };
+        let mut all = Self {
+            logs,
+            permissions,
+            guarantee: Guarantee::new(history, logs),
+            damages,
+            intervals: Vec::new(),
+            recoveries_ns,
+        };
         for fault in history.faults().possible() {
             all.add_fault(fault);
         }
@@ -154,6 +172,11 @@ impl<'a> Outages<'a> {
         self.recoveries_ns.get(earlier).copied().unwrap_or(u64::MAX)
     }
 
+    /// Returns the time by which a request that was in flight at `time_ns` has arrived or is lost.
+    pub(crate) fn settled_ns(&self, time_ns: u64) -> u64 {
+        self.recovered_ns(time_ns).saturating_add(SETTLE_NS)
+    }
+
     /// Returns the outage of all replicas whose cause lasted from `from_ns` to `end_ns`.
     fn outage(&self, from_ns: u64, end_ns: u64, evidence: Option<u64>) -> Outage<'a> {
         let until_ns = self.recovered_ns(end_ns).saturating_add(CATCH_UP_NS);
@@ -178,6 +201,46 @@ impl<'a> Outages<'a> {
             let others = nodes.iter().filter(|it| *it != node && is_out(it.as_str()));
             nodes.iter().any(|it| it == node) && others.count() + 1 >= *replicas
         })
+    }
+
+    fn log_of(&self, copies: &Copies) -> Option<&'a ReplicatedLog<'a>> {
+        find_log(self.logs, copies.partition.as_ref()?, &copies.topic_id)
+    }
+
+    /// Like [`Self::loss`], for an acknowledged or consumed record itself.
+    pub(crate) fn record_loss(
+        &self,
+        copies: &Copies,
+        seen_ns: u64,
+        now_ns: u64,
+    ) -> Option<Arc<Permission>> {
+        let is_guaranteed = self.log_of(copies).is_some_and(|log| {
+            // A move between brokers leaves a partition with new replicas that are still empty.
+            let sets: BTreeSet<BTreeSet<_>> =
+                copies.assignments.iter().map(|(nodes, _)| nodes.iter().collect()).collect();
+            let mut assignments = copies.assignments.iter();
+            sets.len() == 1
+                && assignments.all(|(nodes, count)| {
+                    nodes.len() == *count && self.guarantee.covers(log, nodes)
+                })
+        });
+        self.loss(copies, seen_ns, now_ns).filter(|_| !is_guaranteed)
+    }
+
+    /// Returns false if the timeline of a partition rules out an unclean election in the interval.
+    fn may_elect_uncleanly(&self, copies: &Copies, from_ns: u64, to_ns: u64) -> bool {
+        let Some(log) = self.log_of(copies) else { return true };
+        if let Some(elections) = &log.unclean_elections {
+            return elections.values().any(|it| it.earliest_ns <= to_ns && from_ns <= it.latest_ns);
+        }
+        let is_probed = log.probes_from(to_ns).any(|(_, probe)| probe.leads);
+        let granted = self.permissions.find(
+            Act::LoseCommitted,
+            Subject::Partition(log.name),
+            from_ns..=to_ns,
+        );
+        (!is_probed || granted.is_some())
+            && log.lane.as_ref().is_none_or(|lane| !lane.has_one_epoch(from_ns, to_ns))
     }
 
     /// Returns the permission to lack, at `now_ns`, data that was last observed at `seen_ns`.
@@ -208,7 +271,7 @@ impl<'a> Outages<'a> {
         self.unclean_election(copies, seen_ns, now_ns)
     }
 
-    fn unclean_election(
+    pub(crate) fn unclean_election(
         &self,
         copies: &Copies,
         seen_ns: u64,
@@ -225,7 +288,9 @@ impl<'a> Outages<'a> {
             let mut nodes = copies.nodes(outage.node);
             let node = nodes.find(|node| self.may_be_alone(copies, node, from_ns, to_ns))?;
             let cause = "unclean.leader.election.enable=true";
-            Some(outage.permit(Act::LoseCommitted, cause, copies.scope(node)))
+            // A deposed leader can acknowledge records after the election.
+            self.may_elect_uncleanly(copies, from_ns.min(seen_ns), now_ns)
+                .then(|| outage.permit(Act::LoseCommitted, cause, copies.scope(node)))
         })
     }
 

@@ -59,12 +59,23 @@ pub(crate) enum Act {
     ForgetProducer,
     /// Elect a leader that lacks records which were acknowledged with acks=1.
     LoseUnreplicated,
+    /// Hand a node's partitions to a peer, on a system that need not change their leader epochs.
+    ReplaceLeader,
+    /// Describe a topic without some of its partitions.
+    OmitPartitions,
+    /// Keep a group member whose client has given up on it.
+    KeepMember,
+    /// Show the new ends of a log with its old high watermark.
+    TruncateLog,
 }
 
 impl Act {
     /// The acts after which a replica may lack committed records.
     pub(crate) const LOSSES: [Self; 3] =
         [Self::LoseCommitted, Self::ShortenReplica, Self::RemoveReplica];
+
+    /// The acts after which a node may have a new process.
+    pub(crate) const RESTARTS: [Self; 2] = [Self::RestoreCheckpoint, Self::Exit];
 
     /// Returns the name used in `verdict.json`.
     pub(crate) const fn name(self) -> &'static str {
@@ -88,7 +99,9 @@ impl Act {
             Self::ApplyCommit => "apply-commit",
             Self::RepeatRecords => "repeat-records",
             Self::Reorder => "reorder",
-            Self::FailOver => "fail-over",
+            Self::FailOver | Self::ReplaceLeader | Self::OmitPartitions => "fail-over",
+            Self::KeepMember => "keep-member",
+            Self::TruncateLog => "truncate-log",
             Self::LoseResponse => "lose-response",
             Self::RepeatRequest => "repeat-request",
             Self::ChangeLogDir => "change-log-dir",
@@ -168,6 +181,8 @@ pub(crate) enum Size {
     OneKey,
     /// Records with acks=1 that no read has returned.
     Unreplicated,
+    /// The requests of one API.
+    Requests(&'static str),
 }
 
 impl fmt::Display for Size {
@@ -188,6 +203,7 @@ impl fmt::Display for Size {
             Self::WrittenEarlier => f.write_str("data that was written before its end"),
             Self::OneResponse => f.write_str("one response to each client"),
             Self::OneProducer => f.write_str("one producer, until its next acknowledged batch"),
+            Self::Requests(api) => write!(f, "{api} requests"),
             Self::OneKey => f.write_str("the earlier records of one key"),
             Self::Unreplicated => f.write_str("unread records with acks=1"),
         }

@@ -9,7 +9,7 @@
 //! | `remove-replica` | a replica | a reassignment that adds or removes it, or the replacement of its drained disk | it has caught up |
 //! | `lose-committed` | a partition | the election of a damaged replica, or an unclean election | all replicas have converged |
 //!
-//! An election counts unless the samples rule it out. A partition without probes shows neither
+//! An election counts unless the controller's record or the samples rule it out. A partition without probes shows neither
 //! elections nor convergence, so it has `lose-committed` from the fault or the config on.
 //!
 //! Damages are granted in order of time, and an election that one of them has granted is not granted
@@ -23,14 +23,13 @@ use history::internal::COORDINATOR_TOPICS;
 use history::internal::fault::{Fault, Moment};
 use history::{Effect, History, Probe};
 
-use super::mix_topics::{MixTopic, mix_topics};
 use super::permission::{Act, Draft, Permission, Scope, Size};
 use super::topic_of;
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::convergence::Convergence;
+use crate::model::replicas::lane_topics::UNCLEAN;
 use crate::model::replicas::leadership::Term;
 
-const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
 const UNPROBED: &str = "no probe shows the partition's elections or its recovery";
 
 /// An occasion on which replicas may have come to lack committed records.
@@ -90,11 +89,11 @@ pub(super) fn permissions(
                 grants.add(draft.starting(moved.requested.time_ns), end_ns);
             }
         }
-        if let Some(draft) = configs.unclean_election(log.name) {
+        if let Some(draft) = configs.unclean_election(log) {
             grants.unclean_elections(&draft);
         }
         permissions.append(&mut grants.permissions);
-        permissions.extend(configs.unrecorded_moves(log.name));
+        permissions.extend(configs.unrecorded_moves(log));
     }
     permissions
 }
@@ -130,7 +129,6 @@ struct Configs<'a> {
     unclean: BTreeMap<&'a str, Option<Moment>>,
     is_enabled_anywhere: bool,
     client_topics: BTreeSet<&'a str>,
-    mix_topics: BTreeMap<&'a str, MixTopic>,
 }
 
 impl<'a> Configs<'a> {
@@ -146,11 +144,10 @@ impl<'a> Configs<'a> {
         let is_enabled_anywhere = unclean.values().any(Option::is_some)
             || history.plan.as_ref().is_some_and(|plan| {
                 let configs = [&plan["topic_config"], &plan["cluster"]["system_config"]];
-                configs.iter().any(|configs| configs[UNCLEAN_CONFIG] == "true")
+                configs.iter().any(|configs| configs[UNCLEAN] == "true")
             });
         let client_topics = history.names.iter().map(topic_of).collect();
-        let mix_topics = mix_topics(history, UNCLEAN_CONFIG);
-        Self { history, unclean, is_enabled_anywhere, client_topics, mix_topics }
+        Self { history, unclean, is_enabled_anywhere, client_topics }
     }
 
     /// Returns false for a topic that a workload may reassign and reconfigure without an event.
@@ -161,12 +158,12 @@ impl<'a> Configs<'a> {
     }
 
     /// Returns the permission for the reassignments of a partition that are not faults.
-    fn unrecorded_moves(&self, partition: &str) -> Option<Permission> {
-        let (topic, scope) = (topic_of(partition), Scope::Replicas(partition.to_owned()));
+    fn unrecorded_moves(&self, log: &ReplicatedLog<'_>) -> Option<Permission> {
+        let (topic, scope) = (topic_of(log.name), Scope::Replicas(log.name.to_owned()));
         let cause = "a workload's own reassignments";
         let draft = Permission::draft(Act::RemoveReplica, cause, scope, Size::Unbounded);
-        match self.mix_topics.get(topic) {
-            Some(mix) => mix.first_move.map(|at| {
+        match &log.lane {
+            Some(lane) => lane.moves().first().map(|(at, _)| {
                 draft.since(at.index, at.time_ns).open("the workload keeps moving replicas")
             }),
             None => {
@@ -177,7 +174,7 @@ impl<'a> Configs<'a> {
 
     /// Returns the permission of a topic for which the run enabled unclean elections.
     fn enabled(&self, topic: &str, scope: Scope) -> Option<Draft> {
-        let cause = format!("{UNCLEAN_CONFIG}=true");
+        let cause = format!("{UNCLEAN}=true");
         let draft = Permission::draft(Act::LoseCommitted, cause, scope, Size::Unbounded);
         match self.unclean.get(topic) {
             Some(first) => first.map(|at| draft.since(at.index, at.time_ns)),
@@ -186,14 +183,18 @@ impl<'a> Configs<'a> {
     }
 
     /// Returns the permission that an unclean election grants, unless the config rules one out.
-    fn unclean_election(&self, partition: &str) -> Option<Draft> {
-        let (topic, scope) = (topic_of(partition), Scope::Replicas(partition.to_owned()));
-        let is_unknown = match self.mix_topics.get(topic) {
-            Some(mix) => !mix.has_clean_elections,
+    fn unclean_election(&self, log: &ReplicatedLog<'_>) -> Option<Draft> {
+        let (topic, scope) = (topic_of(log.name), Scope::Replicas(log.name.to_owned()));
+        let is_unknown = match &log.lane {
+            Some(lane) if lane.topic.values(UNCLEAN).contains(&Some("true")) => {
+                let cause = format!("{UNCLEAN}=true");
+                return Some(Permission::draft(Act::LoseCommitted, cause, scope, Size::Unbounded));
+            }
+            Some(lane) => !lane.topic.has_clean_elections(),
             None => self.unclean.is_empty() || !self.is_recorded(topic),
         };
         self.enabled(topic, scope.clone()).or_else(|| {
-            let cause = format!("an election with an unknown {UNCLEAN_CONFIG}");
+            let cause = format!("an election with an unknown {UNCLEAN}");
             is_unknown.then(|| Permission::draft(Act::LoseCommitted, cause, scope, Size::Unbounded))
         })
     }
@@ -317,7 +318,12 @@ impl<'a> Grants<'a> {
             let previous = log.leadership.terms.get(&(epoch - 1));
             let keeps_leader =
                 previous.is_some_and(|it| !it.leaders.is_empty() && it.leaders == term.leaders);
-            if !keeps_leader && !clean.contains(&epoch) {
+            // A term also stands for the epochs up to the next one.
+            let next = log.leadership.terms.range(epoch.saturating_add(1)..).next();
+            let epochs = epoch..next.map_or(i32::MAX, |(next, _)| *next);
+            let is_recorded =
+                log.unclean_elections.as_ref().map(|it| it.range(epochs).next().is_some());
+            if !keeps_leader && is_recorded.unwrap_or(!clean.contains(&epoch)) {
                 let end_ns = term.seen_ns.and_then(|ns| self.convergence().converged_ns(epoch, ns));
                 self.add(draft.clone().starting(term.not_before_ns.max(draft.start_ns())), end_ns);
             }

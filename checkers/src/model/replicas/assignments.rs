@@ -4,6 +4,7 @@
 //! before it ends. It ends when the leader reports the last target with a full ISR. Until then, any
 //! of its replica sets may apply, because a request may be delayed, rejected or cancelled. If the
 //! replicas then change without a request, an earlier one arrived late, and the move resumes.
+//! Nothing shows the end of a lane's own move, so its target may apply from its request on.
 
 use std::collections::BTreeSet;
 
@@ -12,6 +13,7 @@ use history::internal::fault::{Fault, Moment};
 use history::{At, Effect, History};
 
 use super::ReplicatedLog;
+use super::lane_topics::LanePartition;
 
 pub(crate) type Nodes<'a> = BTreeSet<&'a str>;
 
@@ -50,6 +52,8 @@ pub(crate) struct Assignments<'a> {
     initial: Option<Nodes<'a>>,
     /// In order, without overlaps.
     pub(crate) moves: Vec<Move<'a>>,
+    /// Each distinct target of a lane, with the time of its first request.
+    own_targets: Vec<(u64, Option<Nodes<'a>>)>,
 }
 
 impl<'a> Assignments<'a> {
@@ -70,8 +74,17 @@ impl<'a> Assignments<'a> {
         let first_index = requests.first().map_or(u64::MAX, |(at, ..)| at.index);
         let reported = metadata.iter().rfind(|event| event.index < first_index);
         let initial = reported.map(|event| nodes(&event.value.replicas));
-        let initial = initial.or_else(|| probed_replicas(history, log, first_index));
-        let mut assignments = Self { initial, moves: Vec::new() };
+        let of_ids = |ids: &[i32]| ids.iter().map(|id| history.brokers.node(*id)).collect();
+        let initial = initial
+            .or_else(|| of_ids(log.lane.as_ref()?.initial_replicas(first_index)?))
+            .or_else(|| probed_replicas(history, log, first_index));
+        let mut assignments = Self { initial, ..Self::default() };
+        for (requested, target) in log.lane.iter().flat_map(LanePartition::moves) {
+            let target: Option<Nodes<'a>> = of_ids(target);
+            if assignments.own_targets.iter().all(|(_, known)| *known != target) {
+                assignments.own_targets.push((requested.time_ns, target));
+            }
+        }
         let (mut requests, mut epoch) = (requests.into_iter().peekable(), i32::MIN);
         for event in metadata.iter().map(Some).chain([None]) {
             let index = event.map_or(u64::MAX, |event| event.index);
@@ -93,9 +106,10 @@ impl<'a> Assignments<'a> {
         let (ended, later) = self.moves.split_at(self.moves.partition_point(has_ended));
         let settled = ended.last().map_or(self.initial.as_ref(), Move::target)?;
         let mut replicas = Replicas { nodes: settled.clone(), min_count: settled.len() };
-        for set in
-            later.iter().take_while(|it| it.requested.time_ns <= to_ns).flat_map(|it| &it.sets)
-        {
+        let sets =
+            later.iter().take_while(|it| it.requested.time_ns <= to_ns).flat_map(|it| &it.sets);
+        let own = self.own_targets.iter().filter(|(requested_ns, _)| *requested_ns <= to_ns);
+        for set in sets.chain(own.map(|(_, target)| target)) {
             let set = set.as_ref()?;
             replicas.nodes.extend(set);
             replicas.min_count = replicas.min_count.min(set.len());
@@ -106,6 +120,7 @@ impl<'a> Assignments<'a> {
     /// Returns true if a move had been requested by `time_ns`.
     pub(crate) fn has_moved(&self, time_ns: u64) -> bool {
         self.moves.first().is_some_and(|first| first.requested.time_ns <= time_ns)
+            || self.own_targets.iter().any(|(requested_ns, _)| *requested_ns <= time_ns)
     }
 
     fn request(&mut self, requested: Moment, fault: &'a Fault, target: Option<Nodes<'a>>) {

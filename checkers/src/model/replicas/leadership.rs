@@ -145,13 +145,11 @@ impl<'a> Leadership<'a> {
         Self { terms, ..leadership }
     }
 
-    /// Notes only the leaders. The client's own order bounds the epochs of its claims.
-    pub(super) fn of_client(samples: &[Sample<'a>]) -> Self {
-        let mut leadership = Self::default();
-        for sample in samples {
-            leadership.add(sample, false);
-        }
-        leadership
+    /// Returns the latest epoch that `node` can have been in at `time_ns`, if a later probe bounds it.
+    pub(crate) fn latest_on(&self, node: &str, time_ns: u64) -> Option<i32> {
+        let Progress(epochs) = self.by_node.get(node)?;
+        let ended = epochs.partition_point(|(_, until_ns)| *until_ns < time_ns);
+        epochs.get(ended).map(|(epoch, _)| *epoch)
     }
 
     /// Returns a time at which `node` had not yet reached `epoch`.

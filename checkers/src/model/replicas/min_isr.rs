@@ -2,11 +2,13 @@
 //!
 //! A change is recorded before it is requested, and each leader enforces it once it has propagated.
 //! Probes that report the replica's value show when that happened. Probes that use only the Kafka
-//! protocol do not, so any earlier value may still apply.
+//! protocol do not, so any earlier value may still apply. A lane's partition has its lowest value throughout.
 
 use std::collections::BTreeMap;
 
 use history::{History, NameId, Probe, TopicPromise};
+
+use super::ReplicatedLog;
 
 /// The `min.insync.replicas` values of one partition over time.
 #[derive(Debug)]
@@ -17,12 +19,21 @@ pub(crate) struct MinIsr {
     /// For each node, pairs of a probe time and the index in `changes` of the latest change that
     /// the node is known to have applied by then.
     observed: BTreeMap<NameId, Vec<(u64, usize)>>,
+    /// The lowest value of a lane's topic.
+    of_lane: Option<usize>,
 }
 
 impl MinIsr {
-    /// Builds the timeline of partition `key` from its `probes`. Returns `None` if the history has
-    /// no durability config for it.
-    pub(crate) fn new(history: &History, key: &str, probes: &[&Probe]) -> Option<Self> {
+    /// Returns `None` if the history has no durability config for `log`.
+    pub(crate) fn new(history: &History, log: &ReplicatedLog<'_>) -> Option<Self> {
+        if let Some(lane) = &log.lane {
+            let moved = log.assignments.moves.first().map_or(u64::MAX, |it| it.requested.index);
+            let replicas = lane.initial_replicas(moved)?.len();
+            let lowest = lane.topic.min_isr().min(replicas);
+            let (changes, observed) = (vec![(0, lowest)], BTreeMap::new());
+            return Some(Self { replicas, changes, observed, of_lane: Some(lowest) });
+        }
+        let (key, probes) = (log.name, &log.probes);
         let promises = history.promises.iter();
         let promises: Vec<(u64, TopicPromise)> =
             promises.filter_map(|changes| Some((changes.index, changes.value.of(key)?))).collect();
@@ -40,7 +51,7 @@ impl MinIsr {
             let next = changes[last..].iter().position(|(_, value)| *value == holds);
             of_node.push((probe.answered_ns, last + next.unwrap_or(0)));
         }
-        Some(Self { replicas, changes, observed })
+        Some(Self { replicas, changes, observed, of_lane: None })
     }
 
     /// Returns the replication factor.
@@ -49,9 +60,9 @@ impl MinIsr {
     }
 
     /// Returns the lowest value that a node may have applied between two of its probes, or `None`
-    /// if the config was never changed.
+    /// if the run's config was never changed.
     pub(crate) fn min_between(&self, first: &Probe, second: &Probe) -> Option<usize> {
-        let applied = self.observed.get(&first.node)?;
+        let Some(applied) = self.observed.get(&first.node) else { return self.of_lane };
         let known = applied.partition_point(|(time_ns, _)| *time_ns <= first.answered_ns);
         let from = known.checked_sub(1).map_or(0, |last| applied[last].1);
         let requested = self.changes[from..].iter().take_while(|(index, _)| *index < second.index);

@@ -6,6 +6,7 @@
 
 pub(crate) mod assignments;
 pub(crate) mod convergence;
+pub(crate) mod lane_topics;
 pub(crate) mod leadership;
 pub(crate) mod min_isr;
 pub(crate) mod topic_ids;
@@ -16,7 +17,10 @@ use history::internal::PartitionName;
 use history::{At, Capability, FetchValue, Fetched, History, LogBoundsValue, NameId, Probe};
 
 use crate::model::capabilities::lacks;
+use crate::model::decisions::Decisions;
+use crate::model::decisions::state::Bounds;
 use assignments::Assignments;
+use lane_topics::{LanePartition, LanePartitions};
 use leadership::Leadership;
 use topic_ids::{TopicIds, attributable_probes};
 
@@ -30,8 +34,6 @@ pub(crate) enum Response<'a> {
     Fetch(&'a FetchValue),
     /// `ListOffsets`, while the workload runs.
     LatestOffset,
-    /// A Fetch after a `ListOffsets` that succeeded in the same leader epoch.
-    FetchAfterLookup,
     /// `ListOffsets`, after a recovery or around the final reads.
     Bounds(&'a LogBoundsValue),
 }
@@ -106,7 +108,7 @@ impl<'a> Sample<'a> {
         match self.response {
             Response::Probe(probe) => Some(probe.state.log_end),
             Response::Bounds(bounds) => bounds.log_end,
-            Response::Fetch(_) | Response::LatestOffset | Response::FetchAfterLookup => None,
+            Response::Fetch(_) | Response::LatestOffset => None,
         }
     }
 }
@@ -116,6 +118,10 @@ impl<'a> Sample<'a> {
 pub(crate) struct ReplicatedLog<'a> {
     /// The partition, as brokers name it.
     pub(crate) name: &'a str,
+    /// Empty if nothing shows it.
+    pub(crate) topic_id: &'a str,
+    /// Set if it belongs to a lane.
+    pub(crate) lane: Option<LanePartition<'a>>,
     /// The name under which client operations used this incarnation, if it is known.
     pub(crate) client_name: Option<&'a str>,
     /// True if a later incarnation was observed.
@@ -125,15 +131,13 @@ pub(crate) struct ReplicatedLog<'a> {
     /// In history order.
     pub(crate) probes: Vec<&'a Probe>,
     pub(crate) leadership: Leadership<'a>,
+    /// By leader epoch, the elections from outside the ISR and the ELR. `None` unless the controller's
+    /// record of the partition is complete.
+    pub(crate) unclean_elections: Option<BTreeMap<i32, Bounds>>,
     pub(crate) assignments: Assignments<'a>,
 }
 
 impl<'a> ReplicatedLog<'a> {
-    /// Creates the log that the `samples` of one client show, without probes or assignments.
-    pub(crate) fn of_client(samples: Vec<Sample<'a>>) -> Self {
-        Self { leadership: Leadership::of_client(&samples), samples, ..Self::default() }
-    }
-
     /// Iterates over the probes that were requested at `from_ns` or later, with their nodes.
     pub(crate) fn probes_from(&self, from_ns: u64) -> impl Iterator<Item = (&'a str, &'a Probe)> {
         let earlier = self.samples.partition_point(|sample| sample.received_ns < from_ns);
@@ -144,15 +148,21 @@ impl<'a> ReplicatedLog<'a> {
     }
 }
 
-/// Returns the logs of all partitions that have a sample, sorted by name.
-pub(crate) fn replicated_logs(history: &History) -> Vec<ReplicatedLog<'_>> {
+/// Returns the logs of all partitions that have a sample or belong to a lane, sorted by name.
+pub(crate) fn replicated_logs<'a>(
+    history: &'a History,
+    decisions: &Decisions<'_>,
+) -> Vec<ReplicatedLog<'a>> {
     let topic_ids = TopicIds::new(history);
     let mut metadata: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for event in &history.assignments {
         metadata.entry(&event.value.partition).or_default().push(event);
     }
+    let mut of_lanes = LanePartitions::new(history);
     let logs = samples(history, &topic_ids).into_iter().map(|((name, id), mut log)| {
         log.name = name;
+        log.topic_id = log.probes.first().map_or("", |it| history.probed.get(it.topic_id));
+        log.lane = of_lanes.take(name, log.topic_id);
         log.samples.sort_by_key(|sample| sample.index);
         match id {
             None => log.client_name = Some(name),
@@ -169,7 +179,32 @@ pub(crate) fn replicated_logs(history: &History) -> Vec<ReplicatedLog<'_>> {
         log.leadership = Leadership::new(history, &log, metadata);
         log
     });
-    logs.collect()
+    let mut logs: Vec<_> = logs.collect();
+    for ((name, topic_id), lane) in of_lanes.used {
+        let mut log =
+            ReplicatedLog { name, topic_id, lane: Some(lane), ..ReplicatedLog::default() };
+        log.assignments = Assignments::new(history, &log, &[]);
+        logs.push(log);
+    }
+    for log in &mut logs {
+        let record = decisions.of(log.name, log.topic_id).filter(|it| it.is_complete);
+        log.unclean_elections = record.map(|record| {
+            let unclean = record.elections().filter(|it| !it.is_clean());
+            unclean.map(|it| (it.state.value.leader_epoch, it.state.at)).collect()
+        });
+    }
+    logs.sort_by_key(|log| log.name);
+    logs
+}
+
+/// Returns one incarnation of a partition among the [`replicated_logs`].
+pub(crate) fn find_log<'l, 'a>(
+    logs: &'l [ReplicatedLog<'a>],
+    name: &str,
+    topic_id: &str,
+) -> Option<&'l ReplicatedLog<'a>> {
+    let named = logs[logs.partition_point(|log| log.name < name)..].iter();
+    named.take_while(|log| log.name == name).find(|log| log.topic_id == topic_id)
 }
 
 /// A partition, with its topic id if the topic may have had several.

@@ -15,7 +15,7 @@ use crate::model::order::recorded_txn;
 use crate::model::survival::lost_records::LostRecord;
 
 pub(crate) const ACKS_ONE: &str = "acks=1";
-const UNCLEAN_ELECTION: &str = "unclean leader election";
+pub(crate) const UNCLEAN_ELECTION: &str = "unclean leader election";
 
 /// The evidence about the lost records of one partition.
 pub(crate) struct ExpectedLosses<'a> {

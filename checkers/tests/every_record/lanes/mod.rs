@@ -1,5 +1,6 @@
 //! The mutants of lanes. Each is checked alone, with the permissions of its whole run.
 
+pub(crate) mod early;
 mod offsets;
 mod records;
 mod requests;
@@ -78,7 +79,7 @@ pub(crate) fn mutate(text: &str, tally: &mut Tally) -> Result<(), Failed> {
 }
 
 /// Gives the lines consecutive indices.
-fn renumbered(lines: &[&str]) -> String {
+pub(crate) fn renumbered(lines: &[&str]) -> String {
     let rests = lines.iter().filter_map(|line| line.split_once(',')).enumerate();
     rests.flat_map(|(index, (_, rest))| [format!("{{\"index\":{index},"), rest.into()]).collect()
 }

@@ -1,3 +1,5 @@
 //! The history in memory.
 
+pub(crate) mod brokers;
+mod lane_names;
 pub(crate) mod operations;

@@ -418,6 +418,12 @@ pub struct History {
     /// `lane` events.
     #[doc(hidden)]
     pub lanes: Vec<At<LaneValue>>,
+    /// The partitions that lanes wrote or read, as brokers name them.
+    #[doc(hidden)]
+    pub lane_partitions: BTreeSet<String>,
+    /// The nodes of the broker IDs in the `discovery` and `lane` events.
+    #[doc(hidden)]
+    pub brokers: super::brokers::Brokers,
     /// `operator` events.
     #[doc(hidden)]
     pub operator: Vec<At<OperatorValue>>,

@@ -111,6 +111,7 @@ impl Assembly {
             self.push_txn_events(op, &mut invocation);
         }
         self.history.processes = self.processes.into_numbers();
+        self.history.derive_names();
         self.history
     }
 

@@ -146,6 +146,8 @@ pub struct Observer {
     keys: Arc<[Key]>,
     /// `keys`, and the partitions of which only the replicas are probed.
     probed_keys: Arc<[Key]>,
+    /// Topics of lanes, of which only the replicas are probed.
+    lane_topics: Vec<String>,
     consumer: RawConsumer,
     own: Option<OwnClusterProbes>,
     probe_requests: Option<broadcast::Receiver<mpsc::Sender<()>>>,
@@ -171,6 +173,7 @@ impl Observer {
             method,
             probed_keys: Arc::clone(&keys),
             keys,
+            lane_topics: Vec::new(),
             consumer: RawConsumer::default(),
             own: None,
             probe_requests: None,
@@ -195,6 +198,10 @@ impl Observer {
 
     pub(crate) fn with_probed_keys(self, keys: Vec<Key>) -> Self {
         Self { probed_keys: keys.into(), ..self }
+    }
+
+    pub(crate) fn with_lane_topics(self, lane_topics: Vec<String>) -> Self {
+        Self { lane_topics, ..self }
     }
 
     pub(crate) fn with_probe_requests(self, probe_requests: &ProbeRequests) -> Self {
@@ -257,9 +264,10 @@ impl Observer {
     /// Returns the partitions whose replicas are probed.
     fn replica_keys(&self) -> Vec<Key> {
         // One partition selects its whole topic.
-        let internal = COORDINATOR_TOPICS.iter().filter(|_| self.own.is_some());
-        let internal = internal.map(|topic| Key::new(topic, 0));
-        self.probed_keys.iter().cloned().chain(internal).collect()
+        let topics =
+            COORDINATOR_TOPICS.into_iter().chain(self.lane_topics.iter().map(String::as_str));
+        let others = topics.filter(|_| self.own.is_some()).map(|topic| Key::new(topic, 0));
+        self.probed_keys.iter().cloned().chain(others).collect()
     }
 
     async fn probe(&mut self, replica_keys: &[Key], recorder: &dyn Record) {

@@ -7,12 +7,13 @@ use std::time::Duration;
 use cluster::Cluster;
 use cluster::probe::Replication;
 use history::internal::ObserverEvent;
+use history::internal::lane::MIX;
 use history::{Key, Record};
 use nemesis::internal::supervise;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::warn;
-use workloads::internal::RecordVerifier;
+use workloads::internal::{RecordVerifier, lasting_mix_topics};
 
 use super::Run;
 use crate::plan::system::BackendKind;
@@ -72,6 +73,10 @@ impl Run<'_> {
         }
         let method = ProbeMethod::of(cluster.system().capabilities());
         let keys: Arc<[Key]> = cluster.keys().into();
+        // The status endpoint reports every replica anyway.
+        let has_mix = self.workloads.iter().any(|it| it.name() == MIX);
+        let needs_names = has_mix && matches!(method, ProbeMethod::Protocol);
+        let lane_topics = if needs_names { lasting_mix_topics(self.plan.seed) } else { Vec::new() };
         watching.spawn(Arc::clone(reactions).print());
         for node in cluster.nodes().iter().filter(|node| node.role.is_broker()) {
             let (node, method, keys) = (node.clone(), method.clone(), Arc::clone(&keys));
@@ -88,7 +93,9 @@ impl Run<'_> {
             }
             let observer =
                 observer.with_assignment(self.assignment()).with_probe_requests(probe_requests);
-            let observer = observer.with_probed_keys(cluster.observed_keys());
+            let observer = observer
+                .with_probed_keys(cluster.observed_keys())
+                .with_lane_topics(lane_topics.clone());
             watching.spawn(observer.observe(reactions.clone()));
         }
         watching
