@@ -16,7 +16,7 @@
 //! | `clients/` | librdkafka, client drivers and the rig's own clients |
 //! | `shared/` | options, records, randomness and the journal |
 //!
-//! A module imports only from those below it, which `tests/tidy/` checks.
+//! A module imports only from those below it, which `tests/tidy.rs` checks.
 #![forbid(unsafe_code)]
 
 mod app;
@@ -88,10 +88,10 @@ pub mod internal {
     };
     pub use crate::clients::direct::trial::{PromptFetches, try_direct_client};
     pub use crate::lanes::{
-        LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, Lanes, PastEvents, SHARE,
-        SHARE_BROKER_CONFIGS, add_share_steps, aim_lanes, events_to_carry, generate_compared_lanes,
-        generate_lanes, generate_lasting_lane, lane_configs, lasting_mix_topics, make_plain,
-        mix_lanes, try_lanes,
+        LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, LaneTrial, Lanes, PastEvents, SHARE,
+        SHARE_BROKER_CONFIGS, TrialLane, add_share_steps, aim_lanes, events_to_carry,
+        generate_compared_lanes, generate_lanes, generate_lasting_lane, lane_configs,
+        lasting_mix_topics, make_plain, mix_lanes, try_lanes,
     };
     pub use crate::presets::PRESETS;
     pub use crate::queue::final_reads::Reads;
@@ -100,6 +100,7 @@ pub mod internal {
     pub use crate::shared::records::batch::values_in;
     pub use crate::shared::records::stamp::MAX_STAMP_BYTES;
     pub use crate::shared::records::verifier::RecordVerifier;
+    pub use crate::shared::setback::Setback;
     pub use crate::users::ScriptedUsers;
     pub use crate::workload::client_set::ClientSet;
 }

@@ -8,14 +8,12 @@ use std::time::Duration;
 use cluster::deadline::Deadline;
 use futures_util::future::join_all;
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 use uuid::Uuid;
 use wire::versions::Versions;
-use wire::{
-    Connection, Lease, Pool, WireError, broker_addresses, check_code, error_name, requests,
-    versions,
-};
+use wire::{Connection, Lease, Pool, WireError, broker_addresses, error_name, requests, versions};
 
 use super::echoes::compare;
 use crate::clients::protocol::client::{REQUEST_TIMEOUT, request_timeout, send, send_to};
@@ -112,6 +110,22 @@ impl Brokers {
             }
         }
         let origin_us = (now_ms().unsigned_abs() * 1_000).saturating_sub(journal.now_ns() / 1_000);
+        Self::new(journal, support, addresses, origin_us)
+    }
+
+    /// Returns the same brokers with another `support`.
+    pub(super) fn with_support(&self, support: LaneSupport) -> Self {
+        let (journal, addresses) = (Arc::clone(&self.journal), self.addresses.clone());
+        let is_healed = self.is_healed.load(Ordering::Relaxed).into();
+        Self { is_healed, ..Self::new(journal, support.into(), addresses, self.origin_us) }
+    }
+
+    fn new(
+        journal: Arc<Journal>,
+        support: Arc<LaneSupport>,
+        addresses: BTreeMap<i32, String>,
+        origin_us: u64,
+    ) -> Self {
         let turns = addresses.values().map(|address| (address.clone(), Mutex::new(()))).collect();
         let suspected = addresses.keys().map(|id| (*id, AtomicBool::new(false))).collect();
         Self {
@@ -263,7 +277,7 @@ impl Brokers {
             let error = ResponseError::try_from_code(write_error_code);
             if error == Some(ResponseError::UnknownTopicOrPartition) {
                 // The next poll shows whether the topic exists.
-                let _ = self.create_marker_topic(connection).await?;
+                send(connection, CREATE_TOPICS, &self.marker_creation()).await?;
             }
             if !retry.again().await {
                 let cause = match error.map(error_name) {
@@ -276,16 +290,8 @@ impl Brokers {
         }
     }
 
-    /// The inner result is that of the response.
-    pub(super) async fn create_marker_topic(
-        &self,
-        connection: &mut Connection,
-    ) -> Result<Result<(), WireError>, WireError> {
+    pub(super) fn marker_creation(&self) -> CreateTopicsRequest {
         let topic = requests::new_assigned_topic(MARKER_TOPIC, &[self.ids()]);
-        let request = requests::create_topics(vec![topic], TIMEOUT_MS);
-        let response = send(connection, CREATE_TOPICS, &request).await?;
-        let mut codes = response.topics.iter().map(|it| it.error_code);
-        let code = codes.find(|it| *it != ResponseError::TopicAlreadyExists.code());
-        Ok(check_code("CreateTopics", code.unwrap_or(0)))
+        requests::create_topics(vec![topic], TIMEOUT_MS)
     }
 }

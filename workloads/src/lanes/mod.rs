@@ -3,7 +3,7 @@
 //! | part | file |
 //! |---|---|
 //! | a seed to steps | `generator.rs`, `generator/`, `sampler.rs`, `values.rs` |
-//! | the steps that any broker can run, and what a discovered one can | `plain.rs`, `trial.rs` |
+//! | the steps that any broker can run, and what a discovered one can | `plain.rs`, `trial/` |
 //! | all lanes, phase by phase | `runner.rs`, `pacing.rs`, `survey.rs` |
 //! | the lanes of the default run | `mix.rs`, `generator/mix.rs` |
 //! | a lane that outlives its round | `lasting.rs` |
@@ -72,7 +72,7 @@ pub use runner::Lanes;
 pub(crate) use share::Share;
 pub use share::{SHARE, SHARE_BROKER_CONFIGS, add_share_steps};
 pub use storage_generator::LaneStorage;
-pub use trial::try_lanes;
+pub use trial::{LaneTrial, TrialLane, try_lanes};
 pub use values::lane_configs;
 
 use crate::workload::context::Context;

@@ -15,6 +15,7 @@ use history::internal::lane::{
     Request, Txn, TxnRequest,
 };
 use kafka_protocol::messages::ApiVersionsRequest;
+use wire::WireError;
 
 use super::batches::new_record;
 use super::lane::{DEFAULT_TXN_TIMEOUT_MS, Lane, Session};
@@ -175,7 +176,10 @@ impl Lane {
         let request = ApiVersionsRequest::default()
             .with_client_software_name("highwater".into())
             .with_client_software_version("1".into());
-        let features = send(&mut connection, 3..=4, &request).await.ok()?.finalized_features;
+        let features = match send(&mut connection, 3..=4, &request).await {
+            Err(WireError::Unsupported { .. }) => Vec::new(),
+            result => result.ok()?.finalized_features,
+        };
         Some(
             features
                 .iter()

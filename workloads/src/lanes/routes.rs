@@ -271,8 +271,9 @@ impl Routes {
             let mut response = send(connection, versions.clone(), &request).await?;
             check_code("Fetch", response.error_code)?;
             let data = response.responses.pop().and_then(|mut it| it.partitions.pop());
-            // A broker that needs a wait may not have had enough of it on a busy host.
-            let has_short_wait = (1..LONG_WAIT_MS).contains(&request.max_wait_ms);
+            // A discovered broker may need a longer wait than its trial has found.
+            let has_short_wait =
+                self.brokers.support.is_tried && request.max_wait_ms < LONG_WAIT_MS;
             if !has_short_wait || !lacks_records(data.as_ref(), position.offset, committed) {
                 return data.ok_or_else(|| omitted("Fetch"));
             }

@@ -73,7 +73,7 @@ pub struct LaneSupport {
     pub is_plain: bool,
     /// The topic config of the metadata barrier, or why there is no barrier.
     pub barrier: Result<&'static str, String>,
-    /// The features that do not work, each with the request and its response.
+    /// The features that lanes do without, each with the request and its response.
     pub lacking: BTreeMap<LaneFeature, String>,
     /// True if only a trial has shown that the barrier works. Its failure then says nothing about the
     /// cluster's health.
@@ -81,6 +81,9 @@ pub struct LaneSupport {
 }
 
 impl LaneSupport {
+    /// The name of the barrier in reports.
+    pub const BARRIER: &str = "metadata-barrier";
+
     /// Returns the support of a system that is known to have everything.
     pub const fn complete(is_plain: bool) -> Self {
         Self {
@@ -93,6 +96,11 @@ impl LaneSupport {
 
     pub fn has(&self, feature: LaneFeature) -> bool {
         !self.lacking.contains_key(&feature)
+    }
+
+    /// Returns why `step` is omitted or replaced, if it is.
+    pub fn obstacle(&self, step: &Step) -> Option<&str> {
+        self.lacking.get(&LaneFeature::of(step)?).map(String::as_str)
     }
 
     /// Returns the step to run in place of `step`, or else the feature that it lacks. A compared lane

@@ -9,6 +9,7 @@ pub(crate) mod partitions;
 pub mod plan;
 pub(crate) mod records;
 pub mod rng;
+pub(crate) mod setback;
 pub(crate) mod stop;
 pub(crate) mod summary;
 pub mod thread;

@@ -21,6 +21,12 @@ pub struct DiscoveryValue {
     /// The features that the run does without, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub turned_off: BTreeMap<String, String>,
+    /// The features whose trial failed although the brokers did not refuse them, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub failed_trials: BTreeMap<String, String>,
+    /// The kinds of lane steps that a scenario has but cannot run as written, each with the reason.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub omitted_steps: BTreeMap<String, String>,
     /// The black-box situations that the run aims at.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub aims: Vec<String>,

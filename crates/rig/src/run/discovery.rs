@@ -1,6 +1,7 @@
 //! The parts of a run that differ on a system whose brokers must be discovered.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::external::internal::{Feature, SupportedApis};
@@ -12,13 +13,13 @@ use history::{Capability, Record};
 use nemesis::FaultKind;
 use nemesis::internal::{Program, Step};
 use tokio::runtime::Handle;
-use tracing::info;
+use tracing::{info, warn};
 use workloads::QueueClients;
-use workloads::internal::{LaneFeature, LaneSupport, try_lanes};
+use workloads::internal::{LaneFeature, LaneSupport, Setback, TrialLane, try_lanes};
 
 use super::compatibility::{self, Adaptation, FETCH_PROBE_CHECKS, TOO_OLD};
 use super::host::Host;
-use super::lane_support::{Omitted, fit, has_lanes, plain_reason};
+use super::lane_support::{Omitted, fit, has_lanes, omitted_steps, plain_reason};
 use super::trials::Trials;
 use crate::plan::Plan;
 use crate::process::exit::Failure;
@@ -60,26 +61,44 @@ pub(super) struct Adapted {
     changes: Adaptation,
     omitted: Omitted,
     trials: Trials,
+    failed_trials: BTreeMap<String, String>,
     lanes: LaneSupport,
+    omitted_steps: BTreeMap<String, String>,
+    /// Only the run that has made the trial has its lane.
+    trial_lane: Option<TrialLane>,
 }
 
 impl Adapted {
     /// Leaves the plan of a built-in system or an existing cluster as it is.
-    pub(super) async fn new(plan: &Plan, cluster: &Cluster, host: &Host) -> Result<Self, Failure> {
+    pub(super) async fn new(
+        plan: &Plan,
+        cluster: &Cluster,
+        host: &Host,
+        recorder: Arc<dyn Record>,
+    ) -> Result<Self, Failure> {
         let mut adapted = Self {
             plan: plan.clone(),
             changes: Adaptation::default(),
             omitted: Omitted::new(),
             trials: Trials::default(),
+            failed_trials: BTreeMap::new(),
             lanes: LaneSupport::complete(plan.plain_lanes),
+            omitted_steps: BTreeMap::new(),
+            trial_lane: None,
         };
         if let Some(discovery) = cluster.discovery() {
             adapted.changes = compatibility::adapt(&discovery.apis, &mut adapted.plan)?;
             adapted.try_mechanisms(cluster, &discovery.apis, host).await?;
+            if has_lanes(&adapted.plan) {
+                Box::pin(adapted.fit_lanes(cluster, &discovery.apis, host, recorder)).await?;
+            }
             adapted.list_omissions();
         }
         for (feature, reason) in &adapted.changes.turned_off {
             info!("turned off {feature}: {reason}");
+        }
+        for (feature, reason) in &adapted.failed_trials {
+            warn!("the trial of {feature} failed: {reason}");
         }
         Ok(adapted)
     }
@@ -95,22 +114,48 @@ impl Adapted {
         self.trials = trials.await.clone();
         // A finding belongs to the run that has made it.
         self.trials.fetches.attempts.retain(|_| is_first);
-        if let Some(reason) = self.trials.direct_failure.as_ref().filter(|_| self.changes.is_direct)
-        {
+        if let Some(reason) = self.trials.direct_refusal().filter(|_| self.changes.is_direct) {
             return Err(Failure::usage(format!("the rig's own client fails: {reason}; {TOO_OLD}")));
         }
-        if !has_lanes(&self.plan) {
-            return Ok(());
+        if let Some(Setback::Failed(reason)) = &self.trials.direct_setback {
+            self.failed_trials.insert("a write without idempotence".to_owned(), reason.clone());
         }
+        Ok(())
+    }
+
+    async fn fit_lanes(
+        &mut self,
+        cluster: &Cluster,
+        apis: &SupportedApis,
+        host: &Host,
+        recorder: Arc<dyn Record>,
+    ) -> Result<(), Failure> {
         let tried = async {
             let reason = plain_reason(&self.plan, apis)?;
-            let bootstrap = cluster.bootstrap();
-            let support = host.lane_trial.get_or_init(|| try_lanes(&bootstrap, reason.is_some()));
-            Ok((support.await.clone()?, reason))
+            let trying = async {
+                let (trial, lane) =
+                    try_lanes(recorder, &cluster.bootstrap(), reason.is_some()).await;
+                self.trial_lane = lane;
+                trial
+            };
+            let trial = host.lane_trial.get_or_init(|| Box::pin(trying)).await.clone();
+            self.failed_trials.extend(trial.failures.into_iter().map(|it| (it.0.to_owned(), it.1)));
+            Ok((trial.support?, reason))
         };
         let tried = Box::pin(tried).await;
         self.lanes = fit(&mut self.plan, tried, &mut self.omitted)?;
+        // The lanes of a round are random, so none of their steps is the subject of the test.
+        if !host.is_shared {
+            self.omitted_steps = omitted_steps(&self.plan.lanes, &self.lanes);
+        }
         Ok(())
+    }
+
+    /// Reads the records of the lanes' trial back. It must follow the last fault.
+    pub(super) async fn close_trial(&self, timeout: Duration) {
+        if let Some(lane) = &self.trial_lane {
+            Box::pin(lane.close(timeout)).await;
+        }
     }
 
     /// Completes the lists of what the run does without.
@@ -128,7 +173,7 @@ impl Adapted {
             omitted.extend(reason.map(|reason| ("power-loss", reason.clone())));
         }
         turned_off.extend(omitted.iter().map(|(name, it)| ((*name).to_owned(), it.clone())));
-        if let Some(reason) = trials.direct_failure.clone() {
+        if let Some(reason) = trials.direct_refusal().map(ToString::to_string) {
             turned_off.insert("the rig's own client for the final reads".to_owned(), reason);
         }
         if let wait_ms @ 1.. = trials.fetches.wait_ms {
@@ -171,6 +216,8 @@ impl Adapted {
             brokers: brokers.map(|node| (node.name.to_string(), id(node))).collect(),
             broker_services: cluster.broker_services().map(|it| it.name.to_string()).collect(),
             turned_off: self.changes.turned_off.clone(),
+            failed_trials: self.failed_trials.clone(),
+            omitted_steps: self.omitted_steps.clone(),
             aims: aims.into_iter().map(ToString::to_string).collect(),
         };
         recorder.record(ObserverEvent::Discovery(value).into());
@@ -180,7 +227,7 @@ impl Adapted {
     }
 
     pub(super) fn configure(&self, cluster: &Cluster, clients: &QueueClients) {
-        if cluster.discovery().is_some() && self.trials.direct_failure.is_none() {
+        if cluster.discovery().is_some() && self.trials.direct_refusal().is_none() {
             clients.read_back_directly(Handle::current());
         }
         if self.changes.is_direct {

@@ -9,7 +9,7 @@ use history::{History, Key, Record, ShortageValue};
 use nemesis::internal::Step;
 use tokio::sync::OnceCell;
 use tracing::warn;
-use workloads::internal::{LaneSupport, PastEvents};
+use workloads::internal::{LaneTrial, PastEvents};
 
 use super::carried::Carried;
 use super::node_logs::NodeLogs;
@@ -32,7 +32,7 @@ pub(super) struct Host {
     pub(super) carried: Carried,
     /// The trials on a discovered cluster, which the first run has made while that was healthy.
     pub(super) trials: OnceCell<Trials>,
-    pub(super) lane_trial: OnceCell<Result<LaneSupport, String>>,
+    pub(super) lane_trial: OnceCell<LaneTrial>,
     /// The events of the lanes that the latest run has left for the next.
     pub(super) lasting_lanes: Arc<PastEvents>,
 }

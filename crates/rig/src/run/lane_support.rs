@@ -1,13 +1,13 @@
 //! Decides which lanes a run has on a discovered system, from a trial of their requests.
 //!
-//! Lanes do without the traffic that the brokers cannot serve. If no lane can run, the default run
+//! Lanes do without the traffic that the brokers refuse. If no lane can run, the default run
 //! goes on without its mix, and a run that has asked for lanes is rejected.
 
 use std::collections::BTreeMap;
 
 use cluster::external::internal::{Feature, SupportedApis};
-use history::internal::lane::MIX;
-use workloads::internal::{LaneFeature, LaneSupport, PRESETS};
+use history::internal::lane::{LanePlan, MIX};
+use workloads::internal::{LaneFeature, LaneSupport, PRESETS, make_plain};
 use workloads::registry::QUEUE;
 
 use crate::plan::Plan;
@@ -54,7 +54,7 @@ pub(super) fn fit(
         Ok((support, plain_reason)) => {
             omitted.extend(plain_reason.map(|reason| (TOPIC_STEPS, reason)));
             omitted.extend(support.lacking.iter().map(|(it, reason)| (it.name(), reason.clone())));
-            omitted.extend(support.barrier.clone().err().map(|it| ("metadata-barrier", it)));
+            omitted.extend(support.barrier.clone().err().map(|it| (LaneSupport::BARRIER, it)));
             Ok(support)
         }
         Err(reason) if plan.has_default_mix() => {
@@ -64,6 +64,15 @@ pub(super) fn fit(
         }
         Err(reason) => Err(Failure::usage(format!("{reason}; lanes need that"))),
     }
+}
+
+/// Returns the kinds of steps that `lanes` cannot run as written, each with the reason. A comparison
+/// reports those of its lanes itself, and a scenario with plain lanes has asked for their omissions.
+pub(super) fn omitted_steps(lanes: &[LanePlan], support: &LaneSupport) -> BTreeMap<String, String> {
+    let mut lanes: Vec<_> = lanes.iter().filter(|it| !it.compared).cloned().collect();
+    lanes.iter_mut().filter(|_| support.is_plain).for_each(make_plain);
+    let steps = lanes.iter().flat_map(|it| &it.phases).flatten();
+    steps.filter_map(|it| Some((it.name().to_owned(), support.obstacle(it)?.to_owned()))).collect()
 }
 
 /// Fails if lanes would change topics, although no barrier or no view would show the result.

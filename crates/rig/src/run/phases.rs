@@ -195,10 +195,12 @@ impl Run<'_> {
             () = self.interrupts.stopped() => return Err(Failure::interrupted_before_start()),
             started = Box::pin(starting) => started?,
         };
+        let adapting =
+            Box::pin(Adapted::new(self.plan, &cluster, self.host, self.recorder.clone()));
         let adapted = tokio::select! {
             biased;
             () = self.interrupts.stopped() => return Err(Failure::interrupted_before_start()),
-            adapted = Box::pin(Adapted::new(self.plan, &cluster, self.host)) => adapted?,
+            adapted = adapting => adapted?,
         };
         let workloads = workloads_of(&adapted.plan, &prepared);
         let run = Run { plan: &adapted.plan, workloads, ..self.clone() };
@@ -290,7 +292,7 @@ impl Run<'_> {
             Box::pin(application::finish(app, &mut recovery, &interrupted)).await?;
         }
         phase.send_replace("reading back");
-        let result = self.read_back(&clients, &workloads, &mut recovery).await;
+        let result = self.read_back(adapted, &clients, &workloads, &mut recovery).await;
         Box::pin(self.read_carried(&clients, &recovery)).await;
         Box::pin(self.describe_quorum(&recovery)).await;
         let replay = Box::pin(application::read_back(app.as_deref(), &recovery)).await?;
@@ -498,6 +500,7 @@ impl Run<'_> {
 
     async fn read_back(
         &self,
+        adapted: &Adapted,
         clients: &QueueClients,
         workloads: &ClientSet,
         recovery: &mut Recovery<'_>,
@@ -531,6 +534,8 @@ impl Run<'_> {
                 None => reading.run().await,
             }
         };
+        let reading =
+            Box::pin(async { tokio::join!(adapted.close_trial(closing_limit), reading).1 });
         if workloads.restarts_nodes().await && !self.interrupts.is_stopped() {
             tokio::join!(finishing, recovery.read_logs());
             // The final read must follow the last fault, which is this restart.

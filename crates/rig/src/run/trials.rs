@@ -1,13 +1,14 @@
 //! Tries the rig's own mechanisms on a healthy discovered cluster, before a run depends on them.
 //!
-//! | mechanism | if it fails |
+//! | mechanism | if the brokers lack it |
 //! |---|---|
 //! | closing writes and final reads with the rig's own client | librdkafka makes them |
 //! | a Fetch request that returns at once | each gets the shortest wait that works |
 //! | the Fetch probe of leaders | its checkers are skipped, with the reason |
 //! | the barrier, traffic and queries of lanes | see `lane_support.rs` |
 //!
-//! The trials use topics of their own, so nothing that they write is part of a history.
+//! The trials use topics of their own, and the history has every failure that is not a refusal.
+//! Such a failure leaves the rig's own client in use, so the ledger judges the same requests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +18,7 @@ use cluster::external::internal::{Feature, SupportedApis};
 use cluster::probe::internal::create_on_demand;
 use cluster::probe::{RawConsumer, TopicSpec, await_leaders, create_topics};
 use history::Key;
-use workloads::internal::{PromptFetches, set_fetch_wait_ms, try_direct_client};
+use workloads::internal::{PromptFetches, Setback, set_fetch_wait_ms, try_direct_client};
 
 use crate::plan::Plan;
 
@@ -30,13 +31,17 @@ const PROBE_ATTEMPTS: usize = 3;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Trials {
     /// Why the rig's own client cannot write and read back.
-    pub(super) direct_failure: Option<String>,
+    pub(super) direct_setback: Option<Setback>,
     /// Why leaders cannot be probed.
     pub(super) probe_failure: Option<String>,
     pub(super) fetches: PromptFetches,
 }
 
 impl Trials {
+    pub(super) fn direct_refusal(&self) -> Option<&Setback> {
+        self.direct_setback.as_ref().filter(|it| it.is_refusal())
+    }
+
     /// Runs the trials. From then on, the Fetch requests of this process have the wait that they need.
     pub(super) async fn run(plan: &Plan, cluster: &Cluster, apis: &SupportedApis) -> Self {
         if let Err(reason) = create_topic(plan, cluster, apis).await {
@@ -45,10 +50,10 @@ impl Trials {
             return Self::default();
         }
         let direct = Box::pin(try_direct_client(&cluster.bootstrap(), TOPIC)).await;
-        let direct_failure = direct.as_ref().err().cloned();
+        let direct_setback = direct.as_ref().err().cloned();
         let fetches = direct.unwrap_or_default();
         set_fetch_wait_ms(fetches.wait_ms);
-        Self { direct_failure, probe_failure: try_probe(cluster).await.err(), fetches }
+        Self { direct_setback, probe_failure: try_probe(cluster).await.err(), fetches }
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::deadline::Deadline;
 use history::conformance::{AttemptValue, CONFIRMING_ATTEMPTS, Observation, Outcome};
+use history::internal::client_error::ErrorCode;
 use wire::TopicPartition;
 use wire::records::Payload;
 use wire::requests::{self, EARLIEST, Target};
@@ -14,6 +15,7 @@ use super::brokers::{check, leader};
 use super::consumer::{MAX_BYTES, MAX_WAIT_MS, fetch_partition, list_offset};
 use super::producer::write;
 use crate::shared::clock::now_ms;
+use crate::shared::setback::Setback;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const BACKOFF: Duration = Duration::from_millis(100);
@@ -40,12 +42,17 @@ enum Served {
 /// Writes a record to the first partition of `topic`, and reads it back.
 ///
 /// # Errors
-/// Names the request that kept failing, and its last response.
-pub async fn try_direct_client(bootstrap: &str, topic: &str) -> Result<PromptFetches, String> {
+/// Names the request that kept failing, and its last response. Only the write can be refused, because
+/// an acknowledged record must be readable.
+pub async fn try_direct_client(bootstrap: &str, topic: &str) -> Result<PromptFetches, Setback> {
     let tp = &(topic.to_owned(), 0);
     let value = Some(Bytes::from_static(b"trial"));
     let record = Payload { key: None, value, time_ms: now_ms(), headers: [].into() };
     persist("Produce", || write(bootstrap, tp, record.clone())).await?;
+    read_back(bootstrap, tp).await.map_err(|it| Setback::Failed(it.to_string()))
+}
+
+async fn read_back(bootstrap: &str, tp: &TopicPartition) -> Result<PromptFetches, Setback> {
     let address = &persist("Metadata", || leader(bootstrap, tp)).await?;
     let start = persist("ListOffsets", || list_offset(address, tp, EARLIEST)).await?;
     persist("Fetch", || async move {
@@ -119,13 +126,20 @@ async fn fetch(
 async fn persist<T, F: Future<Output = Result<T, String>>>(
     api: &str,
     request: impl Fn() -> F,
-) -> Result<T, String> {
+) -> Result<T, Setback> {
     let deadline = Deadline::after(TIMEOUT);
     loop {
-        match request().await {
-            Err(_) if deadline.expiry().is_none() => tokio::time::sleep(BACKOFF).await,
-            result => return result.map_err(|error| format!("{api} got {error}")),
+        let setback = match request().await {
+            Ok(value) => return Ok(value),
+            Err(error) if ErrorCode::of(&error) == Some(ErrorCode::Unsupported) => {
+                Setback::Refused(format!("{api} got {error}"))
+            }
+            Err(error) => Setback::of_code(api, &error),
+        };
+        if setback.is_refusal() || deadline.expiry().is_some() {
+            return Err(setback);
         }
+        tokio::time::sleep(BACKOFF).await;
     }
 }
 
