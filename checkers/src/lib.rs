@@ -105,7 +105,7 @@ pub mod internal {
     pub use crate::verdict::anomaly::{clause_of, definition_of, is_of_commits};
     pub use crate::verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
     pub use crate::verdict::ledger::{counted, first_of, is_zero, listed};
-    pub use crate::verdict::names::DECISIONS_COMPLETE;
+    pub use crate::verdict::names::{DECISIONS_COMPLETE, SCENARIO_STEPS};
     pub use crate::verdict::pairs::Pairs;
     pub use crate::windows::{CheckedWindow, check_in_windows};
 

@@ -18,6 +18,7 @@ use super::divergence::untruncated_follower;
 use super::faults::{Fault, STOPPING, has_restarted, reassignments, steps};
 use super::finding::{Basis, Conclusion};
 use super::probes::probes_of;
+use crate::model::producers::Producers;
 
 /// One occurrence of an anomaly.
 pub(super) struct Symptom<'a> {
@@ -101,6 +102,13 @@ impl Symptom<'_> {
     }
 
     pub(super) fn rejected_retry(&self) -> Option<Conclusion> {
+        // A producer with one batch in flight retries only the last one.
+        let mut operations = self.history.operations.iter();
+        let send = operations.find(|op| self.example.ops.contains(&op.completed.into()));
+        let producers = Producers::new(self.history);
+        if send.and_then(|op| producers.of(op)).is_some_and(|it| it.value.max_in_flight == 1) {
+            return None;
+        }
         let text = "a restarted broker remembered only the producer's last batch";
         self.after_restart(inferred(Cause::ProducerRetryRejectedAfterRestart, text))
     }

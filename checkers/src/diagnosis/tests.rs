@@ -1102,6 +1102,22 @@ fn restart_explains_a_rejected_retry_only_on_a_replica_of_the_partition() {
 }
 
 #[test]
+fn restart_explains_a_rejected_retry_only_with_several_batches_in_flight() {
+    for batches in [1, 2] {
+        let producer = json!({
+            "process": 11, "producer": 0, "idempotent": true, "max_in_flight": batches, "retries": true,
+        });
+        let mut fixture = start("all", false);
+        fixture.observe("producer", producer).fault("kill", "n1").heal();
+        for kind in ["invoke", "info"] {
+            fixture.push(11, kind, "send", json!([["send", "t-0", 11]]));
+        }
+        let cause = fixture.cause_of("sequence-refused");
+        assert_eq!(cause == "producer.retry-rejected-after-restart", batches > 1);
+    }
+}
+
+#[test]
 fn disk_error_counts_as_a_restart_only_if_its_node_exited() {
     for has_exited in [true, false] {
         let mut fixture = start("all", false);

@@ -248,7 +248,7 @@ anomalies! {
         /// exit code 1 on a stalled host, the verdict is unknown.
         NodeCrash = "node-crash": "a node exited by itself",
         /// After recovery, a leader keeps rejecting an idempotent producer's next batch as out of
-        /// sequence.
+        /// sequence. Or a send fails so although the partition has all earlier records of its producer.
         SequenceRefused = "sequence-refused":
             "a leader keeps rejecting a producer's sequence number",
         /// On the healed cluster, an application stopped making progress before it had reached all

@@ -6,7 +6,8 @@ use crate::verdict::class::Class;
 use crate::verdict::ledger::{Ledger, counted};
 use crate::verdict::names::{
     APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, EXPOSURE, IDLE_GROUPS, LIBRARY_READS,
-    LIBRARY_WRITES, NO_FAULT, NOTHING_PROCESSED, REFERENCE, TXN_OUTCOMES,
+    LIBRARY_WRITES, NO_FAULT, NOTHING_PROCESSED, PRODUCER_ERRORS, REFERENCE, SCENARIO_STEPS,
+    TRIALS, TXN_OUTCOMES, WRITES,
 };
 use crate::verdict::{SHORTAGE, Validity, Verdict};
 
@@ -188,7 +189,9 @@ impl Verdict {
             self.checkers.get(checker).is_some_and(|report| report.valid == Validity::Unknown)
         };
         let idle_group = self.checkers.get(IDLE_GROUPS).and_then(|it| it.reasons.first());
-        let library = [LIBRARY_WRITES, LIBRARY_READS].into_iter().find_map(|id| {
+        let quoted =
+            [LIBRARY_WRITES, LIBRARY_READS, TRIALS, SCENARIO_STEPS, WRITES, PRODUCER_ERRORS];
+        let quoted = quoted.into_iter().find_map(|id| {
             let check = self.checks.get(id).filter(|it| it.status == CheckStatus::Inconclusive)?;
             check.reason.as_ref()?.split_once(": ")
         });
@@ -201,7 +204,7 @@ impl Verdict {
         } else if ledger.unverified > 0 {
             let writes = counted(ledger.acknowledged, "acknowledged write");
             format!("{} of {writes} could not be verified", ledger.unverified)
-        } else if let Some((summary, _)) = library {
+        } else if let Some((summary, _)) = quoted {
             summary.to_owned()
         } else if is_unknown(TXN_OUTCOMES) {
             match ledger.transactions.map_or(0, |transactions| transactions.unverified) {

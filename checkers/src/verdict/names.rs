@@ -13,6 +13,11 @@ pub const DECISIONS_COMPLETE: &str = "decisions.complete";
 pub(crate) const LIBRARY_READS: &str = "recovery.library-reads";
 pub(crate) const LIBRARY_WRITES: &str = "recovery.library-writes";
 pub(crate) const REFERENCE: &str = "application.reference";
+pub(crate) const PRODUCER_ERRORS: &str = "records.producer-errors";
+/// The check that is inconclusive if the brokers cannot run all steps of a scenario.
+pub const SCENARIO_STEPS: &str = "coverage.scenario-steps";
+pub(crate) const TRIALS: &str = "coverage.trials";
+pub(crate) const WRITES: &str = "coverage.writes";
 
 /// The start of the reason if no fault was verified.
 pub(crate) const NO_FAULT: &str = "no requested fault took effect";

@@ -5,6 +5,7 @@
 //! refuse it and name the API, or report no safety or liveness anomaly. A check must not pass if the
 //! history lacks its input.
 
+mod defects;
 mod relay;
 
 use std::path::Path;
@@ -34,7 +35,19 @@ const INPUTS: [(&str, &str); 2] =
     [("raw-fetch", r#""f":"fetch""#), ("offset-commit", r#""f":"committed""#)];
 
 pub(crate) fn trials() -> Vec<Trial> {
-    vec![trial("removals::none_is_blamed_on_the_broker", &[Namespaces, TwoCores], try_selected)]
+    vec![
+        trial("removals::none_is_blamed_on_the_broker", &[Namespaces, TwoCores], try_selected),
+        trial(
+            "removals::write_lost_in_the_trial_is_reported",
+            &[Namespaces],
+            defects::write_lost_in_the_trial_is_reported,
+        ),
+        trial(
+            "removals::scenario_passes_only_if_its_steps_ran",
+            &[Namespaces],
+            defects::scenario_passes_only_if_its_steps_ran,
+        ),
+    ]
 }
 
 #[derive(Clone, Copy)]

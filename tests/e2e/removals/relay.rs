@@ -8,9 +8,10 @@ use std::{env, fmt, thread};
 use anyhow::{Context as _, Result, ensure};
 use broker::server::api_versions::SERVED_APIS;
 use bytes::{Buf as _, Bytes};
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{
     ApiKey, ApiVersionsResponse, DescribeConfigsResponse, FetchRequest, FetchResponse,
-    ResponseHeader,
+    ProduceRequest, ProduceResponse, ResponseHeader,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, decode_request_header_from_buffer};
 use nix::sys::signal::Signal;
@@ -43,6 +44,10 @@ pub(super) enum Removal {
     AllConfigs,
     /// The partitions in the response to a Fetch request with a `max_wait_ms` of 0.
     FetchWithoutWait,
+    /// A defect: each batch without a producer ID is acknowledged at offset 0, but not appended.
+    PlainBatches,
+    /// A defect: each transactional batch is rejected as corrupt.
+    TransactionalBatches,
 }
 
 impl fmt::Display for Removal {
@@ -53,11 +58,16 @@ impl fmt::Display for Removal {
             Self::Config(name) => write!(f, "config-{name}"),
             Self::AllConfigs => f.write_str("config-all"),
             Self::FetchWithoutWait => f.write_str("fetch-without-wait"),
+            Self::PlainBatches => f.write_str("plain-batches"),
+            Self::TransactionalBatches => f.write_str("transactional-batches"),
         }
     }
 }
 
 impl Removal {
+    /// What no broker may lack without saying so. [`Self::all`] omits these.
+    const DEFECTS: [Self; 2] = [Self::PlainBatches, Self::TransactionalBatches];
+
     /// Returns each API, all but its oldest version, the newer half of its versions, and the others.
     pub(super) fn all() -> Vec<Self> {
         let mut all = vec![Self::FetchWithoutWait, Self::AllConfigs];
@@ -99,7 +109,11 @@ pub(crate) fn run_relay_if_requested() {
     };
     // The parent has become the broker.
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).unwrap();
-    let removal = Removal::all().into_iter().find(|it| it.to_string() == name).unwrap();
+    let removal = Removal::all()
+        .into_iter()
+        .chain(Removal::DEFECTS)
+        .find(|it| it.to_string() == name)
+        .unwrap();
     let listener = TcpListener::bind((host, CLIENT_PORT)).unwrap();
     thread::scope(|scope| {
         for client in listener.incoming().flatten() {
@@ -136,7 +150,7 @@ fn forward_requests(
     pending: &Sender<Pending>,
 ) -> Result<()> {
     loop {
-        let request = read_frame(&mut client)?;
+        let mut request = read_frame(&mut client)?;
         let mut body = request.clone();
         let header = decode_request_header_from_buffer(&mut body)?;
         let (key, version) = (header.request_api_key, header.request_api_version);
@@ -145,6 +159,12 @@ fn forward_requests(
         let api = ApiKey::try_from(key).ok().context("unknown API")?;
         let has_no_wait =
             api == ApiKey::Fetch && FetchRequest::decode(&mut body, version)?.max_wait_ms == 0;
+        if api == ApiKey::Produce && Removal::DEFECTS.contains(&removal) {
+            let mut edited = request[..request.len() - body.len()].to_vec();
+            corrupt(ProduceRequest::decode(&mut body, version)?, removal)
+                .encode(&mut edited, version)?;
+            request = edited.into();
+        }
         pending.send(Pending {
             correlation_id: header.correlation_id,
             api,
@@ -153,6 +173,22 @@ fn forward_requests(
         })?;
         broker.write_all(&frame::encode(&request)?)?;
     }
+}
+
+/// Breaks the checksum of each batch that `defect` removes, so that the broker rejects it.
+fn corrupt(mut request: ProduceRequest, defect: Removal) -> ProduceRequest {
+    const CRC: usize = 17;
+    const PRODUCER_ID: usize = 43;
+    let is_transactional = request.transactional_id.is_some();
+    let partitions = request.topic_data.iter_mut().flat_map(|it| &mut it.partition_data);
+    for batch in partitions.filter_map(|it| it.records.as_mut()) {
+        let is_plain = batch.slice(PRODUCER_ID..).get_i64() < 0;
+        let is_removed = if defect == Removal::PlainBatches { is_plain } else { is_transactional };
+        let mut bytes = batch.to_vec();
+        bytes[CRC] ^= u8::from(is_removed);
+        *batch = bytes.into();
+    }
+    request
 }
 
 fn forward_responses(
@@ -192,6 +228,15 @@ fn remove(removal: Removal, request: &Pending, response: &Bytes) -> Result<Vec<u
         }
         (ApiKey::Fetch, Removal::FetchWithoutWait) if request.has_no_wait => {
             edit(request, response, |body: &mut FetchResponse| body.responses.clear())
+        }
+        (ApiKey::Produce, Removal::PlainBatches) => {
+            edit(request, response, |body: &mut ProduceResponse| {
+                let results = body.responses.iter_mut().flat_map(|it| &mut it.partition_responses);
+                for it in results.filter(|it| it.error_code == ResponseError::CorruptMessage.code())
+                {
+                    (it.error_code, it.base_offset) = (0, 0);
+                }
+            })
         }
         _ => Ok(response.to_vec()),
     }

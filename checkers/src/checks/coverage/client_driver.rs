@@ -59,3 +59,8 @@ pub(crate) fn client_name(history: &History) -> Option<String> {
 pub(crate) fn has_failed(history: &History) -> bool {
     history.client.iter().any(|event| matches!(event.value, ClientValue::Failed { .. }))
 }
+
+/// Returns true if this checker reports that the driver failed or never stopped.
+pub(crate) fn is_unfinished(history: &History) -> bool {
+    history.client.last().is_some_and(|event| !matches!(event.value, ClientValue::Stopped(_)))
+}

@@ -4,6 +4,7 @@ use history::internal::fault::{FaultOutcome, StepValue};
 use history::{At, History, Outcome};
 
 use super::unconfirmed_faults::unconfirmed_faults;
+use super::{failed_writes, trials};
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::{Orders, Partition, polling_txn};
@@ -25,6 +26,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for reason in missing_evidence(orders, history) {
         findings.unknown(Class::Safety, reason);
     }
+    trials::check(history, findings);
+    failed_writes::check(orders, history, findings);
 }
 
 fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {

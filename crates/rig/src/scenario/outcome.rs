@@ -5,8 +5,8 @@ use std::fs::File;
 use std::path::Path;
 
 use checkers::Validity;
-use checkers::internal::Verdict;
 use checkers::internal::diagnosis::{Violation, violations};
+use checkers::internal::{SCENARIO_STEPS, Verdict};
 use history::History;
 use serde::Serialize;
 
@@ -65,10 +65,11 @@ fn compare_causes(expected: &Expectation, found: &[Violation]) -> Outcome {
     })
 }
 
-/// Checks only that a verdict has the expected anomalies. A scenario that ended early never passes,
-/// because its anomaly may have another cause than the steps under test.
+/// Checks only that a verdict has the expected anomalies. A scenario that ended early or omitted
+/// steps never passes, because its anomaly may have another cause than the steps under test.
 pub fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
     let unmet = verdict.reasons().into_iter().find(|reason| reason.starts_with(UNMET_STEP));
+    let unmet = unmet.or_else(|| verdict.checks.get(SCENARIO_STEPS)?.reason.clone());
     match (compare_anomalies(expected, verdict), unmet) {
         (Outcome::AsExpected, Some(step)) => {
             Outcome::Unknown(format!("{INCOMPLETE}, although its anomalies occurred; {step}"))
@@ -109,6 +110,7 @@ fn compare_anomalies(expected: &Expectation, verdict: &Verdict) -> Outcome {
 mod tests {
     use checkers::Anomaly;
     use history::Event;
+    use history::internal::DiscoveryValue;
     use history::internal::fault::{FaultEvent, StepValue};
 
     use super::*;
@@ -135,6 +137,17 @@ mod tests {
         let unmet = outcome(FaultEvent::unmet_step("await x".into(), "timed out".into()));
         assert!(matches!(&unmet, Outcome::Unknown(why) if why.contains(INCOMPLETE)), "{unmet:?}");
         assert_eq!(outcome(FaultEvent::Step(StepValue::default())), Outcome::AsExpected);
+    }
+
+    #[test]
+    fn scenario_with_omitted_steps_is_incomplete_even_if_its_anomaly_occurred() {
+        let omitted_steps = [("commit".to_owned(), "no API".to_owned())].into();
+        let discovery = Some(DiscoveryValue { omitted_steps, ..DiscoveryValue::default() });
+        let checks = checkers::internal::judge(&History { discovery, ..History::default() }).checks;
+        let lost =
+            Verdict { checks, ..verdict(Validity::False, &[("lost-write", Validity::False)]) };
+        let outcome = compare(&Expectation::anomalies(vec!["lost-write".into()]), &lost);
+        assert!(matches!(&outcome, Outcome::Unknown(why) if why.contains("no API")), "{outcome:?}");
     }
 
     #[test]

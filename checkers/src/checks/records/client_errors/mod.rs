@@ -1,15 +1,19 @@
-//! Checks the errors of client operations. Reports `corrupt-record`, `false-out-of-range` and `G1a`.
+//! Checks the errors of client operations. Reports `corrupt-record`, `false-out-of-range`, `G1a` and
+//! `sequence-refused`.
 //!
-//! `treatment.rs` says for every error of every operation which checker reads it, or why it is
-//! harmless. In a run of our own, any other error makes the verdict unknown. Imported histories are
-//! not checked, because their errors come from clients and faults that we do not know.
+//! `treatment.rs` says for every error of every operation which rule judges it, or why it is
+//! harmless. In a run of our own, any other error makes the verdict unknown. No rule leaves an error
+//! to another checker without finding the evidence that makes that checker report it. Imported
+//! histories are not checked, because their errors come from clients and faults that we do not know.
 //!
 //! The errors in `closing`, `txn-closing` and `committed-unread` events need no classification:
 //! whatever their code, they end a wait that their checkers require to succeed.
 
 mod corruption;
+mod ended_transactions;
 mod lost_position;
 mod positions;
+mod producer_state;
 mod rejections;
 mod treatment;
 
@@ -22,9 +26,13 @@ use history::{Function, History};
 use self::positions::failed_polls;
 use self::treatment::{Treatment, treatment};
 use crate::checks::checker::{Checker, overall};
+use crate::checks::coverage::client_driver::is_unfinished;
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::verdict::anomaly::AnomalyKind::{self, CorruptRecord, FalseOutOfRange, G1a};
+use crate::model::permissions::{Act, Subject};
+use crate::verdict::anomaly::AnomalyKind::{
+    self, CorruptRecord, FalseOutOfRange, G1a, SequenceRefused,
+};
 use crate::verdict::class::Class;
 use crate::verdict::ledger::counted;
 
@@ -32,7 +40,7 @@ use crate::verdict::ledger::counted;
 const MAX_NAMED: usize = 8;
 
 pub(crate) const CHECKER: Checker =
-    overall("client-errors", &[CorruptRecord, FalseOutOfRange, G1a], check);
+    overall("client-errors", &[CorruptRecord, FalseOutOfRange, G1a, SequenceRefused], check);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.source.is_imported() {
@@ -41,13 +49,17 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let codes: Vec<_> = history.error_texts.iter().map(ErrorCode::of).collect();
     let functions: Vec<Function> = history.functions.iter().map(Function::from).collect();
     let (mut corrupt, mut lost, mut unclassified) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut rejected, mut ended) = (Vec::new(), Vec::new());
     for error in &history.client_errors {
         let function = &functions[history.op(error.op).function as usize];
         match treatment(function, codes[error.text as usize]) {
-            Treatment::Harmless(_) | Treatment::CheckedBy(_) => {}
+            Treatment::Harmless(_) => {}
+            Treatment::DriverFailure if is_unfinished(history) => {}
+            Treatment::ProducerState => rejected.push(*error),
+            Treatment::EndedTransaction => ended.push(*error),
             Treatment::CorruptRecord => corrupt.push(*error),
             Treatment::LostPosition => lost.push(*error),
-            Treatment::Unclassified => unclassified.push(*error),
+            Treatment::DriverFailure | Treatment::Unclassified => unclassified.push(*error),
         }
     }
     corruption::check(orders, history, &failed_polls(history, &corrupt), findings);
@@ -55,6 +67,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.run_config.is_some() {
         lost_position::check(orders, history, &failed_polls(history, &lost), findings);
         rejections::check(orders, history, &codes, findings);
+        rejected.extend(ended_transactions::unexplained(orders, history, ended, findings));
+        producer_state::check(orders, history, &rejected, findings);
         report_unclassified(history, &unclassified, findings);
     }
 }
@@ -83,6 +97,17 @@ fn is_unmanaged(history: &History) -> bool {
     history.system.as_ref().is_some_and(|system| system.unobserved.contains_key(crashes))
 }
 
+/// Returns the duration that the plan gives to the broker config `name`.
+fn broker_config_ms(history: &History, name: &str) -> Option<u64> {
+    history.plan.as_ref()?["cluster"]["system_config"][name].as_str()?.parse().ok()
+}
+
+/// Returns true if `limit_ms` may have passed on a broker's clock from `since_ns` to `now_ns`.
+fn may_have_elapsed(orders: &Orders<'_>, limit_ms: u64, since_ns: u64, now_ns: u64) -> bool {
+    now_ns.saturating_sub(since_ns) / 1_000_000 >= limit_ms
+        || orders.permissions.find(Act::SkewTimers, Subject::Cluster, since_ns..=now_ns).is_some()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -94,19 +119,5 @@ mod tests {
         assert_eq!(of(Function::Send, "offset-out-of-range"), Treatment::Unclassified);
         assert_eq!(of(Function::Poll, "invalid-message"), Treatment::CorruptRecord);
         assert!(matches!(of(Function::Send, "invalid-message"), Treatment::Harmless(_)));
-    }
-
-    #[test]
-    fn errors_are_delegated_only_to_checkers_that_exist() {
-        for (function, error) in [
-            (Function::Poll, "client-driver-failed"),
-            (Function::Send, "out-of-order-sequence-number"),
-            (Function::Txn, "fenced"),
-        ] {
-            let Treatment::CheckedBy(name) = treatment(&function, ErrorCode::of(error)) else {
-                panic!("{error} is not delegated");
-            };
-            assert!(crate::registry::CHECKERS.iter().any(|checker| checker.name == name), "{name}");
-        }
     }
 }

@@ -8,8 +8,12 @@ use history::internal::client_error::ErrorCode;
 pub(super) enum Treatment {
     /// The error does not violate a guarantee, for this reason.
     Harmless(&'static str),
-    /// The error affects the verdict through the checker with this name.
-    CheckedBy(&'static str),
+    /// The history must show that the client driver failed.
+    DriverFailure,
+    /// A leader rejected a producer's sequence number or epoch.
+    ProducerState,
+    /// A broker ended a transaction that its producer meant to continue.
+    EndedTransaction,
     /// The consumer met bytes that were never written.
     CorruptRecord,
     /// The consumer's position may have been outside the log.
@@ -18,7 +22,10 @@ pub(super) enum Treatment {
     Unclassified,
 }
 
-use Treatment::{CheckedBy, CorruptRecord, Harmless, LostPosition, Unclassified};
+use Treatment::{
+    CorruptRecord, DriverFailure, EndedTransaction, Harmless, LostPosition, ProducerState,
+    Unclassified,
+};
 
 /// The part of a client that an error concerns.
 #[derive(Clone, Copy)]
@@ -69,7 +76,7 @@ const fn cause(code: ErrorCode) -> Cause {
 }
 
 const UNAVAILABLE: Treatment = Harmless(
-    "faults may make the cluster unavailable; the closing writes and final reads must succeed",
+    "faults may make the cluster unavailable; most other writes and the final reads must succeed",
 );
 const REJECTED: Treatment =
     Harmless("ACLs, configs or versions may forbid a request; a run without progress is unknown");
@@ -79,6 +86,8 @@ pub(super) fn treatment(function: &Function, code: Option<ErrorCode>) -> Treatme
     let Some(cause) = code.map(cause) else { return Unclassified };
     match function {
         Function::Send => of_send(cause),
+        // librdkafka reports only this if the producer was fenced between two calls.
+        Function::Txn if code == Some(ErrorCode::Fatal) => EndedTransaction,
         Function::Txn => of_transaction(cause),
         Function::Poll => of_poll(cause),
         Function::Assign | Function::Subscribe => of_setup(cause),
@@ -88,14 +97,13 @@ pub(super) fn treatment(function: &Function, code: Option<ErrorCode>) -> Treatme
 
 const fn of_send(cause: Cause) -> Treatment {
     match cause {
-        Cause::Driver => CheckedBy("client-driver"),
+        Cause::Driver => DriverFailure,
         Cause::Cluster => UNAVAILABLE,
         Cause::Request | Cause::Batch => REJECTED,
         Cause::Client | Cause::Record => {
             Harmless("the send was not acknowledged, and its outcome says whether it may be read")
         }
-        // A broker forgets a producer's sequence if it loses or removes the producer's records.
-        Cause::Producer => CheckedBy("lost-write"),
+        Cause::Producer => ProducerState,
         Cause::Transaction | Cause::Group | Cause::Start | Cause::Position | Cause::Value => {
             Unclassified
         }
@@ -105,19 +113,23 @@ const fn of_send(cause: Cause) -> Treatment {
 /// A transaction has the error of its first failed send or call.
 const fn of_transaction(cause: Cause) -> Treatment {
     match cause {
-        Cause::Driver => CheckedBy("client-driver"),
+        Cause::Driver => DriverFailure,
         Cause::Cluster => UNAVAILABLE,
         Cause::Request | Cause::Batch => REJECTED,
-        Cause::Client | Cause::Record | Cause::Producer | Cause::Transaction | Cause::Group => {
-            CheckedBy("txn-outcomes")
+        Cause::Client | Cause::Record => {
+            Harmless("the client gave the transaction up, and the ledger verifies its outcome")
         }
+        Cause::Group => {
+            Harmless("a group must reject the offsets of a member that it has replaced")
+        }
+        Cause::Producer | Cause::Transaction => EndedTransaction,
         Cause::Start | Cause::Position | Cause::Value => Unclassified,
     }
 }
 
 const fn of_poll(cause: Cause) -> Treatment {
     match cause {
-        Cause::Driver => CheckedBy("client-driver"),
+        Cause::Driver => DriverFailure,
         Cause::Client => REPLACED,
         Cause::Cluster => UNAVAILABLE,
         Cause::Request => REJECTED,
@@ -133,7 +145,7 @@ const fn of_poll(cause: Cause) -> Treatment {
 /// An assign or a subscribe creates a client, and may fetch committed offsets.
 const fn of_setup(cause: Cause) -> Treatment {
     match cause {
-        Cause::Driver => CheckedBy("client-driver"),
+        Cause::Driver => DriverFailure,
         Cause::Client => REPLACED,
         Cause::Cluster => UNAVAILABLE,
         Cause::Request => REJECTED,
