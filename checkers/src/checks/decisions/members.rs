@@ -129,10 +129,10 @@ impl Replica<'_> {
             let Some((_, claim)) = binding.filter(|(_, it)| end.offset < it.end) else { continue };
             match self.periods.containing(claim.since_ns, end.to_ns) {
                 Ok(_) if reported.replace(begun) != Some(begun) => {
-                    self.report(membership, claim, end, findings)
+                    self.report(membership, claim, end, findings);
                 }
                 Err(permission) if waived.replace(begun) != Some(begun) => {
-                    findings.waive(permission, IsrInvalid)
+                    findings.waive(permission, IsrInvalid);
                 }
                 _ => {}
             }

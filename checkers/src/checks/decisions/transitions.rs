@@ -1,7 +1,7 @@
 //! Checks each state of a partition against the previous one.
 //!
 //! The log has the results of requests but not the requests, so a transition is legal if any request
-//! could have caused it. The exception is an ElectLeaders request for an unclean election, which no
+//! could have caused it. The exception is an `ElectLeaders` request for an unclean election, which no
 //! workload or fault sends.
 
 use history::internal::decision::PartitionState;
@@ -154,7 +154,7 @@ impl Transition<'_> {
         }
     }
 
-    /// The sender of an AlterPartition request stays the leader, unless it completes its own removal.
+    /// The sender of an `AlterPartition` request stays the leader, unless it completes its own removal.
     fn is_expanded_by_leader(&self) -> bool {
         self.before.leader.is_some_and(|it| self.after.leader == Some(it) || !self.is_assigned(it))
             || self.joined().all(|id| self.election.is_some_and(|it| it.leader == id))
@@ -210,7 +210,10 @@ pub(super) fn describe(state: &PartitionState) -> String {
         .iter()
         .filter(|(_, ids)| !ids.is_empty())
         .map(|(name, ids)| format!("{name} {ids:?}"));
-    format!("({leader} in epoch {leader_epoch}, ISR {isr:?}, {})", Vec::from_iter(lists).join(", "))
+    format!(
+        "({leader} in epoch {leader_epoch}, ISR {isr:?}, {})",
+        lists.collect::<Vec<_>>().join(", ")
+    )
 }
 
 fn describe_with_configs(State { value, configs, inactive, .. }: &State<'_>) -> String {

@@ -80,7 +80,7 @@ impl<'a> PartitionRecord<'a> {
             match (role, all.last_mut()) {
                 (Some(_), Some(membership)) if role == next => membership.joined = state,
                 (Some(is_in_isr), _) => {
-                    all.push(Membership { joined: state, is_in_isr, until_ns, assigned_until_ns })
+                    all.push(Membership { joined: state, is_in_isr, until_ns, assigned_until_ns });
                 }
                 (None, _) if is_assigned => {}
                 (None, _) => assigned_until_ns = state.at.earliest_ns,

@@ -52,7 +52,7 @@ impl<'a> Replay<'a> {
     pub(super) fn apply(&mut self, at: Bounds, changes: &'a [Change]) {
         let batch = Arc::new(self.summarize(changes));
         let known = batch.changed.iter().filter_map(|id| self.brokers.get(id).copied());
-        let (known, mut reconfigured) = (Vec::from_iter(known), BTreeSet::new());
+        let (known, mut reconfigured) = (known.collect::<Vec<_>>(), BTreeSet::new());
         for change in changes {
             match change {
                 Change::Partition(value) => self.push(self.state(at, value, &batch)),

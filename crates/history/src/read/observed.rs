@@ -92,9 +92,7 @@ pub(super) fn store(
         Event::SourceIds(ids) => history.source.ids.extend(ids),
         Event::SourceLines(origins) => history.source.origins.extend(origins),
         Event::System(value) => history.system = Some(value),
-        Event::Discovery(value) => {
-            history.warnings.extend(history.discovery.insert(value).warnings());
-        }
+        Event::Discovery(it) => history.warnings.extend(history.discovery.insert(it).warnings()),
         Event::TrailingBytes(value) => history.warnings.extend(value.warnings()),
         Event::ReportedConfigs(configs) => {
             for config in configs {

@@ -87,7 +87,7 @@ impl MetadataStates {
                 changes.push(Change::Unregistered { id });
             }
             Record::Topic(topic) => {
-                drop(self.topics.insert(topic.id, (topic.name, BTreeMap::new())))
+                self.topics.insert(topic.id, (topic.name, BTreeMap::new()));
             }
             Record::RemoveTopic(removed) => {
                 let (topic, _) = self.topics.remove(&removed.id)?;
