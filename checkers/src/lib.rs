@@ -99,6 +99,7 @@ pub mod internal {
     pub use crate::judging::{check, check_with, check_with_allowing, judge, judge_allowing};
     pub use crate::judging::{judge_exhaustively, judge_without_stats};
     pub use crate::lanes::{LaneSignature, with_lane_checker};
+    pub use crate::model::decisions::state::describe_decision;
     pub use crate::registry::reader_of;
     pub use crate::situations::SituationTracker;
     pub use crate::verdict::Verdict;

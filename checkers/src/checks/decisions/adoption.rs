@@ -7,9 +7,9 @@ use history::Probe;
 use history::internal::decision::PartitionState;
 
 use super::rule::example;
-use super::transitions::describe;
 use crate::checks::findings::Findings;
 use crate::model::decisions::partition::PartitionRecord;
+use crate::model::decisions::state::describe_decision;
 use crate::model::replicas::ReplicatedLog;
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::IsrInvalid;
@@ -40,7 +40,7 @@ pub(super) fn check(
                     if *leads { "led" } else { "followed" },
                     own.leader_epoch,
                     own.isr,
-                    describe(state.value)
+                    describe_decision(state.value)
                 );
                 example(log.name, &text, &[state.at.index, probe.index])
             });

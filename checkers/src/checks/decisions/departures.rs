@@ -7,9 +7,8 @@
 use history::{Effect, History};
 
 use super::rule::Rule;
-use super::transitions::describe;
 use crate::checks::findings::Findings;
-use crate::model::decisions::state::State;
+use crate::model::decisions::state::{State, describe_decision};
 use crate::model::decisions::{Departure, node_of};
 use crate::model::order::Orders;
 
@@ -42,13 +41,13 @@ pub(super) fn check(orders: &Orders<'_>, history: &History, findings: &mut Findi
                 Rule::Fencing.report(findings, &value.key, &[at.index], || {
                     format!(
                         "the controller deactivated broker {broker}, but kept {}",
-                        describe(value)
+                        describe_decision(value)
                     )
                 });
             }
             if let Some(crash) = crash.filter(|_| is_eligible(state)) {
                 Rule::UncleanShutdown.report(findings, &value.key, &[crash, at.index], || {
-                    let kept = describe(value);
+                    let kept = describe_decision(value);
                     format!("broker {broker} was killed and registered again, but the controller kept {kept}")
                 });
             }

@@ -11,7 +11,7 @@ use rustc_hash::FxHashMap;
 use super::rule::Rule;
 use crate::checks::findings::Findings;
 use crate::model::decisions::Decisions;
-use crate::model::decisions::state::{Election, ElectionKind, State};
+use crate::model::decisions::state::{Election, ElectionKind, State, describe_decision};
 
 pub(super) fn check(decisions: &Decisions<'_>, findings: &mut Findings) {
     let mut caps = FxHashMap::default();
@@ -34,7 +34,8 @@ pub(super) fn check(decisions: &Decisions<'_>, findings: &mut Findings) {
                 broken_by_state(after).filter(|rule| broken_by_state(before).all(|it| it != *rule));
             for rule in new.chain(transition.broken(cap)) {
                 rule.report(findings, record.name, &[after.at.index], || {
-                    let (before, after) = (describe(before.value), describe_with_configs(after));
+                    let (before, after) =
+                        (describe_decision(before.value), describe_with_configs(after));
                     format!("the controller changed {before} to {after}")
                 });
             }
@@ -196,31 +197,15 @@ impl Transition<'_> {
     }
 }
 
-pub(super) fn describe(state: &PartitionState) -> String {
-    let PartitionState { leader, leader_epoch, replicas, isr, elr, adding, removing, .. } = state;
-    let leader = leader.map_or_else(|| "no leader".to_owned(), |id| format!("leader {id}"));
-    let lists = [
-        ("ELR", elr),
-        ("last known leader", &state.last_known_elr),
-        ("replicas", replicas),
-        ("adding", adding),
-        ("removing", removing),
-    ];
-    let lists = lists
-        .iter()
-        .filter(|(_, ids)| !ids.is_empty())
-        .map(|(name, ids)| format!("{name} {ids:?}"));
-    format!(
-        "({leader} in epoch {leader_epoch}, ISR {isr:?}, {})",
-        lists.collect::<Vec<_>>().join(", ")
-    )
-}
-
 fn describe_with_configs(State { value, configs, inactive, .. }: &State<'_>) -> String {
     let inactive = if inactive.is_empty() {
         String::new()
     } else {
         format!(" and inactive brokers {inactive:?}")
     };
-    format!("{} with min.insync.replicas={}{inactive}", describe(value), configs.highest_min_isr)
+    format!(
+        "{} with min.insync.replicas={}{inactive}",
+        describe_decision(value),
+        configs.highest_min_isr
+    )
 }

@@ -97,3 +97,24 @@ impl<'s> Election<'s> {
         matches!(self.kind, ElectionKind::Isr | ElectionKind::Elr)
     }
 }
+
+/// Describes a state with broker IDs, in parentheses.
+pub fn describe_decision(state: &PartitionState) -> String {
+    let PartitionState { leader, leader_epoch, replicas, isr, elr, adding, removing, .. } = state;
+    let leader = leader.map_or_else(|| "no leader".to_owned(), |id| format!("leader {id}"));
+    let lists = [
+        ("ELR", elr),
+        ("last known leader", &state.last_known_elr),
+        ("replicas", replicas),
+        ("adding", adding),
+        ("removing", removing),
+    ];
+    let lists = lists
+        .iter()
+        .filter(|(_, ids)| !ids.is_empty())
+        .map(|(name, ids)| format!("{name} {ids:?}"));
+    format!(
+        "({leader} in epoch {leader_epoch}, ISR {isr:?}, {})",
+        lists.collect::<Vec<_>>().join(", ")
+    )
+}

@@ -5,6 +5,7 @@
 //! | `subject.rs` | selects the finding, record or partition | yes |
 //! | `timeline.rs` | merges client, fault and replica events | yes |
 //! | `broker_events.rs` | describes imported broker events | yes |
+//! | `decision_events.rs` | describes the cited decisions of the controller | yes |
 //! | `lane_events.rs` | describes the cited events of a lane | yes |
 //! | `node_logs.rs` | relevant lines of a run's node logs | reads files |
 //! | `overview.rs` | words the overview of broker files | yes |
@@ -19,6 +20,7 @@
 mod broker_events;
 mod citation;
 mod clients;
+mod decision_events;
 mod headline;
 mod health;
 mod lane_events;

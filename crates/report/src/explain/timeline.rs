@@ -14,6 +14,7 @@ use rig::internal::run::input::Input;
 use rig::internal::run::store::RunDir;
 use serde::Serialize;
 
+use super::decision_events::decision_events;
 use super::lane_events::lane_events;
 use super::subject::Subject;
 use super::{broker_events, node_logs};
@@ -129,6 +130,7 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     let sends = sends.filter(|sent| cited.contains(&history.op(sent.op).completed.into()));
     events.extend(sends.filter_map(|sent| send_events(history, sent).pop()));
     events.extend(cited_events(history, partition, &cited));
+    events.extend(decision_events(history, replicated, &cited));
     events.extend(lane_events(history, &cited));
     if history.declared_application().is_some() && log(history, partition).is_none() {
         let ends = diagnosis.iter().flat_map(|it| &it.ids).flat_map(|(first, last)| [first, last]);
