@@ -153,6 +153,10 @@ impl Lane {
             F::GroupDeletion => {
                 // A member that could not leave keeps the group, and an empty one may be gone.
                 let outcome = self.write(Request::Group(GroupRequest::Delete)).await;
+                // The closing must not query a deleted group, for which some brokers return an error.
+                if outcome.is_ok() || outcome.is_error(&["GROUP_ID_NOT_FOUND"]) {
+                    self.used.remove(&Role::GroupCoordinator);
+                }
                 outcome.is_ok() || outcome.is_error(&["GROUP_ID_NOT_FOUND", "NON_EMPTY_GROUP"])
             }
             F::RecordDeletion => {
