@@ -8,9 +8,9 @@
 //! - A transaction lasted for `transaction.timeout.ms`, or the ID may have expired.
 //! - The previous transaction was aborted with sends in flight, which can arrive during this one.
 //!
-//! A fault permits it until 10 s after its heal, because it may move the coordinator or deliver an old
-//! request late. One that only drops the clients' messages does not, because a broker must accept a
-//! retry. No fault permits the rejection of a sequence number.
+//! A fault's `reorder` permission covers it too, because an old request or a retry may then change the
+//! epoch. That of a fault which only drops the clients' messages does not, because the same coordinator
+//! must accept a retry. None covers the rejection of a sequence number.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use rustc_hash::FxHashMap;
 use super::{broker_config_ms, may_have_elapsed};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::model::permissions::{Act, Permission, SETTLE_NS, Scope, Size};
+use crate::model::permissions::{Act, Permission, Subject};
 
 /// The shortest `transaction.timeout.ms` that the rig's producers have by default.
 const DEFAULT_TIMEOUT_MS: u64 = 5_000;
@@ -67,7 +67,7 @@ pub(super) fn unexplained(
         }
         let code = ErrorCode::of(history.error_texts.get(error.text));
         let permission =
-            disruption(history, since_ns, op).filter(|_| code != Some(ErrorCode::Sequence));
+            reordering(orders, history, since_ns, op).filter(|_| code != Some(ErrorCode::Sequence));
         permission.inspect(|it| findings.waivers.add(it, WAIVED, 1)).is_none()
     });
     errors
@@ -95,16 +95,21 @@ fn has_unacknowledged_send(orders: &Orders<'_>, op: OpId) -> bool {
     orders.transactional.iter().flat_map(|it| it.sends_of(op)).any(|it| it.offset().is_none())
 }
 
-fn disruption(history: &History, since_ns: u64, op: &Operation) -> Option<Arc<Permission>> {
-    let fault = history.faults().possible().find(|it| {
-        let only_drops = it.targets.rule.as_ref().is_some_and(|rule| {
+fn reordering<'a>(
+    orders: &'a Orders<'_>,
+    history: &History,
+    since_ns: u64,
+    op: &Operation,
+) -> Option<&'a Arc<Permission>> {
+    let only_drops = |permission: &Permission| {
+        let mut faults = history.faults().possible();
+        let fault = faults.find(|it| Some(it.requested.index) == permission.evidence);
+        fault.and_then(|it| it.targets.rule.as_ref()).is_some_and(|rule| {
             rule.involves_clients()
                 && matches!(rule.action, MessageAction::Drop | MessageAction::Observe)
-        });
-        !only_drops && it.overlaps(since_ns.saturating_sub(SETTLE_NS), op.completed_ns)
-    })?;
-    let cause = format!("the {} fault", fault.name);
-    let draft = Permission::draft(Act::FailOver, cause, Scope::All, Size::Unbounded)
-        .since(fault.requested.index, fault.requested.time_ns);
-    Some(Arc::new(draft.until(fault.end().time_ns.saturating_add(SETTLE_NS))))
+        })
+    };
+    let mut started =
+        orders.permissions.started_by(Act::Reorder, Subject::Cluster, op.completed_ns);
+    started.find(|it| since_ns <= it.until_ns && !only_drops(it))
 }
