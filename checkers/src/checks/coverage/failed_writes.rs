@@ -131,9 +131,9 @@ fn attribute(history: &History, from_ns: u64, to_ns: u64) -> (GapOrigin, String)
         let advice = "check the brokers' logs and the clients' configs, or lower --rate";
         return (GapOrigin::Cluster, advice.to_owned());
     }
-    let [lost_s, length_s] = [lost_ns, length_ns].map(|it| it.div_ceil(SECOND_NS));
+    let [lost, length] = [lost_ns, length_ns].map(|it| it.div_ceil(SECOND_NS));
     let cause = format!(
-        "the host starved the run of CPU for {lost_s} of those {length_s} s, so repeat it on an idle \
+        "the host starved the run of CPU for {lost} of those {length} s, so repeat it on an idle \
          host"
     );
     (GapOrigin::Host, cause)

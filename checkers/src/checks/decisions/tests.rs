@@ -132,7 +132,7 @@ impl Script {
             match name {
                 "leader" => {
                     (state.leader, state.leader_epoch) =
-                        (ids.first().copied(), state.leader_epoch + 1)
+                        (ids.first().copied(), state.leader_epoch + 1);
                 }
                 "epoch" => state.leader_epoch = ids[0],
                 "replicas" => state.replicas = ids,
@@ -354,7 +354,7 @@ fn manual_gives_each_replication_rule_an_existing_check_or_a_reason() {
         .lines()
         .filter_map(|it| Some(it.strip_prefix("| R")?.split(" | ").collect()))
         .collect();
-    assert_eq!(Vec::from_iter(rows.iter().map(|row| row[0])), Vec::from_iter(defined));
+    assert_eq!(rows.iter().map(|row| row[0]).collect::<Vec<_>>(), defined.collect::<Vec<_>>());
     let mut unlisted: BTreeSet<_> = Rule::ALL.iter().map(|it| it.id()).collect();
     for row in rows {
         let [_, _, checks, how] = row[..] else { panic!("{row:?}") };
