@@ -79,7 +79,7 @@ impl<'a> Case<'a> {
         let recorded =
             recorded.filter_map(|it| Some((it.time_ns, it.value.of(partition)?.unclean)));
         // The election happened at some time between the write and `until_ns`.
-        let mut allowed = None;
+        let mut allowed = self.loss.allows_unclean_election;
         for (time_ns, unclean) in recorded {
             allowed = Some(unclean);
             if unclean || time_ns <= self.loss.first_acked_ns {

@@ -3,6 +3,7 @@
 //! If the probes show the election or the deletion, the rules of all other losses apply. If they show
 //! that no election dropped the records, the way in which the lane missed them decides.
 
+use history::internal::topic_of;
 use history::{History, Probe};
 
 use super::causes::Cause;
@@ -12,6 +13,7 @@ use super::losses::{Loss, MAX_GAP_NS};
 use super::patterns::inferred;
 use super::probes::{failover, unchanged_leader};
 use crate::lanes::{Fate, LostRecord, Site};
+use crate::model::replicas::lane_topics::LanePartitions;
 
 /// Records of a lane that disappeared together.
 pub(super) struct LaneLoss<'a> {
@@ -112,6 +114,7 @@ pub(super) fn lane_losses<'a>(history: &'a History, missed: &[Missed<'a>]) -> Ve
     located.sort_by_key(|it| (it.log(), it.record.committed_ns, it.offset));
     // Each read that misses a record reports it.
     located.dedup_by_key(|it| (it.log(), it.record.sent, it.offset));
+    let lanes = LanePartitions::new(history);
     let groups = located.chunk_by(Located::is_followed_by).map(|group| {
         let (first, last) = (group[0], group[group.len() - 1]);
         let loss = Loss {
@@ -124,6 +127,9 @@ pub(super) fn lane_losses<'a>(history: &'a History, missed: &[Missed<'a>]) -> Ve
             first_acked_ns: first.record.committed_ns,
             last_acked_ns: last.record.committed_ns,
             has_acks_all: true,
+            allows_unclean_election: lanes
+                .topic(topic_of(first.partition))
+                .and_then(|it| it.may_enable_unclean_elections().then_some(true)),
             events: first.events.to_vec(),
             ..Loss::default()
         };

@@ -38,6 +38,8 @@ pub(super) struct Loss<'a> {
     pub(super) was_read: bool,
     /// True if the records had `acks=all` whatever the workload's config, as in a transaction.
     pub(super) has_acks_all: bool,
+    /// That config of a lane's topic, which no `promise` event states.
+    pub(super) allows_unclean_election: Option<bool>,
     /// The config under which the ledger counts the loss as expected.
     pub(super) expected_with: Option<&'static str>,
     /// The first send of a different record that was assigned one of the lost offsets.
@@ -212,6 +214,7 @@ fn summarize<'a>(
         last_acked_ns: last_exposure.time_ns,
         was_read: records.iter().any(|record| record.was_read),
         has_acks_all: records.iter().any(|record| is_transaction(history, record.send)),
+        allows_unclean_election: None,
         reused_by,
         may_be_unsampled: false,
         events: events.filter(|index| *index != u64::from(NEVER)).collect(),

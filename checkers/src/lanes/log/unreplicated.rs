@@ -31,7 +31,9 @@ impl Log {
         let Some((earliest, _)) = read.bounds else { return };
         for it in std::mem::take(&mut self.unreplicated) {
             let Record { id, offset } = it.record;
-            let holder = self.committed.get(&offset).map(|it| it.id);
+            // A record that was last seen there before this write may be the lost one.
+            let holder = self.committed.get(&offset);
+            let holder = holder.filter(|at| at.id == id || at.confirmed > it.index).map(|at| at.id);
             let Some(sent) = self.sent.get(&id).filter(|_| holder != Some(id)) else { continue };
             let is_replaced = holder.is_some() || it.is_overtaken;
             let is_deleted = offset < read.log_start.max(earliest);

@@ -127,3 +127,32 @@ fn record_of_the_controller_decides_whether_an_election_was_unclean() {
         assert_eq!(rules(&events).is_empty(), is_excused, "{isr:?}");
     }
 }
+
+#[test]
+fn lost_record_does_not_convict_an_uncommitted_one_at_its_offset() {
+    let reused = json!([produce(1, at(0)), in_epoch(1, &[]), leader_only(2, 0), in_epoch(1, &[])]);
+    for survivor in [1, 2] {
+        let verdict = judge(&history(&json!([reused, in_epoch(1, &[survivor])])));
+        assert_eq!(verdict.ledger.unwrap().lost, 1, "{survivor}");
+    }
+}
+
+#[test]
+fn diagnosis_of_a_loss_knows_the_config_of_its_lane() {
+    let mut elected = probe(&[2], 0, 0);
+    for (field, value) in [
+        ("/node", json!("n2")),
+        ("/id", json!(2)),
+        ("/leader_epoch", json!(1)),
+        ("/epochs", json!([[1, 0]])),
+    ] {
+        elected = with(elected, field, value);
+    }
+    let lost = json!([produce(1, at(0)), probe(&[1], 1, 1), elected, produce(2, at(0))]);
+    for (value, cause) in [("true", "unclean-election"), ("false", "election.outside-isr")] {
+        let config = configure("unclean.leader.election.enable", value, DONE);
+        let history = history(&json!([on_two_replicas(), config, lost]));
+        let found = crate::diagnosis::diagnose(&history, &judge(&history));
+        assert_eq!(found[0].cause, cause);
+    }
+}

@@ -12,7 +12,7 @@ use history::{History, Outcome, TopicPromise};
 
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::assignments::Nodes;
-use crate::model::replicas::lane_topics::{LanePartition, UNCLEAN};
+use crate::model::replicas::lane_topics::LanePartition;
 
 /// The topic configs that decide when a replica syncs its log.
 const FLUSH_CONFIGS: [&str; 2] = ["flush.messages", "flush.ms"];
@@ -65,7 +65,7 @@ impl<'a> Guarantee<'a> {
                 self.history.plan.as_ref().and_then(|it| it["topic_config"][name].as_str());
             topic.values(name).iter().all(|own| *own == of_queue || *own == Some("1"))
         });
-        let has_unclean_elections = topic.values(UNCLEAN).contains(&Some("true"));
+        let has_unclean_elections = topic.may_enable_unclean_elections();
         let is_as_safe = |Protection { configs, nodes: required }: &Protection<'_>| {
             let has_replicas = match required {
                 Some(required) => required.iter().all(|it| nodes.iter().any(|own| own == it)),

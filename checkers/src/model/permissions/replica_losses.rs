@@ -186,7 +186,7 @@ impl<'a> Configs<'a> {
     fn unclean_election(&self, log: &ReplicatedLog<'_>) -> Option<Draft> {
         let (topic, scope) = (topic_of(log.name), Scope::Replicas(log.name.to_owned()));
         let is_unknown = match &log.lane {
-            Some(lane) if lane.topic.values(UNCLEAN).contains(&Some("true")) => {
+            Some(lane) if lane.topic.may_enable_unclean_elections() => {
                 let cause = format!("{UNCLEAN}=true");
                 return Some(Permission::draft(Act::LoseCommitted, cause, scope, Size::Unbounded));
             }

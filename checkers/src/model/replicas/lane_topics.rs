@@ -48,6 +48,10 @@ impl<'a> LaneTopic<'a> {
         values.map(|it| it.and_then(|it| it.parse().ok()).unwrap_or(1)).min().unwrap_or(1)
     }
 
+    pub(crate) fn may_enable_unclean_elections(&self) -> bool {
+        self.values(UNCLEAN).contains(&Some("true"))
+    }
+
     pub(crate) fn has_clean_elections(&self) -> bool {
         self.values(UNCLEAN).iter().all(|it| *it == Some("false"))
     }
@@ -161,14 +165,14 @@ impl<'a> Lane<'a> {
 
 /// The topics and partitions of all lanes.
 #[derive(Default)]
-pub(super) struct LanePartitions<'a> {
+pub(crate) struct LanePartitions<'a> {
     topics: BTreeMap<&'a str, Arc<LaneTopic<'a>>>,
     /// Those that a lane has seen, by the brokers' name for them and their topic ID.
     pub(super) used: BTreeMap<(&'a str, &'a str), LanePartition<'a>>,
 }
 
 impl<'a> LanePartitions<'a> {
-    pub(super) fn new(history: &'a History) -> Self {
+    pub(crate) fn new(history: &'a History) -> Self {
         let mut lanes: BTreeMap<&str, Lane<'_>> = BTreeMap::new();
         for event in &history.lanes {
             lanes.entry(&event.value.lane).or_default().apply(event);
@@ -189,6 +193,10 @@ impl<'a> LanePartitions<'a> {
             }
         }
         all
+    }
+
+    pub(crate) fn topic(&self, name: &str) -> Option<&LaneTopic<'a>> {
+        self.topics.get(name).map(Arc::as_ref)
     }
 
     /// Takes a partition that a probe has seen, if it belongs to the topic of a lane.
