@@ -5,9 +5,9 @@ use crate::verdict::check_report::CheckStatus;
 use crate::verdict::class::Class;
 use crate::verdict::ledger::{Ledger, counted};
 use crate::verdict::names::{
-    APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, EXPOSURE, IDLE_GROUPS, LIBRARY_READS,
-    LIBRARY_WRITES, NO_FAULT, NOTHING_PROCESSED, PRODUCER_ERRORS, REFERENCE, SCENARIO_STEPS,
-    TRIALS, TXN_OUTCOMES, WRITES,
+    APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, DECISIONS_COMPLETE, EXPOSURE, IDLE_GROUPS,
+    LIBRARY_READS, LIBRARY_WRITES, NO_FAULT, NOTHING_PROCESSED, PRODUCER_ERRORS, REFERENCE,
+    SCENARIO_STEPS, TRIALS, TXN_OUTCOMES, WRITES,
 };
 use crate::verdict::{SHORTAGE, Validity, Verdict};
 
@@ -189,8 +189,15 @@ impl Verdict {
             self.checkers.get(checker).is_some_and(|report| report.valid == Validity::Unknown)
         };
         let idle_group = self.checkers.get(IDLE_GROUPS).and_then(|it| it.reasons.first());
-        let quoted =
-            [LIBRARY_WRITES, LIBRARY_READS, TRIALS, SCENARIO_STEPS, WRITES, PRODUCER_ERRORS];
+        let quoted = [
+            LIBRARY_WRITES,
+            LIBRARY_READS,
+            TRIALS,
+            SCENARIO_STEPS,
+            WRITES,
+            PRODUCER_ERRORS,
+            DECISIONS_COMPLETE,
+        ];
         let quoted = quoted.into_iter().find_map(|id| {
             let check = self.checks.get(id).filter(|it| it.status == CheckStatus::Inconclusive)?;
             check.reason.as_ref()?.split_once(": ")

@@ -25,6 +25,7 @@ use history::History;
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
+use crate::model::decisions::Gap;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind::{IllegalDecision, IsrInvalid};
 use crate::verdict::class::Class;
@@ -35,8 +36,10 @@ pub(crate) const CHECKER: Checker = gray_box("decisions", &[IllegalDecision, Isr
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let decisions = &orders.decisions;
     if let Some(gap) = decisions.gap {
-        // An import has no samples either.
-        if history.system.is_some() || !history.decisions.is_empty() {
+        if let Gap::Misplaced(_) = gap {
+            findings.inconclusive(DECISIONS_COMPLETE, Class::Safety, gap.to_string());
+        } else if history.system.is_some() || !history.decisions.is_empty() {
+            // An import has no samples either.
             findings.skipped(DECISIONS_COMPLETE, Class::Safety, gap.to_string());
         }
         sampled_elr::check(orders, history, findings);

@@ -68,7 +68,11 @@ impl Rule {
         describe: impl FnOnce() -> String,
     ) {
         findings.failed(self.id(), Class::Safety, IllegalDecision, || {
-            example(partition, &format!("{}. {}", describe(), self.requirement()), events)
+            example(
+                partition,
+                &format!("{}. {} ({})", describe(), self.requirement(), self.id()),
+                events,
+            )
         });
     }
 }

@@ -16,6 +16,7 @@ use crate::model::decisions::partition::Members;
 use crate::model::decisions::state::ElectionKind;
 use crate::model::decisions::{Decisions, Gap};
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::check_report::CheckStatus;
 use crate::verdict::names::DECISIONS_COMPLETE;
 
 const START: &str = "elr-feature 1, min-isr 2, unfence 1, unfence 2, unfence 3, unfence 4, \
@@ -311,15 +312,22 @@ fn sampled_elr_is_stale_only_by_the_highest_min_isr() {
 
 #[test]
 fn nothing_after_a_gap_is_judged_and_the_verdict_gives_its_reason() {
-    for (gap, script) in [
-        (Gap::Truncated, "set isr=12; {|misnumbered;} set isr=1 elr=23"),
-        (Gap::Damaged, "set isr=12; fault replace-disk {n3|n4}; set isr=1 elr=23"),
-    ] {
-        assert_only_first_shows(Rule::ElrEntry.id(), script);
-        let reasons = alternatives(script)
-            .map(|it| judge(&it.history()).checks[DECISIONS_COMPLETE].reason.clone());
-        assert_eq!(reasons, [None, Some(gap.to_string())]);
-    }
+    let script = "set isr=12; fault replace-disk {n3|n4}; set isr=1 elr=23";
+    assert_only_first_shows(Rule::ElrEntry.id(), script);
+    let reasons = alternatives(script)
+        .map(|it| judge(&it.history()).checks[DECISIONS_COMPLETE].reason.clone());
+    assert_eq!(reasons, [None, Some(Gap::Damaged.to_string())]);
+}
+
+#[test]
+fn decisions_that_cannot_be_ordered_leave_the_verdict_unknown() {
+    let [whole, partial] = alternatives("set isr=12; {|misnumbered;} set isr=1 elr=23");
+    assert_eq!(found(&whole), [Rule::ElrEntry.id()]);
+    let verdict = judge(&partial.history());
+    assert!(verdict.anomalies.is_empty(), "{:?}", verdict.anomalies);
+    let check = &verdict.checks[DECISIONS_COMPLETE];
+    assert_eq!(check.status, CheckStatus::Inconclusive);
+    assert_eq!(check.reason, Some(Gap::Misplaced(1).to_string()));
 }
 
 #[test]

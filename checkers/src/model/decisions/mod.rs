@@ -30,8 +30,10 @@ use self::state::Bounds;
 pub(crate) enum Gap {
     NotRecorded,
     Unread(GapReason),
-    /// The history is an excerpt, or its run did not finish.
+    /// The run did not finish.
     Truncated,
+    /// The event with this index does not continue the record, which no run writes.
+    Misplaced(u64),
     /// The quorum may have forgotten decisions after a fault.
     Damaged,
 }
@@ -42,6 +44,10 @@ impl fmt::Display for Gap {
             Self::NotRecorded => f.write_str("the history has no metadata log"),
             Self::Unread(reason) => reason.fmt(f),
             Self::Truncated => f.write_str("the history has only part of the metadata log"),
+            Self::Misplaced(index) => write!(
+                f,
+                "decisions are missing, repeated or out of order: none was checked from index {index} on"
+            ),
             Self::Damaged => f.write_str("a fault damaged the metadata log"),
         }
     }
@@ -66,7 +72,7 @@ impl<'a> Decisions<'a> {
         let (controllers, initial) = match &first.value {
             DecisionValue::Start { controllers, changes } => (controllers, changes),
             DecisionValue::Gap { reason } => return missing(Gap::Unread(*reason)),
-            _ => return missing(Gap::Truncated),
+            _ => return missing(Gap::Misplaced(first.index)),
         };
         let (mut replay, damaged) = (Replay::new(controllers), first_damage(history, controllers));
         replay.apply(
@@ -85,11 +91,13 @@ impl<'a> Decisions<'a> {
                     );
                     continue;
                 }
-                DecisionValue::End { batches, asked_ns } if *batches == expected => {
+                DecisionValue::End { batches, asked_ns }
+                    if *batches == expected && rest.last().is_some_and(|it| it.index == index) =>
+                {
                     (gap, known_until_ns) = (None, *asked_ns);
                 }
                 DecisionValue::Gap { reason } => gap = Some(Gap::Unread(*reason)),
-                _ => {}
+                _ => gap = Some(Gap::Misplaced(index)),
             }
             break;
         }
