@@ -138,7 +138,7 @@ options! {
         /// Comma-separated workloads.
         ///
         /// The queue workload always runs. See `highwater workloads` for the others. Without this
-        /// option and any fault option, a run on Kafka or the in-repo broker also has `mix`.
+        /// option, a steered run (see --nemesis) on Kafka or the in-repo broker also has `mix`.
         #[arg(long, value_delimiter = ',', value_name = "NAMES")]
         workload: Vec<String>,
         /// Duration of the workload and faults.
