@@ -147,6 +147,21 @@ mod tests {
     use crate::diagnosis::fixture::Fixture;
 
     #[test]
+    fn stored_evidence_is_read_whole() {
+        let stored = json!({
+            "polls": 2558,
+            "acknowledgements": 8461,
+            "high_watermarks": 14474,
+            "uncompared": 431,
+            "unprobed": 0,
+            "leader_samples": 7902,
+            "log_ends": 14639
+        });
+        let read: super::VisibilityEvidence = serde_json::from_value(stored.clone()).unwrap();
+        assert_eq!(json!(read), stored);
+    }
+
+    #[test]
     fn missing_probes_are_blamed_on_the_option_only_if_the_broker_supports_them() {
         for (unobserved, cause) in
             [(json!({ "leader-probes": "no Fetch 9" }), "(no Fetch 9)"), (json!({}), "interval)")]
