@@ -1,76 +1,34 @@
 //! Determines the causes of a verdict's violations from the history. A diagnosis never changes the
 //! verdict.
 //!
-//! | purpose | file |
+//! Each directory imports only from those below it:
+//!
+//! | directory | content |
 //! |---|---|
-//! | each occurrence with its cause | `occurrences.rs` |
-//! | lost records to ranges | `losses.rs`, `lane_losses.rs`, `cuts.rs` |
-//! | evidence about one loss | `case.rs`, `failover.rs`, `probes.rs`, `faults.rs` |
-//! | causes of a loss | `loss_causes.rs`, `acks_one.rs`, `clean_shutdowns.rs`, `emptied_logs.rs` |
-//! | what a summary states about replicas and configs | `facts.rs` |
-//! | its consequences | `incident.rs` |
-//! | causes of other anomalies | `recognizers.rs`, `patterns.rs`, `injected.rs`, `divergence.rs`, `lagging_members.rs`, `misplaced_epochs.rs`, `transactions.rs` |
-//! | causes of an application's anomalies | `application.rs` |
-//! | causes that the nodes' logs show | `logged_causes.rs` |
-//! | findings from imported broker files, their outages and their summary | `broker_files/` |
-//! | one entry per cause | `causes/` |
-//! | the symptoms of each defect | `symptoms.rs`, `outages.rs` |
-//! | violations for campaigns and scenarios | `signatures.rs`, `violation.rs` |
-//! | the names of defects, and when two are the same | `identity.rs` |
+//! | `broker_files/` | findings from imported broker files, their outages and their summary |
+//! | `defects/` | the symptoms and the identity of each defect |
+//! | `recognizers/` | the rules that name a cause |
+//! | `evidence/` | what the history shows about a record or a replica |
+//! | `finding/` | the result of a diagnosis |
+//! | `causes/` | one entry per cause |
+
 #![allow(
     clippy::similar_names,
     reason = "`logs` and `loss`, `case` and `cause` are the terms here"
 )]
 
-mod acks_one;
-pub mod anomaly_order;
-mod application;
-#[cfg(test)]
-mod application_tests;
 mod broker_files;
-mod case;
 pub mod causes;
-mod clean_shutdowns;
-mod client;
-mod cuts;
-mod delayed_metadata;
-mod divergence;
-mod emptied_logs;
-pub mod facts;
-mod failover;
-mod faults;
+mod defects;
+mod evidence;
 mod finding;
 #[cfg(test)]
 #[allow(dead_code, reason = "the tests of the reports use it too")]
 pub(crate) mod fixture;
-pub mod history_lines;
-mod holes;
-mod identity;
-mod incident;
-mod injected;
-mod lagging_members;
-mod lane_losses;
-#[cfg(test)]
-mod late_request_tests;
-mod logged_causes;
-mod loss_causes;
-mod losses;
-mod misplaced_epochs;
-mod occurrences;
-mod outages;
-mod patterns;
-mod probes;
 mod recognizers;
 mod record;
-mod signatures;
-mod symptoms;
 #[cfg(test)]
 mod tests;
-pub mod transaction_log;
-#[cfg(test)]
-mod transaction_tests;
-mod transactions;
-mod violation;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -79,24 +37,30 @@ use crate::Validity;
 use crate::verdict::Verdict;
 use history::History;
 
-pub use application::application_record_fate;
-pub use broker_files::broker_logs::{BrokerLogs, events_of};
 use broker_files::health::Health;
-pub use broker_files::health::{Condition, Period, duration};
+pub use broker_files::health::{Condition, Period};
 pub use broker_files::overview;
 pub use broker_files::replica_files::{Comparison, OpenTransaction, ReplicaFiles};
 pub use causes::Cause;
-pub use faults::{Fault, bears_on, faults};
-pub use finding::{Basis, Diagnosis, FailedLane, Severity, node_list, offset_range};
+pub use defects::identity::{CRASH_PREFIX, DefectId, breaks_cluster, defect_name};
+use defects::occurrences::{Diagnosed, Occurrence, Origin};
+pub use defects::signatures::violations;
+pub use defects::symptoms::{are_related, is_precursor};
+pub use defects::violation::Violation;
+pub use evidence::broker_logs::{BrokerLogs, events_of};
+pub use evidence::faults::{Fault, bears_on, faults};
+pub use evidence::probes::{epoch_in, probes_of};
+pub use evidence::transaction_log;
+use finding::history_lines::{cited_by_line, source_of};
+pub use finding::{
+    Basis, Diagnosis, FailedLane, Severity, anomaly_order, duration, facts, history_lines,
+    node_list, offset_range,
+};
 use finding::{Conclusion, Risk, sort_by_loss};
-use history_lines::{cited_by_line, source_of};
-pub use identity::{CRASH_PREFIX, DefectId, breaks_cluster, defect_name};
-use occurrences::{Diagnosed, Occurrence, Origin};
-pub use probes::{epoch_in, probes_of};
+use recognizers::anomalies::client;
+use recognizers::application;
+pub use recognizers::application::application_record_fate;
 pub use record::record_fate;
-pub use signatures::violations;
-pub use symptoms::{are_related, is_precursor};
-pub use violation::Violation;
 
 /// Returns one diagnosis for each lost range and for each other cause. Losses come first, starting
 /// with the cause that lost the most writes.

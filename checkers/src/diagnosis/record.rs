@@ -3,14 +3,14 @@
 use crate::LostRecord;
 use history::{History, Probe};
 
-use super::broker_files::broker_logs::BrokerLogs;
-use super::case::Case;
-use super::divergence::untruncated_follower;
-use super::facts::{Fact, Statement};
+use super::evidence::broker_logs::BrokerLogs;
+use super::evidence::case::Case;
+use super::evidence::losses::{Reads, group};
+use super::evidence::probes::{contains, epoch_at, epoch_in, probes_of};
+use super::evidence::transaction_log::logged_at;
+use super::finding::facts::{Fact, Statement};
 use super::finding::{Conclusion, Diagnosis};
-use super::losses::{Reads, group};
-use super::probes::{contains, epoch_at, epoch_in, probes_of};
-use crate::diagnosis::transaction_log::logged_at;
+use super::recognizers::anomalies::divergence::untruncated_follower;
 
 /// Returns a summary and its supporting events, or `None` if no replica state covers the record.
 pub fn record_fate(

@@ -1,5 +1,5 @@
 //! What happened to the records of a user's application. `application/checks/` turns this into
-//! findings, and `diagnosis/application.rs` into causes.
+//! findings, and `diagnosis/recognizers/application/` into causes.
 //!
 //! | file | purpose |
 //! |---|---|

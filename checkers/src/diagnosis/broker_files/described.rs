@@ -2,9 +2,9 @@
 
 use history::broker::BrokerChange as Change;
 
-use super::broker_logs::Event;
-use super::health::duration;
 use crate::diagnosis::causes::Cause;
+use crate::diagnosis::evidence::broker_logs::Event;
+use crate::diagnosis::finding::duration;
 use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 
 /// Several times the default `controller.quorum.fetch.timeout.ms`.

@@ -9,11 +9,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::broker::BrokerChange as Change;
 use history::internal::topic_of;
 
-use super::broker_logs::{BrokerLogs, Event};
-use super::epochs::Epochs;
-use super::health::duration;
 use crate::diagnosis::causes::Cause;
-use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Event};
+use crate::diagnosis::evidence::epochs::Epochs;
+use crate::diagnosis::evidence::faults::broker_id;
+use crate::diagnosis::finding::duration;
 use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 
 /// A log end offset, and the event that shows it.

@@ -9,20 +9,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::History;
 use history::broker::{BrokerChange as Change, Election};
 
-use super::broker_logs::BrokerLogs;
-use super::epochs::{Epochs, Term, Truncation};
-use crate::diagnosis::case::{Acks, Case};
 use crate::diagnosis::causes::Cause;
-use crate::diagnosis::failover::{Failover, Replication};
-use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::evidence::broker_logs::BrokerLogs;
+use crate::diagnosis::evidence::case::{Acks, Case};
+use crate::diagnosis::evidence::epochs::{Epochs, Term, Truncation};
+use crate::diagnosis::evidence::failover::{Failover, Replication};
+use crate::diagnosis::evidence::faults::broker_id;
+use crate::diagnosis::evidence::losses::Loss;
 use crate::diagnosis::finding::{
     Basis, Conclusion, Diagnosis, Risk, Severity, node_list, offset_range,
 };
-use crate::diagnosis::loss_causes::{
+use crate::diagnosis::recognizers::losses::{
     damaged_log, elected_from_elr, elected_from_isr, elected_outside_isr, qualified,
     truncated_by_recovery, unclean_election,
 };
-use crate::diagnosis::losses::Loss;
 
 /// The evidence that a leader change discarded records.
 struct Discard<'a> {

@@ -2,17 +2,12 @@
 //!
 //! | purpose | file |
 //! |---|---|
-//! | the events of each partition and epoch | `broker_logs.rs`, `incarnations.rs`, `epochs.rs` |
-//! | findings from those files alone | `survey.rs`, `logged_losses.rs`, `log_ends.rs`, `offset_resets.rs`, `early_deletions.rs`, `replica_files.rs`, `segment_damage.rs`, `described.rs` |
+//! | findings from those files alone | `survey.rs`, `logged_losses.rs`, `log_ends.rs`, `offset_resets.rs`, `replica_files.rs`, `segment_damage.rs`, `described.rs` |
 //! | the outages that they show | `health/` |
 //! | their summary | `overview/` |
 
-pub(super) mod broker_logs;
 pub(super) mod described;
-pub(super) mod early_deletions;
-pub(super) mod epochs;
 pub(super) mod health;
-pub(super) mod incarnations;
 pub(super) mod log_ends;
 pub(super) mod logged_losses;
 #[cfg(test)]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use history::broker::BrokerChange as Change;
 
-use super::broker_logs::Event;
 use crate::diagnosis::causes::Cause;
+use crate::diagnosis::evidence::broker_logs::Event;
 use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
 
 /// One reset. The Java client logs its two offsets in separate messages.

@@ -5,12 +5,14 @@ use std::collections::BTreeMap;
 use history::broker::BrokerChange as Change;
 use serde::Serialize;
 
-use super::broker_logs::{BrokerLogs, Event};
-use super::health::duration;
 use super::segment_damage;
 use crate::diagnosis::causes::Cause;
-use crate::diagnosis::divergence::{Listed, diverged_segments, share_offsets};
+use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Event};
+use crate::diagnosis::finding::duration;
 use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
+use crate::diagnosis::recognizers::anomalies::divergence::{
+    Listed, diverged_segments, share_offsets,
+};
 
 /// Kafka's default `transaction.max.timeout.ms`, after which a coordinator aborts any transaction.
 const MAX_TRANSACTION_MS: i64 = 900_000;

@@ -8,10 +8,10 @@ use std::fmt::Write as _;
 
 use history::broker::{BrokerChange as Change, Damage};
 
-use super::broker_logs::Event;
 use crate::diagnosis::causes::Cause;
-use crate::diagnosis::divergence::Listed;
+use crate::diagnosis::evidence::broker_logs::Event;
 use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Risk, Severity, offset_range};
+use crate::diagnosis::recognizers::anomalies::divergence::Listed;
 
 const NO_SEGMENT: &str = "no segment, although other partitions there have one. Its records are \
                           lost, or the copy is incomplete.";

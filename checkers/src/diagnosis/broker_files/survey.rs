@@ -2,17 +2,17 @@
 
 use history::History;
 
-use super::broker_logs::BrokerLogs;
 use super::described;
-use super::early_deletions::early_deletions;
-use super::epochs::Epochs;
-use super::incarnations::incarnations;
 use super::log_ends::vanished_records;
 use super::logged_losses::{discarded_records, unclean_elections};
 use super::offset_resets::resets;
 use super::replica_files::{Comparison, OpenTransaction, compare, open_transactions};
 use crate::diagnosis::causes::Cause;
+use crate::diagnosis::evidence::broker_logs::BrokerLogs;
+use crate::diagnosis::evidence::epochs::Epochs;
+use crate::diagnosis::evidence::incarnations::incarnations;
 use crate::diagnosis::finding::{Risk, Severity};
+use crate::diagnosis::recognizers::losses::early_deletions::early_deletions;
 
 /// What the broker files show about one partition.
 pub(in crate::diagnosis) struct Survey<'a> {

@@ -9,15 +9,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::broker::BrokerChange as Change;
 use history::internal::{Complaint, Symptom, topic_of};
 
-use super::super::broker_logs::Event;
 use super::episode_text;
 use super::nodes::{Absence, Nodes};
-use super::period::{
-    Condition, End, MINUTE_NS, Period, SECOND_NS, Span, duration, elapsed_ns, subject,
-};
+use super::period::{Condition, End, MINUTE_NS, Period, SECOND_NS, Span, elapsed_ns, subject};
 use super::root_cause::RootCause;
-use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::evidence::broker_logs::Event;
+use crate::diagnosis::evidence::faults::broker_id;
 use crate::diagnosis::finding::Severity;
+use crate::diagnosis::finding::duration;
 
 /// The time for which nodes retry after an election.
 const SETTLING_NS: u64 = 10 * SECOND_NS;

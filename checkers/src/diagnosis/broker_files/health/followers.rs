@@ -10,11 +10,11 @@ use std::collections::BTreeMap;
 use history::broker::BrokerChange as Change;
 use history::internal::{Complaint, Symptom};
 
-use super::super::broker_logs::Event;
-use super::super::epochs::Epochs;
 use super::nodes::Nodes;
 use super::period::{Condition, End, MINUTE_NS, Period, SECOND_NS, Span, later, subject};
-use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::evidence::broker_logs::Event;
+use crate::diagnosis::evidence::epochs::Epochs;
+use crate::diagnosis::evidence::faults::broker_id;
 use crate::diagnosis::finding::Severity;
 
 /// A broker learns of a new epoch within this time of its fetcher.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use history::broker::BrokerChange as Change;
 
-use super::super::broker_logs::Event;
 use super::period::{Condition, End, Period, Span};
+use crate::diagnosis::evidence::broker_logs::Event;
 use crate::diagnosis::finding::Severity;
 
 pub(super) fn periods(events: &[Event]) -> Vec<Period> {

@@ -34,11 +34,11 @@ mod second_process;
 use history::History;
 
 use self::nodes::Nodes;
-pub use self::period::{Condition, Period, duration};
+pub use self::period::{Condition, Period};
 use self::second_process::SecondProcesses;
-use super::broker_logs::BrokerLogs;
-use super::epochs::Epochs;
-use crate::diagnosis::history_lines::source_of;
+use crate::diagnosis::evidence::broker_logs::BrokerLogs;
+use crate::diagnosis::evidence::epochs::Epochs;
+use crate::diagnosis::finding::history_lines::source_of;
 
 /// Collects the periods of all nodes and groups, and of the partitions that are added.
 pub(in crate::diagnosis) struct Health<'a> {

@@ -10,14 +10,14 @@ use std::fmt::Write as _;
 use history::broker::{BrokerChange as Change, METADATA_LOG};
 use history::internal::{Complaint, Symptom};
 
-use super::super::broker_logs::{Event, data_files};
 use super::period::{
-    Condition, End, MAX_RESTART_NS, MINUTE_NS, Period, SECOND_NS, Span, duration, elapsed_ns,
-    later, subject,
+    Condition, End, MAX_RESTART_NS, MINUTE_NS, Period, SECOND_NS, Span, elapsed_ns, later, subject,
 };
 use super::root_cause::RootCause;
-use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::evidence::broker_logs::{Event, data_files};
+use crate::diagnosis::evidence::faults::broker_id;
 use crate::diagnosis::finding::Severity;
+use crate::diagnosis::finding::duration;
 
 /// Other nodes keep retrying for this long after a node is back.
 const RECONNECT_NS: u64 = 10 * SECOND_NS;

@@ -12,13 +12,13 @@ use std::fmt::Write as _;
 use history::broker::{BrokerChange as Change, METADATA_LOG};
 use history::internal::Symptom;
 
-use super::super::broker_logs::{BrokerLogs, Config, Event};
-use super::super::epochs::Epochs;
 use super::nodes::{Absence, Nodes, since};
 use super::period::{
     Condition, End, MAX_RESTART_NS, MINUTE_NS, Period, SECOND_NS, Span, elapsed_ns, later,
 };
-use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Config, Event};
+use crate::diagnosis::evidence::epochs::Epochs;
+use crate::diagnosis::evidence::faults::broker_id;
 use crate::diagnosis::finding::{Severity, node_list};
 
 const MIN_ISR: &str = "min.insync.replicas";

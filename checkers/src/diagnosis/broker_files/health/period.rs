@@ -2,10 +2,10 @@
 
 use serde::Serialize;
 
-use super::super::broker_logs::Event;
 use crate::diagnosis::causes::Cause;
-use crate::diagnosis::faults::broker_id;
-use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Severity};
+use crate::diagnosis::evidence::broker_logs::Event;
+use crate::diagnosis::evidence::faults::broker_id;
+use crate::diagnosis::finding::{Basis, Conclusion, Diagnosis, Severity, duration};
 
 pub(super) const SECOND_NS: u64 = 1_000_000_000;
 pub(super) const MINUTE_NS: u64 = 60 * SECOND_NS;
@@ -205,19 +205,4 @@ pub(super) const fn elapsed_ns(from: &Event, to: &Event) -> u64 {
 /// Names a node at the start of a sentence. One without an id is known by its file.
 pub(super) fn subject(node: &str) -> String {
     if broker_id(node).is_some() { node.to_owned() } else { format!("The node of {node}") }
-}
-
-/// Formats a duration. It rounds down, so that a lower bound remains one.
-pub fn duration(ms: u64) -> String {
-    match (ms, ms / 60_000 % 60) {
-        (..100, _) => format!("{ms} ms"),
-        (..120_000, _) => format!("{}.{} s", ms / 1000, ms / 100 % 10),
-        (..600_000, minutes) if ms % 60_000 >= 1000 => {
-            format!("{minutes} min {} s", ms / 1000 % 60)
-        }
-        (259_200_000.., _) => format!("{} days", ms / 86_400_000),
-        (..7_200_000, _) => format!("{} min", ms / 60_000),
-        (_, 0) => format!("{} h", ms / 3_600_000),
-        (_, minutes) => format!("{} h {minutes} min", ms / 3_600_000),
-    }
 }

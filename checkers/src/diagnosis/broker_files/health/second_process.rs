@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::broker::BrokerChange as Change;
 use history::internal::Symptom;
 
-use super::super::broker_logs::Event;
 use super::period::{Condition, Period, SECOND_NS, Span, elapsed_ns, subject};
 use super::root_cause::RootCause;
+use crate::diagnosis::evidence::broker_logs::Event;
 use crate::diagnosis::finding::Severity;
 
 /// A process that failed to start has exited within this time.

@@ -7,11 +7,11 @@ use history::broker::BrokerChange as Change;
 use history::internal::topic_of;
 use serde::Serialize;
 
-use super::super::broker_logs::{BrokerLogs, Event};
-use super::super::epochs::Epochs;
-use super::super::health::{Condition, Period};
-use super::super::offset_resets::resets;
-use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::broker_files::health::{Condition, Period};
+use crate::diagnosis::broker_files::offset_resets::resets;
+use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Event};
+use crate::diagnosis::evidence::epochs::Epochs;
+use crate::diagnosis::evidence::faults::broker_id;
 use crate::diagnosis::finding::Risk;
 
 /// A shorter `retention.ms` deletes records before a restarted consumer is likely to read them.

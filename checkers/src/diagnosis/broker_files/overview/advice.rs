@@ -7,11 +7,11 @@ use history::History;
 use history::broker::BrokerChange;
 use serde::Serialize;
 
-use super::super::broker_logs::{BrokerLogs, Config};
 use super::activity::Activity;
 use crate::diagnosis::causes::{Cause, Weakness};
+use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Config};
+use crate::diagnosis::finding::history_lines::source_of;
 use crate::diagnosis::finding::{Risk, Severity};
-use crate::diagnosis::history_lines::source_of;
 
 const UNCLEAN: &str = "unclean.leader.election.enable";
 

@@ -8,10 +8,10 @@ use history::History;
 use history::broker::BrokerChange as Change;
 use history::internal::topic_of;
 
-use super::super::broker_logs::BrokerLogs;
-use super::super::health::{Condition, Period};
 use super::client_finding::{ClientFinding, Impact};
-use crate::diagnosis::history_lines::source_of;
+use crate::diagnosis::broker_files::health::{Condition, Period};
+use crate::diagnosis::evidence::broker_logs::BrokerLogs;
+use crate::diagnosis::finding::history_lines::source_of;
 
 /// Allows for timeouts and clock skew.
 const MARGIN_NS: i64 = 60_000_000_000;

@@ -6,9 +6,9 @@ use history::History;
 use history::internal::ClientComplaint;
 use serde::Serialize;
 
-use super::super::broker_logs::Event;
+use crate::diagnosis::evidence::broker_logs::Event;
 use crate::diagnosis::finding::Severity;
-use crate::diagnosis::history_lines::source_of;
+use crate::diagnosis::finding::history_lines::source_of;
 
 pub(super) type Episode<'a> = (&'a Event, &'a ClientComplaint);
 

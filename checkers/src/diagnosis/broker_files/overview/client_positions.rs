@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::History;
 use history::broker::BrokerChange as Change;
 
-use super::super::broker_logs::{BrokerLogs, Event};
-use super::super::offset_resets::{Reset, resets};
 use super::client_finding::{ClientFinding, Impact};
+use crate::diagnosis::broker_files::offset_resets::{Reset, resets};
+use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Event};
 use crate::diagnosis::finding::{Severity, offset_range};
 use crate::internal::counted;
 

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 
 use history::internal::ClientSymptom as Symptom;
 
-use super::super::health::duration;
 use super::client_finding::{ClientFinding, Episode};
+use crate::diagnosis::finding::duration;
 use crate::internal::counted;
 
 /// The number of partitions, brokers or clients that are spelled out.

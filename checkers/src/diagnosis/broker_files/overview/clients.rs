@@ -12,11 +12,11 @@ use history::History;
 use history::broker::BrokerChange as Change;
 use history::internal::{ClientComplaint, ClientSymptom as Symptom, topic_of};
 
-use super::super::broker_logs::BrokerLogs;
-use super::super::health::Period;
 use super::client_context::Context;
 use super::client_finding::{ClientFinding, Episode, Impact};
 use super::{client_positions, client_text};
+use crate::diagnosis::broker_files::health::Period;
+use crate::diagnosis::evidence::broker_logs::BrokerLogs;
 use crate::diagnosis::finding::Severity;
 
 const SECOND_NS: u64 = 1_000_000_000;

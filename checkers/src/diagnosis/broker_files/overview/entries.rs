@@ -8,7 +8,7 @@ use history::broker::BrokerChange;
 use history::internal::{Disposition, LogLevel};
 use serde::Serialize;
 
-use crate::diagnosis::history_lines::source_of;
+use crate::diagnosis::finding::history_lines::source_of;
 
 /// An unexplained warning that recurs this often is treated like an error.
 const FREQUENT: u64 = 10;

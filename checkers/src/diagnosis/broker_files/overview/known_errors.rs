@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use history::History;
 use history::broker::BrokerChange;
 
-use super::super::broker_logs::BrokerLogs;
+use crate::diagnosis::evidence::broker_logs::BrokerLogs;
 
 /// Two phrases of an entry or its root exception, and the end of the bug's link in the known issues.
 pub const KNOWN_ERRORS: &[([&str; 2], &str)] = &[

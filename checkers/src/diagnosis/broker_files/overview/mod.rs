@@ -40,11 +40,11 @@ pub use self::advice::Advice;
 pub use self::client_finding::{ClientFinding, Impact};
 pub use self::entries::{LogEntries, Unexplained};
 pub use self::known_errors::{KNOWN_ERRORS, KnownError};
-use super::broker_logs::{BrokerLogs, data_files};
 use super::health::{Condition, Health, Period};
 use super::replica_files::{Comparison, OpenTransaction};
 use super::survey::survey;
-use crate::diagnosis::faults::broker_id;
+use crate::diagnosis::evidence::broker_logs::{BrokerLogs, data_files};
+use crate::diagnosis::evidence::faults::broker_id;
 use crate::diagnosis::finding::{Basis, Diagnosis, Risk, Severity};
 
 /// Everything that the broker files of one incident show.

@@ -1,0 +1,205 @@
+//! Diagnoses the events of a run, and gives each occurrence of an anomaly its cause. `explain` and
+//! the campaigns both read this one list.
+//!
+//! The first of these applies to an occurrence:
+//! 1. It is a loss of the queue's records, or a consequence of one (`incident.rs`).
+//! 2. The recognizer of a known defect matches it, or its lane's signature names a mechanism.
+//! 3. It is a loss of a lane's records, or a consequence of one.
+//! 4. It is a consequence of an election that dropped committed records of its partition.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet};
+
+use history::{History, Probe};
+
+use super::identity::DefectId;
+use super::incident::Incident;
+use crate::Example;
+use crate::diagnosis::evidence::broker_logs::BrokerLogs;
+use crate::diagnosis::evidence::case::Case;
+use crate::diagnosis::evidence::cuts::cuts;
+use crate::diagnosis::evidence::faults::{Fault, faults};
+use crate::diagnosis::evidence::losses::losses;
+use crate::diagnosis::evidence::probes::probes_of;
+use crate::diagnosis::finding::anomaly_order::rank;
+use crate::diagnosis::finding::{Basis, Conclusion};
+use crate::diagnosis::recognizers::anomalies::patterns::Symptom;
+use crate::diagnosis::recognizers::application::is_of_application;
+use crate::diagnosis::recognizers::losses::Mechanism;
+use crate::diagnosis::recognizers::losses::lane_losses::{LaneLoss, lane_losses, without_election};
+use crate::lanes::{self, Fate, LaneSignature, Site};
+use crate::verdict::Verdict;
+
+/// Why an occurrence happened.
+pub(in crate::diagnosis) enum Origin {
+    /// The position of the incident that it belongs to.
+    Incident(usize),
+    Own(Conclusion),
+    Unknown,
+}
+
+pub(in crate::diagnosis) struct Occurrence<'a> {
+    pub(in crate::diagnosis) anomaly: &'a str,
+    pub(in crate::diagnosis) example: Cow<'a, Example>,
+    /// What it concerns in a lane, whose examples name only the lane.
+    pub(in crate::diagnosis) site: Option<Site>,
+    pub(in crate::diagnosis) origin: Origin,
+}
+
+impl Occurrence<'_> {
+    /// Returns the partition or node.
+    pub(in crate::diagnosis) fn place(&self) -> Option<&str> {
+        self.site.as_ref().map_or(&self.example.key, |it| &it.partition).as_deref()
+    }
+
+    pub(in crate::diagnosis) fn offsets(&self) -> &[i64] {
+        self.site.as_ref().map_or(&self.example.offsets, |it| it.offset.as_slice())
+    }
+
+    fn is_open(&self) -> bool {
+        let check = self.example.check.as_deref().map(DefectId::parse);
+        matches!(self.origin, Origin::Unknown) && !check.is_some_and(DefectId::is_lane_mechanism)
+    }
+
+    fn follows_from(&self, incident: &Incident) -> bool {
+        let Some(site) = &self.site else { return incident.explains(self.anomaly, &self.example) };
+        // A lane reports whatever else it sees of a lost record under the signature of the loss.
+        let rule = self.example.check.as_deref().and_then(LaneSignature::parse).map(|it| it.rule);
+        let anomaly = rule.map_or(self.anomaly, |it| it.anomaly().name());
+        let (key, ops) = (site.partition.clone(), self.example.ops.clone());
+        let located = Example { key, offsets: self.offsets().to_vec(), ops, ..Example::default() };
+        incident.topic_id.as_ref() == Some(&site.topic_id) && incident.explains(anomaly, &located)
+    }
+}
+
+pub(in crate::diagnosis) struct Diagnosed<'a> {
+    pub(in crate::diagnosis) incidents: Vec<Incident>,
+    /// Without those of an application, which has its own diagnoses.
+    pub(in crate::diagnosis) occurrences: Vec<Occurrence<'a>>,
+}
+
+/// The evidence that the rules share.
+#[derive(Clone, Copy)]
+struct Evidence<'a> {
+    history: &'a History,
+    logs: &'a BrokerLogs<'a>,
+    faults: &'a [&'a Fault],
+}
+
+impl<'a> Diagnosed<'a> {
+    pub(in crate::diagnosis) fn new(
+        history: &History,
+        logs: &BrokerLogs<'_>,
+        verdict: &'a Verdict,
+    ) -> Self {
+        let faults = &faults(history);
+        let evidence = Evidence { history, logs, faults };
+        let mut all = Self { incidents: Vec::new(), occurrences: occurrences(history, verdict) };
+        for loss in losses(history, verdict) {
+            let probes = probes_of(history, loss.partition);
+            all.add(Incident::new(&Case::new(history, logs, faults, &loss, probes)));
+        }
+        for it in all.occurrences.iter_mut().filter(|it| it.is_open()) {
+            let conclusion = Symptom { history, faults, example: &it.example }.conclude(it.anomaly);
+            it.origin = conclusion.map_or(Origin::Unknown, Origin::Own);
+        }
+        all.add_lane_losses(evidence);
+        all.add_cuts(evidence);
+        all
+    }
+
+    /// Returns the anomaly of the first occurrence that `incident` explains.
+    fn add(&mut self, incident: Incident) -> Option<&'a str> {
+        let mut first = None;
+        for it in &mut self.occurrences {
+            if it.place().is_some_and(|it| incident.is_on(it))
+                && it.is_open()
+                && it.follows_from(&incident)
+            {
+                it.origin = Origin::Incident(self.incidents.len());
+                first = first.or(Some(it.anomaly));
+            }
+        }
+        self.incidents.push(incident);
+        first
+    }
+
+    fn add_lane_losses(&mut self, Evidence { history, logs, faults }: Evidence<'_>) {
+        let open = self.occurrences.iter().filter(|it| it.is_open());
+        let missed = open.filter_map(|it| {
+            let anomaly =
+                ["lost-write", "read-uncommitted-hw"].into_iter().find(|a| *a == it.anomaly);
+            Some((anomaly?, it.site.as_ref()?, it.example.ops.as_slice()))
+        });
+        let losses = lane_losses(history, &missed.collect::<Vec<_>>());
+        let has_holes = losses.iter().any(LaneLoss::is_hole);
+        let incidents = losses.iter().filter_map(|it| {
+            let is_hole = has_holes && matches!(it.fate, Fate::Skipped { .. });
+            let failover = it.election.clone().filter(|_| !is_hole);
+            let is_recorded = failover.is_some() || it.fate == Fate::Deleted;
+            let (loss, probes, failover) =
+                (&it.loss, it.probes.clone(), failover.unwrap_or_default());
+            let case = Case { history, logs, faults, loss, probes, failover };
+            let incident = if is_recorded {
+                Incident::new(&case)
+            } else {
+                Incident::with(&case, without_election(it, has_holes)?, Mechanism::Hole)
+            };
+            (incident.diagnosis.basis != Basis::Unknown).then(|| incident.without_ids())
+        });
+        for incident in incidents.collect::<Vec<_>>() {
+            self.add(incident);
+        }
+    }
+
+    fn add_cuts(&mut self, Evidence { history, logs, faults }: Evidence<'_>) {
+        let open = self.occurrences.iter().filter(|it| it.is_open());
+        let partitions: BTreeSet<String> = open.filter_map(|it| Some(it.place()?.into())).collect();
+        for partition in &partitions {
+            let mut incarnations = BTreeMap::<_, Vec<&Probe>>::new();
+            for probe in probes_of(history, partition) {
+                incarnations.entry(probe.topic_id).or_default().push(probe);
+            }
+            for probes in incarnations.values() {
+                for cut in cuts(partition, probes) {
+                    let case = Case::new(history, logs, faults, &cut, probes.clone());
+                    self.add_cut(Incident::new(&case).without_ids());
+                }
+            }
+        }
+    }
+
+    /// Keeps a cut only if it has a cause, and explains something that no loss does.
+    fn add_cut(&mut self, mut cut: Incident) {
+        if cut.diagnosis.basis == Basis::Unknown {
+            return;
+        }
+        cut.diagnosis.acknowledged_ns = None;
+        let anomaly = self.add(cut);
+        if let Some((mut cut, anomaly)) = self.incidents.pop().zip(anomaly) {
+            anomaly.clone_into(&mut cut.diagnosis.anomaly);
+            self.incidents.push(cut);
+        }
+    }
+}
+
+/// Lists the occurrences of the violations in `verdict`, in the order in which they are reported.
+fn occurrences<'a>(history: &History, verdict: &'a Verdict) -> Vec<Occurrence<'a>> {
+    let is_of_lane = |it: &Example| it.check.as_deref().and_then(LaneSignature::parse).is_some();
+    let mut broken: Vec<_> =
+        verdict.broken().map(|name| (name, &verdict.anomalies[name])).collect();
+    broken.sort_by_key(|(name, anomaly)| rank(name, anomaly));
+    let has_failed_lane = verdict.lanes.iter().any(|it| !it.failures.is_empty());
+    let mut of_lanes = if has_failed_lane { lanes::failures(history) } else { Vec::new() };
+    let mut all = Vec::new();
+    for (anomaly, found) in broken {
+        let own: Vec<_> = of_lanes.extract_if(.., |(kind, ..)| kind.name() == anomaly).collect();
+        let stored = found.examples.iter();
+        let stored =
+            stored.filter(|it| !is_of_application(it) && (own.is_empty() || !is_of_lane(it)));
+        let new = |example, site| Occurrence { anomaly, example, site, origin: Origin::Unknown };
+        all.extend(stored.map(|it| new(Cow::Borrowed(it), None)));
+        all.extend(own.into_iter().map(|(_, example, site)| new(Cow::Owned(example), Some(site))));
+    }
+    all
+}

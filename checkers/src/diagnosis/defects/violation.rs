@@ -1,0 +1,72 @@
+//! A group of occurrences, as campaigns and scenarios see it.
+
+use std::collections::BTreeSet;
+
+use history::internal::PartitionName;
+
+use super::identity::{DefectId, defect_name};
+use crate::Class;
+
+/// The occurrences of an anomaly that have the same check, signature and attribution.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Violation {
+    pub anomaly: String,
+    pub class: Class,
+    pub check: Option<String>,
+    /// The partition, node or lane of each occurrence. Empty for those beyond
+    /// [`MAX_OCCURRENCES`](crate::MAX_OCCURRENCES).
+    pub keys: BTreeSet<Option<String>>,
+    pub cause: Option<String>,
+    /// The diagnosed cause, or else the caller's id, or else the check id.
+    pub signature: Option<String>,
+    /// A description of the first occurrence.
+    pub example: String,
+    /// The index of the event that completed the first occurrence.
+    pub index: Option<u64>,
+    /// The defect under which it is listed, unless it leads that itself.
+    pub symptom_of: Option<String>,
+    /// The defect whose event has reached each occurrence, and whose acceptance thus covers them.
+    pub reached_by: Option<String>,
+}
+
+impl Violation {
+    /// Returns the partitions to which it is confined. That is none if it involves a node or an
+    /// internal topic, on which all others may depend.
+    pub fn partitions(&self) -> BTreeSet<String> {
+        let is_client =
+            |key: &String| PartitionName::parse(key).is_some_and(|it| !it.topic.starts_with("__"));
+        let keys = self.keys.iter().map(|key| key.clone().filter(is_client));
+        keys.collect::<Option<_>>().unwrap_or_default()
+    }
+
+    pub fn is_of_lane(&self) -> bool {
+        matches!(self.check.as_deref().map(DefectId::parse), Some(DefectId::Lane(_)))
+    }
+
+    /// Returns the id of its cause or crash.
+    pub(in crate::diagnosis) fn diagnosis(&self) -> Option<&str> {
+        self.signature.as_deref().filter(|it| self.check.as_deref() != Some(it))
+    }
+
+    pub(in crate::diagnosis) fn is_diagnosed(&self) -> bool {
+        self.diagnosis().is_some_and(|it| DefectId::parse(it).is_specific())
+    }
+
+    pub(in crate::diagnosis) fn name(&self) -> String {
+        defect_name(&self.anomaly, self.check.as_deref(), self.diagnosis())
+    }
+
+    pub(in crate::diagnosis) fn merge_into(self, found: &mut Vec<Self>) {
+        let same = found.iter_mut().find(|it| {
+            (&it.anomaly, &it.check, &it.signature) == (&self.anomaly, &self.check, &self.signature)
+                && (&it.symptom_of, &it.reached_by) == (&self.symptom_of, &self.reached_by)
+        });
+        match same {
+            Some(same) => {
+                same.keys.extend(self.keys);
+                same.index = same.index.into_iter().chain(self.index).min();
+            }
+            None => found.push(self),
+        }
+    }
+}

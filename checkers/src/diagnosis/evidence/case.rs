@@ -1,0 +1,165 @@
+//! The evidence about one loss, gathered for the rules that determine its cause.
+
+use history::internal::{COORDINATOR_TOPICS, topic_of};
+use history::{Effect, History, NEVER, Probe};
+
+use super::broker_logs::BrokerLogs;
+use super::failover::{Failover, Replication};
+use super::faults::Fault;
+use super::incarnations;
+use super::losses::Loss;
+use super::probes;
+use crate::diagnosis::finding::Basis;
+use crate::diagnosis::finding::facts::{Fact, Records, Standing, Statement};
+
+pub(in crate::diagnosis) const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
+
+/// The producer's `acks`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::diagnosis) enum Acks {
+    Zero,
+    One,
+    All,
+    Unknown,
+}
+
+pub(in crate::diagnosis) struct Case<'a> {
+    pub(in crate::diagnosis) history: &'a History,
+    pub(in crate::diagnosis) logs: &'a BrokerLogs<'a>,
+    pub(in crate::diagnosis) faults: &'a [&'a Fault],
+    pub(in crate::diagnosis) loss: &'a Loss<'a>,
+    pub(in crate::diagnosis) probes: Vec<&'a Probe>,
+    pub(in crate::diagnosis) failover: Failover,
+}
+
+impl<'a> Case<'a> {
+    pub(in crate::diagnosis) fn new(
+        history: &'a History,
+        logs: &'a BrokerLogs<'a>,
+        faults: &'a [&'a Fault],
+        loss: &'a Loss<'a>,
+        probes: Vec<&'a Probe>,
+    ) -> Self {
+        let failover = incarnations::failover(logs, loss)
+            .or_else(|| probes::failover(history, &probes, loss))
+            .unwrap_or_default();
+        Self { history, logs, faults, loss, probes, failover }
+    }
+
+    pub(in crate::diagnosis) fn acks(&self) -> Acks {
+        let Self { history, loss, .. } = self;
+        let mut exempt = history.exempt.iter().filter(|range| range.key == loss.partition);
+        let stated = history.run_config.as_ref().map(|config| config.acks.as_str());
+        match stated.or_else(|| history.source.config("acks")) {
+            _ if loss.has_acks_all => Acks::All,
+            _ if COORDINATOR_TOPICS.contains(&topic_of(loss.partition)) => Acks::All,
+            Some("0") => Acks::Zero,
+            _ if exempt.any(|range| (range.first..=range.last).contains(&loss.values.0)) => {
+                Acks::One
+            }
+            Some("1") => Acks::One,
+            Some("all" | "-1") => Acks::All,
+            // Transactions require acks=all.
+            _ if !history.promises.is_empty() || history.functions.find("txn").is_some() => {
+                Acks::All
+            }
+            _ => Acks::Unknown,
+        }
+    }
+
+    /// Returns true if the high watermark had passed the first lost record.
+    pub(in crate::diagnosis) fn was_committed(&self) -> bool {
+        self.loss.was_read || self.failover.replication == Replication::Committed
+    }
+
+    /// Returns `unclean.leader.election.enable` at the time of the election, if it is known.
+    pub(in crate::diagnosis) fn allows_unclean_election(&self) -> Option<bool> {
+        let (partition, until_ns) = (self.loss.partition, self.lost_by_ns());
+        let recorded = self.history.promises.iter().rev().filter(|it| it.time_ns <= until_ns);
+        let recorded =
+            recorded.filter_map(|it| Some((it.time_ns, it.value.of(partition)?.unclean)));
+        // The election happened at some time between the write and `until_ns`.
+        let mut allowed = self.loss.allows_unclean_election;
+        for (time_ns, unclean) in recorded {
+            allowed = Some(unclean);
+            if unclean || time_ns <= self.loss.first_acked_ns {
+                break;
+            }
+        }
+        let before = self.failover.events.first().copied().unwrap_or(u64::MAX);
+        let logged = self.logs.config(partition, None, UNCLEAN_CONFIG, before);
+        let stated = self.history.source.topic_config(topic_of(partition), UNCLEAN_CONFIG);
+        allowed.or_else(|| stated.or(logged.map(|it| it.value))?.parse().ok())
+    }
+
+    /// Returns the time by which the records are known to have been dropped.
+    pub(in crate::diagnosis) fn lost_by_ns(&self) -> u64 {
+        let reused_ns = self.loss.reused_by.map(|send| send.completed_ns);
+        self.failover.seen_ns.or(reused_ns).unwrap_or(u64::MAX)
+    }
+
+    /// Returns the faults with one of `effects` on `node` between the write and the loss.
+    pub(in crate::diagnosis) fn faults_on(
+        &self,
+        node: Option<&'a str>,
+        effects: &'a [Effect],
+    ) -> impl Iterator<Item = &'a Fault> {
+        self.faults.iter().copied().filter(move |fault| {
+            fault.overlaps(self.loss.first_sent_ns, self.lost_by_ns().max(self.loss.last_acked_ns))
+                && fault.has_any(effects)
+                && fault.affects(node)
+                && self.is_target_of(fault)
+        })
+    }
+
+    /// Returns false if `fault` acts on another partition.
+    pub(in crate::diagnosis) fn is_target_of(&self, fault: &Fault) -> bool {
+        let partition = self.loss.partition;
+        fault.targets.key.as_ref().is_none_or(|key| {
+            key == partition
+                || probes::recreated_name(self.history, partition).as_ref() == Some(key)
+        })
+    }
+
+    /// Returns [`Basis::Observed`] if the leader change was recorded.
+    pub(in crate::diagnosis) const fn basis(&self) -> Basis {
+        if self.failover.epoch.is_some() { Basis::Observed } else { Basis::Inferred }
+    }
+
+    pub(in crate::diagnosis) fn records(&self) -> Records {
+        let (first, last) = self.loss.offsets.unzip();
+        let first = first.or(self.failover.epoch.map(|(_, start)| start));
+        Records { first, last, epochs: self.failover.written }
+    }
+
+    /// Returns the fact that the new leader, which had this `standing`, lacked the records.
+    pub(in crate::diagnosis) fn lacked(&self, standing: Standing) -> Fact {
+        let (leader, records) = (self.new_leader().to_owned(), self.records());
+        Statement::Lacked { leader, standing, records }.citing(self.failover.events.clone())
+    }
+
+    pub(in crate::diagnosis) fn new_leader(&self) -> &str {
+        self.failover.new_leader.as_deref().unwrap_or("the new leader")
+    }
+
+    /// Returns false if the run of a discovered system had no other broker to fail over to, or no
+    /// fault before the loss.
+    pub(in crate::diagnosis) fn may_have_failed_over(&self) -> bool {
+        self.history.discovery.as_ref().is_none_or(|discovery| {
+            let mut faults = self.faults.iter();
+            discovery.brokers.len() > 1 && faults.any(|fault| fault.overlaps(0, self.lost_by_ns()))
+        })
+    }
+
+    /// Returns the leader change, or else its visible effect.
+    pub(in crate::diagnosis) fn outcome(&self) -> Fact {
+        self.failover.election_fact().unwrap_or_else(|| match self.loss.reused_by {
+            Some(send) => {
+                let may_have_failed_over = self.may_have_failed_over();
+                let reuse = Some(send.completed).filter(|it| *it != NEVER).map(u64::from);
+                Statement::OffsetsReused { may_have_failed_over }.citing(reuse)
+            }
+            None => Statement::NoElection.citing([]),
+        })
+    }
+}

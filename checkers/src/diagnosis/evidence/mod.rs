@@ -1,0 +1,19 @@
+//! Reads from a history what the recognizers need. Nothing here names a cause.
+//!
+//! | purpose | file |
+//! |---|---|
+//! | lost records to ranges | `losses.rs`, `cuts.rs` |
+//! | the evidence about one range | `case.rs`, `failover.rs` |
+//! | its sources in a run | `probes.rs`, `faults.rs`, `transaction_log.rs` |
+//! | its sources in imported broker logs | `broker_logs.rs`, `incarnations.rs`, `epochs.rs` |
+
+pub(super) mod broker_logs;
+pub(super) mod case;
+pub(super) mod cuts;
+pub(super) mod epochs;
+pub(super) mod failover;
+pub(super) mod faults;
+pub(super) mod incarnations;
+pub(super) mod losses;
+pub(super) mod probes;
+pub mod transaction_log;
