@@ -13,12 +13,15 @@ use super::{EDGES, absolute_path, crate_dir, sources, use_leaves};
 /// Pairs of a module and one that it imports, as paths without `crate::`.
 type Imports = BTreeSet<(String, String)>;
 
+/// A child that is a directory counts as one module, with everything in it.
 #[test]
-fn top_level_modules_form_no_cycle() {
+fn children_of_a_directory_form_no_cycle() {
+    let mut found = BTreeSet::new();
     for (name, _) in EDGES {
-        let cycles = cycles(&top_level(&imports_of(name)));
-        assert!(cycles.is_empty(), "modules of {name} that import each other: {cycles:#?}");
+        let cycles = cycles(&between_siblings(&imports_of(name)));
+        found.extend(cycles.iter().map(|cycle| format!("{name}: {cycle}")));
     }
+    assert!(found.is_empty(), "siblings that import each other: {found:#?}");
 }
 
 /// A file in a cycle cannot be understood on its own. It may use the items of its parents.
@@ -88,6 +91,26 @@ fn cycle_is_found_through_re_exports_and_after_tests() {
         "#[cfg(test)]\nmod tests {\n    use crate::Alias;\n}",
     ] {
         assert_eq!(cycles_with(code), 0, "{code}");
+    }
+}
+
+#[test]
+fn cycle_between_siblings_is_found_at_any_depth() {
+    let cycles_with = |module: &str, imported: &str| {
+        let imports = [("a::b::first", "a::c::inner"), (module, imported)];
+        let imports = imports.map(|(from, to)| (from.to_owned(), to.to_owned()));
+        Vec::from_iter(cycles(&between_siblings(&imports.into())))
+    };
+    assert_eq!(cycles_with("a::c", "a::b::second"), ["a::b a::c"]);
+    assert_eq!(cycles_with("a::c::other::deep", "a::b"), ["a::b a::c"]);
+    for (module, imported) in [
+        ("a::c::inner", "a"),
+        ("a::c::inner", "a::c"),
+        ("a", "a::b::first"),
+        ("a::c::inner", "a::bb"),
+        ("a::c::inner", "d::b"),
+    ] {
+        assert!(cycles_with(module, imported).is_empty(), "{module} imports {imported}");
     }
 }
 
@@ -204,9 +227,19 @@ fn inline_paths(line: &str) -> impl Iterator<Item = &str> {
     words.filter(|word| word.starts_with("crate::") || word.starts_with("super::"))
 }
 
+/// Replaces each import with one between the two siblings that contain its modules. Omits imports
+/// between a module and its own parents.
+fn between_siblings(imports: &Imports) -> Imports {
+    let siblings = |(from, to): &(String, String)| {
+        let depth = from.split("::").zip(to.split("::")).position(|(from, to)| from != to)?;
+        let ancestor = |path: &str| path.split("::").take(depth + 1).collect::<Vec<_>>().join("::");
+        Some((ancestor(from), ancestor(to)))
+    };
+    imports.iter().filter_map(siblings).collect()
+}
+
 fn top_level(imports: &Imports) -> Imports {
-    let top = |path: &str| path.split("::").next().unwrap_or_default().to_owned();
-    imports.iter().map(|(from, to)| (top(from), top(to))).filter(|(from, to)| from != to).collect()
+    between_siblings(imports).into_iter().filter(|(module, _)| !module.contains("::")).collect()
 }
 
 /// Returns each set of modules that all import each other, directly or not.
