@@ -74,11 +74,11 @@ const READERS: &[Uses] = &[
     ("model/decisions/mod.rs", 1, "ends the record of a damaged quorum, which the verdict states"),
     ("model/downtime.rs", 2, "finds when a node had no process"),
     ("model/held_requests.rs", 1, "bounds the periods of permissions"),
+    ("model/horizon.rs", 2, FINAL_READS),
+    ("model/removal/mod.rs", 1, "bounds a permission without probes"),
     ("model/replicas/assignments.rs", 1, "a reassignment changes the replicas"),
     ("model/survival/expected_loss.rs", 1, "labels losses, which stay anomalies"),
     ("model/stalls.rs", 1, "finds a gap in the fault-free intervals"),
-    ("model/survival/horizon.rs", 2, FINAL_READS),
-    ("model/survival/removal.rs", 1, "bounds a permission without probes"),
     ("registry/events.rs", 1, "reports unknown events"),
 ];
 

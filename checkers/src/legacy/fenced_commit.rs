@@ -12,7 +12,7 @@ use history::{At, History, MemberValue};
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::model::survival::removal::OffsetRetention;
+use crate::model::removal::OffsetRetention;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::{Example, Validity};

@@ -30,7 +30,8 @@ pub mod internal {
             pub use crate::plan::guarantee::promise;
         }
         pub mod patch {
-            pub use crate::plan::patch::{LOAD_OPTIONS, PlanPatch, resolve, texts};
+            pub use crate::plan::patch::{LOAD_OPTIONS, PlanPatch, texts};
+            pub use crate::plan::resolve::resolve;
 
             pub mod options {
                 pub use crate::plan::patch::options::{

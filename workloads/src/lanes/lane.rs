@@ -16,7 +16,7 @@ use wire::{WireError, error_name};
 use super::brokers::{Brokers, Retry};
 use super::cancellations::Cancellations;
 use super::compared_state::Compared;
-use super::consumers::Consumers;
+use super::consumer_state::Consumers;
 use super::echoes::Witness;
 use super::repetition_state::Repetition;
 use super::routes::{Names, Role, Routes};

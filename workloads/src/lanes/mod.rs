@@ -8,7 +8,7 @@
 //! | the lanes of the default run | `mix.rs`, `generator/mix.rs` |
 //! | a lane that outlives its round | `lasting.rs` |
 //! | a step to requests, as a correct client sends them | `steps.rs`, `topic.rs`, `producers.rs`, `replicas.rs` |
-//! | a group with several members | `consumers/` |
+//! | a group with several members | `consumers/`, `consumer_state.rs`, `consumer_member.rs` |
 //! | log directories and tiered storage | `storage_generator.rs`, `storage.rs` |
 //! | retries, late delivery and recording | `lane.rs` |
 //! | a request to its broker and its bytes | `routes.rs`, `brokers.rs`, `writes.rs`, `batches.rs` |
@@ -27,6 +27,8 @@ mod closing;
 mod compared;
 mod compared_generator;
 mod compared_state;
+mod consumer_member;
+mod consumer_state;
 mod consumers;
 mod echoes;
 mod fields;

@@ -11,8 +11,8 @@ use history::{At, History};
 use rustc_hash::FxHashMap;
 
 use super::reference::References;
+use crate::model::compaction::tombstone_retention_ms;
 use crate::model::permissions::topic_of;
-use crate::model::survival::compaction::tombstone_retention_ms;
 
 /// One output, as one read returned it.
 #[derive(Clone, Copy, Debug)]

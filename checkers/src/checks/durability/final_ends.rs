@@ -12,10 +12,10 @@ use history::{Capability, History, NameId, OnDisk, Probe};
 
 use crate::checks::checker::{Checker, gray_box, per_partition};
 use crate::checks::findings::Findings;
+use crate::model::compaction::may_rewrite;
 use crate::model::order::{Orders, PartitionOrder, Record};
 use crate::model::permissions::{Act, Permission, Permissions, Subject};
 use crate::model::replicas::topic_ids::TopicIds;
-use crate::model::survival::compaction::may_rewrite;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::{Example, Validity};

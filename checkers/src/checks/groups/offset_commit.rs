@@ -17,7 +17,7 @@ use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::permissions::late_requests::LateCommits;
-use crate::model::survival::removal::OffsetRetention;
+use crate::model::removal::OffsetRetention;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 

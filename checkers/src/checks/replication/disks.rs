@@ -7,10 +7,10 @@ use history::{BatchMark, Capability, Fetched, History, NameId, OnDisk, Stored};
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
+use crate::model::compaction::may_rewrite;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Subject};
 use crate::model::replicas::topic_ids::TopicIds;
-use crate::model::survival::compaction::may_rewrite;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::{Example, Validity};

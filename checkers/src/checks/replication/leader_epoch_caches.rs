@@ -16,9 +16,9 @@ use history::{Capability, History, Probe};
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
+use crate::model::compaction::may_rewrite;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, LossIndex, Subject, topic_of};
-use crate::model::survival::compaction::may_rewrite;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 

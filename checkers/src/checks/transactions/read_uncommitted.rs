@@ -9,8 +9,8 @@ use crate::checks::records::aborted_read::{self};
 use crate::checks::records::{
     duplicate, inconsistent_offsets, poll_order, read_origin, start_position,
 };
+use crate::model::compaction::may_rewrite;
 use crate::model::order::{PartitionOrder, ValueId};
-use crate::model::survival::compaction::may_rewrite;
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind;
 

@@ -6,10 +6,10 @@ use history::{BatchMark, Capability, History};
 use super::UNCOMPARED_FETCHES;
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
+use crate::model::compaction::may_rewrite;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Subject};
 use crate::model::replicas::{Response, Sample};
-use crate::model::survival::compaction::may_rewrite;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 

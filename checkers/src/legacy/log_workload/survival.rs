@@ -11,7 +11,7 @@ use std::sync::Arc;
 use history::{At, ExtraRecord, ExtraValue, History, ReadFrom};
 
 use crate::model::permissions::{Permission, Permissions};
-use crate::model::survival::removal::{Removal, Write};
+use crate::model::removal::{Removal, Write};
 use crate::model::survival::{Absence, Evidence};
 
 /// An acknowledged record.

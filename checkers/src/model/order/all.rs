@@ -12,10 +12,10 @@ use super::PartitionOrder;
 use super::values::PartitionValues;
 use crate::algorithms::parallel::{into_map_parallel, join, map_parallel};
 use crate::model::decisions::Decisions;
+use crate::model::horizon::Horizon;
 use crate::model::permissions::{Act, Permissions, Subject};
+use crate::model::removal::{Removal, Removals};
 use crate::model::replicas::{ReplicatedLog, replicated_logs};
-use crate::model::survival::horizon::Horizon;
-use crate::model::survival::removal::{Removal, Removals};
 
 /// The sends and polls of a partition, without its version order.
 pub(crate) struct Partition<'a> {

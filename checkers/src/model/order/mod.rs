@@ -18,10 +18,10 @@ use history::{
 };
 
 use crate::algorithms::ranks::Ranks;
+use crate::model::horizon::Horizon;
 use crate::model::order::passes::{Pass, passes};
 use crate::model::permissions::{Permission, Permissions};
-use crate::model::survival::horizon::Horizon;
-use crate::model::survival::removal::Removal;
+use crate::model::removal::Removal;
 pub(crate) use all::{Orders, Partition, polling_txn, recorded_txn};
 pub(crate) use values::OpSummary;
 use values::{NONE, PartitionValues, ValueFacts};

@@ -20,7 +20,7 @@ use history::{ExtraValue, History, RunConfigValue};
 use super::delete_records;
 use super::permission::{Act, Permission, Scope, Size};
 use crate::model::cleanup_configs::{CleanupConfigs, Period, limits};
-use crate::model::survival::compaction::tombstone_retention_ms;
+use crate::model::compaction::tombstone_retention_ms;
 
 pub(super) fn permissions(history: &History) -> Vec<Permission> {
     let mut permissions = Vec::new();

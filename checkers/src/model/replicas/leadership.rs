@@ -23,8 +23,8 @@ use history::{At, Capability, History, Probe};
 
 use super::{ReplicatedLog, Response, Sample};
 use crate::model::capabilities::lacks;
+use crate::model::compaction::may_rewrite;
 use crate::model::downtime::Downtime;
-use crate::model::survival::compaction::may_rewrite;
 
 /// The number of epochs that are ruled out for one record at most, to keep time linear.
 const MAX_EXCLUDED_TERMS: usize = 64;

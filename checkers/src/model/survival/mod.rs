@@ -15,25 +15,21 @@
 //! | file | purpose |
 //! |---|---|
 //! | `queue.rs` | the evidence in polls and in the leaders' log bounds |
-//! | `horizon.rs` | the point from which a poll counts as reading a record back |
-//! | `removal.rs`, `compaction.rs`, `deletions.rs` | the records that each permission covers |
+//! | `../horizon.rs` | the point from which a poll counts as reading a record back |
+//! | `../removal/`, `../compaction.rs` | the records that each permission covers |
 //! | `expected_loss.rs` | the losses that a config explains, but does not permit |
 //! | `lost_records.rs` | the list of all losses, for diagnoses and reports |
 //! | `client_logs.rs` | a weaker rule for imports, which have no permissions or final reads |
 
 pub(crate) mod client_logs;
-pub(crate) mod compaction;
-mod deletions;
 pub(crate) mod expected_loss;
-pub(crate) mod horizon;
 pub(crate) mod lost_records;
 pub(crate) mod queue;
-pub(crate) mod removal;
 
 use std::sync::Arc;
 
 use crate::model::permissions::Permission;
-use removal::{Removal, Write};
+use crate::model::removal::{Removal, Write};
 
 /// The final state of a committed record. `P` is the proof of a loss.
 pub(crate) enum Fate<'a, P> {

@@ -24,11 +24,11 @@ use std::sync::Arc;
 
 use history::{At, LogBoundsValue, NEVER, Operation, Outcome};
 
-use super::removal::{Removal, Write};
 use super::{Absence, Evidence};
 use crate::model::order::passes::{Pass, Start};
 use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::permissions::Permission;
+use crate::model::removal::{Removal, Write};
 
 /// A committed value and the operation that sent it.
 pub(crate) type Committed<'a> = (ValueId, &'a Operation);

@@ -6,7 +6,7 @@
 //! | the recognized log messages | `messages/`, `fields.rs` |
 //! | log lines to events, which wait in a temporary file | `server_log.rs`, `stream.rs`, `spool.rs` |
 //! | warnings, errors and recurring symptoms | `ledger.rs`, `entry_text.rs` |
-//! | the logs of applications | `client_log/` |
+//! | the logs of applications | `client_log/`, `client_scanner.rs` |
 //! | the lines that are not recognized | `other_lines.rs` |
 //! | pasted lines under any file name | `excerpt.rs` |
 //! | the node that logged an event, and its time zone | `attribution.rs`, `clock.rs` |
@@ -18,6 +18,7 @@
 mod attribution;
 mod batches;
 mod client_log;
+mod client_scanner;
 mod clock;
 mod data_dir;
 mod describe;
@@ -259,7 +260,7 @@ impl Reader {
     /// Reads the log of an application. The summary has no format.
     pub(crate) fn read_client_log(&mut self, file: &dyn Source) -> Result<SourceFile, ImportError> {
         self.has_client_log = true;
-        client_log::read(&mut self.logs, file)
+        client_scanner::read(&mut self.logs, file)
     }
 
     fn read_broker_log(&mut self, file: &dyn Source) -> Result<SourceFile, ImportError> {

@@ -22,6 +22,7 @@ mod portable;
 pub(crate) mod preflight;
 mod prerequisites;
 pub(crate) mod probing;
+pub(crate) mod resolve;
 pub(crate) mod rounds;
 pub(crate) mod run_config;
 pub(crate) mod scope;

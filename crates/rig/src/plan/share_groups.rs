@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn share_workload_needs_a_recent_cluster_and_client() {
-        let mut plan = crate::plan::patch::resolve(&[]).unwrap();
+        let mut plan = crate::plan::resolve::resolve(&[]).unwrap();
         "share".clone_into(&mut plan.workload);
         let error = |plan: &Plan| plan.check_share_workload().unwrap_err();
         assert!(error(&plan).contains("capability share-groups"));

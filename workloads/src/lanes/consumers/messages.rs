@@ -18,7 +18,7 @@ use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 use wire::requests::{self, JoinOptions, topic_name};
 use wire::{Connection, WireError, check_code, error_name, versions};
 
-use super::member::{Response, Subscribers};
+use crate::lanes::consumer_member::{Response, Subscribers};
 use crate::lanes::transcript::{send, send_within};
 use crate::lanes::writes::first;
 

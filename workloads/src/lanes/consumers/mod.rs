@@ -4,10 +4,8 @@
 //! which wait for the other members: such a request stays in flight while the lane continues, and
 //! its member sees the response at a later poll.
 
-mod member;
 mod messages;
 mod settle;
-mod state;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,11 +18,10 @@ use kafka_protocol::ResponseError;
 use tokio::time::timeout;
 use wire::{Connection, Lease, WireError, check_code, requests};
 
-use self::member::{Consumer, Response};
 use self::messages::Message;
-pub(super) use self::state::Consumers;
-use self::state::InFlight;
 use super::brokers::{MARKER_TOPIC, METADATA, Retry};
+use super::consumer_member::{Consumer, Response};
+use super::consumer_state::InFlight;
 use super::lane::Lane;
 use super::routes::Role;
 use super::transcript::{Mark, inherit};

@@ -18,9 +18,10 @@ use history::internal::lane::{
 use kafka_protocol::messages::DescribeGroupsRequest;
 use wire::{WireError, check_code};
 
-use super::member::Consumer;
-use super::{COORDINATOR, Consumers, messages};
+use super::{COORDINATOR, messages};
 use crate::clients::protocol::client::send;
+use crate::lanes::consumer_member::Consumer;
+use crate::lanes::consumer_state::Consumers;
 use crate::lanes::lane::Lane;
 use crate::lanes::writes::first;
 

@@ -24,7 +24,7 @@ use super::positions::FailedPoll;
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Permission};
-use crate::model::survival::removal::Removal;
+use crate::model::removal::Removal;
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::FalseOutOfRange;
 use crate::verdict::class::Class;

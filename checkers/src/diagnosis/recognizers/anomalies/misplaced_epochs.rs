@@ -10,7 +10,7 @@ use super::patterns::Symptom;
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::probes::{epoch_at, probes_of};
 use crate::diagnosis::finding::{Basis, Conclusion, offset_range};
-use crate::model::survival::compaction::tombstone_retention_ms;
+use crate::model::compaction::tombstone_retention_ms;
 
 /// Divergent records that a replica had when the leader's log start offset passed their start.
 struct DeletedDivergence<'a> {

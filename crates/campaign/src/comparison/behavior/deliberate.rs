@@ -1,6 +1,5 @@
 //! The accepted differences: the documented ones of the in-repo broker and Kafka, and the user's.
 
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -11,7 +10,6 @@ use rig::internal::process::toml_error;
 use serde::Deserialize;
 
 use super::cell::{Cell, Field};
-use super::responses::lane::Found;
 use super::side::Names;
 
 /// The contents of `deliberate.toml`, and of the files in its format.
@@ -40,37 +38,19 @@ pub(super) struct Entry {
 
 /// A difference in the responses to compared lanes.
 #[derive(Debug, Deserialize)]
-struct ResponseCase {
-    api: String,
+pub(super) struct ResponseCase {
+    pub(super) api: String,
     /// The field's path. Here and in a value, one `*` stands for any text.
-    field: String,
-    /// The [conditions](Found::conditions) that the lane must meet.
+    pub(super) field: String,
+    /// The conditions that the lane must meet, as `Found::conditions` lists them.
     #[serde(default)]
-    when: BTreeSet<String>,
+    pub(super) when: BTreeSet<String>,
     #[serde(flatten)]
-    values: BTreeMap<String, String>,
-}
-
-impl ResponseCase {
-    /// Ignores `when`.
-    fn matches(&self, systems: Names<'_>, found: &Found) -> bool {
-        let key = &found.key;
-        let mut values = values_of(&self.values, systems).into_iter().zip(&key.values);
-        self.api == key.api
-            && matches_pattern(&self.field, &key.field)
-            && !key.is_undecided()
-            && values.all(|(pattern, value)| pattern.is_some_and(|it| matches_pattern(it, value)))
-    }
-}
-
-fn matches_pattern(pattern: &str, text: &str) -> bool {
-    pattern.split_once('*').map_or(pattern == text, |(start, end)| {
-        text.strip_prefix(start).is_some_and(|rest| rest.ends_with(end))
-    })
+    pub(super) values: BTreeMap<String, String>,
 }
 
 /// Returns each system's value. Two releases of one system cannot share the value of their common name.
-fn values_of<'a>(
+pub(super) fn values_of<'a>(
     values: &'a BTreeMap<String, String>,
     systems: Names<'_>,
 ) -> [Option<&'a String>; 2] {
@@ -167,15 +147,8 @@ impl Deliberate {
         self.first_reason(|case| case.matches(runs, cell), |_| false)
     }
 
-    /// Returns the reason for a difference in a lane's responses, if it is accepted.
-    pub(super) fn response_reason(&self, systems: Names<'_>, found: &Found) -> Option<&str> {
-        let conditions = LazyCell::new(|| found.conditions());
-        let is_met = |case: &ResponseCase| case.when.iter().all(|it| conditions.contains(it));
-        self.first_reason(|_| false, |case| case.matches(systems, found) && is_met(case))
-    }
-
     /// Returns the reason of the first entry with a matching case. Every such case counts as used.
-    fn first_reason(
+    pub(super) fn first_reason(
         &self,
         matches: impl Fn(&Case) -> bool,
         matches_response: impl Fn(&ResponseCase) -> bool,

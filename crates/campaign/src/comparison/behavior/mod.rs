@@ -10,7 +10,8 @@
 //! | `failure.rs` | compares two runs with the same anomalies | yes |
 //! | `rerun.rs` | plans the reruns for undecided values, and decides by them | yes |
 //! | `deliberate.rs` | the accepted differences | reads files |
-//! | `outcome.rs`, `report.rs`, `page.rs` | the outcome, and text, Markdown, JSON and HTML output | yes |
+//! | `outcome.rs`, `compared.rs` | the outcome and the differences of one scenario | yes |
+//! | `report.rs`, `page.rs` | text, Markdown, JSON and HTML output | yes |
 //! | `short_names.rs` | the systems' names on the page | yes |
 //! | `side.rs` | finds a system's stored runs | no |
 //! | `runs.rs` | compares the stored runs | no |
@@ -19,6 +20,7 @@
 
 mod align;
 mod cell;
+mod compared;
 mod deliberate;
 mod failure;
 mod outcome;

@@ -9,8 +9,9 @@ use report::internal::table::Text;
 use rig::internal::process::exit::Exit;
 
 use super::cell::{AlignedStep, Field, Status};
+use super::compared::Compared;
 use super::outcome::Outcome;
-use super::report::{Compared, Report, Tested};
+use super::report::{Report, Tested};
 use super::short_names::ShortNames;
 
 const COLUMNS: [Field; 5] =

@@ -16,10 +16,10 @@ use rig::internal::scenario::{self, Expectation, compare_run};
 
 use super::align::{align, extend_differences};
 use super::cell::{Cell, Status};
+use super::compared::Compared;
 use super::deliberate::{Deliberate, Runs};
 use super::failure::{self, Failed};
 use super::outcome::Outcome;
-use super::report::Compared;
 use super::rerun::{Rerun, decide};
 use super::settling::{MIN_TIMER, timer_of};
 use super::side::{Side, names, read_timeline};

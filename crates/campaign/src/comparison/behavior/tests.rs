@@ -9,9 +9,10 @@ use serde_json::{Value as Json, json};
 
 use super::align::align;
 use super::cell::{AlignedStep, Cell, Field, Status};
+use super::compared::Compared;
 use super::deliberate::{Deliberate, Runs};
 use super::outcome::Outcome;
-use super::report::{Compared, Report};
+use super::report::Report;
 use super::rerun::{Rerun, decide};
 use super::settling::{MIN_TIMER, timer_of};
 use super::timeline::Timeline;

@@ -48,10 +48,10 @@ struct Open {
 }
 
 /// Receives each entry with the name of its source.
-pub(super) type Sink<'a> = dyn FnMut(&str, Entry) + 'a;
+pub(in crate::broker) type Sink<'a> = dyn FnMut(&str, Entry) + 'a;
 
 #[derive(Default)]
-pub(super) struct Assembly {
+pub(in crate::broker) struct Assembly {
     open: FxHashMap<String, Open>,
     /// The words before the time of the last entry, which may also precede its other lines.
     prefix: String,
@@ -60,7 +60,7 @@ pub(super) struct Assembly {
 }
 
 impl Assembly {
-    pub(super) fn add(&mut self, number: u32, row: Row<'_>, sink: &mut Sink<'_>) {
+    pub(in crate::broker) fn add(&mut self, number: u32, row: Row<'_>, sink: &mut Sink<'_>) {
         match row {
             Row::Cells(cells) => self.add_cells(number, cells, Collected::default(), sink),
             Row::Text(line, time) => {
@@ -88,7 +88,7 @@ impl Assembly {
     }
 
     /// Passes on the entries that are still open, in the order of their lines.
-    pub(super) fn finish(self, sink: &mut Sink<'_>) {
+    pub(in crate::broker) fn finish(self, sink: &mut Sink<'_>) {
         let mut open: Vec<_> = self.open.into_iter().collect();
         open.sort_by_key(|(_, open)| open.entry.line);
         for (source, open) in open {

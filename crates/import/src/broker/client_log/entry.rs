@@ -27,7 +27,7 @@ const SARAMA_COMPONENTS: [&str; 4] = ["client/", "consumer/", "consumergroup/", 
 
 /// What logged an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Author {
+pub(in crate::broker) enum Author {
     /// A client library, whose entries are all about Kafka.
     Library,
     /// Kafka Streams, Kafka Connect or Spring, which also report the errors of the user's code.
@@ -38,26 +38,26 @@ pub(super) enum Author {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(in crate::broker) enum Role {
     Producer,
     Consumer,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Entry {
-    pub(super) line: u32,
-    pub(super) time: Option<Timestamp>,
-    pub(super) level: Option<LogLevel>,
-    pub(super) pid: Option<u32>,
-    pub(super) author: Author,
-    pub(super) role: Option<Role>,
-    pub(super) client: Option<String>,
+pub(in crate::broker) struct Entry {
+    pub(in crate::broker) line: u32,
+    pub(in crate::broker) time: Option<Timestamp>,
+    pub(in crate::broker) level: Option<LogLevel>,
+    pub(in crate::broker) pid: Option<u32>,
+    pub(in crate::broker) author: Author,
+    pub(in crate::broker) role: Option<Role>,
+    pub(in crate::broker) client: Option<String>,
     /// The message without its log context, and without a payload that it quotes.
-    pub(super) message: String,
+    pub(in crate::broker) message: String,
     /// The exceptions, outermost first.
     pub(super) causes: Vec<Thrown>,
     /// The values of the log context and of structured members.
-    pub(super) stated: Fields,
+    pub(in crate::broker) stated: Fields,
     /// True if a member says that the library retries the request.
     pub(super) will_retry: bool,
     /// True if the logger is one of Kafka's config classes.
@@ -126,7 +126,7 @@ impl Entry {
     }
 
     /// Returns the innermost exception, or else one that the message quotes.
-    pub(super) fn root(&self) -> Option<Exception<'_>> {
+    pub(in crate::broker) fn root(&self) -> Option<Exception<'_>> {
         let mut causes = self.causes.iter().rev();
         let root = causes.find_map(|it| {
             Some(Exception { before: "", class: it.class()?, message: &it.message })

@@ -30,18 +30,18 @@ pub(super) type Moment = (i64, u32);
 
 /// What one process logged besides symptoms.
 #[derive(Default)]
-pub(super) struct Process {
+pub(in crate::broker) struct Process {
     /// The latest entry that is no sign of trouble or of a shutdown.
-    pub(super) calm: Option<Moment>,
+    pub(in crate::broker) calm: Option<Moment>,
     /// The latest entry that shows a successful request.
-    pub(super) progress: Option<Moment>,
+    pub(in crate::broker) progress: Option<Moment>,
     /// The first group that it named, and whether it named others.
     group: Option<(String, bool)>,
     recent: VecDeque<u64>,
 }
 
 impl Process {
-    pub(super) fn add_group(&mut self, name: &str) {
+    pub(in crate::broker) fn add_group(&mut self, name: &str) {
         let (first, has_others) = self.group.get_or_insert_with(|| (name.to_owned(), false));
         *has_others |= first != name;
     }
@@ -64,7 +64,7 @@ pub(in crate::broker) struct Episodes {
 }
 
 impl Episodes {
-    pub(super) fn process(&mut self, id: u32) -> &mut Process {
+    pub(in crate::broker) fn process(&mut self, id: u32) -> &mut Process {
         self.processes.entry(id).or_default()
     }
 
@@ -142,7 +142,7 @@ impl Episodes {
     }
 
     /// Attaches an exit to the oldest trouble that lasted until then. Returns false if none did.
-    pub(super) fn add_exit(&mut self, process: u32, time_ns: i64, text: &str) -> bool {
+    pub(in crate::broker) fn add_exit(&mut self, process: u32, time_ns: i64, text: &str) -> bool {
         let recent = self.processes.get(&process).into_iter().flat_map(|it| &it.recent);
         let lasting = recent.filter_map(|key| {
             let episode = self.open.get(key)?;

@@ -10,7 +10,7 @@ use history::internal::ClientSymptom as Symptom;
 use super::phrases::Phrases;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Event {
+pub(in crate::broker) enum Event {
     /// The outcome of a failure, whichever error code the entry has as its reason.
     Outcome(Symptom),
     /// A symptom that an error code in the same entry overrides.

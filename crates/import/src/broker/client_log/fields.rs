@@ -94,13 +94,13 @@ const PROSE: [&str; 9] =
     ["partition", "partitions", "and", "or", "with", "is", "failed", "because", "due"];
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Fields {
+pub(in crate::broker) struct Fields {
     pub(super) topic: Option<String>,
     pub(super) index: Option<u32>,
     pub(super) offset: Option<i64>,
     /// The number of records in a batch that expired.
     pub(super) records: Option<u64>,
-    pub(super) group: Option<String>,
+    pub(in crate::broker) group: Option<String>,
     pub(super) broker: Option<String>,
 }
 
@@ -123,7 +123,7 @@ impl Fields {
         lists.into_iter().filter_map(|forms| find(forms, text)).fold(Self::default(), Self::or)
     }
 
-    pub(super) fn group_in(text: &str) -> Option<String> {
+    pub(in crate::broker) fn group_in(text: &str) -> Option<String> {
         find(GROUPS, text)?.group
     }
 

@@ -37,18 +37,18 @@ pub(in crate::broker) struct Sign {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Meaning {
+pub(in crate::broker) struct Meaning {
     /// The stated level, or else the one that the words imply.
-    pub(super) level: LogLevel,
-    pub(super) sign: Option<Sign>,
-    pub(super) event: Option<Event>,
+    pub(in crate::broker) level: LogLevel,
+    pub(in crate::broker) sign: Option<Sign>,
+    pub(in crate::broker) event: Option<Event>,
     /// The reason why a warning or error is harmless, if it is.
-    pub(super) harmless: Option<&'static str>,
-    pub(super) is_exit: bool,
+    pub(in crate::broker) harmless: Option<&'static str>,
+    pub(in crate::broker) is_exit: bool,
 }
 
 impl Meaning {
-    pub(super) fn of(entry: &Entry) -> Self {
+    pub(in crate::broker) fn of(entry: &Entry) -> Self {
         let wording = Wording::new(entry);
         let level = level(entry, &wording);
         let mut meaning = Self { level, sign: None, event: None, harmless: None, is_exit: false };

@@ -5,26 +5,25 @@
 //! | 1. rows become entries, by their layout alone | `assembly.rs`, `collector.rs`, `layout.rs`, `timestamps.rs`, `logfmt.rs`, `exception.rs`, `entry.rs` |
 //! | 2. an entry gets its meaning from its error code and operation | `meaning.rs`, `codes.rs`, `events.rs`, `wording.rs`, `phrases.rs` |
 //! | 3. its values come from placeholders and members | `fields.rs`, `positions.rs` |
-//! | 4. the entries of each process become episodes | `scanner.rs`, `episodes.rs` |
+//! | 4. the entries of each process become episodes | `../client_scanner.rs`, `episodes.rs` |
 
-mod assembly;
+pub(super) mod assembly;
 mod codes;
 mod collector;
-mod entry;
+pub(super) mod entry;
 mod episodes;
-mod events;
+pub(super) mod events;
 mod exception;
-mod fields;
+pub(super) mod fields;
 mod layout;
 mod logfmt;
-mod meaning;
+pub(super) mod meaning;
 mod phrases;
-mod positions;
-mod scanner;
+pub(super) mod positions;
 #[cfg(test)]
 mod tests;
 mod timestamps;
-mod wording;
+pub(super) mod wording;
 
 use std::sync::LazyLock;
 
@@ -37,7 +36,6 @@ pub(super) use self::episodes::Episodes;
 use self::exception::Thrown;
 use self::layout::Layout;
 use self::meaning::{Meaning, Sign};
-pub(super) use self::scanner::read;
 use super::messages::{CONTEXTS, automaton};
 use crate::Input;
 use crate::container::rows;

@@ -6,7 +6,7 @@ use super::fields::{self, Fields};
 use crate::broker::messages::{self, Meaning};
 
 /// Returns the partition and the changes of its position in `message`.
-pub(super) fn find(message: &str) -> Option<(String, Vec<Change>)> {
+pub(in crate::broker) fn find(message: &str) -> Option<(String, Vec<Change>)> {
     if !message.contains("ffset") && !message.contains("runcation") {
         return None;
     }

@@ -35,13 +35,13 @@ fn has_any(lowercase: &str, words: &str) -> bool {
 }
 
 /// An entry, and its message in lowercase.
-pub(super) struct Wording<'a> {
+pub(in crate::broker) struct Wording<'a> {
     entry: &'a Entry,
     text: String,
 }
 
 impl<'a> Wording<'a> {
-    pub(super) fn new(entry: &'a Entry) -> Self {
+    pub(in crate::broker) fn new(entry: &'a Entry) -> Self {
         Self { entry, text: entry.message.to_ascii_lowercase() }
     }
 
@@ -49,7 +49,7 @@ impl<'a> Wording<'a> {
         has_any(&self.text, words)
     }
 
-    pub(super) fn has_failure(&self) -> bool {
+    pub(in crate::broker) fn has_failure(&self) -> bool {
         // Counters and members of healthy entries have these words too.
         let is_denied = || {
             self.has("err=<nil>|error=<nil>|error: <nil>|no error|0 error|0 fail|errors=0|errors: 0|failed: 0|failed=0")
@@ -90,7 +90,7 @@ impl<'a> Wording<'a> {
             && (self.has(EXITS) || self.is_panic())
     }
 
-    pub(super) fn names_producer(&self) -> bool {
+    pub(in crate::broker) fn names_producer(&self) -> bool {
         self.has("produce")
     }
 
@@ -143,7 +143,7 @@ impl<'a> Wording<'a> {
     }
 
     /// Returns false if the entry has no connection with Kafka.
-    pub(super) fn may_concern_kafka(&self) -> bool {
+    pub(in crate::broker) fn may_concern_kafka(&self) -> bool {
         let is_kafkas = |text: &str| names_kafka(&text.to_ascii_lowercase());
         self.entry.author != Author::Application
             || self.entry.stated.topic.is_some()

@@ -3,8 +3,9 @@ use std::fs;
 use cluster::internal::Syntax;
 
 use super::*;
+use crate::plan::patch::PlanPatch;
 use crate::plan::patch::tests::plan;
-use crate::plan::patch::{PlanPatch, resolve};
+use crate::plan::resolve::resolve;
 use crate::scenario::Scenario;
 
 const PROCESSOR: &str =

@@ -38,7 +38,7 @@ impl Plan {
 
 impl NemesisOptions {
     /// Returns true if an option chooses the faults, their targets or their timing.
-    pub(super) fn chooses_faults(&self) -> bool {
+    pub(in crate::plan) fn chooses_faults(&self) -> bool {
         self.nemesis.is_some()
             || self.nemesis_script.is_some()
             || self.nemesis_rhythm.is_some()
@@ -52,7 +52,7 @@ impl NemesisOptions {
 
 impl PlanPatch {
     /// Like [`Self::draft`], with the defaults of a steered run where they apply.
-    pub(super) fn draft_default_run(&self) -> Result<Plan, Failure> {
+    pub(in crate::plan) fn draft_default_run(&self) -> Result<Plan, Failure> {
         let unsteered = self.draft()?;
         if self.nemesis.chooses_faults() || self.run.swarm == Some(true) {
             return Ok(unsteered);
@@ -165,9 +165,9 @@ impl PlanPatch {
 
 #[cfg(test)]
 mod tests {
-    use super::super::resolve;
     use super::super::tests::{patch, plan};
     use super::*;
+    use crate::plan::resolve::resolve;
 
     #[test]
     fn missing_prerequisite_is_named_only_if_the_faults_are_the_default() {

@@ -16,13 +16,14 @@
 //! - Patches are merged before any is applied, so an option that depends on another, as
 //!   `--nemesis all` does on the cluster, sees its final value whichever source set it.
 //! - Resolving [`PlanPatch::of`] a plan gives that plan again.
+//!
+//! [`resolve`]: super::resolve::resolve
 
 mod apply;
 mod default_run;
 mod describe;
 mod files;
 pub(crate) mod options;
-mod resolve;
 mod software;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -41,7 +42,6 @@ use self::options::{
     AllowOptions, ClusterOptions, Config, ConsumerOptions, NemesisOptions, ProducerOptions,
     RunOptions, WorkloadOptions,
 };
-pub use self::resolve::resolve;
 pub use self::unused::LOAD_OPTIONS;
 pub(crate) use self::unused::is_replaced_by_steps;
 use self::value::Slot;

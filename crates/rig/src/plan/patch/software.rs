@@ -157,8 +157,8 @@ impl ClusterPlan {
 mod tests {
     use std::fs;
 
-    use super::super::resolve;
     use super::super::tests::{patch, plan};
+    use crate::plan::resolve::resolve;
 
     fn distribution(version: &str) -> tempfile::TempDir {
         let home = tempfile::tempdir().unwrap();

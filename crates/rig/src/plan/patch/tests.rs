@@ -6,6 +6,7 @@ use nemesis::{FaultKind, NemesisPlan};
 
 use super::*;
 use crate::plan::Plan;
+use crate::plan::resolve::resolve;
 use crate::process::exit::Exit;
 
 #[derive(Parser)]

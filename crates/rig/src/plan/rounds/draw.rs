@@ -13,7 +13,8 @@ use workloads::internal::{LANE_BROKER_CONFIGS, SHARE_BROKER_CONFIGS};
 use workloads::registry::QUEUE;
 use workloads::rng::stream;
 
-use crate::plan::patch::{PlanPatch, resolve};
+use crate::plan::patch::PlanPatch;
+use crate::plan::resolve::resolve;
 use crate::plan::swarm::{CONSUMER_PROTOCOL_SESSIONS, background};
 use crate::plan::system::SystemKind;
 use crate::plan::{ClusterPlan, Plan};

@@ -4,8 +4,8 @@ use super::configs::{
     BROKER_CONFIGS, CONSUMER_CONFIGS, EXTENSION_CONFIGS, SMALL_SEGMENT_CONFIGS, TOPIC_CONFIGS,
 };
 use super::*;
-use crate::plan::patch::resolve;
 use crate::plan::patch::tests::patch;
+use crate::plan::resolve::resolve;
 use crate::plan::scope::Scope;
 
 const SYNCED: &str = "log.durability=fsync";

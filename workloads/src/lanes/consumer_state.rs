@@ -6,10 +6,10 @@ use cluster::deadline::Deadline;
 use history::internal::lane::{MemberApi, MemberExchange, MemberOutcome, TopicSizes};
 use tokio::task::JoinHandle;
 
-use super::member::{Consumer, Response};
+use super::consumer_member::{Consumer, Response};
 
 #[derive(Default)]
-pub(in crate::lanes) struct Consumers {
+pub(super) struct Consumers {
     pub(super) is_used: bool,
     pub(super) running: BTreeMap<u8, Consumer>,
     pub(super) in_flight: BTreeMap<u8, InFlight>,

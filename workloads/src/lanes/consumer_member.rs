@@ -10,7 +10,7 @@ use history::internal::lane::{
     STATIC_LEAVE_EPOCH, TopicPartitions, TopicSelection, TopicSizes,
 };
 
-use crate::lanes::transient::is_transient;
+use super::transient::is_transient;
 
 /// The topic names and owned partitions of each member, which a classic group's leader receives.
 pub(super) type Subscribers = BTreeMap<String, (BTreeSet<String>, TopicPartitions)>;

@@ -9,14 +9,16 @@
 //! passed the record. That reasoning needs the other replicas to have been observed: a former leader
 //! may have deleted more than its successor, and may then have lost its data.
 
+mod deletions;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use history::{At, History, KeyLog, Operation, Sent};
 
+use self::deletions::Deletions;
+use crate::model::compaction::compactable;
 use crate::model::permissions::{Act, Permission, Permissions, Size, Skew, Subject, due_ns};
-use crate::model::survival::compaction::compactable;
-use crate::model::survival::deletions::Deletions;
 
 /// The time within which probes show a replica's new log start offset.
 const PROBE_DELAY_NS: u64 = 5_000_000_000;

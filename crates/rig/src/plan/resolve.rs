@@ -2,9 +2,9 @@
 
 use workloads::registry::QUEUE;
 
-use super::PlanPatch;
 use crate::plan::Plan;
 use crate::plan::app::{QUEUE_RATE_PER_S, QUEUE_TOPIC, STEERED_QUEUE_RATE_PER_S};
+use crate::plan::patch::PlanPatch;
 use crate::plan::swarm::randomize;
 use crate::process::exit::Failure;
 

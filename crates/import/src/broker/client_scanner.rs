@@ -10,18 +10,18 @@ use history::internal::{ClientSymptom, Disposition, LogLevel};
 use history::source::SourceFile;
 use rustc_hash::FxHashMap;
 
-use super::assembly::Assembly;
-use super::entry::{Author, Entry, Role};
-use super::events::Event;
-use super::fields::Fields;
-use super::meaning::Meaning;
-use super::positions;
-use super::wording::Wording;
-use crate::broker::ledger::Origin;
-use crate::broker::other_lines;
-use crate::broker::server_log::{Logs, count_irrelevant, weight};
-use crate::broker::spool::Place;
-use crate::broker::stream::Stream;
+use super::client_log::assembly::Assembly;
+use super::client_log::entry::{Author, Entry, Role};
+use super::client_log::events::Event;
+use super::client_log::fields::Fields;
+use super::client_log::meaning::Meaning;
+use super::client_log::positions;
+use super::client_log::wording::Wording;
+use super::ledger::Origin;
+use super::other_lines;
+use super::server_log::{Logs, count_irrelevant, weight};
+use super::spool::Place;
+use super::stream::Stream;
 use crate::container::lines::Line;
 use crate::container::rows;
 use crate::error::{ImportError, ParseError};
@@ -50,10 +50,7 @@ struct Scanner<'a> {
 }
 
 /// Reads one file, and returns its summary without a format.
-pub(in crate::broker) fn read(
-    logs: &mut Logs,
-    file: &dyn Source,
-) -> Result<SourceFile, ImportError> {
+pub(super) fn read(logs: &mut Logs, file: &dyn Source) -> Result<SourceFile, ImportError> {
     let summary = SourceFile { name: file.name().to_owned(), ..SourceFile::default() };
     let cursors = FxHashMap::default();
     let mut scanner = Scanner { logs, file: summary, cursors, processes: 0, result: Ok(()) };
