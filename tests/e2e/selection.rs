@@ -59,7 +59,7 @@ const NIGHTS: &[&str] = &[
     "src/cli/commands/nightly",
 ];
 const OTHER_SYSTEMS: &[&str] = &[
-    "crates/cluster/src/lifecycle",
+    "crates/cluster/src/operations/lifecycle",
     "crates/rig/src/run",
     "crates/rig/src/systems",
     "workloads/src/clients",
@@ -81,7 +81,7 @@ pub(crate) const SUBJECTS: &[(&str, &[&str])] = &[
     ("harmless", &["crates/rig/src/plan", "crates/rig/src/process"]),
     ("hooks", EXISTING_CLUSTERS),
     ("hunt", &["crates/campaign/src/hunt", "crates/campaign/src/runner"]),
-    ("interrupted", &["crates/cluster/src/namespaces", "crates/rig/src/process"]),
+    ("interrupted", &["crates/cluster/src/backends/namespaces", "crates/rig/src/process"]),
     ("ledger", &["checkers/src/checks/durability", "checkers/src/model/survival"]),
     ("librdkafka", &["crates/broker/src", "crates/broker/tests", "crates/replication/src"]),
     ("manual_cluster", &["src/cli/commands/cluster"]),

@@ -39,7 +39,7 @@ fn files_form_no_cycle() {
 /// The table at the top of these crates lists their modules from top to bottom.
 #[test]
 fn modules_import_only_from_those_below_them() {
-    for name in ["campaign", "workloads"] {
+    for name in ["campaign", "cluster", "workloads"] {
         let text = fs::read_to_string(crate_dir(name).join("src/lib.rs")).expect("a source file");
         let cells =
             text.lines().filter_map(|line| line.strip_prefix("//! | `")?.split(" | ").next());
@@ -53,6 +53,16 @@ fn modules_import_only_from_those_below_them() {
         for (module, imported) in top_level(&imports_of(name)) {
             assert!(position(&module) < position(&imported), "{name}: {module} imports {imported}");
         }
+    }
+}
+
+/// A new module in these directories belongs in one of their groups.
+#[test]
+fn grouped_directories_have_few_children() {
+    const MAX_CHILDREN: usize = 15;
+    for (name, path) in [("checkers", "src/diagnosis"), ("cluster", "src")] {
+        let count = fs::read_dir(crate_dir(name).join(path)).expect("a directory").count();
+        assert!(count <= MAX_CHILDREN, "{name}/{path} has {count} children, over {MAX_CHILDREN}");
     }
 }
 

@@ -16,7 +16,7 @@
 //! | `clients/` | librdkafka, client drivers and the rig's own clients |
 //! | `shared/` | options, records, randomness and the journal |
 //!
-//! A module imports only from those below it, which `tests/tidy.rs` checks.
+//! A module imports only from those below it, which `tests/tidy/` checks.
 #![forbid(unsafe_code)]
 
 mod app;

@@ -8,15 +8,15 @@ use async_trait::async_trait;
 use futures_util::future::BoxFuture;
 use tokio::net::TcpSocket;
 
-use crate::auxiliary_launch::AuxiliaryLaunch;
-pub use crate::backend_error::BackendError;
-use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CallSeen};
-use crate::host::packets::{Dropped, Packets};
-use crate::impairer::{Impairer, Impairment};
-use crate::link::Endpoint;
-use crate::local_nodes::LocalNodes;
-use crate::netlink;
-use crate::node::{Launch, NodeName, NodeSpec};
+use crate::mechanisms::file_calls::{AtCall, AwaitedCalls, CallMet, CallSeen};
+use crate::mechanisms::impairer::{Impairer, Impairment};
+use crate::mechanisms::local_nodes::LocalNodes;
+use crate::mechanisms::netlink;
+use crate::nodes::auxiliary_launch::AuxiliaryLaunch;
+pub use crate::nodes::backend_error::BackendError;
+use crate::nodes::link::Endpoint;
+use crate::nodes::node::{Launch, NodeName, NodeSpec};
+use crate::shared::host::packets::{Dropped, Packets};
 
 /// Interval at which SIGTERM is resent to a node that has not exited.
 const SIGTERM_INTERVAL: Duration = Duration::from_secs(2);

@@ -8,7 +8,7 @@ use std::time::Duration;
 use history::Resource;
 
 use crate::BackendError;
-use crate::kafka::DistributionError;
+use crate::systems::kafka::DistributionError;
 
 #[deprecated(note = "use `DiskFault`")]
 pub type Ailment = crate::DiskFault;
@@ -42,10 +42,10 @@ pub fn can_have_disks(slowed: bool) -> Result<(), BackendError> {
 
 #[deprecated(note = "use `kafka::check_clock_support`")]
 pub fn can_have_clocks() -> Result<(), BackendError> {
-    crate::kafka::check_clock_support()
+    crate::systems::kafka::check_clock_support()
 }
 
 #[deprecated(note = "use `kafka::find_java`")]
 pub fn java_for() -> Result<(PathBuf, String), DistributionError> {
-    crate::kafka::find_java()
+    crate::systems::kafka::find_java()
 }

@@ -1,49 +1,40 @@
 //! A cluster under test: a system (Kafka or the in-repo broker) running on a backend (Linux
 //! namespaces or Docker).
+//!
+//! | module | content |
+//! |---|---|
+//! | `backends/` | where nodes run: [`namespaces`] and [`docker`] |
+//! | `systems/` | what nodes run: [`kafka`] and [`highwater`] |
+//! | `operations/` | startup, upgrades, admin requests, operator procedures, clocks and faulty clients |
+//! | `cluster/` | [`Cluster`], the rig's handle to the nodes |
+//! | `external/` | a cluster that the rig did not start, and its pods |
+//! | `faults/` | faults of the [`network`], of single messages ([`relay`]) and of disks |
+//! | `auxiliary/` | the instances of applications, and services |
+//! | `probe/` | queries of the cluster's state |
+//! | `backend.rs` | the [`Backend`] trait |
+//! | `mechanisms/` | netlink, packet queues and intercepted file system calls |
+//! | `nodes/` | a node's name, ports, configs and logs, and the [`System`] trait |
+//! | `shared/` | deadlines, the host's processes, record batches and templates |
+//!
+//! A module imports only from those below it, which `tests/tidy/` checks. The public paths do not
+//! depend on these directories.
 
-mod admin;
-mod advertised;
 mod auxiliary;
-mod auxiliary_launch;
 pub mod backend;
-mod backend_error;
-mod batches;
-mod clocks;
+mod backends;
 mod cluster;
 mod compat;
-mod config;
-pub mod deadline;
-pub mod docker;
 pub mod external;
-mod faulty_clients;
-mod file_call;
-mod file_calls;
-pub mod highwater;
-mod host;
-mod impairer;
-pub mod kafka;
-mod kubernetes;
-mod lifecycle;
-mod link;
-mod local_nodes;
-pub mod namespaces;
-mod netlink;
-pub mod network;
-pub mod node;
-mod node_logs;
-mod node_name;
-mod not_done;
-mod operator;
+mod faults;
+mod mechanisms;
+mod nodes;
+mod operations;
 pub mod probe;
-pub mod relay;
-mod storage;
-mod system;
-mod text;
-#[doc(hidden)]
-pub mod trace;
+mod shared;
+mod systems;
 
-pub use admin::{Operation, add_partitions, elect_preferred_leaders, set_broker_config};
 pub use backend::{Backend, BackendError, Output, Signal, Status};
+pub use backends::{docker, namespaces};
 pub use cluster::{Cluster, KILL_TIMEOUT};
 #[doc(hidden)]
 #[allow(deprecated, reason = "kept for compatibility")]
@@ -51,37 +42,45 @@ pub use compat::{
     Ailment, ClockFace, KILL_DEADLINE, ProcessorTime, Spoilage, can_have_disks,
     serve_image_if_told, told_by_log,
 };
-pub use config::server_properties;
-pub use faulty_clients::impostor::pretend_caught_up;
-pub use file_calls::{
+pub use faults::storage::corruption::Corruption;
+pub use faults::storage::disk::{DiskFault, check_disk_support};
+pub use faults::storage::log_dirs::log_dir_configs;
+pub use faults::storage::on_disk::ReplicaLog;
+pub use faults::storage::slow_image::serve_disk_image_if_requested;
+pub use faults::{network, relay};
+pub use mechanisms::file_calls::{
     AtCall, AwaitedCalls, CallMet, CallPattern, CallSeen, Crashed, FileCall, FileError, Side,
 };
-pub use host::cpu_times::CpuTimes;
-pub use host::packets;
-pub use host::proc_stat::start_ticks;
-pub use host::programs::is_executable;
-pub use lifecycle::readiness::NotReady;
-pub use lifecycle::upgrade::Release;
-pub use node::{Launch, NodeName, NodeSpec, Role};
-pub use node_logs::log_patterns;
-pub use node_logs::log_tail::LogTail;
-pub use node_logs::shortage::scan_log_for_exhaustion;
-pub use not_done::NotDone;
+#[doc(hidden)]
+pub use mechanisms::trace;
+pub use nodes::config::server_properties;
+pub use nodes::node;
+pub use nodes::node::{Launch, NodeName, NodeSpec, Role};
+pub use nodes::node_logs::log_patterns;
+pub use nodes::node_logs::log_tail::LogTail;
+pub use nodes::node_logs::shortage::scan_log_for_exhaustion;
+pub use nodes::system::{ClockSource, ReadyCheck, System, SystemError, SystemOptions};
+pub use operations::admin::{
+    Operation, add_partitions, elect_preferred_leaders, set_broker_config,
+};
+pub use operations::faulty_clients::impostor::pretend_caught_up;
+pub use operations::lifecycle::readiness::NotReady;
+pub use operations::lifecycle::upgrade::Release;
 #[doc(hidden)]
 pub use probe::compat::crate_root::*;
-pub use storage::corruption::Corruption;
-pub use storage::disk::{DiskFault, check_disk_support};
-pub use storage::log_dirs::log_dir_configs;
-pub use storage::on_disk::ReplicaLog;
-pub use storage::slow_image::serve_disk_image_if_requested;
-pub use system::{ClockSource, ReadyCheck, System, SystemError, SystemOptions};
-pub use text::suggestions::{nearest, no_such};
+pub use shared::deadline;
+pub use shared::host::cpu_times::CpuTimes;
+pub use shared::host::packets;
+pub use shared::host::proc_stat::start_ticks;
+pub use shared::host::programs::is_executable;
+pub use shared::not_done::NotDone;
+pub use shared::text::suggestions::{nearest, no_such};
+pub use systems::{highwater, kafka};
 pub use wire::security;
 
 /// Items that only Highwater's own crates use.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::admin::{elect_preferred_leaders_of, unregister_broker};
     pub use crate::auxiliary::definition::{
         AuxiliaryPlan, CommandLine, MAX_INSTANCES, NodeDefinition, OneOrMany, Protocol, Ready,
     };
@@ -90,30 +89,33 @@ pub mod internal {
         SERVICE_PREFIX,
     };
     pub use crate::auxiliary::order::start_order;
+    pub use crate::backends::docker::run_launcher_if_requested;
+    pub use crate::backends::namespaces::isolation::PARENT;
     pub use crate::cluster::replace_disk::reformat_controller;
     pub use crate::cluster::shortages::external_kills;
-    pub use crate::docker::run_launcher_if_requested;
     pub use crate::external::groups::list_groups;
     pub use crate::external::health::{check_health, intolerance};
     pub use crate::external::impairments::{Impairments, IsrRoles};
     pub use crate::external::visibility::missing_acl;
-    pub use crate::faulty_clients::stalled_clients::{Stall, StalledClients};
-    pub use crate::file_calls::kind_of as file_kind;
-    pub use crate::host::proc_stat::{cpu_time, pids_in_namespace_of};
-    pub use crate::namespaces::isolation::PARENT;
-    pub use crate::node_logs::log_tail::{take_final_shortages, take_shortages};
-    pub use crate::operator::brokers::Evacuation;
-    pub use crate::operator::handle::Operator;
-    pub use crate::relay::produce_errors::{ProduceErrors, ProduceFilter};
-    pub use crate::storage::corruption::Damage;
-    pub use crate::storage::disk::isolate_mounts;
-    pub use crate::text::placeholders::{Part, Syntax};
+    pub use crate::faults::relay::produce_errors::{ProduceErrors, ProduceFilter};
+    pub use crate::faults::storage::corruption::Damage;
+    pub use crate::faults::storage::disk::isolate_mounts;
+    pub use crate::mechanisms::file_calls::kind_of as file_kind;
+    pub use crate::nodes::node_logs::log_tail::{take_final_shortages, take_shortages};
+    pub use crate::operations::admin::{elect_preferred_leaders_of, unregister_broker};
+    pub use crate::operations::faulty_clients::stalled_clients::{Stall, StalledClients};
+    pub use crate::operations::operator::brokers::Evacuation;
+    pub use crate::operations::operator::handle::Operator;
+    pub use crate::shared::host::proc_stat::{cpu_time, pids_in_namespace_of};
+    pub use crate::shared::text::placeholders::{Part, Syntax};
 
     /// The pods of an existing cluster.
     pub mod kubernetes {
-        pub use crate::kubernetes::agent::{AGENT_ARGUMENT, LEASE, Order, Report, run_agent};
-        pub use crate::kubernetes::kubectl::{KubectlError, Scope, error_line};
-        pub use crate::kubernetes::mapping::{BrokerPod, PodMap};
-        pub use crate::kubernetes::objects::{Budget, ContainerState, Pod, Storage};
+        pub use crate::external::kubernetes::agent::{
+            AGENT_ARGUMENT, LEASE, Order, Report, run_agent,
+        };
+        pub use crate::external::kubernetes::kubectl::{KubectlError, Scope, error_line};
+        pub use crate::external::kubernetes::mapping::{BrokerPod, PodMap};
+        pub use crate::external::kubernetes::objects::{Budget, ContainerState, Pod, Storage};
     }
 }

@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::{env, fmt};
 
 use super::definition::{CommandLine, NodeDefinition};
-use crate::auxiliary_launch::AuxiliaryLaunch;
-use crate::config::node_secrets;
-use crate::node::NodeName;
-use crate::node_logs::log_excerpt::excerpt;
-use crate::text::placeholders::Syntax;
+use crate::nodes::auxiliary_launch::AuxiliaryLaunch;
+use crate::nodes::config::node_secrets;
+use crate::nodes::node::NodeName;
+use crate::nodes::node_logs::log_excerpt::excerpt;
+use crate::shared::text::placeholders::Syntax;
 
 /// Appended to a line of a log that its process did not finish.
 pub const INCOMPLETE_LINE: &str = " [incomplete line]";

@@ -22,9 +22,9 @@ use super::one_off;
 use super::order::start_order;
 use super::startup::Startup;
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
-use crate::deadline::{hard_limit, watch_process};
-use crate::host::proc_stat::pids_in_namespace_of;
-use crate::node::NodeName;
+use crate::nodes::node::NodeName;
+use crate::shared::deadline::{hard_limit, watch_process};
+use crate::shared::host::proc_stat::pids_in_namespace_of;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The delay before a restart doubles with each exit, between these limits.

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::definition::CommandLine;
 use super::node::AuxiliaryNode;
 use crate::backend::{Backend, BackendError, Output};
-use crate::deadline::Deadline;
+use crate::shared::deadline::Deadline;
 
 const MAX_OUTPUT_MIB: u64 = 256;
 const SIZE_POLL_INTERVAL: Duration = Duration::from_millis(50);

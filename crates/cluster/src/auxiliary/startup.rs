@@ -9,7 +9,7 @@ use super::definition::{CommandLine, Ready};
 use super::node::{AuxiliaryNode, indented_excerpt};
 use super::one_off;
 use crate::backend::{Backend, BackendError, Status};
-use crate::deadline::Deadline;
+use crate::shared::deadline::Deadline;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const CHECK_TIMEOUT: Duration = Duration::from_secs(10);

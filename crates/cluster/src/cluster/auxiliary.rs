@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use super::Cluster;
 use crate::auxiliary::node::AuxiliaryNode;
 use crate::backend::{BackendError, Output};
-use crate::node::NodeName;
+use crate::nodes::node::NodeName;
 
 /// Timeout for each step of the startup of an application's instances.
 const INSTANCE_TIMEOUT: Duration = Duration::from_secs(120);

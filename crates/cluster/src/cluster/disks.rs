@@ -13,11 +13,11 @@ use tokio::task::spawn_blocking;
 
 use super::{Cluster, KILL_TIMEOUT};
 use crate::backend::{BackendError, Status};
-use crate::deadline::hard_limit;
-use crate::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
-use crate::node::{NodeName, NodeSpec};
-use crate::storage::corruption::{Corruption, Damage};
-use crate::storage::disk::{DiskFault, Disks};
+use crate::faults::storage::corruption::{Corruption, Damage};
+use crate::faults::storage::disk::{DiskFault, Disks};
+use crate::mechanisms::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
+use crate::nodes::node::{NodeName, NodeSpec};
+use crate::shared::deadline::hard_limit;
 
 impl Damage {
     /// Like [`Cluster::corrupt_replica`].

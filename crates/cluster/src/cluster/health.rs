@@ -10,9 +10,9 @@ use tokio::time::sleep;
 
 use super::Cluster;
 use crate::backend::Status;
-use crate::deadline::Deadline;
-use crate::node::NodeName;
+use crate::nodes::node::NodeName;
 use crate::probe::{self, RecoveryReport, RecoveryWait, Replication, View};
+use crate::shared::deadline::Deadline;
 
 /// Polling interval for detecting an unexpected exit.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::backend::BackendError;
 use crate::cluster::Cluster;
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 use crate::probe::client::send;
 use crate::probe::retries::Retries;
 

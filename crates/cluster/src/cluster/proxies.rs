@@ -5,8 +5,8 @@ use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::Cluster;
 use crate::backend::BackendError;
-use crate::relay::produce_errors::ProduceErrors;
-use crate::relay::{ClientRules, ProxyRule, Rule, Stopped, Traffic};
+use crate::faults::relay::produce_errors::ProduceErrors;
+use crate::faults::relay::{ClientRules, ProxyRule, Rule, Stopped, Traffic};
 
 impl Cluster {
     /// Installs proxies between the nodes so that individual messages can be intercepted. Call it

@@ -9,10 +9,10 @@ use serde_json::{Value, json};
 
 use crate::backend::BackendError;
 use crate::cluster::Cluster;
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
+use crate::nodes::system::SystemError;
 use crate::probe::retries::Retries;
 use crate::probe::{PartitionView, all_partitions};
-use crate::system::SystemError;
 
 impl Cluster {
     /// Kills a broker if it is running, then wipes and reformats its data directory. Returns

@@ -6,8 +6,8 @@ use std::fs;
 use history::ShortageValue;
 
 use super::Cluster;
-use crate::node::NodeName;
-use crate::node_logs::shortage::{scan, shortage_values};
+use crate::nodes::node::NodeName;
+use crate::nodes::node_logs::shortage::{scan, shortage_values};
 
 /// Returns a description for each node of which a process was killed externally.
 pub async fn external_kills(cluster: &Cluster) -> BTreeMap<NodeName, String> {

@@ -11,10 +11,10 @@ use wire::versions::Versions;
 use wire::{Connection, Timeout, WireError, requests, security};
 
 use super::features::SupportedApis;
-use crate::advertised;
-use crate::node::{NodeName, NodeSpec};
-use crate::not_done::NotDone;
+use crate::nodes::advertised;
+use crate::nodes::node::{NodeName, NodeSpec};
 use crate::probe::versions;
+use crate::shared::not_done::NotDone;
 
 /// The live brokers of a cluster.
 #[derive(Clone, Debug)]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::ApiKey;
 use wire::versions::{FIND_COORDINATOR, INIT_PRODUCER_ID, PRODUCE, Versions};
 
-use crate::node::NodeName;
+use crate::nodes::node::NodeName;
 use crate::probe::versions;
 
 /// A part of a run that not every cluster supports.

@@ -11,11 +11,11 @@ use wire::requests::Member;
 use wire::versions::{DELETE_GROUPS, FIND_COORDINATOR, LEAVE_GROUP};
 use wire::{WireError, check_code, error_name, requests};
 
-use crate::node::NodeSpec;
-use crate::not_done::NotDone;
+use crate::nodes::node::NodeSpec;
 use crate::probe::client::send;
 use crate::probe::retries::Retries;
 use crate::probe::versions;
+use crate::shared::not_done::NotDone;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 

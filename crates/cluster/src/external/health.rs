@@ -20,7 +20,7 @@ use super::visibility::{
     BROKER_TIMEOUT, MAX_TOPICS_PER_REQUEST, TOPICS_TIMEOUT, all_topics, first, hidden_topics,
     list_topics, missing_acl_beside, name,
 };
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
 use crate::probe::client::send;
 use crate::probe::quorum::describe_metadata_quorum;
 use crate::probe::versions;

@@ -15,7 +15,7 @@ use wire::mock::MockBroker;
 use wire::requests::topic_name;
 
 use super::health::{check_health, intolerance};
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 
 /// A cluster with the live brokers 1 and 2, and no visible topics.
 #[derive(Clone, Copy)]

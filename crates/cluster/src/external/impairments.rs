@@ -9,7 +9,7 @@ use wire::requests;
 
 use super::health::{lagging_voters, quorum};
 use super::visibility::{BROKER_TIMEOUT, all_topics, name};
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 use crate::probe::client::send;
 use crate::probe::versions;
 

@@ -7,6 +7,7 @@ pub(crate) mod health;
 #[cfg(test)]
 mod health_tests;
 pub(crate) mod impairments;
+pub(crate) mod kubernetes;
 #[cfg(test)]
 mod tests;
 mod topics;

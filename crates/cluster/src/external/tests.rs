@@ -14,7 +14,7 @@ use tokio::net::TcpSocket;
 use wire::mock::MockBroker;
 
 use super::*;
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 use crate::probe::{TopicSpec, create_topics, delete_topic};
 
 async fn serving(metadata: MetadataResponse) -> MockBroker {

@@ -10,11 +10,11 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use wire::versions::DESCRIBE_CONFIGS;
 use wire::{WireError, error_name, requests};
 
-use crate::node::NodeSpec;
-use crate::not_done::NotDone;
+use crate::nodes::node::NodeSpec;
 use crate::probe::client::send;
 use crate::probe::retries::Retries;
 use crate::probe::{LogOffset, cluster_view, offsets, versions};
+use crate::shared::not_done::NotDone;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 // Bits of `topic_authorized_operations`, numbered as in Kafka's `AclOperation`.

@@ -9,9 +9,9 @@ use async_trait::async_trait;
 use history::{Capability, LogPattern};
 
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
-use crate::host::packets::Dropped;
-use crate::node::{Launch, NodeName, NodeSpec};
-use crate::system::{ClockSource, System, SystemError};
+use crate::nodes::node::{Launch, NodeName, NodeSpec};
+use crate::nodes::system::{ClockSource, System, SystemError};
+use crate::shared::host::packets::Dropped;
 
 /// A system that is known only by the capabilities that probing it has shown.
 #[derive(Clone, Debug, Default)]

@@ -12,7 +12,7 @@ use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use wire::{WireError, requests};
 
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
 use crate::probe::client::send;
 use crate::probe::quorum::describe_metadata_quorum;
 use crate::probe::versions;

@@ -8,8 +8,8 @@ use reqwest::{Client, redirect};
 use serde::de::DeserializeOwned;
 use wire::WireError;
 
-use crate::node::ADMIN_PORT;
-use crate::node::NodeSpec;
+use crate::nodes::node::ADMIN_PORT;
+use crate::nodes::node::NodeSpec;
 
 /// The HTTP client shared by all probes. It ignores HTTP proxies, which cannot reach the nodes'
 /// private network. Pooling is off because a connection to a killed node would stall the first

@@ -27,7 +27,7 @@ use super::offsets::LogOffset;
 use super::partition_metadata::PartitionMetadata;
 use super::replicas::Replica;
 use super::{offsets, partition_metadata, versions};
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 
 /// Returns the state of the node's replicas of these partitions. Omits replicas that are missing or
 /// have changed leader epoch.

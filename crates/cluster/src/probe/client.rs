@@ -11,9 +11,9 @@ use wire::requests::Target;
 use wire::versions::Versions;
 use wire::{Api, Call, Connection, Pool, Timeout, WireError};
 
-use crate::advertised::latency_allowance;
-use crate::deadline::Deadline;
-use crate::node::{NodeSpec, OBSERVER_PORT};
+use crate::nodes::advertised::latency_allowance;
+use crate::nodes::node::{NodeSpec, OBSERVER_PORT};
+use crate::shared::deadline::Deadline;
 
 /// Timeout after which a broker counts as unresponsive. A healthy one responds in milliseconds.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_millis(1500);

@@ -11,7 +11,7 @@ use wire::{error_name, requests};
 
 use super::client::{fetched_partitions, send, target};
 use super::versions;
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
 
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 

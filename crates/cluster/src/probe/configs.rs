@@ -13,7 +13,7 @@ use wire::{WireError, requests, versions};
 
 use super::client::send_to_port;
 use super::identities::id_of;
-use crate::node::{CONTROLLER_PORT, NodeSpec, OBSERVER_PORT};
+use crate::nodes::node::{CONTROLLER_PORT, NodeSpec, OBSERVER_PORT};
 
 const SOURCE_DEFAULT: i8 = 5;
 

@@ -12,7 +12,7 @@ use wire::versions;
 
 use super::client::{REQUEST_TIMEOUT, send};
 use super::identities;
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 
 /// A kind of coordinator. The discriminant is the key type in `FindCoordinator`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

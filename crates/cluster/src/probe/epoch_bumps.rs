@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use history::{Key, LogBoundsValue};
 
 use super::log_scan::scan_log;
-use crate::batches::{read_header, read_numbers};
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
+use crate::shared::batches::{read_header, read_numbers};
 
 /// Reads a partition within `bounds` from its leader, and returns the base offsets of the batches
 /// in which a producer bumped its epoch. Returns `None` if it cannot be read completely.
@@ -48,7 +48,7 @@ mod tests {
     use history::BatchMark;
 
     use super::*;
-    use crate::batches::tests::batch;
+    use crate::shared::batches::tests::batch;
 
     #[test]
     fn only_a_higher_epoch_of_a_known_non_transactional_producer_is_a_bump() {

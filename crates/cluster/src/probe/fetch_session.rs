@@ -16,8 +16,8 @@ use wire::requests::topic_name;
 use wire::{Connection, WireError, requests, versions};
 
 use super::client::{fetched_partitions, observer_address, request_timeout, target};
-use crate::batches::read_header;
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
+use crate::shared::batches::read_header;
 
 /// Fetch size per partition. Only the first batch is compared.
 const PARTITION_MAX_BYTES: i32 = 2 * 1024;

@@ -9,7 +9,7 @@ use std::sync::{PoisonError, RwLock, RwLockReadGuard};
 
 use kafka_protocol::messages::BrokerId;
 
-use crate::node::NodeName;
+use crate::nodes::node::NodeName;
 
 static REGISTERED: RwLock<Identities> =
     RwLock::new(Identities { brokers: Vec::new(), has_standbys: false });

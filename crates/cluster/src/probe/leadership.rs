@@ -25,7 +25,7 @@ use wire::{Connection, Pool, WireError, versions};
 use super::client::{observer_address, request_timeout};
 use super::offsets::{self, LogOffset};
 use super::view::{BrokerMetadata, PartitionView, metadata_request, read_metadata};
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 
 const BARRIER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const QUOTA_ENTITY: StrBytes = StrBytes::from_static_str("client-id");

@@ -7,7 +7,7 @@ use history::{Key, LogBoundsValue};
 
 use super::offsets::{LogOffset, Offsets, offsets_in_epochs};
 use super::view::{Replication, View, cluster_view};
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
 
 /// The `ListOffsets` timestamp that selects the log start offset.
 const EARLIEST: LogOffset = LogOffset::Since(-2);

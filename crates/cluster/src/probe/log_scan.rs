@@ -9,9 +9,9 @@ use wire::requests::NO_EPOCH;
 
 use super::client::{fetched_partitions, send, target};
 use super::versions;
-use crate::batches::read_header;
-use crate::deadline::Deadline;
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
+use crate::shared::batches::read_header;
+use crate::shared::deadline::Deadline;
 
 const FETCH_BYTES: i32 = 1 << 20;
 /// Time without progress after which the scan is abandoned.

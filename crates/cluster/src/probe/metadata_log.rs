@@ -11,7 +11,7 @@ use wire::versions::Versions;
 
 use super::admin_page;
 use super::client::{REQUEST_TIMEOUT, send_to_port};
-use crate::node::{CONTROLLER_PORT, NodeSpec};
+use crate::nodes::node::{CONTROLLER_PORT, NodeSpec};
 
 /// The first version with topic IDs, which a controller requires.
 const VERSIONS: Versions = 13..=13;

@@ -12,7 +12,7 @@ use wire::{WireError, requests};
 use super::client::{REQUEST_TIMEOUT, send, target};
 use super::versions;
 use super::view::{Replication, View};
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 
 /// The offset to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use history::Key;
 
 use super::offsets::{LeaderEnds, LogOffset, Offsets, offsets};
 use super::view::View;
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Measure {

@@ -15,7 +15,7 @@ use wire::versions::Versions;
 
 use super::client::{REQUEST_TIMEOUT, send_to_port};
 use super::identities::name_of;
-use crate::node::{CONTROLLER_PORT, NodeName, NodeSpec};
+use crate::nodes::node::{CONTROLLER_PORT, NodeName, NodeSpec};
 
 const VERSIONS: Versions = 0..=2;
 const MAX_FORWARDERS: usize = 3;

@@ -26,8 +26,8 @@ use super::client::{fetched_partitions, observer_address, request_timeout, targe
 use super::offsets::LogOffset;
 use super::view::{metadata_request, read_metadata};
 use super::{offsets, versions};
-use crate::batches::read_batches;
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
+use crate::shared::batches::read_batches;
 
 /// Fetch size per partition: enough to reach the high watermark while adding little load.
 const MAX_BYTES: i32 = 16 * 1024;
@@ -270,7 +270,7 @@ mod tests {
     use wire::requests::topic_name;
 
     use super::*;
-    use crate::batches::tests::{batch, mark};
+    use crate::shared::batches::tests::{batch, mark};
 
     /// Mocks broker n2 as the leader of `t-0` with offsets 50 to 60. A fetch at any other offset
     /// returns `error`.

@@ -9,7 +9,7 @@ use wire::{WireError, requests, versions};
 
 use super::client::{fetched_partitions, send, target};
 use super::identities::name_of;
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
 
 /// Fetches at the log start offsets in `plain`, which `leader` has just served, once from each
 /// other rack. Returns the redirections.

@@ -10,9 +10,9 @@ use tokio::time::sleep;
 
 use super::offsets::{LogOffset, offsets};
 use super::view::{View, cluster_view};
-use crate::deadline::Deadline;
-use crate::node::{NodeName, NodeSpec};
-use crate::node_logs::log_excerpt::excerpt;
+use crate::nodes::node::{NodeName, NodeSpec};
+use crate::nodes::node_logs::log_excerpt::excerpt;
+use crate::shared::deadline::Deadline;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -202,7 +202,7 @@ mod tests {
     use wire::WireError;
 
     use super::*;
-    use crate::node::Role;
+    use crate::nodes::node::Role;
     use crate::probe::{BrokerMetadata, PartitionView};
 
     fn response(brokers: &[u32], isr: &[u32]) -> BrokerMetadata {

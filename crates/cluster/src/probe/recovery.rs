@@ -14,8 +14,8 @@ use super::offsets::{LeaderEnds, leader_ends};
 use super::progress::{Progress, lagging_log_ends};
 use super::ready::unready;
 use super::view::{Replication, View, cluster_view};
-use crate::deadline::Deadline;
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
+use crate::shared::deadline::Deadline;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use wire::WireError;
 
 use super::admin_page;
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
 
 /// A replica's self-reported state. Other fields of the response are ignored.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]

@@ -8,9 +8,9 @@ use wire::requests;
 
 use super::client::send;
 use super::versions;
-use crate::deadline::Deadline;
-use crate::node::NodeSpec;
-use crate::not_done::NotDone;
+use crate::nodes::node::NodeSpec;
+use crate::shared::deadline::Deadline;
+use crate::shared::not_done::NotDone;
 
 const BACKOFF: Duration = Duration::from_millis(200);
 const MAX_THROTTLED_ATTEMPTS: usize = 20;

@@ -14,8 +14,8 @@ use super::client::{REQUEST_TIMEOUT, send};
 use super::identities::id_of;
 use super::retries::{Retries, should_retry_write};
 use super::versions;
-use crate::node::NodeSpec;
-use crate::not_done::NotDone;
+use crate::nodes::node::NodeSpec;
+use crate::shared::not_done::NotDone;
 
 /// Broker-side request timeout.
 const TIMEOUT_MS: i32 = 8_000;

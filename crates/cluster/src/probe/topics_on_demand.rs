@@ -10,8 +10,8 @@ use super::client::send;
 use super::retries::Retries;
 use super::topics::TopicSpec;
 use super::versions;
-use crate::node::NodeSpec;
-use crate::not_done::NotDone;
+use crate::nodes::node::NodeSpec;
+use crate::shared::not_done::NotDone;
 
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 

@@ -8,8 +8,8 @@ use super::client::{REQUEST_TIMEOUT, send};
 use super::log_scan::scan_log;
 use super::offsets::{LogOffset, read, request};
 use super::view::{View, partition_view};
-use crate::batches::read_transactional;
-use crate::node::NodeSpec;
+use crate::nodes::node::NodeSpec;
+use crate::shared::batches::read_transactional;
 
 /// From version 5 on, a new leader returns an error instead of a stale offset (KIP-207).
 const LIST_OFFSETS: Versions = 5..=7;

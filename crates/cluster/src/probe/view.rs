@@ -15,7 +15,7 @@ use super::client::{REQUEST_TIMEOUT, send};
 use super::identities::{self, Identities};
 use super::quorum::quorum_within;
 use super::{versions, zookeeper};
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 
 /// Shorter timeout for callers that poll frequently.
 const QUICK_TIMEOUT: Duration = Duration::from_millis(300);

@@ -10,7 +10,7 @@ use wire::{Pool, requests};
 
 use super::client::{observer_address, request_timeout};
 use super::versions;
-use crate::node::{NodeName, NodeSpec};
+use crate::nodes::node::{NodeName, NodeSpec};
 
 const LEADER_AND_ISR: i16 = 4;
 const MAX_QUERIED: usize = 3;

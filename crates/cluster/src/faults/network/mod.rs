@@ -1,0 +1,13 @@
+//! Injects and verifies network faults between nodes and clients: partitions, impairments and rate
+//! limits.
+
+mod cut;
+mod impair;
+mod link_probe;
+mod links;
+mod speed;
+
+pub use crate::mechanisms::impairer::{Done, Impairer, Impairment};
+pub use cut::{Cut, Endpoint, Plane};
+pub use impair::Measured;
+pub use links::{LinkReport, Network, Passes, Repaired, RepairedLink};

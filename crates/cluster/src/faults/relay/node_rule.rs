@@ -1,0 +1,227 @@
+//! Rules for messages between nodes.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::str::FromStr;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::ApiKey;
+use serde::{Serialize, Serializer};
+use wire::error_name;
+
+use super::api::{Api, method_key};
+use super::error_response;
+use super::rule::{ClientAction, ErrorCode, ProxyRule, Side};
+use crate::faults::network::Endpoint;
+use crate::nodes::node::NodeName;
+
+/// The errors that a controller may return for `AlterPartition` (R14 to R16).
+const REFUSALS: [Refusal; 6] = [
+    Refusal(ResponseError::InvalidUpdateVersion),
+    Refusal(ResponseError::FencedLeaderEpoch),
+    Refusal(ResponseError::InvalidRequest),
+    Refusal(ResponseError::IneligibleReplica),
+    Refusal(ResponseError::OperationNotAttempted),
+    Refusal(ResponseError::UnknownServerError),
+];
+
+/// An API to match, or a wildcard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Message(Api);
+
+#[doc(hidden)]
+impl Message {
+    pub const ANY: Self = Self(Api::Any);
+    pub const QUORUM: Self = Self(Api::Quorum);
+    pub const FETCH: Self = Self(Api::Key(ApiKey::Fetch));
+    pub const ALTER_PARTITION: Self = Self(Api::Key(ApiKey::AlterPartition));
+    pub const BROKER_HEARTBEAT: Self = Self(Api::Key(ApiKey::BrokerHeartbeat));
+    #[doc(hidden)]
+    pub const BROKER_REGISTRATION: Self = Self(Api::Key(ApiKey::BrokerRegistration));
+
+    /// Returns true for an HTTP method, which only the requests to a service have.
+    pub const fn is_method(self) -> bool {
+        matches!(self.0, Api::Method(_))
+    }
+}
+
+impl Message {
+    /// Returns the wildcard and the APIs that every cluster uses.
+    pub fn all() -> impl Iterator<Item = Self> {
+        use ApiKey::{AlterPartition, BrokerHeartbeat, BrokerRegistration, Fetch};
+        let apis = [Fetch, AlterPartition, BrokerHeartbeat, BrokerRegistration].map(Api::Key);
+        [Api::Any].into_iter().chain(apis).map(Self)
+    }
+
+    /// Returns the APIs for which the proxy can build an error response.
+    #[doc(hidden)]
+    pub fn rejectable() -> impl Iterator<Item = Self> {
+        error_response::FOR_NODES.iter().map(|(api, _)| Self(Api::Key(*api)))
+    }
+
+    /// Returns the errors that a correct node may return: without executing the request for
+    /// [`Side::Requests`], and after executing it for [`Side::Answers`]. The sender must retry after
+    /// the first one.
+    #[doc(hidden)]
+    pub fn plausible_errors(self, side: Side) -> Vec<ErrorCode> {
+        use {ApiKey as A, ResponseError as E};
+        let (Api::Key(api), true) = (self.0, Self::rejectable().any(|it| it == self)) else {
+            return Vec::new();
+        };
+        let errors: &[E] = match (api, side) {
+            (A::AlterPartition, Side::Requests) => {
+                return REFUSALS.into_iter().rev().map(ErrorCode::from).collect();
+            }
+            (A::AlterPartition, Side::Answers) => &[E::UnknownServerError],
+            (A::Fetch | A::ListOffsets | A::OffsetForLeaderEpoch, _) => {
+                &[E::NotLeaderOrFollower, E::KafkaStorageError]
+            }
+            (A::WriteTxnMarkers, Side::Requests) => &[E::NotLeaderOrFollower, E::NotEnoughReplicas],
+            (A::AddPartitionsToTxn, _) => &[E::CoordinatorNotAvailable, E::NotCoordinator],
+            // KRaft's network layer reports a lost connection with this error.
+            (
+                A::Vote
+                | A::BeginQuorumEpoch
+                | A::EndQuorumEpoch
+                | A::FetchSnapshot
+                | A::UpdateRaftVoter,
+                _,
+            ) => &[E::BrokerNotAvailable],
+            (_, Side::Requests) => &[E::NotController, E::RequestTimedOut],
+            (_, Side::Answers) => &[E::RequestTimedOut],
+        };
+        errors.iter().copied().map(ErrorCode).collect()
+    }
+}
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+impl FromStr for Message {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        method_key(text).map_or_else(|| text.parse(), |key| Ok(Api::Method(key))).map(Self)
+    }
+}
+
+/// An error that the proxy returns on behalf of a request's recipient.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Refusal(ResponseError);
+
+impl fmt::Display for Refusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&error_name(self.0))
+    }
+}
+
+impl FromStr for Refusal {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        REFUSALS.into_iter().find(|error| error.to_string() == text).ok_or_else(|| {
+            let names = REFUSALS.map(|error| error.to_string()).join(", ");
+            format!("unknown error code `{text}`; expected one of: {names}")
+        })
+    }
+}
+
+/// The fault to apply to a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RelayAction {
+    /// Holds the message until the rule is removed, then forwards it.
+    Hold,
+    /// Drops the message and closes the connection.
+    Lose,
+    /// Responds with this error instead of forwarding the request.
+    Refuse(Refusal),
+}
+
+/// A fault for matching messages from any node in `from` to any node in `to`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Rule {
+    pub action: RelayAction,
+    pub side: Side,
+    pub message: Message,
+    pub from: BTreeSet<NodeName>,
+    pub to: BTreeSet<NodeName>,
+    /// Number of initial matches to let through.
+    pub spared: u64,
+}
+
+impl fmt::Display for Rule {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&ProxyRule::from(self.clone()).recorded_text())
+    }
+}
+
+impl Serialize for Rule {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_str(self)
+    }
+}
+
+impl From<Refusal> for ErrorCode {
+    fn from(refusal: Refusal) -> Self {
+        Self(refusal.0)
+    }
+}
+
+impl From<Rule> for ProxyRule {
+    fn from(Rule { action, side, message, from, to, spared }: Rule) -> Self {
+        let action = match action {
+            RelayAction::Hold => ClientAction::Hold,
+            RelayAction::Refuse(error) if side == Side::Requests => {
+                ClientAction::Reject(error.into())
+            }
+            RelayAction::Lose | RelayAction::Refuse(_) => ClientAction::Drop,
+        };
+        Self { skip: spared, ..Self::between_nodes(action, side, message, [from, to]) }
+    }
+}
+
+impl ProxyRule {
+    /// Creates a rule for all matching messages from the first set of nodes to the second.
+    pub fn between_nodes(
+        action: ClientAction,
+        side: Side,
+        message: Message,
+        ends: [BTreeSet<NodeName>; 2],
+    ) -> Self {
+        let [from, to] = ends.map(|nodes| nodes.into_iter().map(Endpoint::Node).collect());
+        Self { action, side, api: message.0, from, to, skip: 0, limit: None }
+    }
+
+    /// Formats a rule between nodes in the wording that histories store.
+    pub fn recorded_text(&self) -> String {
+        let (side, selection) = (self.side, self.selection());
+        let text = match self.action {
+            ClientAction::Hold => format!("hold {side} {selection}"),
+            ClientAction::Drop => format!("lose {side} {selection}"),
+            ClientAction::Reject(error) if side == Side::Requests && error.status().is_none() => {
+                format!("refuse {selection} with {error}")
+            }
+            _ => return self.to_string(),
+        };
+        if self.skip > 0 { format!("{text} after {}", self.skip) } else { text }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn api_and_error_names_round_trip() {
+        for message in Message::all() {
+            assert_eq!(message.to_string().parse(), Ok(message));
+        }
+        assert!("fetch".parse::<Message>().unwrap_err().contains("did you mean `Fetch`?"));
+        let refusal: Refusal = "INELIGIBLE_REPLICA".parse().unwrap();
+        assert_eq!((refusal.to_string().as_str(), refusal.0.code()), ("INELIGIBLE_REPLICA", 107));
+        assert!("NONE".parse::<Refusal>().is_err());
+    }
+}

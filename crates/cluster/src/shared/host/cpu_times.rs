@@ -1,0 +1,88 @@
+//! Measures how much of the host's CPU is used by processes outside the run.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use crate::shared::host::proc_stat::user_ticks;
+
+/// Cumulative CPU times since boot, in clock ticks.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CpuTimes {
+    /// Total time, including idle time.
+    total: u64,
+    /// Idle and iowait time.
+    idle: u64,
+    /// User, nice and steal time.
+    programs: u64,
+    /// User time of each visible process, by pid.
+    own: BTreeMap<u32, u64>,
+}
+
+impl CpuTimes {
+    /// Takes a sample, or returns `None` if `/proc` cannot be read. Inside the sandbox only the
+    /// run's processes are visible, so all other usage is external.
+    pub fn now() -> Option<Self> {
+        let own = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| {
+            let pid = entry.file_name().to_str()?.parse().ok()?;
+            Some((pid, user_ticks(pid)?))
+        });
+        Self::parsed(&fs::read_to_string("/proc/stat").ok()?, own.collect())
+    }
+
+    fn parsed(stat: &str, own: BTreeMap<u32, u64>) -> Option<Self> {
+        let fields = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace();
+        let ticks: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();
+        let [user, nice, _, idle, waiting, _, _, stolen, ..] = ticks.as_slice() else {
+            return None;
+        };
+        Some(Self {
+            // Skip the guest fields, which user time already includes.
+            total: ticks.iter().take(8).sum(),
+            idle: idle + waiting,
+            programs: user + nice + stolen,
+            own,
+        })
+    }
+
+    /// Returns the fraction of total CPU time that external processes used since `before`. Returns
+    /// `None` if the CPUs were not saturated or the interval is too short.
+    pub fn taken_by_others(&self, before: &Self) -> Option<f64> {
+        /// Above this idle fraction, the host is not saturated.
+        const MAX_IDLE: f64 = 0.05;
+        const MIN_TICKS: u64 = 20;
+        let total = self.total.checked_sub(before.total).filter(|total| *total >= MIN_TICKS)?;
+        let idle = self.idle.saturating_sub(before.idle);
+        if idle as f64 > total as f64 * MAX_IDLE {
+            return None;
+        }
+        let own = self
+            .own
+            .iter()
+            .map(|(pid, ticks)| ticks.saturating_sub(before.own.get(pid).copied().unwrap_or(0)));
+        let programs = self.programs.saturating_sub(before.programs);
+        Some(programs.saturating_sub(own.sum()) as f64 / total as f64)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn external_cpu_share_is_reported_only_on_saturated_host() {
+        let at = |user: u64, idle: u64, own: u64| {
+            let stat = format!("cpu  {user} 0 100 {idle} 0 0 0 0 0 0\ncpu0 1 2 3\n");
+            CpuTimes::parsed(&stat, [(7, own)].into()).unwrap()
+        };
+        let before = at(1_000, 5_000, 300);
+        assert_eq!(at(1_200, 5_000, 350).taken_by_others(&before), Some(0.75));
+        assert_eq!(at(1_200, 5_000, 500).taken_by_others(&before), Some(0.0));
+        assert_eq!(
+            at(1_200, 5_100, 350).taken_by_others(&before),
+            None,
+            "the CPUs were one third idle"
+        );
+        assert_eq!(before.taken_by_others(&before), None);
+        assert!(CpuTimes::now().is_some());
+    }
+}
