@@ -2,7 +2,7 @@
 //!
 //! Nodes can have different values. Kafka's controller uses its own, and the in-repo controller the
 //! lowest `min.insync.replicas` of the replicas. A value is therefore a range over all of those nodes,
-//! and each rule uses the end that accuses nobody wrongly.
+//! and each rule uses the bound that cannot cause a false positive.
 
 use std::collections::BTreeMap;
 
