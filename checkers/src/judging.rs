@@ -13,6 +13,7 @@ use crate::model::order::Orders;
 use crate::registry::{built_in, crashed};
 use crate::situations;
 use crate::stats::{self, PartitionStats, Readers};
+use crate::verdict::sentence::Sentence;
 use crate::verdict::stats::Stats;
 use crate::verdict::{Verdict, citations, event_times, exhaustive};
 
@@ -72,8 +73,9 @@ pub fn check_with_allowing(
         Err(panic) => verdict = crashed(verdict, "situations", &*panic),
     }
     match stats {
-        Ok(stats) => {
-            verdict.stats = stats;
+        Ok((stats, warnings)) => {
+            let warnings = warnings.into_iter().map(|it| verdict.sentences.add(it)).collect();
+            verdict.stats = Stats { warnings, ..stats };
             citations::cite(&mut verdict, history);
             verdict
         }
@@ -81,9 +83,9 @@ pub fn check_with_allowing(
     }
 }
 
-/// Computes findings and statistics together, so that each version order is built only once. A
-/// panic in the statistics does not discard the findings.
-fn analyze(history: &History) -> (Vec<Findings>, thread::Result<Stats>) {
+/// Computes findings, statistics and warnings together, so that each version order is built only
+/// once. A panic in the statistics does not discard the findings.
+fn analyze(history: &History) -> (Vec<Findings>, thread::Result<(Stats, Vec<Sentence>)>) {
     let (orders, readers) = parallel::join(|| Orders::new(history), || Readers::new(history));
     let partitions = orders.map(|order| {
         (built_in(history).check_partition(order), catch(|| PartitionStats::new(order, &readers)))
@@ -96,7 +98,8 @@ fn analyze(history: &History) -> (Vec<Findings>, thread::Result<Stats>) {
             for partition in partition_stats {
                 partition?.add_to(&mut stats);
             }
-            Ok(stats)
+            let warnings = catch(|| stats::warnings(history, &stats))?;
+            Ok((stats, warnings))
         },
     )
 }

@@ -108,6 +108,7 @@ pub mod internal {
     pub use crate::verdict::ledger::{counted, first_of, is_zero, listed};
     pub use crate::verdict::names::{DECISIONS_COMPLETE, SCENARIO_STEPS};
     pub use crate::verdict::pairs::Pairs;
+    pub use crate::verdict::sentence::Sentences;
     pub use crate::windows::{CheckedWindow, check_in_windows};
 
     pub mod diagnosis {

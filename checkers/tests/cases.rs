@@ -291,6 +291,13 @@ fn consistent(path: &Path, verdict: &Verdict) -> Result<(), String> {
     if verdict.valid == Validity::Unknown && !unknown && verdict.anomalies.is_empty() {
         return Err("unknown without a reason".to_owned());
     }
+    let history = fs::read_to_string(path).map_err(|error| error.to_string())?;
+    let checks = verdict.checks.values().filter_map(|check| check.reason.as_ref());
+    for text in verdict.reasons().iter().chain(checks).chain(&verdict.stats.warnings) {
+        if verdict.with_lines(text).contains("index ") && !history.contains("index ") {
+            return Err(format!("`{text}` has a citation that is only text"));
+        }
+    }
     let json = serde_json::to_string(&verdict).map_err(|error| error.to_string())?;
     let again: Verdict = serde_json::from_str(&json).map_err(|error| error.to_string())?;
     if &again != verdict {

@@ -66,17 +66,16 @@ fn survival(order: &PartitionOrder<'_>, findings: &mut Findings) {
         findings.ledger.count(state);
     }
     if let Some(missed) = records.iter().find(|record| matches!(record.fate, Fate::Missed(_))) {
-        findings.unknown(Class::Safety, example(order, missed).text);
+        findings.unknown(Class::Safety, example(order, missed).sentence());
     }
     let mut undumped = records.iter().filter(|record| matches!(record.fate, Fate::NotInDump));
     if let Some(first) = undumped.next() {
         let reason = format!(
-            "{} The dump lacks {} that consumers read; dump the whole partition, or narrow the \
+            " The dump lacks {} that consumers read; dump the whole partition, or narrow the \
              window with --since, --until or --offsets",
-            example(order, first).text,
             counted(1 + undumped.count() as u64, "record"),
         );
-        findings.unknown(Class::Safety, reason);
+        findings.unknown(Class::Safety, example(order, first).sentence().then(reason));
     }
     let unread = records.iter().filter(|record| matches!(record.fate, Fate::Unread)).count();
     if unread > 0 {

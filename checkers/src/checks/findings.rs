@@ -13,6 +13,7 @@ use crate::verdict::gaps::GapOrigin;
 use crate::verdict::guarantees::VisibilityEvidence;
 use crate::verdict::lane_report::LaneReport;
 use crate::verdict::ledger::Ledger;
+use crate::verdict::sentence::{Sentence, Sentences};
 use crate::verdict::{Anomaly, Example, Validity};
 
 /// The anomalies, check results and ledger counts collected by one checker.
@@ -20,13 +21,15 @@ use crate::verdict::{Anomaly, Example, Validity};
 pub(crate) struct Findings {
     found: BTreeMap<(&'static str, Class), Found>,
     /// Reasons why a class could not be decided, one sentence each.
-    unknown: Vec<(Class, String)>,
+    unknown: Vec<(Class, Sentence)>,
     /// The first inconclusive evaluation by check id and class. `checks` holds only the worst
     /// status, and allowing a check's failure must not waive its missing evidence.
-    inconclusive: BTreeMap<(String, Class), String>,
+    inconclusive: BTreeMap<(String, Class), Sentence>,
     /// The origins of `unknown` and `inconclusive`.
     origins: BTreeSet<(Class, GapOrigin)>,
     pub(crate) checks: BTreeMap<String, CheckReport>,
+    /// The values of the reasons in `checks`.
+    pub(crate) sentences: Sentences,
     pub(crate) ledger: Ledger,
     pub(crate) visibility: VisibilityEvidence,
     pub(crate) waivers: Waivers,
@@ -121,14 +124,19 @@ impl Findings {
     }
 
     /// Records why `class` could not be decided.
-    pub(crate) fn unknown(&mut self, class: Class, reason: String) {
+    pub(crate) fn unknown(&mut self, class: Class, reason: impl Into<Sentence>) {
         self.unknown_due_to(GapOrigin::Unexplained, class, reason);
     }
 
     /// Like [`Findings::unknown`], if the history shows what caused the gap.
-    pub(crate) fn unknown_due_to(&mut self, origin: GapOrigin, class: Class, reason: String) {
+    pub(crate) fn unknown_due_to(
+        &mut self,
+        origin: GapOrigin,
+        class: Class,
+        reason: impl Into<Sentence>,
+    ) {
         self.origins.insert((class, origin));
-        self.unknown.push((class, reason));
+        self.unknown.push((class, reason.into()));
     }
 
     /// Records that check `id` observed the expected behaviour.
@@ -137,12 +145,12 @@ impl Findings {
     }
 
     /// Records that check `id` does not apply to this run.
-    pub(crate) fn skipped(&mut self, id: &str, class: Class, reason: String) {
-        self.check(id, CheckReport { status: CheckStatus::Skipped, class, reason: Some(reason) });
+    pub(crate) fn skipped(&mut self, id: &str, class: Class, reason: impl Into<Sentence>) {
+        self.check_due_to(id, CheckStatus::Skipped, class, reason.into());
     }
 
     /// Records that check `id` could not be completed, which makes `class` unknown.
-    pub(crate) fn inconclusive(&mut self, id: &str, class: Class, reason: String) {
+    pub(crate) fn inconclusive(&mut self, id: &str, class: Class, reason: impl Into<Sentence>) {
         self.inconclusive_due_to(GapOrigin::Unexplained, id, class, reason);
     }
 
@@ -152,12 +160,12 @@ impl Findings {
         origin: GapOrigin,
         id: &str,
         class: Class,
-        reason: String,
+        reason: impl Into<Sentence>,
     ) {
+        let reason = reason.into();
         self.origins.insert((class, origin));
         self.inconclusive.entry((id.to_owned(), class)).or_insert_with(|| reason.clone());
-        let status = CheckStatus::Inconclusive;
-        self.check(id, CheckReport { status, class, reason: Some(reason) });
+        self.check_due_to(id, CheckStatus::Inconclusive, class, reason);
     }
 
     /// Records that check `id` found one occurrence of `anomaly`.
@@ -178,6 +186,11 @@ impl Findings {
         self.check(id, CheckReport { status: CheckStatus::Failed, class, reason: None });
     }
 
+    fn check_due_to(&mut self, id: &str, status: CheckStatus, class: Class, reason: Sentence) {
+        let reason = Some(self.sentences.add(reason));
+        self.check(id, CheckReport { status, class, reason });
+    }
+
     fn check(&mut self, id: &str, report: CheckReport) {
         if self.checks.get(id).is_none_or(|known| known.status < report.status) {
             self.checks.insert(id.to_owned(), report);
@@ -193,7 +206,7 @@ impl Findings {
             if check.class != Class::Safety && check.status == CheckStatus::Failed {
                 check.status = CheckStatus::Inconclusive;
                 check.reason = Some(problem.to_owned());
-                self.inconclusive.insert((id.clone(), check.class), problem.to_owned());
+                self.inconclusive.insert((id.clone(), check.class), problem.into());
             }
         }
     }
@@ -245,6 +258,7 @@ impl Findings {
         }
         self.origins.extend(other.origins);
         self.unknown.extend(other.unknown);
+        self.sentences.append(other.sentences);
         self.ledger.append(other.ledger);
         self.visibility.append(other.visibility);
         self.waivers.append(other.waivers);
@@ -255,11 +269,11 @@ impl Findings {
     }
 
     /// Returns every reason for an unknown result, with the class that it affects.
-    pub(crate) fn undecided(&self) -> impl Iterator<Item = (Class, String)> {
-        let checks = self
-            .inconclusive
-            .iter()
-            .map(|((id, class), reason)| (*class, format!("check {id} is inconclusive: {reason}")));
+    pub(crate) fn undecided(&self) -> impl Iterator<Item = (Class, Sentence)> {
+        let checks = self.inconclusive.iter().map(|((id, class), reason)| {
+            let start = Sentence::new(format!("check {id} is inconclusive: "));
+            (*class, start.of_kind(reason.kind).then(reason.clone()))
+        });
         self.unknown.iter().cloned().chain(checks)
     }
 
@@ -385,7 +399,7 @@ mod tests {
     fn allowed_failure_does_not_hide_inconclusive_evaluation() {
         let fail: fn(&mut Findings) =
             |to| to.failed("c", Class::Liveness, AnomalyKind::Custom("a"), Example::default);
-        let time_out: fn(&mut Findings) = |to| to.inconclusive("c", Class::Liveness, "t".into());
+        let time_out: fn(&mut Findings) = |to| to.inconclusive("c", Class::Liveness, "t");
         for (evaluations, allowed, expected) in [
             ([fail, time_out], "a", Unknown),
             ([time_out, fail], "a", Unknown),

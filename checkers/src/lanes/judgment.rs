@@ -56,6 +56,7 @@ impl LaneResult {
             check: it.id(),
             anomaly: it.signature.rule.anomaly().name().to_owned(),
             text: it.text,
+            ops: it.indices,
         });
         let waived = lane.waived.keys().filter_map(|it| it.record);
         LaneReport {

@@ -12,6 +12,7 @@ use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "events.classified";
 
@@ -126,15 +127,17 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     if unknown.is_empty() {
         return;
     }
-    let names = unknown.iter().take(MAX_NAMES);
-    let mut names: Vec<String> =
-        names.map(|(name, index)| format!("`{}` (index {index})", printable(name))).collect();
-    names
-        .extend((unknown.len() > MAX_NAMES).then(|| format!("{} more", unknown.len() - MAX_NAMES)));
-    let reason = format!("no checker reads the events {}", names.join(", "));
+    let mut reason = Sentence::new("no checker reads the events");
+    for (position, (name, index)) in unknown.iter().take(MAX_NAMES).enumerate() {
+        let separator = if position == 0 { "" } else { "," };
+        reason = reason.then(format!("{separator} `{}`", printable(name))).at(*index);
+    }
+    if unknown.len() > MAX_NAMES {
+        reason = reason.then(format!(", {} more", unknown.len() - MAX_NAMES));
+    }
     if history.run_config.is_some() && !history.source.is_imported() {
         let remedy = "check the history with the release that recorded it";
-        findings.inconclusive(CHECK, Class::Safety, format!("{reason}; {remedy}"));
+        findings.inconclusive(CHECK, Class::Safety, reason.then("; ").then(remedy));
     } else {
         findings.skipped(CHECK, Class::Safety, reason);
     }

@@ -185,7 +185,7 @@ impl Suite<'_> {
             let report = verdict.checkers.entry(name.to_owned()).or_default();
             report.valid = report.valid.merge(findings.valid());
             report.anomalies.extend(findings.names());
-            report.reasons.extend(findings.undecided().map(|(_, reason)| reason));
+            report.reasons.extend(findings.undecided().map(|(_, it)| verdict.sentences.add(it)));
             findings
         };
         let mut all = Findings::default();
@@ -216,6 +216,7 @@ impl Suite<'_> {
         verdict.valid = all.valid();
         verdict.classes = all.classes();
         verdict.checks = std::mem::take(&mut all.checks);
+        verdict.sentences.append(std::mem::take(&mut all.sentences));
         verdict.ledger = Some(std::mem::take(&mut all.ledger));
         verdict.permissions = std::mem::take(&mut all.waivers).into_report();
         verdict.lanes = std::mem::take(&mut all.lanes);
@@ -223,6 +224,7 @@ impl Suite<'_> {
         verdict.anomalies = all.into_anomalies();
         verdict.update_guarantees(evidence);
         former_checkers::add_former_checkers(&mut verdict, history);
+        verdict.prune_sentences();
         verdict
     }
 }

@@ -10,6 +10,7 @@ use super::availability::{longest_cluster_gap, longest_partition_gap};
 use super::lag;
 use crate::algorithms::parallel::{join, map_parallel};
 use crate::model::order::PartitionOrder;
+use crate::verdict::sentence::Sentence;
 use crate::verdict::stats::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,
 };
@@ -50,14 +51,11 @@ impl PartitionStats {
     }
 }
 
-/// Computes the statistics of a history, except for [`PartitionStats`].
+/// Computes the statistics of a history, except for [`PartitionStats`] and the [`warnings`].
 pub(crate) fn measure(history: &History) -> Stats {
-    let attempts = history.all_faults().attempts.iter();
-    let mut windows: Vec<&Fault> =
-        attempts.filter(|fault| fault.outcome() == Some(FaultOutcome::Installed)).collect();
-    windows.sort_by_key(|fault| fault.injected());
+    let windows = installed_faults(history);
     let (by_f, availability) = join(|| by_function(history), || longest_cluster_gap(history));
-    let timed_out = by_f.get("send").filter(|_| windows.is_empty()).and_then(timed_out_sends);
+
     Stats {
         events: history.events,
         operations: history.operations.len() as u64,
@@ -68,18 +66,30 @@ pub(crate) fn measure(history: &History) -> Stats {
         realtime_lag: None,
         keys: BTreeMap::new(),
         fault_windows: map_parallel(&windows, |fault| window(history, fault)),
-        warnings: history
-            .warnings
-            .iter()
-            .cloned()
-            .chain(
-                windows.iter().copied().filter(|fault| fault.end() == Moment::NEVER).map(unhealed),
-            )
-            .chain(late_sends(history))
-            .chain(timed_out)
-            .chain(busy(history))
-            .collect(),
+        warnings: Vec::new(),
     }
+}
+
+fn installed_faults(history: &History) -> Vec<&Fault> {
+    let attempts = history.all_faults().attempts.iter();
+    let mut faults: Vec<&Fault> =
+        attempts.filter(|fault| fault.outcome() == Some(FaultOutcome::Installed)).collect();
+    faults.sort_by_key(|fault| fault.injected());
+    faults
+}
+
+/// Returns the warnings about a history with the statistics `stats`.
+pub(crate) fn warnings(history: &History, stats: &Stats) -> Vec<Sentence> {
+    let faults = installed_faults(history);
+    let timed_out = stats.by_f.get("send").filter(|_| faults.is_empty()).and_then(timed_out_sends);
+    let of_reader = history.warnings.iter().enumerate().map(|(position, text)| {
+        Sentence::citing(text, history.warning_events.get(&position).copied().as_slice())
+    });
+    let of_load = [late_sends(history), timed_out, busy(history)];
+    of_reader
+        .chain(faults.into_iter().filter(|fault| fault.end() == Moment::NEVER).map(unhealed))
+        .chain(of_load.into_iter().flatten().map(Sentence::new))
+        .collect()
 }
 
 /// Returns a warning if CPU contention on the host makes the latencies unreliable.
@@ -132,17 +142,15 @@ fn ended(fault: &Fault) -> Option<(u64, u64)> {
     fault.heals.last().map(|heal| (heal.at.index, heal.at.time_ns))
 }
 
-fn unhealed(fault: &Fault) -> String {
-    let index = fault.injected().index;
+fn unhealed(fault: &Fault) -> Sentence {
     let how = match ended(fault) {
-        Some((index, _)) => format!("could not be healed (index {index})"),
-        None => "was never healed".to_owned(),
+        Some((index, _)) => Sentence::new(", could not be healed").at(index),
+        None => ", was never healed".into(),
     };
-    format!(
-        "fault {} ({}), injected at index {index}, {how}",
-        fault.id.unwrap_or_default(),
-        fault.name
-    )
+    let (id, name) = (fault.id.unwrap_or_default(), &fault.name);
+    Sentence::new(format!("fault {id} ({name}), injected at "))
+        .cite(fault.injected().index)
+        .then(how)
 }
 
 impl Outcomes {

@@ -7,4 +7,4 @@ mod measure;
 pub(crate) use availability::keep_longer;
 pub use availability::{GapTracker, cluster_gaps, partition_gaps};
 pub(crate) use lag::Readers;
-pub(crate) use measure::{DIGITS, PartitionStats, measure, quantiles};
+pub(crate) use measure::{DIGITS, PartitionStats, measure, quantiles, warnings};

@@ -6,6 +6,7 @@ use history::source::Origin;
 use history::{History, Outcome};
 
 use crate::verdict::Verdict;
+use crate::verdict::sentence::Part;
 use crate::verdict::stats::Stats;
 
 pub(crate) fn cite(verdict: &mut Verdict, history: &History) {
@@ -15,15 +16,14 @@ pub(crate) fn cite(verdict: &mut Verdict, history: &History) {
     }
     verdict.inputs.clone_from(&source.info.files);
     for example in verdict.anomalies.values_mut().flat_map(|anomaly| &mut anomaly.examples) {
-        example.text = source.cite(&example.text);
         example.ids = example.values.iter().map(|value| source.id(*value).into_owned()).collect();
         example.sources = example.ops.iter().filter_map(|index| source.location(*index)).collect();
         example.sources.dedup();
     }
-    let reasons = verdict.checkers.values_mut().flat_map(|report| &mut report.reasons);
-    for text in reasons.chain(&mut verdict.stats.warnings) {
-        *text = source.cite(text);
-    }
+    verdict.rewrite(|part| match part {
+        Part::Event(index) => source.location(index).map_or(Part::Event(index), Part::Text),
+        Part::Text(text) => Part::Text(source.with_ids(&text)),
+    });
     remove_unmeasured(&mut verdict.stats, history);
 }
 
@@ -49,17 +49,4 @@ fn remove_unmeasured(stats: &mut Stats, history: &History) {
             stats.partition_availability.clear();
         }
     }
-}
-
-/// Replaces each `index N` in `text` for which `rewrite` returns a replacement.
-pub(crate) fn rewrite_citations(text: &str, rewrite: impl Fn(u64) -> Option<String>) -> String {
-    let mut parts = text.split("index ");
-    let first = parts.next().unwrap_or_default().to_owned();
-    parts.fold(first, |rewritten, part| {
-        let rest = part.trim_start_matches(|c: char| c.is_ascii_digit());
-        match part[..part.len() - rest.len()].parse().ok().and_then(&rewrite) {
-            Some(citation) => format!("{rewritten}{citation}{rest}"),
-            None => format!("{rewritten}index {part}"),
-        }
-    })
 }

@@ -6,9 +6,10 @@ use crate::verdict::class::Class;
 use crate::verdict::ledger::{Ledger, counted};
 use crate::verdict::names::{
     APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, DECISIONS_COMPLETE, EXPOSURE, IDLE_GROUPS,
-    LIBRARY_READS, LIBRARY_WRITES, NO_FAULT, NOTHING_PROCESSED, PRODUCER_ERRORS, REFERENCE,
-    SCENARIO_STEPS, TRIALS, TXN_OUTCOMES, WRITES,
+    LIBRARY_READS, LIBRARY_WRITES, PRODUCER_ERRORS, REFERENCE, SCENARIO_STEPS, TRIALS,
+    TXN_OUTCOMES, WRITES,
 };
+use crate::verdict::sentence::GapKind;
 use crate::verdict::{SHORTAGE, Validity, Verdict};
 
 /// Maximum number of anomaly names in a headline.
@@ -65,7 +66,7 @@ impl Verdict {
             {
                 return None;
             }
-            Validity::Unknown => self.application_gap(&report.reasons, ledger, &records),
+            Validity::Unknown => self.application_gap(ledger, &records),
             Validity::False if is_cluster_loss => return None,
             Validity::False if is_broken("lost-write") => {
                 format!(
@@ -118,18 +119,13 @@ impl Verdict {
         })
     }
 
-    fn application_gap(
-        &self,
-        reasons: &[String],
-        ledger: &ApplicationLedger,
-        records: &str,
-    ) -> String {
+    fn application_gap(&self, ledger: &ApplicationLedger, records: &str) -> String {
         let is_inconclusive = |check| self.checks.get(check).is_some_and(|it| it.reason.is_some());
-        if reasons.iter().any(|it| it.starts_with(NOTHING_PROCESSED)) {
+        if self.reason_of(GapKind::NothingProcessed).is_some() {
             if ledger.outputs_without_id + ledger.foreign_outputs > 0 {
                 "nothing was tested (no output matches an input of this run)".to_owned()
             } else {
-                format!("nothing was tested ({NOTHING_PROCESSED})")
+                "nothing was tested (the application processed no record)".to_owned()
             }
         } else if is_inconclusive(REFERENCE) {
             "the application's results could not be compared with a reference".to_owned()
@@ -188,6 +184,7 @@ impl Verdict {
         let is_unknown = |checker| {
             self.checkers.get(checker).is_some_and(|report| report.valid == Validity::Unknown)
         };
+        let summary = |reason: &String| self.sentences.get(reason).summary.clone();
         let idle_group = self.checkers.get(IDLE_GROUPS).and_then(|it| it.reasons.first());
         let quoted = [
             LIBRARY_WRITES,
@@ -200,7 +197,7 @@ impl Verdict {
         ];
         let quoted = quoted.into_iter().find_map(|id| {
             let check = self.checks.get(id).filter(|it| it.status == CheckStatus::Inconclusive)?;
-            check.reason.as_ref()?.split_once(": ")
+            summary(check.reason.as_ref()?)
         });
         if is_unknown(SHORTAGE) {
             "the host ran out of resources".to_owned()
@@ -211,20 +208,21 @@ impl Verdict {
         } else if ledger.unverified > 0 {
             let writes = counted(ledger.acknowledged, "acknowledged write");
             format!("{} of {writes} could not be verified", ledger.unverified)
-        } else if let Some((summary, _)) = quoted {
-            summary.to_owned()
+        } else if let Some(summary) = quoted {
+            summary
         } else if is_unknown(TXN_OUTCOMES) {
             match ledger.transactions.map_or(0, |transactions| transactions.unverified) {
                 0 => "too few transactions committed".to_owned(),
                 count => format!("{} could not be verified", counted(count, "transaction")),
             }
         } else if is_unknown(EXPOSURE) {
-            let reasons = &self.checkers[EXPOSURE].reasons;
-            let has_no_fault = reasons.iter().any(|reason| reason.starts_with(NO_FAULT));
-            let missing = if has_no_fault { NO_FAULT } else { "no write was exposed to a fault" };
+            let missing = match self.reason_of(GapKind::NoFault) {
+                Some(_) => "no requested fault took effect",
+                None => "no write was exposed to a fault",
+            };
             format!("nothing was tested ({missing})")
-        } else if let Some((summary, _)) = idle_group.and_then(|reason| reason.split_once(": ")) {
-            summary.to_owned()
+        } else if let Some(summary) = idle_group.and_then(summary) {
+            summary
         } else {
             let unknown = self.classes.iter().filter(|(_, valid)| **valid == Validity::Unknown);
             let names: Vec<&str> = unknown.map(|(class, _)| class.name()).collect();

@@ -34,6 +34,9 @@ pub struct FailedLaneCheck {
     pub check: String,
     pub anomaly: String,
     pub text: String,
+    /// The events that `text` cites. Empty in verdicts stored by earlier releases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ops: Vec<u64>,
 }
 
 /// The evidence that a lane lacks.

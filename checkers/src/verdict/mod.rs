@@ -14,6 +14,7 @@ pub(crate) mod lane_report;
 pub(crate) mod ledger;
 pub(crate) mod names;
 pub(crate) mod pairs;
+pub(crate) mod sentence;
 pub(crate) mod situation_report;
 pub(crate) mod stats;
 pub(crate) mod used_permission;
@@ -31,6 +32,7 @@ use crate::verdict::gaps::Gap;
 use crate::verdict::guarantees::{Durability, Visibility};
 use crate::verdict::lane_report::LaneReport;
 use crate::verdict::ledger::Ledger;
+use crate::verdict::sentence::{GapKind, Part, Sentence, Sentences};
 use crate::verdict::situation_report::SituationReport;
 use crate::verdict::stats::Stats;
 use crate::verdict::used_permission::UsedPermission;
@@ -139,6 +141,10 @@ pub struct Verdict {
     /// The origin of each unknown result. Empty in verdicts stored by earlier releases.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub gaps: BTreeSet<Gap>,
+    /// The kinds and citations of the reasons and warnings. Empty in verdicts stored by earlier
+    /// releases.
+    #[serde(default, skip_serializing_if = "Sentences::is_empty")]
+    pub sentences: Sentences,
     /// The result of each lane, by name. Empty in verdicts stored by earlier releases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lanes: Vec<LaneReport>,
@@ -165,6 +171,56 @@ impl Verdict {
     /// Returns all checkers' reasons for an unknown result, one sentence each.
     pub fn reasons(&self) -> Vec<String> {
         reasons(&self.checkers)
+    }
+
+    /// Returns one of its reasons or warnings for display, with `line N` for each cited event.
+    pub fn with_lines(&self, text: &str) -> String {
+        self.sentences.get(text).into_owned().with_lines()
+    }
+
+    /// Returns [`Verdict::reasons`] for display.
+    pub fn reasons_with_lines(&self) -> Vec<String> {
+        self.reasons().iter().map(|reason| self.with_lines(reason)).collect()
+    }
+
+    /// Returns the warnings for display.
+    pub fn warnings_with_lines(&self) -> Vec<String> {
+        self.stats.warnings.iter().map(|warning| self.with_lines(warning)).collect()
+    }
+
+    /// Returns the reason for display, if a scenario ended at a step whose condition was never met.
+    pub fn unmet_step(&self) -> Option<String> {
+        self.reason_of(GapKind::UnmetStep).map(|reason| self.with_lines(reason))
+    }
+
+    fn reason_of(&self, kind: GapKind) -> Option<&String> {
+        let mut reasons = self.checkers.values().flat_map(|report| &report.reasons);
+        reasons.find(|reason| self.sentences.get(reason).kind == kind)
+    }
+
+    /// Converts the parts of every example, reason and warning.
+    pub(crate) fn rewrite(&mut self, convert: impl Fn(Part) -> Part) {
+        // An allowed occurrence also cites the cause of its permission.
+        let causes: Vec<u64> = self.permissions.iter().filter_map(|it| it.evidence).collect();
+        for example in self.anomalies.values_mut().flat_map(|anomaly| &mut anomaly.examples) {
+            let events = [example.ops.as_slice(), causes.as_slice()].concat();
+            example.text = Sentence::citing(&example.text, &events).map(&convert).to_string();
+        }
+        self.rewrite_sentences(convert);
+    }
+
+    /// Drops the sentences whose text the verdict does not have.
+    pub(crate) fn prune_sentences(&mut self) {
+        self.rewrite_sentences(|part| part);
+    }
+
+    fn rewrite_sentences(&mut self, convert: impl Fn(Part) -> Part) {
+        let reasons = self.checkers.values_mut().flat_map(|report| &mut report.reasons);
+        let texts = reasons
+            .chain(self.checks.values_mut().filter_map(|check| check.reason.as_mut()))
+            .chain(self.visibility.iter_mut().filter_map(|it| it.reason.as_mut()))
+            .chain(&mut self.stats.warnings);
+        self.sentences.rewrite(texts, convert);
     }
 }
 
@@ -223,6 +279,11 @@ pub struct Example {
 impl Example {
     pub(crate) fn new(key: &str, text: String) -> Self {
         Self { key: Some(key.to_owned()), text, ..Self::default() }
+    }
+
+    /// Returns the text, as part of a reason.
+    pub(crate) fn sentence(&self) -> Sentence {
+        Sentence::citing(&self.text, &self.ops)
     }
 
     pub(crate) fn offsets(mut self, offsets: impl IntoIterator<Item = i64>) -> Self {

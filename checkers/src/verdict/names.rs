@@ -1,4 +1,4 @@
-//! The checker names, check IDs and reasons that a verdict's summaries look up.
+//! The checker names and check IDs that a verdict's summaries look up.
 
 pub(crate) const APPLICATION: &str = "application";
 pub(crate) const CLIENT_DRIVER: &str = "client-driver";
@@ -18,9 +18,4 @@ pub(crate) const PRODUCER_ERRORS: &str = "records.producer-errors";
 pub const SCENARIO_STEPS: &str = "coverage.scenario-steps";
 pub(crate) const TRIALS: &str = "coverage.trials";
 pub(crate) const WRITES: &str = "coverage.writes";
-
-/// The start of the reason if no fault was verified.
-pub(crate) const NO_FAULT: &str = "no requested fault took effect";
-/// The start of the reason if no output has a known id.
-pub(crate) const NOTHING_PROCESSED: &str = "the application processed no record";
 pub(crate) const RAW_FETCH: &str = "raw-fetch";

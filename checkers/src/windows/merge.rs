@@ -1,7 +1,8 @@
 //! Combines the verdicts of windows, and makes them cite the indices of the whole history.
 
 use crate::verdict::anomaly::AnomalyKind;
-use crate::verdict::citations::rewrite_citations;
+
+use crate::verdict::sentence::Part;
 use crate::verdict::used_permission::{UsedPermission, merge_permissions};
 use crate::verdict::{MAX_EXAMPLES, Validity, Verdict};
 
@@ -34,7 +35,12 @@ pub(super) fn add_inversion(total: &mut Verdict, mut part: Verdict, origins: &[u
     add(total, part, origins);
 }
 
-fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
+fn add(total: &mut Verdict, mut part: Verdict, origins: &[u64]) {
+    part.rewrite(|it| match it {
+        Part::Event(index) => Part::Event(origin(index, origins)),
+        text @ Part::Text(_) => text,
+    });
+    total.sentences.append(part.sentences);
     total.valid = total.valid.merge(part.valid);
     total.allowed.extend(part.allowed);
     total.ledger.get_or_insert_default().append(part.ledger.unwrap_or_default());
@@ -47,9 +53,8 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
         let known = total.classes.entry(class).or_default();
         *known = known.merge(valid);
     }
-    for (id, mut check) in part.checks {
+    for (id, check) in part.checks {
         if total.checks.get(&id).is_none_or(|known| check.status > known.status) {
-            check.reason = check.reason.map(|reason| renumber(&reason, origins, |_| true));
             total.checks.insert(id, check);
         }
     }
@@ -60,7 +65,7 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
         known.anomalies.extend(report.anomalies);
         known.anomalies.sort();
         known.anomalies.dedup();
-        for reason in report.reasons.iter().map(|reason| renumber(reason, origins, |_| true)) {
+        for reason in report.reasons {
             if known.reasons.len() < MAX_REASONS && !known.reasons.contains(&reason) {
                 known.reasons.push(reason);
             }
@@ -68,7 +73,6 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
     }
     for (name, mut anomaly) in part.anomalies {
         for example in &mut anomaly.examples {
-            example.text = renumber(&example.text, origins, |it| example.ops.contains(&it));
             example.ops = example.ops.iter().map(|index| origin(*index, origins)).collect();
             example.ops.dedup();
         }
@@ -81,13 +85,27 @@ fn add(total: &mut Verdict, part: Verdict, origins: &[u64]) {
         known.examples.truncate(MAX_EXAMPLES);
     }
     total.update_guarantees(part.visibility.unwrap_or_default().evidence);
+    total.prune_sentences();
 }
 
 fn origin(index: u64, origins: &[u64]) -> u64 {
     usize::try_from(index).ok().and_then(|index| origins.get(index)).copied().unwrap_or(index)
 }
 
-/// Rewrites the references to the events that `is_cited`, such as `index 12`.
-fn renumber(text: &str, origins: &[u64], is_cited: impl Fn(u64) -> bool) -> String {
-    rewrite_citations(text, |it| is_cited(it).then(|| format!("index {}", origin(it, origins))))
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::verdict::CheckerReport;
+    use crate::verdict::sentence::Sentence;
+
+    #[test]
+    fn reason_is_renumbered_only_outside_of_quotations() {
+        let (mut total, mut part) = (Verdict::default(), Verdict::default());
+        let reason = part.sentences.add(Sentence::new("failed").at(1_u64).then(": end index 1"));
+        let report = CheckerReport { reasons: vec![reason], ..CheckerReport::default() };
+        part.checkers.insert("a".to_owned(), report);
+        add_window(&mut total, part, &[40, 41], true);
+        assert_eq!(total.reasons(), ["failed (index 41): end index 1"]);
+        assert_eq!(total.reasons_with_lines(), ["failed (line 42): end index 1"]);
+    }
 }

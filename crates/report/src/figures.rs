@@ -137,7 +137,7 @@ pub fn figures(history: &History, verdict: &Verdict, warm_up_ms: u64) -> Figures
         errors: errors.collect(),
         warm_up_ms,
         missed_faults: Vec::new(),
-        warnings: verdict.stats.warnings.clone(),
+        warnings: verdict.warnings_with_lines(),
     }
 }
 

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::diagnosis::history_lines::{by_line, cited_by_line};
+use checkers::internal::diagnosis::history_lines::cited_by_line;
 use checkers::internal::{Verdict, counted};
 use checkers::{Anomaly, CheckerReport, Class, Example, FaultWindow, SHORTAGE, Validity};
 use history::internal::OMITTED_PREFIX;
@@ -162,8 +162,9 @@ pub fn verdict_report(verdict: &Verdict, diagnoses: &[Diagnosis], shown: Shown) 
     let (first, rest): (Vec<_>, Vec<_>) = open.partition(|(name, _)| *name == SHORTAGE);
     let reasons = |checkers: Vec<(&String, &CheckerReport)>| -> String {
         let section = |(name, result): (&String, &CheckerReport)| {
-            let paragraph =
-                |reason: &String| wrapped(&format!("{name}: {}", by_line(reason)), 2) + "\n";
+            let paragraph = |reason: &String| {
+                wrapped(&format!("{name}: {}", verdict.with_lines(reason)), 2) + "\n"
+            };
             let max = if shown == Shown::All { usize::MAX } else { MAX_REASONS };
             let mut lines: String = result.reasons.iter().take(max).map(paragraph).collect();
             if let (Shown::FirstOf(rest), more @ 1..) =
@@ -222,8 +223,8 @@ pub fn headline(verdict: &Verdict) -> String {
 
 /// Formats the verdict's warnings, one paragraph each.
 pub fn warnings(verdict: &Verdict) -> String {
-    let warnings = verdict.stats.warnings.iter();
-    warnings.map(|warning| wrapped(&format!("warning: {}", by_line(warning)), 2) + "\n").collect()
+    let warnings = verdict.warnings_with_lines().into_iter();
+    warnings.map(|warning| wrapped(&format!("warning: {warning}"), 2) + "\n").collect()
 }
 
 fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: Shown) -> String {

@@ -6,7 +6,6 @@ use std::ops::ControlFlow::Continue;
 use std::path::PathBuf;
 
 use campaign::internal::{plan_job, repeat};
-use checkers::internal::diagnosis::history_lines::by_line;
 use report::internal::page::leave_page;
 use report::internal::terminal::run_report;
 use rig::internal::plan::Plan;
@@ -227,7 +226,7 @@ fn summary(result: &ScenarioResult, plan: &Plan) -> String {
             format!("{scenario} on {system}: as expected ({})", describe(expected))
         }
         Outcome::Otherwise(what) => format!("{scenario} on {system}: NOT as expected: {what}"),
-        Outcome::Unknown(why) => format!("{scenario} on {system}: unknown: {}", by_line(why)),
+        Outcome::Unknown(why) => format!("{scenario} on {system}: unknown: {why}"),
         Outcome::Unsupported(why) => format!("{scenario} on {system}: unsupported: {why}"),
     }
 }

@@ -7,6 +7,7 @@ use crate::verdict::application_ledger::ApplicationLedger;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::names::APPLICATION_EXPOSURE;
+use crate::verdict::sentence::Sentence;
 
 pub(super) fn check(seen: &Observations<'_>, ledger: &ApplicationLedger, findings: &mut Findings) {
     let (met, all) = (ledger.incidents_while_working, ledger.incidents);
@@ -17,7 +18,7 @@ pub(super) fn check(seen: &Observations<'_>, ledger: &ApplicationLedger, finding
              faults, or omit the fault options"
         )
     });
-    match unexposed(seen).or_else(|| missed_aims(seen)).or(idle) {
+    match unexposed(seen).or_else(|| missed_aims(seen).or(idle).map(Sentence::new)) {
         Some(reason) => {
             findings.inconclusive_due_to(
                 GapOrigin::Test,
@@ -52,11 +53,11 @@ fn missed_aims(seen: &Observations<'_>) -> Option<String> {
 }
 
 /// Returns why the run does not test the application under faults, if it had any.
-fn unexposed(seen: &Observations<'_>) -> Option<String> {
+fn unexposed(seen: &Observations<'_>) -> Option<Sentence> {
     let last_fault = seen.history.all_faults().last_verified()?;
     let mut records = seen.records.iter();
     let first = records.find(|it| it.acknowledged_offset().is_some() || it.reports > 0)?;
     (first.started.index > last_fault).then(|| {
-        format!("the application got its first record after the last fault (index {last_fault})")
+        Sentence::new("the application got its first record after the last fault").at(last_fault)
     })
 }

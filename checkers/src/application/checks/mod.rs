@@ -32,7 +32,8 @@ use crate::verdict::application_ledger::ApplicationLedger;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::counted;
-use crate::verdict::names::{APPLICATION, NOTHING_PROCESSED};
+use crate::verdict::names::APPLICATION;
+use crate::verdict::sentence::{GapKind, Sentence};
 
 const DELIVERY: &str = "application.delivery";
 const ORDER: &str = "application.order";
@@ -87,7 +88,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         results::check(seen, findings);
         check_failover(seen, &resumptions, findings);
     } else {
-        findings.unknown(Class::Safety, nothing_processed(seen));
+        let reason = Sentence::new(nothing_processed(seen)).of_kind(GapKind::NothingProcessed);
+        findings.unknown(Class::Safety, reason);
     }
     findings.ledger.application = Some(ledger);
 }
@@ -238,14 +240,16 @@ fn check_evidence(fates: &Fates<'_>, ledger: &ApplicationLedger, findings: &mut 
     let unverified = gap.map(|(record, gap)| {
         let (records, id) = (counted(ledger.unverified, "record"), printable(record.id));
         let reason = describe_gap(seen, record.stream, gap);
-        format!("{records} could not be verified, starting with id {id}: {reason}")
+        Sentence::new(format!("{records} could not be verified, starting with id {id}: "))
+            .then(reason)
     });
     let pending = (ledger.pending > 0)
         .then(|| format!("the application had not reached {}", counted(ledger.pending, "record")));
     // Probes show only that the application worked before the run began.
     let is_empty = ledger.ids == ledger.unacknowledged + ledger.aborted;
     let empty = is_empty.then(|| "no input of the application was acknowledged".to_owned());
-    match seen.output_problem().or(unverified).or(pending).or(empty) {
+    let problem = seen.output_problem().map(Sentence::new);
+    match problem.or(unverified).or(pending.or(empty).map(Sentence::new)) {
         Some(reason) => findings.inconclusive(DELIVERY, Class::Safety, reason),
         None => findings.passed(DELIVERY, Class::Safety),
     }
@@ -263,14 +267,16 @@ pub(crate) fn silent_source(seen: &Observations<'_>) -> Option<Example> {
     Some(Example { ops: vec![report.index, at.index], text, ..Example::default() })
 }
 
-fn describe_gap(seen: &Observations<'_>, partition: &str, gap: Gap) -> String {
-    match gap {
+fn describe_gap(seen: &Observations<'_>, partition: &str, gap: Gap) -> Sentence {
+    Sentence::new(match gap {
         Gap::OutputRead => "the outputs were not read".to_owned(),
         Gap::InputRead => format!("the final read of {partition} does not cover it"),
         Gap::Wait(index) => {
             let wait = seen.waits.iter().find(|(at, _)| at.index == index);
             let reason = wait.and_then(|wait| unconfirmed_idleness(seen, *wait));
-            format!("it has no output, but {} (index {index})", reason.unwrap_or_default())
+            return Sentence::new("it has no output, but ")
+                .then(reason.unwrap_or_default())
+                .at(index);
         }
         Gap::Unidentified => format!("it has no output, but {}", unidentified(seen)),
         Gap::Indeterminate => {
@@ -290,7 +296,7 @@ fn describe_gap(seen: &Observations<'_>, partition: &str, gap: Gap) -> String {
         Gap::Position => {
             "without committed offsets, it may have been dropped or not yet consumed".to_owned()
         }
-    }
+    })
 }
 
 fn unidentified(seen: &Observations<'_>) -> String {
@@ -313,7 +319,7 @@ fn unidentified(seen: &Observations<'_>) -> String {
 }
 
 fn nothing_processed(seen: &Observations<'_>) -> String {
-    let mut reason = NOTHING_PROCESSED.to_owned();
+    let mut reason = "the application processed no record".to_owned();
     let detail =
         if seen.first_leftover.is_none() && (seen.without_id > 0 || !seen.foreign.is_empty()) {
             Some(unidentified(seen))

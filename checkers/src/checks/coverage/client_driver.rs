@@ -12,6 +12,7 @@ use crate::model::order::Orders;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::names::CLIENT_DRIVER;
+use crate::verdict::sentence::Sentence;
 
 pub(crate) const CHECKER: Checker = overall(CLIENT_DRIVER, &[], check);
 
@@ -26,7 +27,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         let index = last.index;
         let is_stopped = matches!(last.value, ClientValue::Stopped(_));
         let origin = if is_stopped { GapOrigin::Test } else { GapOrigin::Unexplained };
-        let reason = format!("the client driver {problem} (index {index}); see client.log");
+        let reason = Sentence::new(format!("the client driver {problem}"))
+            .at(index)
+            .then("; see client.log");
         findings.unknown_due_to(origin, Class::Safety, reason);
     }
 }

@@ -10,6 +10,7 @@ use crate::checks::findings::Findings;
 use crate::model::order::{Orders, Partition, polling_txn};
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::sentence::{GapKind, Sentence};
 
 /// The maximum number of partitions named in one message.
 const MAX_PARTITIONS_SHOWN: usize = 8;
@@ -30,13 +31,13 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     failed_writes::check(orders, history, findings);
 }
 
-fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
+fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<Sentence> {
     if history.events == 0 {
-        return vec!["the history is empty".to_owned()];
+        return vec!["the history is empty".into()];
     }
     let mut reasons = Vec::new();
     if !orders.partitions.iter().any(is_acknowledged) {
-        reasons.push("no send was acknowledged".to_owned());
+        reasons.push("no send was acknowledged".into());
     }
     // A failed heal is only a warning in the statistics. It affects the verdict if it prevents
     // reads.
@@ -47,7 +48,8 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
     let installed = faults.iter().filter(|fault| fault.outcome() == Some(FaultOutcome::Installed));
     for fault in installed.filter(|fault| must_heal && fault.heals.is_empty()) {
         let (name, index) = (&fault.name, fault.injected().index);
-        reasons.push(format!("the {name} fault injected at index {index} was never healed"));
+        let start = Sentence::new(format!("the {name} fault injected at "));
+        reasons.push(start.cite(index).then(" was never healed"));
     }
     if history.discovery.is_none() {
         reasons.extend(unconfirmed_faults(history));
@@ -67,25 +69,26 @@ fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<String> {
         .take(MAX_PARTITIONS_SHOWN)
         .collect();
     if !resent.is_empty() {
-        reasons.push(format!(
+        reasons.push(Sentence::new(format!(
             "values must be unique, but some were sent more than once to {}",
             resent.join(", ")
-        ));
+        )));
     }
     reasons
 }
 
 /// Reports scenario steps whose condition was never met, which leaves the scenario untested.
-fn unmet_steps(history: &History) -> impl Iterator<Item = String> + '_ {
+fn unmet_steps(history: &History) -> impl Iterator<Item = Sentence> + '_ {
     history.faults().steps.iter().filter_map(|At { index, value, .. }| {
         let StepValue { step, unmet, .. } = value;
         let reason = unmet.as_ref()?;
-        Some(format!("the condition of step `{step}` was never met (index {index}): {reason}"))
+        let start = Sentence::new(format!("the condition of step `{step}` was never met"));
+        Some(start.at(*index).then(format!(": {reason}")).of_kind(GapKind::UnmetStep))
     })
 }
 
 /// Reports replicas that could not be read from disk, and so were not compared with the others.
-fn unread_disks(history: &History) -> Option<String> {
+fn unread_disks(history: &History) -> Option<Sentence> {
     let first = history.unread.first()?;
     let value = &first.value;
     let disk =
@@ -93,13 +96,11 @@ fn unread_disks(history: &History) -> Option<String> {
     let more = history.unread.len() - 1;
     let more =
         if more > 0 { format!("; {more} more replicas were unreadable") } else { String::new() };
-    Some(format!(
-        "{} could not be read from {disk} (index {}): {}{more}",
-        value.key, first.index, value.reason
-    ))
+    let start = Sentence::new(format!("{} could not be read from {disk}", value.key));
+    Some(start.at(first.index).then(format!(": {}{more}", value.reason)))
 }
 
-fn no_poll(history: &History, last_fault: Option<u64>) -> Option<String> {
+fn no_poll(history: &History, last_fault: Option<u64>) -> Option<Sentence> {
     let polls = [history.functions.find("poll"), polling_txn(history)];
     let after = last_fault.unwrap_or(0);
     let polled = history.operations.iter().rev().any(|op| {
@@ -109,8 +110,8 @@ fn no_poll(history: &History, last_fault: Option<u64>) -> Option<String> {
     });
     match last_fault {
         _ if polled => None,
-        Some(index) => Some(format!("no poll succeeded after the last fault (index {index})")),
-        None => Some("no poll succeeded".to_owned()),
+        Some(index) => Some(Sentence::new("no poll succeeded after the last fault").at(index)),
+        None => Some("no poll succeeded".into()),
     }
 }
 
@@ -129,7 +130,7 @@ fn has_no_records(partition: &Partition<'_>) -> bool {
 
 /// Reports a partition that has only indeterminate sends and was not read after the last fault.
 /// The ledger covers partitions with acknowledged sends.
-fn not_read_since(partition: &Partition<'_>, last_fault: Option<u64>) -> Option<String> {
+fn not_read_since(partition: &Partition<'_>, last_fault: Option<u64>) -> Option<Sentence> {
     let after = last_fault.unwrap_or(0);
     let read = partition.log.batches.iter().rev().any(|batch| {
         let op = partition.history.op(batch.op);
@@ -138,13 +139,9 @@ fn not_read_since(partition: &Partition<'_>, last_fault: Option<u64>) -> Option<
     if read || is_acknowledged(partition) || has_no_records(partition) {
         return None;
     }
+    let reason = Sentence::new(format!("no record of {} was read", partition.name()));
     Some(match last_fault {
-        Some(index) => {
-            format!(
-                "no record of {} was read after the last fault (index {index})",
-                partition.name()
-            )
-        }
-        None => format!("no record of {} was read", partition.name()),
+        Some(index) => reason.then(" after the last fault").at(index),
+        None => reason,
     })
 }

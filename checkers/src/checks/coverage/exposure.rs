@@ -8,7 +8,8 @@ use crate::checks::findings::Findings;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::Ledger;
-use crate::verdict::names::{EXPOSURE, NO_FAULT};
+use crate::verdict::names::EXPOSURE;
+use crate::verdict::sentence::{GapKind, Sentence};
 
 pub(crate) const CHECKER: Checker = Checker {
     name: EXPOSURE,
@@ -28,21 +29,20 @@ fn check(ledger: &Ledger, history: &History, findings: &mut Findings) {
             let mut results = all.attempts.iter().rev();
             let last = results.find_map(|fault| Some((&fault.name, fault.injection.as_ref()?)));
             let Some((name, result)) = last else { return };
-            format!(
-                "{NO_FAULT}; the last attempt, {name} (index {}), was {}: {}",
-                result.at.index,
-                result.outcome,
-                result.problems.values().next().map_or("no reason was recorded", String::as_str)
-            )
+            let problem =
+                result.problems.values().next().map_or("no reason was recorded", String::as_str);
+            Sentence::new(format!("no requested fault took effect; the last attempt, {name}"))
+                .at(result.at.index)
+                .then(format!(", was {}: {problem}", result.outcome))
+                .of_kind(GapKind::NoFault)
         }
         Some(index)
             if ledger.acknowledged > 0
                 && ledger.exposed_to_faults + ledger.exposed_unacknowledged == 0 =>
         {
-            format!(
-                "every acknowledged write was sent after the last fault (index {index}); write \
-                 records before or during the faults"
-            )
+            Sentence::new("every acknowledged write was sent after the last fault")
+                .at(index)
+                .then("; write records before or during the faults")
         }
         Some(_) => return,
     };

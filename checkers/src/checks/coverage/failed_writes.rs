@@ -26,6 +26,7 @@ use crate::model::starvation;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::names::WRITES;
+use crate::verdict::sentence::Sentence;
 
 /// Fewer writes can be those of one batch.
 const MIN_FAILURES: usize = 20;
@@ -94,8 +95,8 @@ impl<'a> Writes<'a> {
         ops
     }
 
-    /// Returns the gap that `ops` leave, if any. The headline quotes its reason up to the colon.
-    fn judge(&self, noun: &str, ops: &[OpId]) -> Option<(GapOrigin, String)> {
+    /// Returns the gap that `ops` leave, if any.
+    fn judge(&self, noun: &str, ops: &[OpId]) -> Option<(GapOrigin, Sentence)> {
         let history = self.history;
         let calm = || ops.iter().filter(|id| self.is_calm(history.op(**id)));
         let failed: Vec<_> =
@@ -114,11 +115,11 @@ impl<'a> Writes<'a> {
         let from_ns = failed.iter().map(|it| it.0.invoked_ns).min()?;
         let to_ns = failed.iter().map(|it| it.0.completed_ns).max()?;
         let (origin, cause) = attribute(history, from_ns, to_ns);
-        let reason = format!(
-            "{count} of {total} {noun} failed while no fault was active: {times} ended with {}, \
-             starting at index {index}; {cause}",
-            printable(error)
+        let reason = Sentence::summarized(
+            format!("{count} of {total} {noun} failed while no fault was active"),
+            format!("{times} ended with {}, starting at ", printable(error)),
         );
+        let reason = reason.cite(index).then(format!("; {cause}"));
         Some((origin, reason))
     }
 }

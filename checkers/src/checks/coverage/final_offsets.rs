@@ -9,6 +9,7 @@ use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 
 pub(crate) const CHECKER: Checker = overall("final-offsets", &[], check);
 
@@ -42,9 +43,9 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         unread.remove(failed.value.group.as_str());
     }
     for (group, (key, index)) in unread {
-        let reason = format!(
-            "{key}: the offset that group {group} committed (index {index}) was not read back"
-        );
+        let reason = Sentence::new(format!("{key}: the offset that group {group} committed"))
+            .at(index)
+            .then(" was not read back");
         findings.unknown(Class::Safety, reason);
     }
 }

@@ -23,6 +23,7 @@ use crate::model::starvation;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::names::IDLE_GROUPS;
+use crate::verdict::sentence::Sentence;
 
 const SECOND_NS: u64 = 1_000_000_000;
 /// The time in which a cold cluster loads a coordinator and completes a rebalance.
@@ -44,9 +45,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let planned = plan["queue"]["consumer"]["group"].as_str();
     for (group, polling_ns) in idle_groups(history, planned) {
         if let Some((origin, sign)) = sign_of_failure(history, group, &polling_ns) {
-            // The headline quotes the text before the colon.
-            let reason =
-                format!("no subscribed consumer of group {group} received a record: {sign}");
+            let summary = format!("no subscribed consumer of group {group} received a record");
+            let reason = Sentence::summarized(summary, sign);
             findings.unknown_due_to(origin, Class::Liveness, reason);
         }
     }

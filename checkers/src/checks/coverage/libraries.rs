@@ -20,6 +20,7 @@ use crate::model::stalls::stalls;
 use crate::verdict::class::Class;
 use crate::verdict::ledger::counted;
 use crate::verdict::names::{LIBRARY_READS, LIBRARY_WRITES};
+use crate::verdict::sentence::Sentence;
 
 /// The feature that a `discovery` event lists as turned off if the rig's own client runs the workload.
 pub const LIBRDKAFKA_FEATURE: &str = "librdkafka and consumer groups";
@@ -37,8 +38,8 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             None if history.library_closings.is_empty() => check_stalls(history, role, findings),
             None => {
                 let library = &history.library_closings[0].value.library;
-                let reason =
-                    format!("{library} was not tested after recovery: the run ended first");
+                let summary = format!("{library} was not tested after recovery");
+                let reason = Sentence::summarized(summary, "the run ended first");
                 findings.inconclusive(check_id(role), Class::Liveness, reason);
             }
         }
@@ -58,10 +59,10 @@ fn check_closing(history: &History, closing: &At<LibraryClosingValue>, findings:
     let Some((partition, error)) = failed.next() else {
         return findings.passed(check_id(*role), Class::Liveness);
     };
-    let reason = format!(
-        "{}: {error} (index {index}, after {waited_ms} ms), although the rig's own client succeeded",
-        summary(library, *role, partition, failed.count())
-    );
+    let summary = summary(library, *role, partition, failed.count());
+    let reason = Sentence::summarized(summary, format!("{error} ("))
+        .cite(index)
+        .then(format!(", after {waited_ms} ms), although the rig's own client succeeded"));
     findings.inconclusive(check_id(*role), Class::Liveness, reason);
 }
 
@@ -79,12 +80,10 @@ fn check_stalls(history: &History, role: ClientRole, findings: &mut Findings) {
         ClientRole::Producer => "no send was acknowledged",
         ClientRole::Consumer => "its consumers received no record",
     };
-    let reason = format!(
-        "{}: {missing} from the send at index {} until the workload ended {} ms later",
-        summary(&library, role, first.partition, stalls.len() - 1),
-        first.send.invoked,
-        first.duration_ns / 1_000_000
-    );
+    let summary = summary(&library, role, first.partition, stalls.len() - 1);
+    let reason = Sentence::summarized(summary, format!("{missing} from the send at "))
+        .cite(first.send.invoked)
+        .then(format!(" until the workload ended {} ms later", first.duration_ns / 1_000_000));
     findings.inconclusive(check_id(role), Class::Liveness, reason);
 }
 

@@ -12,6 +12,7 @@ use crate::model::order::Orders;
 use crate::model::permissions::{Act, Permission, Permissions, Subject};
 use crate::verdict::SHORTAGE;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 
 pub(crate) const CHECKER: Checker = overall(SHORTAGE, &[], check);
 
@@ -26,12 +27,12 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             continue;
         }
         let reason = format!(
-            "{} ran out of {} without an injected fault; {} (index {index}): {}",
+            "{} ran out of {} without an injected fault; {}",
             value.node,
             value.of,
-            remedy(value.of),
-            value.told_by
+            remedy(value.of)
         );
+        let reason = Sentence::new(reason).at(*index).then(format!(": {}", value.told_by));
         findings.is_host_exhausted = true;
         findings.unknown(Class::Liveness, reason);
     }

@@ -13,17 +13,18 @@ use crate::checks::findings::Findings;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::names::{SCENARIO_STEPS, TRIALS};
+use crate::verdict::sentence::Sentence;
 
-/// The headline quotes each reason up to its colon.
 pub(super) fn check(history: &History, findings: &mut Findings) {
     let Some(discovery) = &history.discovery else { return };
     if let Some((features, reasons)) = describe(&discovery.failed_trials) {
-        let reason = format!("the trial of {features} failed before any fault: {reasons}");
+        let summary = format!("the trial of {features} failed before any fault");
+        let reason = Sentence::summarized(summary, reasons);
         findings.inconclusive(TRIALS, Class::Safety, reason);
     }
     if let Some((steps, reasons)) = describe(&discovery.omitted_steps) {
-        let reason =
-            format!("the brokers cannot run some steps of the scenario ({steps}): {reasons}");
+        let summary = format!("the brokers cannot run some steps of the scenario ({steps})");
+        let reason = Sentence::summarized(summary, reasons);
         findings.inconclusive_due_to(GapOrigin::Test, SCENARIO_STEPS, Class::Safety, reason);
     }
 }

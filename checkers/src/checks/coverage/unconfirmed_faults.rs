@@ -10,6 +10,8 @@ use history::History;
 use history::internal::fault::{Fault, MessageAction};
 use history::internal::situation::Situation;
 
+use crate::verdict::sentence::Sentence;
+
 const UNMATCHED: &str = "it matched no message";
 
 /// Returns true if `fault` is a rule of a proxy whose heals have counted no message.
@@ -34,7 +36,7 @@ fn untested_services(history: &History) -> Option<String> {
 }
 
 /// Returns a reason for each such kind of fault that was attempted but never verified.
-pub(crate) fn unconfirmed_faults(history: &History) -> Vec<String> {
+pub(crate) fn unconfirmed_faults(history: &History) -> Vec<Sentence> {
     let (mut installed, mut unconfirmed) = (BTreeSet::new(), BTreeMap::new());
     let attempts = history.faults().attempts.iter();
     for fault in attempts.filter(|fault| fault.targets.hook || history.discovery.is_some()) {
@@ -53,9 +55,11 @@ pub(crate) fn unconfirmed_faults(history: &History) -> Vec<String> {
         } else {
             "fault never took effect"
         };
-        format!("the {fault} {failure} (index {}): {problem}", report.at.index)
+        Sentence::new(format!("the {fault} {failure}"))
+            .at(report.at.index)
+            .then(format!(": {problem}"))
     });
-    reasons.chain(untested_services(history)).collect()
+    reasons.chain(untested_services(history).map(Sentence::new)).collect()
 }
 
 #[cfg(test)]
@@ -63,6 +67,10 @@ mod tests {
     use serde_json::json;
 
     use crate::diagnosis::fixture::Fixture;
+
+    fn reasons_of(history: &history::History) -> Vec<String> {
+        super::unconfirmed_faults(history).iter().map(ToString::to_string).collect()
+    }
 
     #[test]
     fn hook_must_be_verified_at_least_once() {
@@ -94,7 +102,7 @@ mod tests {
                 run.observe("discovery", json!({}));
             }
             run.fault("pause", "n1").heal().fault("kill", "n1").with("outcome", json!(outcome));
-            let reasons = super::unconfirmed_faults(&run.history());
+            let reasons = reasons_of(&run.history());
             assert_eq!(reasons.iter().any(|it| it.contains("kill fault never")), is_reported);
         }
     }
@@ -111,7 +119,7 @@ mod tests {
             let mut run = Fixture::default();
             let discovery = json!({ "aims": [aim], "broker_services": ["service-broker"] });
             run.observe("discovery", discovery).fault("pause", target).heal();
-            let reasons = super::unconfirmed_faults(&run.history());
+            let reasons = reasons_of(&run.history());
             assert_eq!(reasons.len(), usize::from(is_reported), "{aim}, {target}: {reasons:?}");
         }
     }
@@ -125,7 +133,7 @@ mod tests {
             let mut run = Fixture::default();
             run.observe("discovery", json!({})).fault("intercept", "n1").with("rule", rule);
             run.heal().with("evidence", json!({ "relays": { "stopped": stopped } }));
-            let reasons = super::unconfirmed_faults(&run.history());
+            let reasons = reasons_of(&run.history());
             assert_eq!(reasons.iter().any(|it| it.ends_with(super::UNMATCHED)), is_reported);
         }
     }

@@ -37,10 +37,10 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let decisions = &orders.decisions;
     if let Some(gap) = decisions.gap {
         if let Gap::Misplaced(_) = gap {
-            findings.inconclusive(DECISIONS_COMPLETE, Class::Safety, gap.to_string());
+            findings.inconclusive(DECISIONS_COMPLETE, Class::Safety, gap.reason());
         } else if history.system.is_some() || !history.decisions.is_empty() {
             // An import has no samples either.
-            findings.skipped(DECISIONS_COMPLETE, Class::Safety, gap.to_string());
+            findings.skipped(DECISIONS_COMPLETE, Class::Safety, gap.reason());
         }
         sampled_elr::check(orders, history, findings);
     } else {

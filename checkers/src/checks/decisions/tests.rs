@@ -316,7 +316,7 @@ fn nothing_after_a_gap_is_judged_and_the_verdict_gives_its_reason() {
     assert_only_first_shows(Rule::ElrEntry.id(), script);
     let reasons = alternatives(script)
         .map(|it| judge(&it.history()).checks[DECISIONS_COMPLETE].reason.clone());
-    assert_eq!(reasons, [None, Some(Gap::Damaged.to_string())]);
+    assert_eq!(reasons, [None, Some(Gap::Damaged.reason().to_string())]);
 }
 
 #[test]
@@ -327,7 +327,7 @@ fn decisions_that_cannot_be_ordered_leave_the_verdict_unknown() {
     assert!(verdict.anomalies.is_empty(), "{:?}", verdict.anomalies);
     let check = &verdict.checks[DECISIONS_COMPLETE];
     assert_eq!(check.status, CheckStatus::Inconclusive);
-    assert_eq!(check.reason, Some(Gap::Misplaced(1).to_string()));
+    assert_eq!(check.reason, Some(Gap::Misplaced(1).reason().to_string()));
 }
 
 #[test]

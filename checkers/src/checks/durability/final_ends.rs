@@ -18,6 +18,7 @@ use crate::model::permissions::{Act, Permission, Permissions, Subject};
 use crate::model::replicas::topic_ids::TopicIds;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const LOG_START: Checker = Checker {
@@ -131,8 +132,9 @@ fn check_isr_members(history: &History, findings: &mut Findings) {
         let Some(found) = nodes.get(key) else { continue };
         if let Some(node) = state.isr.iter().find(|node| !found.contains(node)) {
             let index = wait.index;
-            let reason =
-                format!("{key}: {node} was in the ISR (index {index}), but has no log on disk");
+            let reason = Sentence::new(format!("{key}: {node} was in the ISR"))
+                .at(index)
+                .then(", but has no log on disk");
             findings.unknown(Class::Safety, reason);
         }
     }

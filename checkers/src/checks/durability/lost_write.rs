@@ -16,6 +16,7 @@ use crate::model::survival::lost_records::lost_record;
 use crate::model::survival::queue::{Committed, Proof, QueueEvidence, Skipped};
 use crate::model::survival::{Fate, fate};
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::sentence::Sentence;
 use crate::verdict::{Example, Validity};
 
 pub(crate) const CHECKER: Checker = per_partition(
@@ -70,7 +71,7 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         }
     }
     let locate = |(value, send): Committed<'_>| {
-        format!("with {} (index {})", describe(order, value), send.completed)
+        Sentence::new(format!("with {}", describe(order, value))).at(send.completed)
     };
     tally.finish(order.name(), locate, findings);
 }

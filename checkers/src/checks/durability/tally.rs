@@ -5,6 +5,7 @@ use crate::model::survival::Fate;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::ledger::{RecordState, counted};
+use crate::verdict::sentence::Sentence;
 
 pub(crate) struct Tally<R> {
     unverified: u64,
@@ -37,13 +38,13 @@ impl<R> Tally<R> {
     pub(crate) fn finish(
         self,
         partition: &str,
-        locate: impl FnOnce(R) -> String,
+        locate: impl FnOnce(R) -> Sentence,
         findings: &mut Findings,
     ) {
         if let Some(first) = self.first_unverified.map(locate) {
             let records = counted(self.unverified, "acknowledged record");
-            let reason = format!("{partition}: no final read returned {records}, starting {first}");
-            findings.unknown(Class::Safety, reason);
+            let reason = format!("{partition}: no final read returned {records}, starting ");
+            findings.unknown(Class::Safety, Sentence::new(reason).then(first));
         }
     }
 }

@@ -18,6 +18,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "nodes.keep-running";
 
@@ -41,7 +42,9 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         if let Some(code) = value.exit_code {
             check_exit(orders, history, &Exit { node, noticed, code: Some(code) }, findings);
         } else if !is_unhealed(history, node, noticed, &[Effect::Pause]) {
-            let reason = format!("{node} was not running (index {index}): {}", value.found);
+            let reason = Sentence::new(format!("{node} was not running"))
+                .at(*index)
+                .then(format!(": {}", value.found));
             findings.inconclusive(CHECK, Class::Liveness, reason);
         }
     }
@@ -87,7 +90,8 @@ fn check_exit(orders: &Orders<'_>, history: &History, exit: &Exit<'_>, findings:
     let probes = &history.probes[..history.probes.partition_point(|probe| probe.index < index)];
     let alive_ns = probes.iter().rfind(|it| Some(it.node) == id).map_or(0, |probe| probe.asked_ns);
     let how = code.map(|code| format!(" with code {code}")).unwrap_or_default();
-    let text = format!("{node} had exited{how} although no fault had stopped it (index {index})");
+    let text =
+        Sentence::new(format!("{node} had exited{how} although no fault had stopped it")).at(index);
     if let Some(fault) = orders.permissions.find(Act::Exit, Subject::Node(node), alive_ns..=time_ns)
     {
         findings.waive(fault, AnomalyKind::NodeCrash);
@@ -96,11 +100,11 @@ fn check_exit(orders: &Orders<'_>, history: &History, exit: &Exit<'_>, findings:
             GapOrigin::Host,
             CHECK,
             Class::Liveness,
-            format!("{text}; something sent SIGKILL"),
+            text.then("; something sent SIGKILL"),
         );
     } else if code == Some(1) && starvation::stalled(history, &(alive_ns..time_ns)) {
         // Kafka exits with this code when it cannot register in time.
-        findings.inconclusive(CHECK, Class::Liveness, format!("{text}; the host had stalled"));
+        findings.inconclusive(CHECK, Class::Liveness, text.then("; the host had stalled"));
     } else {
         findings.failed(CHECK, Class::Liveness, AnomalyKind::NodeCrash, || Example {
             ops: vec![index],

@@ -10,6 +10,7 @@ use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "recovery.serves-offsets";
 
@@ -25,13 +26,13 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             continue;
         }
         let observed = format!(
-            "the offsets of group {group} could not be fetched within {} ms after recovery (index \
-             {index}): {error}",
+            "the offsets of group {group} could not be fetched within {} ms after recovery",
             timing.waited_ms
         );
+        let observed = Sentence::new(observed).at(*index).then(format!(": {error}"));
         match unconfirmed_timeout(history, *index, timing.expiry, CLIENT_STOPPED) {
             Some(reason) => {
-                findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {reason}"));
+                findings.inconclusive(CHECK, Class::Liveness, observed.then(format!("; {reason}")));
             }
             None => findings.failed(CHECK, Class::Liveness, AnomalyKind::Unavailable, || Example {
                 ops: vec![*index],

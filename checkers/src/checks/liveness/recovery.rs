@@ -11,6 +11,7 @@ use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 use crate::verdict::{Example, Validity};
 
 type Summary = At<RecoveryValue>;
@@ -50,10 +51,7 @@ fn check_summaries(history: &History, findings: &mut Findings) {
             None => report(summary, "in a scenario step", findings),
             Some(fault) => findings.unknown(
                 Class::Liveness,
-                format!(
-                    "the recovery check (index {}) is inconclusive: the {} fault was not healed",
-                    summary.index, fault.name
-                ),
+                inconclusive(summary).then(format!("the {} fault was not healed", fault.name)),
             ),
         }
     }
@@ -69,37 +67,40 @@ fn check_summaries(history: &History, findings: &mut Findings) {
     let index = summary.index;
     match exemption(history, summary) {
         None => report(summary, "without any fault", findings),
-        Some(exemption) if problems(summary).next().is_some() => findings.unknown(
-            Class::Liveness,
-            format!("the recovery check (index {index}) is inconclusive: {exemption}"),
-        ),
+        Some(exemption) if problems(summary).next().is_some() => {
+            findings.unknown(Class::Liveness, inconclusive(summary).then(exemption))
+        }
         Some(_) => {}
     }
     let RecoveryValue { silent, behind, ended, .. } = &summary.value;
     for node in silent.iter().filter(|node| !ended.contains_key(*node)) {
-        let reason = format!("{node} did not respond by the recovery deadline (index {index})");
+        let reason =
+            Sentence::new(format!("{node} did not respond by the recovery deadline")).at(index);
         findings.unknown(Class::Safety, reason);
     }
     // Make the result unknown if a broker has stale metadata: it has not recovered, but no anomaly
     // covers this case.
     for node in behind {
-        let reason = format!("{node} had stale metadata at the recovery deadline (index {index})");
+        let reason =
+            Sentence::new(format!("{node} had stale metadata at the recovery deadline")).at(index);
         findings.unknown(Class::Safety, reason);
     }
 }
 
+/// Starts the reason why `summary` proves nothing.
+fn inconclusive(summary: &Summary) -> Sentence {
+    Sentence::new("the recovery check").at(summary.index).then(" is inconclusive: ")
+}
+
 /// Returns the reason why the cluster was not yet required to have recovered, if any.
-fn exemption(history: &History, summary: &Summary) -> Option<String> {
+fn exemption(history: &History, summary: &Summary) -> Option<Sentence> {
     if let Some(fault) = history.faults().active_at(summary.index) {
-        let installed = fault.injected().index;
-        return Some(format!(
-            "the {} fault injected at index {installed} was not healed",
-            fault.name
-        ));
+        let start = Sentence::new(format!("the {} fault injected at ", fault.name));
+        return Some(start.cite(fault.injected().index).then(" was not healed"));
     }
     let (waited_ms, deadline_ms) = (summary.value.waited_ms?, summary.value.deadline_ms?);
     (waited_ms < deadline_ms)
-        .then(|| format!("the wait ended after {waited_ms} of {deadline_ms} ms"))
+        .then(|| format!("the wait ended after {waited_ms} of {deadline_ms} ms").into())
 }
 
 /// Reports that event `index` violates a guarantee of a recovered cluster. If the cluster had not
@@ -113,7 +114,9 @@ pub(crate) fn fail_if_recovered(
     if let Some(exemption) = unhealthy_reason(history, index) {
         findings.unknown(
             Class::Safety,
-            format!("{key}: {what} (index {index}); inconclusive because {exemption}"),
+            Sentence::new(format!("{key}: {what}"))
+                .at(index)
+                .then(format!("; inconclusive because {exemption}")),
         );
         return;
     }

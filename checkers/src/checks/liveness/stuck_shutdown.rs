@@ -10,6 +10,7 @@ use crate::model::order::Orders;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "shutdown.rolling-restart";
 
@@ -35,7 +36,8 @@ fn check_report(history: &History, restart: &Fault, report: &Report, findings: &
         if others.any(|other| other.requested.index < end && other.end().index > start) {
             findings.skipped(CHECK, Class::Liveness, "another fault was active".to_owned());
         } else if evidence.expiry == Some(Expiry::HardLimit) {
-            let reason = format!("{node} was starved of CPU during shutdown (index {end})");
+            let reason =
+                Sentence::new(format!("{node} was starved of CPU during shutdown")).at(end);
             findings.inconclusive(CHECK, Class::Liveness, reason);
         } else {
             findings.failed(CHECK, Class::Liveness, AnomalyKind::StuckShutdown, || {

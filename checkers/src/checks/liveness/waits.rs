@@ -23,6 +23,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::sentence::Sentence;
 
 /// A stall this close to the start of a step may have invalidated the step's preconditions.
 const STALL_WINDOW_NS: u64 = 3_000_000_000;
@@ -52,10 +53,10 @@ pub(crate) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
     if matches!(expectation, Expectation::Rejoined(_))
         && let Some(reason) = rejoin_not_required(history, wait)
     {
-        return findings.skipped(check, class, format!("{reason} (index {index})"));
+        return findings.skipped(check, class, Sentence::new(reason).at(index));
     }
     if is_recovery && let Some(fault) = history.faults().active_at(index) {
-        let reason = format!("the {} fault was not healed (index {index})", fault.name);
+        let reason = Sentence::new(format!("the {} fault was not healed", fault.name)).at(index);
         return findings.inconclusive(check, class, reason);
     }
     let example = |key: &str, text: &str| Example {
@@ -66,10 +67,10 @@ pub(crate) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
     // If the wait timed out under CPU starvation, even a node exit is inconclusive: Kafka exits
     // when it cannot register in time.
     if let Some(reason) = unconfirmed.filter(|_| timing.expiry.is_some() || !crashed) {
-        return findings.inconclusive(check, class, format!("{reason} (index {index})"));
+        return findings.inconclusive(check, class, Sentence::new(reason).at(index));
     }
     if is_cut_short && starvation::stalled(history, &(started_ns(wait)..wait.time_ns)) {
-        let reason = format!("a node exited after the host had stalled (index {index})");
+        let reason = Sentence::new("a node exited after the host had stalled").at(index);
         return findings.inconclusive(check, class, reason);
     }
     for (node, how) in observed.exited.iter().filter(|_| crashed) {
@@ -91,7 +92,7 @@ pub(crate) fn check(history: &History, wait: &At<WaitValue>, findings: &mut Find
             origin,
             check,
             class,
-            format!("{} (index {index})", unobserved.join(", ")),
+            Sentence::new(unobserved.join(", ")).at(index),
         );
     }
 }

@@ -9,6 +9,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "recovery.accepts-writes";
 
@@ -42,9 +43,10 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         let rejects_records = value.errors.values().any(|error| is_one_of(error, &RECORD_ERRORS));
         for (partition, error) in &value.errors {
             let observed = format!(
-                "{partition}: no closing write was acknowledged within {} ms (index {index}): {error}",
+                "{partition}: no closing write was acknowledged within {} ms",
                 value.waited_ms
             );
+            let observed = Sentence::new(observed).at(*index).then(format!(": {error}"));
             let by_config = is_one_of(error, &RECORD_ERRORS)
                 || (rejects_records && is_one_of(error, &PRODUCER_ERRORS));
             let origin = if by_config { GapOrigin::Test } else { GapOrigin::Unexplained };
@@ -54,7 +56,7 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                     origin,
                     CHECK,
                     Class::Liveness,
-                    format!("{observed}; {excuse}"),
+                    observed.then(format!("; {excuse}")),
                 );
             } else {
                 findings.failed(CHECK, Class::Liveness, AnomalyKind::Unavailable, || Example {

@@ -36,6 +36,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::check_report::CheckStatus;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 
 pub(crate) const CHECKER: Checker = overall(
     "conformance",
@@ -119,7 +120,7 @@ fn check_suite(
             });
         } else {
             let cause = excuse.as_ref().map(|excuse| format!("; {excuse}")).unwrap_or_default();
-            findings.inconclusive(&id, class, describe(last, observation) + &cause);
+            findings.inconclusive(&id, class, describe(last, observation).then(cause));
         }
     }
 }
@@ -173,7 +174,8 @@ fn note_intermittent_mismatches(history: &History, findings: &mut Findings) {
                 && report.status == CheckStatus::Passed
                 && report.reason.is_none()
             {
-                report.reason = Some(format!("intermittent: {}", describe(attempt, mismatch)));
+                let reason = Sentence::new("intermittent: ").then(describe(attempt, mismatch));
+                report.reason = Some(findings.sentences.add(reason));
             }
         }
     }
@@ -186,12 +188,14 @@ fn check_id(attempt: &Attempt, observation: &Observation) -> String {
     }
 }
 
-fn describe(At { index, value, .. }: &Attempt, observation: &Observation) -> String {
+fn describe(At { index, value, .. }: &Attempt, observation: &Observation) -> Sentence {
     let Observation { subject, expected, actual, .. } = observation;
     let separator = if subject.is_empty() { "" } else { ": " };
     let disturbance = value.disturbance.map(|cause| format!("; {cause}")).unwrap_or_default();
-    let context = format!("attempt {}, index {index}{disturbance}", value.attempt);
-    format!("{subject}{separator}expected {expected}, got {actual} ({context})")
+    Sentence::new(format!("{subject}{separator}expected {expected}, got {actual}"))
+        .then(format!(" (attempt {}, ", value.attempt))
+        .cite(*index)
+        .then(format!("{disturbance})"))
 }
 
 /// Returns the check behind a `wrong-answer` example. For older histories, which have no check

@@ -47,7 +47,8 @@ pub(crate) fn check_values(
                 || (lacks(order.history, Capability::KafkaDiskFormat)
                     && order.bounds.iter().all(|bounds| bounds.value.epoch_bumps.is_none()))
             {
-                findings.unknown(Class::Safety, format!("{} {UNREAD}", example(order, value).text));
+                let observed = example(order, value).sentence();
+                findings.unknown(Class::Safety, observed.then(" ").then(UNREAD));
                 continue;
             }
             permission = separating_bump(order, bumps, value, &offsets);

@@ -54,8 +54,9 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             let permission = if producer.value.idempotent {
                 let bumps = bumps.get_or_insert_with(|| EpochBumps::new(order));
                 if bumps.are_unread {
-                    let text = example(order, producer.value.producer, record, *overtaker).text;
-                    return findings.unknown(Class::Safety, format!("{text} {UNREAD}"));
+                    let found = example(order, producer.value.producer, record, *overtaker);
+                    return findings
+                        .unknown(Class::Safety, found.sentence().then(" ").then(UNREAD));
                 }
                 bumps.between((overtaker.offset, record.offset), record.send, Act::Reorder)
             } else {

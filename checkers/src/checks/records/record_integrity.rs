@@ -27,6 +27,7 @@ use crate::model::permissions::late_requests::late_records;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::{CorruptRecord, ForeignRecord};
 use crate::verdict::class::Class::Safety;
+use crate::verdict::sentence::Sentence;
 
 const COMPLETE: &str = "records.complete";
 const CREATE_TIME: &str = "records.create-time";
@@ -135,10 +136,11 @@ fn report(mismatch: &RecordMismatch, index: u64, is_proven: bool, findings: &mut
         findings.failed(id, Safety, anomaly, || example(*reader, at, index, &problem));
     } else {
         let reason = format!(
-            "{} has a record at offset {} that this run did not write (index {index}); another \
-             application may use the topic",
+            "{} has a record at offset {} that this run did not write",
             at.partition, at.offset
         );
+        let reason =
+            Sentence::new(reason).at(index).then("; another application may use the topic");
         findings.inconclusive(id, Safety, reason);
     }
 }

@@ -9,6 +9,7 @@ use crate::model::order::{Orders, recorded_txn};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "recovery.commits-transactions";
 
@@ -28,13 +29,12 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
             findings.passed(CHECK, Class::Liveness);
             continue;
         };
-        let observed = format!(
-            "{id} committed no transaction within {} ms after recovery (index {index}): {error}",
-            timing.waited_ms
-        );
+        let observed =
+            format!("{id} committed no transaction within {} ms after recovery", timing.waited_ms);
+        let observed = Sentence::new(observed).at(*index).then(format!(": {error}"));
         match unconfirmed(history, closing) {
             Some(reason) => {
-                findings.inconclusive(CHECK, Class::Liveness, format!("{observed}; {reason}"));
+                findings.inconclusive(CHECK, Class::Liveness, observed.then(format!("; {reason}")));
             }
             None => findings.failed(CHECK, Class::Liveness, AnomalyKind::Unavailable, || Example {
                 ops: vec![*index],

@@ -12,6 +12,7 @@ use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "recovery.transactions-end";
 
@@ -22,7 +23,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for wait in &history.transactions.lso_waits {
         let At { index, value: LsoWaitValue { partition, timing, .. }, .. } = wait;
         let Some((last_stable, target)) = wait.value.last_stable.zip(wait.value.target) else {
-            let reason = format!("{partition}: no leader reported its offsets (index {index})");
+            let reason =
+                Sentence::new(format!("{partition}: no leader reported its offsets")).at(*index);
             findings.inconclusive(CHECK, Class::Liveness, reason);
             continue;
         };
@@ -32,16 +34,17 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         }
         let observed = format!(
             "{partition}: after {} ms the last stable offset was still {last_stable}, below high \
-             watermark {target} (index {index})",
+             watermark {target}",
             timing.waited_ms
         );
+        let observed = Sentence::new(observed).at(*index);
         match unconfirmed(history, &skew, wait) {
             Some((origin, reason)) => {
                 findings.inconclusive_due_to(
                     origin,
                     CHECK,
                     Class::Liveness,
-                    format!("{observed}; {reason}"),
+                    observed.then(format!("; {reason}")),
                 );
             }
             None => findings.failed(CHECK, Class::Liveness, AnomalyKind::HangingTxn, || {
@@ -78,7 +81,12 @@ fn unconfirmed(
     Some((GapOrigin::Test, reason.to_owned()))
 }
 
-fn example(history: &History, wait: &At<LsoWaitValue>, offset: i64, observed: &str) -> Example {
+fn example(
+    history: &History,
+    wait: &At<LsoWaitValue>,
+    offset: i64,
+    observed: &Sentence,
+) -> Example {
     let partition = &wait.value.partition;
     let sends = history.names.find(partition).map(|id| &history.logs[id as usize].sends);
     let sent = sends.into_iter().flatten().rfind(|sent| sent.offset() == Some(offset));

@@ -12,6 +12,7 @@ use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::{TransactionLedger, counted};
 use crate::verdict::names::TXN_OUTCOMES;
+use crate::verdict::sentence::Sentence;
 
 pub(crate) const CHECKER: Checker = overall(TXN_OUTCOMES, &[], check);
 
@@ -59,7 +60,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
     if let Some(index) = first_unverified {
         let count = counted(ledger.unverified, "aborted or indeterminate transaction");
-        let reason = format!("no final read went past {count}, starting with index {index}");
+        let reason =
+            Sentence::new(format!("no final read went past {count}, starting with ")).cite(index);
         findings.unknown(Class::Safety, reason);
     }
     findings.ledger.transactions = Some(ledger);

@@ -26,6 +26,7 @@ use crate::model::order::passes::{Pass, Start};
 use crate::model::order::{PartitionOrder, Record, ValueId};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 use crate::verdict::{Example, Validity};
 
 /// The polled records of a partition, with the event index at which each was first delivered.
@@ -95,13 +96,12 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             }
         }
         if is_undecided {
-            findings.unknown(Class::Safety, format!(
-                "{}: a read from the beginning (index {}) started at offset {}, after previously \
-                 consumed records; they were either deleted by retention or lost",
-                order.name(),
-                order.history.op(assign).invoked,
-                order.offset(pass.first)
-            ));
+            let reason = Sentence::new(format!("{}: a read from the beginning", order.name()))
+                .at(order.history.op(assign).invoked)
+                .then(format!(" started at offset {}, ", order.offset(pass.first)))
+                .then("after previously consumed records; ")
+                .then("they were either deleted by retention or lost");
+            findings.unknown(Class::Safety, reason);
         }
         for position in begin..delivered.ids.len() {
             let id = delivered.ids[position];

@@ -2,7 +2,7 @@
 
 use history::History;
 
-use crate::verdict::citations::rewrite_citations;
+use crate::verdict::sentence::Sentence;
 
 /// Returns the file and line that the event at `index` was imported from.
 pub fn source_of(history: &History, index: u64) -> Option<String> {
@@ -14,14 +14,10 @@ pub fn source_of(history: &History, index: u64) -> Option<String> {
     Some(event.line.map_or_else(|| event.file.clone(), |line| format!("{}:{line}", event.file)))
 }
 
-/// Rewrites references such as `index 12` to `line 13`.
-pub fn by_line(text: &str) -> String {
-    rewrite_citations(text, |index| Some(format!("line {}", index + 1)))
-}
-
-/// Like [`by_line`] for the text of an anomaly, which may quote a broker. Only `events` are references.
+/// Rewrites `index 12` to `line 13` in the text of an anomaly, which may quote a broker. Only
+/// `events` are references.
 pub fn cited_by_line(text: &str, events: &[u64]) -> String {
-    rewrite_citations(text, |index| events.contains(&index).then(|| format!("line {}", index + 1)))
+    Sentence::citing(text, events).with_lines()
 }
 
 #[cfg(test)]
@@ -34,7 +30,7 @@ mod tests {
             "orders-2: 92 was acknowledged (index 5250), an index of none; (149, index 7986).";
         let rewritten =
             "orders-2: 92 was acknowledged (line 5251), an index of none; (149, line 7987).";
-        assert_eq!(by_line(text), rewritten);
+        assert_eq!(cited_by_line(text, &[5250, 7986]), rewritten);
     }
 
     #[test]

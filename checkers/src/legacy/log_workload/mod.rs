@@ -22,6 +22,7 @@ use crate::model::order::Orders;
 use crate::model::survival::{Fate, fate};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 use crate::verdict::{Example, Validity};
 
 /// Stored verdicts have this name, from the workload's original flag.
@@ -54,7 +55,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
                 report_loss(name, written, proof, findings);
             }
         }
-        let locate = |it: &Written| format!("at offset {} (index {})", it.record.offset, it.index);
+        let locate =
+            |it: &Written| Sentence::new(format!("at offset {}", it.record.offset)).at(it.index);
         tally.finish(name, locate, findings);
     }
     check_offset_reuse(history, findings);

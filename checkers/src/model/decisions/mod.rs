@@ -14,7 +14,6 @@ mod replay;
 pub(crate) mod state;
 
 use std::collections::BTreeMap;
-use std::fmt;
 
 use history::internal::decision::{DecisionValue, GapReason};
 use history::internal::{METADATA_PARTITION, NodeName};
@@ -24,6 +23,7 @@ use self::partition::PartitionRecord;
 pub(crate) use self::replay::Departure;
 use self::replay::Replay;
 use self::state::Bounds;
+use crate::verdict::sentence::Sentence;
 
 /// Why the record is incomplete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,17 +38,17 @@ pub(crate) enum Gap {
     Damaged,
 }
 
-impl fmt::Display for Gap {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Gap {
+    pub(crate) fn reason(self) -> Sentence {
         match self {
-            Self::NotRecorded => f.write_str("the history has no metadata log"),
-            Self::Unread(reason) => reason.fmt(f),
-            Self::Truncated => f.write_str("the history has only part of the metadata log"),
-            Self::Misplaced(index) => write!(
-                f,
-                "decisions are missing, repeated or out of order: none was checked from index {index} on"
-            ),
-            Self::Damaged => f.write_str("a fault damaged the metadata log"),
+            Self::NotRecorded => "the history has no metadata log".into(),
+            Self::Unread(reason) => reason.to_string().into(),
+            Self::Truncated => "the history has only part of the metadata log".into(),
+            Self::Misplaced(index) => {
+                let summary = "decisions are missing, repeated or out of order";
+                Sentence::summarized(summary, "none was checked from ").cite(index).then(" on")
+            }
+            Self::Damaged => "a fault damaged the metadata log".into(),
         }
     }
 }

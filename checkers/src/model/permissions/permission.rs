@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::verdict::sentence::Sentence;
 use history::internal::fault::Fault;
 
 /// Something that a correct cluster does only under certain conditions.
@@ -281,10 +282,19 @@ impl Draft {
     }
 }
 
-/// Formats the cause, with its event.
+impl Permission {
+    /// Returns the cause, with its event.
+    pub(crate) fn sentence(&self) -> Sentence {
+        let cause = Sentence::new(self.cause.as_str());
+        match self.evidence {
+            Some(index) => cause.then(" at ").cite(index),
+            None => cause,
+        }
+    }
+}
+
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.cause)?;
-        self.evidence.map_or(Ok(()), |index| write!(f, " at index {index}"))
+        self.sentence().fmt(f)
     }
 }

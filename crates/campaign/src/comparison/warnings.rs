@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::diagnosis::history_lines::by_line;
-
 use super::{Column, Sample};
 
 pub(super) fn warnings(column: &Column) -> Vec<String> {
@@ -32,7 +30,7 @@ pub(super) fn warnings(column: &Column) -> Vec<String> {
     }
     warnings.extend(kinds.values().filter_map(|texts| {
         let (index, text) = texts.first_key_value()?;
-        let (text, seed) = (by_line(text), runs[*index].seed);
+        let seed = runs[*index].seed;
         Some(format!("{name}, {} of {} runs: {text} (seed {seed})", texts.len(), runs.len()))
     }));
     warnings

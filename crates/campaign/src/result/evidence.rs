@@ -3,7 +3,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::diagnosis::history_lines::by_line;
 use checkers::internal::{LaneReport, Verdict};
 use checkers::{Class, GapOrigin, Validity};
 use serde::{Deserialize, Serialize};
@@ -103,7 +102,8 @@ impl Execution {
         };
         for (name, checker) in &verdict.checkers {
             if !checker.reasons.is_empty() {
-                self.reasons.insert(name.clone(), by_line(&checker.reasons.join("; ")));
+                let reasons = checker.reasons.iter().map(|reason| verdict.with_lines(reason));
+                self.reasons.insert(name.clone(), reasons.collect::<Vec<_>>().join("; "));
             } else if checker.valid == Validity::Unknown
                 || checker.anomalies.iter().any(is_undecided)
             {
@@ -175,4 +175,21 @@ fn places(verdict: &Verdict, gap: &checkers::Gap) -> BTreeSet<String> {
         .filter_map(|name| verdict.anomalies.get(name))
         .filter(|it| it.valid == Validity::Unknown);
     undecided.flat_map(|it| &it.examples).filter_map(|it| it.key.clone()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reason_cites_a_line_and_keeps_the_index_that_it_quotes() {
+        let event = serde_json::json!({
+            "index": 0, "time": 0, "process": "observer", "type": "info", "f": "disk-unread",
+            "value": { "key": "t-0", "reason": "end index 70" },
+        });
+        let verdict = checkers::internal::check(format!("{event}\n").as_bytes()).unwrap();
+        let mut run = Execution::default();
+        run.add(&verdict, Vec::new());
+        assert!(run.reasons["coverage"].contains("(line 1): end index 70"), "{:?}", run.reasons);
+    }
 }

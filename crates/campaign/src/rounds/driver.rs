@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use checkers::internal::diagnosis::history_lines::by_line;
+use checkers::internal::diagnosis::history_lines::cited_by_line;
 use checkers::internal::{FailedLaneCheck, Pairs, Verdict};
 use checkers::{Class, GapOrigin, Validity};
 use history::internal::lane::LanePlan;
@@ -307,7 +307,7 @@ impl Driver<'_, '_> {
                 earlier.has_recurred = true;
                 continue;
             }
-            info!("{signature}: {}", by_line(&failure.text));
+            info!("{signature}: {}", cited_by_line(&failure.text, &failure.ops));
             let run = kept.take().map_or_else(|| self.keep("round", &played), Ok)?;
             let finding = self.finding(failure, kept.insert(run).clone());
             let is_known = self.session.known.matches(&finding);
@@ -333,7 +333,8 @@ impl Driver<'_, '_> {
 
     fn finding(&self, failure: &FailedLaneCheck, run: PathBuf) -> Finding {
         let (id, release) = (failure.check.clone(), Release::of(&self.session.base.cluster));
-        let (class, example) = (Class::of(&failure.anomaly), by_line(&failure.text));
+        let (class, example) =
+            (Class::of(&failure.anomaly), cited_by_line(&failure.text, &failure.ops));
         let finding = Finding {
             signature: Some(Signature { id: id.clone(), release: release.clone() }),
             lane_run: Some(run),

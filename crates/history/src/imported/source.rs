@@ -184,6 +184,16 @@ impl Provenance {
 
     /// Rewrites `index N` in a message to `FILE:LINE`, and surrogate values to the user's ids.
     pub fn cite(&self, text: &str) -> String {
+        self.rewrite(text, |index| self.location(index))
+    }
+
+    /// Rewrites only the surrogate values, for a text that may quote `index N`.
+    #[doc(hidden)]
+    pub fn with_ids(&self, text: &str) -> String {
+        self.rewrite(text, |_| None)
+    }
+
+    fn rewrite(&self, text: &str, locate: impl Fn(u64) -> Option<String>) -> String {
         let mut cited = String::with_capacity(text.len());
         let mut rest = text;
         while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
@@ -191,7 +201,7 @@ impl Provenance {
             let end = tail.find(|c: char| !c.is_ascii_digit()).unwrap_or(tail.len());
             let number = &tail[..end];
             if let Some(before) = before.strip_suffix("index ")
-                && let Some(location) = number.parse().ok().and_then(|index| self.location(index))
+                && let Some(location) = number.parse().ok().and_then(&locate)
             {
                 cited.extend([before, &location]);
             } else {

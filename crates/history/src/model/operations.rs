@@ -448,6 +448,9 @@ pub struct History {
     pub duration_ns: u64,
     /// Warnings about the file for the user, one sentence each.
     pub warnings: Vec<String>,
+    /// The event that a warning cites, by its position in `warnings`. Those warnings quote nothing.
+    #[doc(hidden)]
+    pub warning_events: BTreeMap<usize, u64>,
 }
 
 impl History {
@@ -474,6 +477,12 @@ impl History {
             ApplicationValue::Declared(declaration) => Some(declaration),
             _ => None,
         })
+    }
+
+    /// Adds a warning that cites the event at `index`.
+    pub(crate) fn warn_at(&mut self, index: u64, warning: String) {
+        self.warning_events.insert(self.warnings.len(), index);
+        self.warnings.push(warning);
     }
 
     /// Returns the partition name for an id.

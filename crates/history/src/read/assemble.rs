@@ -147,10 +147,11 @@ impl Assembly {
             self.history.duration_ns = event.time_ns;
         } else if !self.time_went_back {
             self.time_went_back = true;
-            self.history.warnings.push(format!(
+            let warning = format!(
                 "time decreases from {last} to {} ns at index {}; timings are unreliable",
                 event.time_ns, event.index
-            ));
+            );
+            self.history.warn_at(event.index, warning);
         }
     }
 

@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use application::{Application, application};
 use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::diagnosis::history_lines::{by_line, cited_by_line, source_of};
+use checkers::internal::diagnosis::history_lines::{cited_by_line, source_of};
 use checkers::{CheckReport, Example, SHORTAGE, SituationReport, Validity, times_of};
 use cluster::internal::Syntax;
 use history::internal::situation::Situation;
@@ -208,8 +208,8 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         operations: stats.operations,
         events: history.events,
         gap: stats.availability.map(|gap| (seconds(gap.longest_gap_ns), seconds(gap.start_ns))),
-        reasons: verdict.reasons().iter().map(|reason| by_line(reason)).collect(),
-        warnings: stats.warnings.iter().map(|warning| by_line(warning)).collect(),
+        reasons: verdict.reasons_with_lines(),
+        warnings: verdict.warnings_with_lines(),
         anomalies: anomalies(context, &explanations, &times),
         faults: faults(context),
         errors: errors.collect(),
@@ -351,5 +351,24 @@ mod tests {
         let json = serde_json::to_string("a\u{202e}\u{1b}[0m\r\n\\u001b\\\u{7}").unwrap();
         let text: String = serde_json::from_str(&inert_json(&json)).unwrap();
         assert_eq!(text, "a\u{fffd}\u{fffd}[0m\u{fffd}\n\\u001b\\\u{fffd}");
+    }
+
+    #[test]
+    fn page_and_terminal_keep_an_index_that_a_reason_quotes() {
+        let failed = serde_json::json!({ "key": "t-0", "reason": "end index 70" });
+        let history = crate::fixture::Fixture::default().observe("disk-unread", failed).history();
+        let verdict = checkers::internal::judge(&history);
+        let context = Context {
+            history: &history,
+            verdict: &verdict,
+            history_file: "h",
+            run_dir: None,
+            started_ns: None,
+        };
+        let terminal = crate::terminal::verdict_report(&verdict, &[], crate::terminal::Shown::All);
+        for text in [page(&context, &Header::default()).unwrap(), terminal] {
+            let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+            assert!(text.contains("(line 1): end index 70"), "{text}");
+        }
     }
 }

@@ -8,7 +8,6 @@ use std::fmt::Write as _;
 
 use checkers::Class;
 use checkers::internal::Verdict;
-use checkers::internal::diagnosis::history_lines::by_line;
 
 use super::rows::{Named, list_row, row, situation_rows};
 use super::stats::{by_kind, fault_table, operation_table, stalls};
@@ -65,8 +64,8 @@ fn summary(verdict: &Verdict, omitted: Omission) -> String {
         Omission::Warnings => 1,
         _ => usize::MAX,
     };
-    for warning in stats.warnings.iter().take(max_warnings) {
-        let _ = writeln!(text, "{}", wrapped(&format!("warning: {}", by_line(warning)), 2));
+    for warning in verdict.warnings_with_lines().iter().take(max_warnings) {
+        let _ = writeln!(text, "{}", wrapped(&format!("warning: {warning}"), 2));
     }
     if stats.warnings.len() > max_warnings {
         text += &row("warnings", &format!("{} not shown", stats.warnings.len() - max_warnings));

@@ -23,6 +23,7 @@ pub(super) fn invalid_summary(verdict: &Verdict, diagnoses: &[Diagnosis]) -> Str
     let mut text = format!("\n{}\n", headline(verdict));
     let shortage = verdict.checkers.get(SHORTAGE).filter(|it| it.valid != Validity::True);
     if let Some(reason) = shortage.and_then(|it| it.reasons.first()) {
+        let reason = verdict.with_lines(reason);
         let _ = writeln!(text, "{}", wrapped(&format!("{SHORTAGE}: {reason}"), 2));
     }
     let causes = diagnoses.chunk_by(|a, b| a.cause == b.cause);

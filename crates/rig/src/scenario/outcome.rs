@@ -25,8 +25,6 @@ pub enum Outcome {
     Unsupported(String),
 }
 
-/// The start of a verdict's reason for a step that ended the scenario.
-const UNMET_STEP: &str = "the condition of step ";
 const INCOMPLETE: &str = "the scenario is incomplete";
 
 /// Compares a run with the expectation: its verdict, and then the cause of every violation in the
@@ -68,8 +66,7 @@ fn compare_causes(expected: &Expectation, found: &[Violation]) -> Outcome {
 /// Checks only that a verdict has the expected anomalies. A scenario that ended early or omitted
 /// steps never passes, because its anomaly may have another cause than the steps under test.
 pub fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
-    let unmet = verdict.reasons().into_iter().find(|reason| reason.starts_with(UNMET_STEP));
-    let unmet = unmet.or_else(|| verdict.checks.get(SCENARIO_STEPS)?.reason.clone());
+    let unmet = verdict.unmet_step().or_else(|| verdict.checks.get(SCENARIO_STEPS)?.reason.clone());
     match (compare_anomalies(expected, verdict), unmet) {
         (Outcome::AsExpected, Some(step)) => {
             Outcome::Unknown(format!("{INCOMPLETE}, although its anomalies occurred; {step}"))
@@ -88,7 +85,7 @@ fn compare_anomalies(expected: &Expectation, verdict: &Verdict) -> Outcome {
     let found: Vec<&str> = verdict.broken().collect();
     match (expected, verdict.valid) {
         (Expectation::Unsupported(reason), _) => Outcome::Unsupported(reason.clone()),
-        (_, Validity::Unknown) => Outcome::Unknown(verdict.reasons().join("; ")),
+        (_, Validity::Unknown) => Outcome::Unknown(verdict.reasons_with_lines().join("; ")),
         (Expectation::Valid, Validity::True) => Outcome::AsExpected,
         (Expectation::Valid, Validity::False) => {
             Outcome::Otherwise(format!("expected to be valid, found {}", found.join(", ")))
@@ -127,11 +124,14 @@ mod tests {
         let outcome = |step: FaultEvent| {
             let mut line = Vec::new();
             Event { index: 0, time_ns: 0, body: step.into() }.write_line(&mut line).unwrap();
-            let checkers = checkers::internal::check(line.as_slice()).unwrap().checkers;
+            let stored =
+                serde_json::to_string(&checkers::internal::check(line.as_slice()).unwrap());
+            let reworded = stored.unwrap().replace("the condition of step", "reworded");
+            let Verdict { checkers, sentences, .. } = serde_json::from_str(&reworded).unwrap();
             let lost = verdict(Validity::False, &[("lost-write", Validity::False)]);
             compare(
                 &Expectation::anomalies(vec!["lost-write".into()]),
-                &Verdict { checkers, ..lost },
+                &Verdict { checkers, sentences, ..lost },
             )
         };
         let unmet = outcome(FaultEvent::unmet_step("await x".into(), "timed out".into()));

@@ -14,6 +14,7 @@ use crate::model::permissions::Act;
 use crate::verdict::anomaly::AnomalyKind::CorruptRecord;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::sentence::Sentence;
 
 pub(super) fn check(
     orders: &Orders<'_>,
@@ -34,11 +35,13 @@ pub(super) fn check(
         };
         let doubt = if poll.code == Some(ErrorCode::BadPayload) {
             (has_other_writers && !is_at_own_offset())
-                .then(|| "another application may write to the topic".to_owned())
+                .then(|| Sentence::new("another application may write to the topic"))
         } else {
             // Brokers send segments without copying them, so a truncation can tear a response.
             let truncation = poll.permission(orders, Act::LoseCommitted);
-            truncation.map(|cause| format!("it may have raced with a truncation after {cause}"))
+            truncation.map(|cause| {
+                Sentence::new("it may have raced with a truncation after ").then(cause.sentence())
+            })
         };
         let permission = [Act::Corrupt, Act::DamageResponse]
             .into_iter()
@@ -51,7 +54,7 @@ pub(super) fn check(
                     GapOrigin::Test,
                     "records.polls",
                     Class::Safety,
-                    format!("{reason}; {doubt}"),
+                    reason.then("; ").then(doubt),
                 );
             }
             None => findings.add_unless(permission, CorruptRecord, example),

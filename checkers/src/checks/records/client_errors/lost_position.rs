@@ -29,6 +29,7 @@ use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::FalseOutOfRange;
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;
+use crate::verdict::sentence::Sentence;
 
 /// The time after a fault in which a client may still be served from outdated metadata.
 const RECENT_NS: u64 = 30_000_000_000;
@@ -85,12 +86,11 @@ pub(super) fn check(
             continue;
         }
         let doubt = match (recent, bounds_around(history, &last_bounds, poll)) {
-            _ if may_lack_start => "it may have failed to look up its first offset".to_owned(),
-            _ if is_unmanaged(history) => "the history does not show all faults".to_owned(),
-            (Some(fault), _) => {
-                format!("it follows the {} fault at index {}", fault.name, fault.requested.index)
-            }
-            (None, None) => "no later log offsets are known to surround it".to_owned(),
+            _ if may_lack_start => "it may have failed to look up its first offset".into(),
+            _ if is_unmanaged(history) => "the history does not show all faults".into(),
+            (Some(fault), _) => Sentence::new(format!("it follows the {} fault at ", fault.name))
+                .cite(fault.requested.index),
+            (None, None) => "no later log offsets are known to surround it".into(),
             (None, Some(bounds)) => {
                 findings.add(FalseOutOfRange, Validity::False, || {
                     let offsets = poll.positions.values().flatten().copied();
@@ -105,7 +105,7 @@ pub(super) fn check(
             origin,
             "consumers.keep-position",
             Class::Safety,
-            format!("{reason}; {doubt}"),
+            reason.then("; ").then(doubt),
         );
     }
 }

@@ -35,6 +35,7 @@ use crate::verdict::anomaly::AnomalyKind::{
 };
 use crate::verdict::class::Class;
 use crate::verdict::ledger::counted;
+use crate::verdict::sentence::Sentence;
 
 /// The maximum number of distinct unclassified errors that a verdict names.
 const MAX_NAMED: usize = 8;
@@ -81,12 +82,12 @@ fn report_unclassified(history: &History, errors: &[ClientError], findings: &mut
     }
     for (count, first) in by_name.into_values().take(MAX_NAMED) {
         let op = history.op(first.op);
-        let reason = format!(
-            "{} ended with an unclassified error, starting at index {}: {}",
-            counted(count, &format!("{} operation", history.functions.get(op.function))),
-            op.completed,
-            printable(history.error_texts.get(first.text)),
-        );
+        let operations =
+            counted(count, &format!("{} operation", history.functions.get(op.function)));
+        let reason =
+            Sentence::new(format!("{operations} ended with an unclassified error, starting at "))
+                .cite(op.completed)
+                .then(format!(": {}", printable(history.error_texts.get(first.text))));
         findings.unknown(Class::Safety, reason);
     }
 }

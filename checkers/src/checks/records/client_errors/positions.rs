@@ -15,6 +15,7 @@ use history::{Change, History, NameId, OpId, Operation};
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Permission, Subject};
 use crate::verdict::Example;
+use crate::verdict::sentence::Sentence;
 
 /// The maximum number of partitions named in one message.
 const MAX_PARTITIONS_SHOWN: usize = 4;
@@ -49,23 +50,21 @@ impl FailedPoll<'_> {
     }
 
     /// Describes the poll. `problem` continues "a consumer".
-    pub(super) fn describe(&self, problem: &str) -> String {
+    pub(super) fn describe(&self, problem: &str) -> Sentence {
         let names = self.positions.keys().map(|partition| self.history.key(*partition));
         let mut names: Vec<&str> = names.take(MAX_PARTITIONS_SHOWN).collect();
         names.extend((self.positions.len() > names.len()).then_some("another partition"));
-        format!(
-            "{}: consumer process {} {problem} (index {}): {}",
-            names.join(" or "),
-            self.history.processes[self.op.process as usize],
-            self.op.completed,
-            printable(self.error).trim_end_matches('.'),
-        )
+        let process = &self.history.processes[self.op.process as usize];
+        Sentence::new(format!("{}: consumer process {process} {problem}", names.join(" or ")))
+            .at(self.op.completed)
+            .then(format!(": {}", printable(self.error).trim_end_matches('.')))
     }
 
     pub(super) fn example(&self, problem: &str) -> Example {
         let only = self.positions.keys().next().filter(|_| self.positions.len() == 1);
         let key = only.map(|partition| self.history.key(*partition).to_owned());
-        let example = Example { key, text: self.describe(problem) + ".", ..Example::default() };
+        let text = format!("{}.", self.describe(problem));
+        let example = Example { key, text, ..Example::default() };
         example.lines([self.op.completed])
     }
 }

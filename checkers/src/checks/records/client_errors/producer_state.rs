@@ -32,6 +32,7 @@ use crate::model::survival::{Fate, fate};
 use crate::verdict::anomaly::AnomalyKind::SequenceRefused;
 use crate::verdict::class::Class;
 use crate::verdict::names::PRODUCER_ERRORS;
+use crate::verdict::sentence::Sentence;
 use crate::verdict::{Example, Validity};
 
 const EXPIRATION: &str = "producer.id.expiration.ms";
@@ -79,13 +80,14 @@ pub(super) fn check(
     for (id, error) in errors {
         let (op, error) = (history.op(id), printable(error));
         let (index, function) = (op.completed, history.functions.get(op.function));
-        let observed = format!("a {function} operation ended with {error} (index {index})");
+        let observed =
+            Sentence::new(format!("a {function} operation ended with {error}")).at(index);
         let judgment = judgments.remove(&id).and_then(|mut all| all.pop_first());
         match judgment.unwrap_or(Judgment::Doubtful(NO_REASON)) {
             Judgment::Reported | Judgment::Repeated => {}
             Judgment::Permitted(permission) => findings.waive(&permission, SequenceRefused),
             Judgment::Doubtful(doubt) => {
-                let reason = format!("{HEADLINE}: {observed}; {doubt}");
+                let reason = Sentence::summarized(HEADLINE, observed).then(format!("; {doubt}"));
                 findings.inconclusive(PRODUCER_ERRORS, Class::Liveness, reason);
             }
             Judgment::Refused(partition) => findings.add(SequenceRefused, Validity::False, || {

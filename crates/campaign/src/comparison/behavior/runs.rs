@@ -6,7 +6,6 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use checkers::Validity;
 use checkers::internal::Verdict;
-use checkers::internal::diagnosis::history_lines::by_line;
 use history::internal::lane::LanePlan;
 use nemesis::internal::{Action, Step, parse_steps};
 use rig::internal::plan::Plan;
@@ -86,8 +85,8 @@ pub(super) fn compare(
     let verdicts = runs.each_ref().map(|run| read_verdict(run.as_ref()));
     let stored = || runs.iter().map(Option::as_ref).zip(&verdicts);
     for ((side, (run, verdict)), timeline) in sides.iter().zip(stored()).zip(&mut timelines) {
-        let warnings = verdict.iter().flat_map(|verdict| &verdict.stats.warnings);
-        compared.warnings.extend(warnings.map(|text| format!("{}: {}", side.name, by_line(text))));
+        let warnings = verdict.iter().flat_map(Verdict::warnings_with_lines);
+        compared.warnings.extend(warnings.map(|text| format!("{}: {text}", side.name)));
         if let Err(error) = load(run, verdict, &steps, &plans[0].lanes, timeline) {
             timeline.keep_satisfied_steps();
             compared.problems.push(format!("{}: {error:#}", side.name));
@@ -167,7 +166,7 @@ fn load(
     let run = run.context("no stored run has this build and these steps and configs")?;
     *timeline = read_timeline(run, steps)?;
     let verdict = verdict.as_ref().map_err(|reason| anyhow!("{reason}"))?;
-    ensure!(verdict.valid != Validity::Unknown, "{}", by_line(&verdict.reasons().join("; ")));
+    ensure!(verdict.valid != Validity::Unknown, "{}", verdict.reasons_with_lines().join("; "));
     if let Some(step) = timeline.missed_interception(steps) {
         bail!("`{step}` saw no such message");
     }

@@ -17,6 +17,7 @@ fn lane(name: &str, broken: &[Broken], origin: Option<GapOrigin>) -> LaneReport 
         check: format!("lane.{rule}"),
         anomaly: anomaly.to_owned(),
         text: String::new(),
+        ops: Vec::new(),
     };
     let is_explained = broken.contains(&UNREADABLE);
     LaneReport {

@@ -1,0 +1,90 @@
+use history::History;
+use history::source::{Origin, SourceFile};
+use serde_json::{Value, json};
+
+use crate::diagnosis::fixture::Fixture;
+use crate::internal::{Verdict, judge};
+
+/// Returns a history whose event 2 is an offset fetch that failed with `error`.
+fn unread_offsets(error: &str, expiry: &str) -> History {
+    let commit = |phase| json!({ "id": 1, "group": "g", "phase": phase, "offsets": { "t-0": 1 } });
+    let unread =
+        json!({ "group": "g", "error": error, "budget_ms": 9, "waited_ms": 9, "expiry": expiry });
+    let mut run = Fixture::default();
+    run.observe("commit", commit("asked")).observe("commit", commit("acknowledged"));
+    run.observe("committed-unread", unread).history()
+}
+
+fn stored(checker: &str, reason: &str, sentences: &Value) -> Verdict {
+    let verdict = json!({
+        "valid": "unknown",
+        "anomalies": {},
+        "checkers": { checker: { "valid": "unknown", "reasons": [reason] } },
+        "sentences": sentences,
+    });
+    let ledger = crate::Ledger { acknowledged: 1, ..crate::Ledger::default() };
+    Verdict { ledger: Some(ledger), ..serde_json::from_value(verdict).unwrap() }
+}
+
+#[test]
+fn quoted_index_survives_even_if_the_reason_cites_that_event() {
+    let error = "range end index 2 out of range, index 70";
+    let verdict = judge(&unread_offsets(error, "hard-limit"));
+    let verdict: Verdict = serde_json::from_value(json!(verdict)).unwrap();
+    let reason = &verdict.checkers["readable-offsets"].reasons[0];
+    assert!(reason.contains(&format!("(index 2): {error};")), "{reason}");
+    assert!(verdict.with_lines(reason).contains(&format!("(line 3): {error};")), "{verdict:?}");
+}
+
+#[test]
+fn import_cites_its_files_only_outside_of_quotations() {
+    let error = "range end index 1 out of range";
+    for expiry in ["hard-limit", "elapsed"] {
+        let mut history = unread_offsets(error, expiry);
+        history.source.info.files = vec![SourceFile { name: "a".into(), ..SourceFile::default() }];
+        history.source.origins = (7..10).map(|line| Origin { file: 0, line, flags: 0 }).collect();
+        let verdict = judge(&history);
+        let examples = verdict.anomalies.values().flat_map(|it| &it.examples);
+        let mut texts = examples.map(|it| it.text.clone()).chain(verdict.reasons_with_lines());
+        assert!(texts.any(|it| it.contains(&format!("(a:9): {error}"))), "{verdict:?}");
+    }
+}
+
+#[test]
+fn warning_of_the_reader_cites_a_line() {
+    let verdict = judge(&Fixture::default().send(0, 1).observe("interrupted", json!({})).history());
+    let warning = verdict.with_lines(&verdict.stats.warnings[0]);
+    assert!(warning.contains("(line 3)"), "{warning}");
+}
+
+#[test]
+fn stored_sentence_is_read_whole_and_an_unknown_kind_decides_nothing() {
+    let sentences = json!([{ "kind": "unmet-step", "summary": "a", "parts": ["a: (", 4, ")"] }]);
+    let verdict = stored("coverage", "a: (index 4)", &sentences);
+    assert_eq!(json!(verdict)["sentences"], sentences);
+    assert_eq!(verdict.unmet_step().as_deref(), Some("a: (line 5)"));
+    let later = stored("coverage", "a", &json!([{ "kind": "later", "parts": ["a"] }]));
+    assert_eq!(later.unmet_step(), None);
+}
+
+#[test]
+fn headline_follows_the_kind_and_the_summary_instead_of_the_wording() {
+    for (checker, sentence, expected) in [
+        ("exposure", json!({ "kind": "no-fault", "parts": ["reworded"] }), "no requested fault"),
+        ("exposure", json!({ "parts": ["reworded"] }), "no write was exposed"),
+        ("idle-groups", json!({ "summary": "g: idle", "parts": ["reworded"] }), "g: idle"),
+    ] {
+        let headline = stored(checker, "reworded", &json!([sentence])).headline();
+        assert!(headline.contains(expected), "{headline}");
+    }
+}
+
+#[test]
+fn verdict_of_an_earlier_release_keeps_its_text_its_headline_and_its_unmet_step() {
+    let step = "the condition of step `await x` was never met (index 4): end index 70";
+    assert_eq!(stored("coverage", step, &json!([])).unmet_step().as_deref(), Some(step));
+    let no_fault = "no requested fault took effect; the last attempt, kill (index 4), was skipped";
+    let headline = stored("exposure", no_fault, &json!([])).headline();
+    assert_eq!(headline, "nothing was tested (no requested fault took effect)");
+    assert_eq!(stored("idle-groups", "g was idle: a: b", &json!([])).headline(), "g was idle");
+}
