@@ -42,7 +42,7 @@ pub use broker_files::health::{Condition, Period};
 pub use broker_files::overview;
 pub use broker_files::replica_files::{Comparison, OpenTransaction, ReplicaFiles};
 pub use causes::Cause;
-pub use defects::identity::{CRASH_PREFIX, DefectId, breaks_cluster, defect_name};
+pub use defects::identity::{CRASH_PREFIX, DefectId, Identified};
 use defects::occurrences::{Diagnosed, Occurrence, Origin};
 pub use defects::signatures::violations;
 pub use defects::symptoms::{are_related, is_precursor};

@@ -88,7 +88,7 @@ pub mod internal {
             Summary, Tally, Trials, commented, headline, infer, minimize, override_acks,
             recorded_steps, suspected_episodes, title, to_scenario,
         };
-        pub use crate::result::{Target, is_same_cause};
+        pub use crate::result::Target;
     }
     pub mod reporting {
         pub use crate::reporting::{

@@ -6,8 +6,17 @@
 //! | [`reproduces`](DefectId::reproduces) | also what only the timing or the evidence of a run changes | `replay`, `shrink`, `bisect` |
 //! | [`variants`](DefectId::variants) | the causes among which only the moment of an election decides | findings, and their acceptance in one cell |
 
+use std::borrow::Borrow;
+use std::cmp::Ordering;
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::ops::Deref;
+
+use serde::{Deserialize, Serialize};
+
 use crate::Class;
 use crate::diagnosis::causes::{Cause, family_of};
+use crate::diagnosis::finding::Diagnosis;
 use crate::lanes::LaneSignature;
 use crate::verdict::anomaly::AnomalyKind;
 
@@ -20,40 +29,57 @@ const VARIANTS: [&[Cause]; 2] = [
     &[Cause::IsrMemberLackedRecords, Cause::ElrMemberLackedRecords],
 ];
 
-/// An ID by which a finding, a known issue or a scenario refers to a defect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DefectId<'a> {
+/// An ID by which a finding, a known issue or a scenario refers to a defect. It is stored, compared
+/// and ordered as its text.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(from = "String", into = "String")]
+pub enum DefectId {
     Cause(Cause),
-    Crash(&'a str),
+    Crash(String),
     /// The rule that a lane broke, and its context.
-    Lane(&'a str),
-    /// A check, an anomaly, a family of causes, or a cause of another release.
-    Other(&'a str),
+    Lane(String),
+    /// A check, an anomaly, a family of causes, a cause of another release, or the
+    /// [name](Identified::name) of a defect without a cause.
+    Other(String),
 }
 
-impl<'a> DefectId<'a> {
-    pub fn parse(id: &'a str) -> Self {
+impl DefectId {
+    /// Converts an ID that a file, a user or a checker gives as text.
+    pub fn parse(id: &str) -> Self {
         match Cause::from_id(id) {
             Some(cause) => Self::Cause(cause),
-            None if id.starts_with(CRASH_PREFIX) => Self::Crash(id),
-            None if id.starts_with(LaneSignature::PREFIX) => Self::Lane(id),
-            None => Self::Other(id),
+            None if id.starts_with(CRASH_PREFIX) => Self::Crash(id.to_owned()),
+            None if id.starts_with(LaneSignature::PREFIX) => Self::Lane(id.to_owned()),
+            None => Self::Other(id.to_owned()),
+        }
+    }
+
+    pub fn of_diagnosis(diagnosis: &Diagnosis) -> Self {
+        Self::parse(&diagnosis.cause)
+    }
+
+    pub fn as_str(&self) -> &str {
+        match self {
+            Self::Cause(cause) => cause.id(),
+            Self::Crash(id) | Self::Lane(id) | Self::Other(id) => id,
         }
     }
 
     /// Returns the cause, also for a signature with which that makes a lane fail.
-    pub fn cause(self) -> Option<Cause> {
+    pub fn cause(&self) -> Option<Cause> {
         match self {
-            Self::Cause(cause) => Some(cause),
-            Self::Lane(id) => Cause::ALL.iter().copied().find(|it| it.spec().lanes.contains(&id)),
+            Self::Cause(cause) => Some(*cause),
+            Self::Lane(id) => {
+                Cause::ALL.iter().copied().find(|it| it.spec().lanes.contains(&id.as_str()))
+            }
             Self::Crash(_) | Self::Other(_) => None,
         }
     }
 
     /// Returns false for a pattern, and for an ID that describes only a symptom.
-    pub fn is_specific(self) -> bool {
+    pub fn is_specific(&self) -> bool {
         match self {
-            Self::Cause(cause) => cause != Cause::FailoverOffsetsReused,
+            Self::Cause(cause) => *cause != Cause::FailoverOffsetsReused,
             Self::Crash(id) | Self::Lane(id) | Self::Other(id) => {
                 !(id.is_empty()
                     || id.contains(['*', ' '])
@@ -65,19 +91,19 @@ impl<'a> DefectId<'a> {
     }
 
     /// Returns true for a lane's signature whose context needs evidence of a known defect.
-    pub fn is_lane_mechanism(self) -> bool {
+    pub fn is_lane_mechanism(&self) -> bool {
         matches!(self, Self::Lane(id) if self.cause().is_some()
             || LaneSignature::parse(id).is_some_and(|it| it.has_mechanism()))
     }
 
     /// Returns true for the checks that any broken cluster fails, whatever broke it.
-    pub fn is_recovery_check(self) -> bool {
+    pub fn is_recovery_check(&self) -> bool {
         matches!(self, Self::Other(id) if id.split('.').next() == Some("recovery")
-            || ["scenario.recovery", "nodes.keep-running"].contains(&id))
+            || ["scenario.recovery", "nodes.keep-running"].contains(&id.as_str()))
     }
 
     /// Iterates over the other causes that this one becomes if an election comes earlier or later.
-    pub fn variants(self) -> impl Iterator<Item = Cause> {
+    pub fn variants(&self) -> impl Iterator<Item = Cause> + use<> {
         let own = self.cause();
         let sets = VARIANTS.into_iter().filter(move |it| own.is_some_and(|own| it.contains(&own)));
         sets.flatten().copied().filter(move |it| Some(*it) != own)
@@ -85,7 +111,7 @@ impl<'a> DefectId<'a> {
 
     /// Returns true for a cause that blames a leader without committed records, and neither a fault
     /// nor a config. A missed sample changes which of them is diagnosed.
-    pub fn is_bad_leader(self) -> bool {
+    pub fn is_bad_leader(&self) -> bool {
         matches!(
             self.cause(),
             Some(
@@ -100,17 +126,17 @@ impl<'a> DefectId<'a> {
     }
 
     /// Returns true if a failure with the ID `found` is this defect.
-    pub fn covers(self, found: DefectId<'_>) -> bool {
+    pub fn covers(&self, found: &Self) -> bool {
         match (self, found) {
-            (Self::Cause(cause), DefectId::Lane(_)) => found.cause() == Some(cause),
-            (Self::Other(former), DefectId::Lane(id)) => LaneSignature::replaces(id, former),
-            (Self::Other(family), DefectId::Cause(cause)) => family_of(cause.id()) == family,
+            (Self::Cause(cause), Self::Lane(_)) => found.cause() == Some(*cause),
+            (Self::Other(former), Self::Lane(id)) => LaneSignature::replaces(id, former),
+            (Self::Other(family), Self::Cause(cause)) => family_of(cause.id()) == family,
             _ => self == found,
         }
     }
 
     /// Returns true if a failure with the ID `found` can be this defect in another run.
-    pub fn reproduces(self, found: DefectId<'_>) -> bool {
+    pub fn reproduces(&self, found: &Self) -> bool {
         let rule = |id| LaneSignature::parse(id).map(LaneSignature::without_description);
         self.covers(found)
             || match (self.cause(), found.cause(), self, found) {
@@ -119,7 +145,7 @@ impl<'a> DefectId<'a> {
                         || own.spec().refined_by.contains(&its)
                         || self.variants().any(|it| it == its)
                 }
-                (None, None, Self::Lane(own), DefectId::Lane(its)) => {
+                (None, None, Self::Lane(own), Self::Lane(its)) => {
                     rule(own).is_some_and(|it| Some(it) == rule(its))
                 }
                 _ => false,
@@ -127,32 +153,136 @@ impl<'a> DefectId<'a> {
     }
 }
 
-/// Returns the name of the defect that a failure stands for: its cause or crash, or else its anomaly
-/// and as much of its check as another failure of that defect shares.
-pub fn defect_name(anomaly: &str, check: Option<&str>, cause: Option<&str>) -> String {
-    let Some(check) = check.filter(|_| cause.is_none()) else {
-        return cause.unwrap_or(anomaly).to_owned();
-    };
-    let (id, kind) = (DefectId::parse(check), AnomalyKind::named(anomaly));
-    if let (DefectId::Lane(_), Some(cause)) = (id, id.cause()) {
-        return cause.id().to_owned();
-    }
-    match LaneSignature::parse(check).map(LaneSignature::without_description) {
-        Some(lane) if kind.is_some() && lane.shared_anomaly() == kind => anomaly.to_owned(),
-        Some(lane) => format!("{anomaly} ({lane})"),
-        // These checks say only when or where the anomaly was seen.
-        None if kind.is_some() && (id.is_recovery_check() || check.starts_with("records.")) => {
-            anomaly.to_owned()
-        }
-        None => format!("{anomaly} ({check})"),
+impl Default for DefectId {
+    fn default() -> Self {
+        Self::Other(String::new())
     }
 }
 
-/// Returns true if a failure stops a node or one of its threads, and so can keep it from recovering.
-pub fn breaks_cluster(anomaly: &str, cause: Option<&str>) -> bool {
-    use AnomalyKind::{DeadThread, FatalFault, NodeCrash};
-    matches!(AnomalyKind::named(anomaly), Some(DeadThread | FatalFault | NodeCrash))
-        || cause == Some(Cause::BlockedByRemoteDeletion.id())
+impl From<String> for DefectId {
+    fn from(id: String) -> Self {
+        Self::parse(&id)
+    }
+}
+
+impl From<DefectId> for String {
+    fn from(id: DefectId) -> Self {
+        id.as_str().to_owned()
+    }
+}
+
+impl Deref for DefectId {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        self.as_str()
+    }
+}
+
+impl Borrow<str> for DefectId {
+    fn borrow(&self) -> &str {
+        self.as_str()
+    }
+}
+
+impl fmt::Display for DefectId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+impl<T: Borrow<str> + ?Sized> PartialEq<T> for DefectId {
+    fn eq(&self, other: &T) -> bool {
+        self.as_str() == other.borrow()
+    }
+}
+
+impl Eq for DefectId {}
+
+impl Ord for DefectId {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.as_str().cmp(other.as_str())
+    }
+}
+
+impl PartialOrd for DefectId {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for DefectId {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.as_str().hash(state);
+    }
+}
+
+/// A violation of a run or a finding of a campaign, which its anomaly and two IDs identify.
+pub trait Identified {
+    fn anomaly(&self) -> &str;
+
+    /// Returns the ID of the check that reported it.
+    fn check_id(&self) -> Option<&DefectId>;
+
+    /// Returns the diagnosed cause, or else the ID of a crash, or else that of the check.
+    fn signature_id(&self) -> Option<&DefectId>;
+
+    /// Iterates over the IDs by which a known issue or a target can refer to it.
+    fn ids(&self) -> impl Iterator<Item = &DefectId> {
+        self.signature_id().into_iter().chain(self.check_id())
+    }
+
+    fn cause_or_crash(&self) -> Option<&DefectId> {
+        self.signature_id().filter(|id| self.check_id() != Some(id))
+    }
+
+    /// Returns the cause or the crash, unless that only names a symptom.
+    fn diagnosis(&self) -> Option<&DefectId> {
+        self.cause_or_crash().filter(|id| id.is_specific())
+    }
+
+    /// Returns the name of a defect that it leads: its cause or crash, or else its anomaly and as
+    /// much of its check as another failure of that defect shares.
+    fn name(&self) -> DefectId {
+        let undiagnosed = || undiagnosed_name(self.anomaly(), self.check_id());
+        self.cause_or_crash().cloned().unwrap_or_else(undiagnosed)
+    }
+
+    fn is_crash(&self) -> bool {
+        matches!(self.cause_or_crash(), Some(DefectId::Crash(_)))
+    }
+
+    fn is_of_lane(&self) -> bool {
+        matches!(self.check_id(), Some(DefectId::Lane(_)))
+    }
+
+    /// Returns true if it stops a node or one of its threads, and so can keep it from recovering.
+    fn breaks_cluster(&self) -> bool {
+        use AnomalyKind::{DeadThread, FatalFault, NodeCrash};
+        matches!(AnomalyKind::named(self.anomaly()), Some(DeadThread | FatalFault | NodeCrash))
+            || matches!(
+                self.cause_or_crash(),
+                Some(DefectId::Cause(Cause::BlockedByRemoteDeletion))
+            )
+    }
+}
+
+/// Returns the [name](Identified::name) of a failure without a cause or a crash.
+pub(super) fn undiagnosed_name(anomaly: &str, check: Option<&DefectId>) -> DefectId {
+    let Some(check) = check else { return DefectId::Other(anomaly.to_owned()) };
+    if let (DefectId::Lane(_), Some(cause)) = (check, check.cause()) {
+        return DefectId::Cause(cause);
+    }
+    let kind = AnomalyKind::named(anomaly);
+    DefectId::Other(match LaneSignature::parse(check).map(LaneSignature::without_description) {
+        Some(lane) if kind.is_some() && lane.shared_anomaly() == kind => anomaly.to_owned(),
+        Some(lane) => format!("{anomaly} ({lane})"),
+        // These checks say only when or where the anomaly was seen.
+        None if kind.is_some() && (check.is_recovery_check() || check.starts_with("records.")) => {
+            anomaly.to_owned()
+        }
+        None => format!("{anomaly} ({check})"),
+    })
 }
 
 #[cfg(test)]
@@ -178,7 +308,7 @@ mod tests {
             ("lane.lost-record", "lane.deleted-early", false, false),
         ] {
             let (a, b) = (DefectId::parse(own), DefectId::parse(found));
-            assert_eq!((a.covers(b), a.reproduces(b)), (covers, reproduces), "{own}, {found}");
+            assert_eq!((a.covers(&b), a.reproduces(&b)), (covers, reproduces), "{own}, {found}");
         }
     }
 
@@ -194,7 +324,25 @@ mod tests {
             ("stuck-hw", "recovery.after-heal", "stuck-hw"),
             ("inconclusive", "recovery", "inconclusive (recovery)"),
         ] {
-            assert_eq!(defect_name(anomaly, Some(check), None), expected);
+            assert_eq!(undiagnosed_name(anomaly, Some(&DefectId::parse(check))), expected);
         }
+    }
+
+    #[test]
+    fn ids_are_stored_and_ordered_as_their_text() {
+        let stored = r#"["a (b)","crash:E","lane.lost-record","unclean-election"]"#;
+        let ids: std::collections::BTreeSet<DefectId> = serde_json::from_str(stored).unwrap();
+        assert_eq!(serde_json::to_string(&ids).unwrap(), stored);
+        assert!(matches!(
+            Vec::from_iter(ids)[..],
+            [DefectId::Other(_), DefectId::Crash(_), DefectId::Lane(_), DefectId::Cause(_)]
+        ));
+    }
+
+    /// A name that is an anomaly would otherwise be read back as a cause.
+    #[test]
+    fn no_anomaly_has_the_id_of_a_cause() {
+        let shared = crate::ANOMALIES.iter().find(|name| Cause::from_id(name).is_some());
+        assert_eq!(shared, None);
     }
 }

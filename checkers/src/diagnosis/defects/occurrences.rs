@@ -58,7 +58,7 @@ impl Occurrence<'_> {
 
     fn is_open(&self) -> bool {
         let check = self.example.check.as_deref().map(DefectId::parse);
-        matches!(self.origin, Origin::Unknown) && !check.is_some_and(DefectId::is_lane_mechanism)
+        matches!(self.origin, Origin::Unknown) && !check.is_some_and(|it| it.is_lane_mechanism())
     }
 
     fn follows_from(&self, incident: &Incident) -> bool {

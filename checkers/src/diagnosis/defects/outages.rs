@@ -9,7 +9,7 @@
 //!
 //! A lane has its own resources, so its failures take no part.
 
-use super::identity::breaks_cluster;
+use super::identity::Identified;
 use super::violation::Violation;
 use crate::Class;
 
@@ -20,13 +20,15 @@ pub(in crate::diagnosis) fn attribute_outages(found: &mut [Violation]) {
     // Apart from crashes, the order ignores time, so that a defect has the same lead in every run.
     order.sort_by_cached_key(|at| {
         let it = &found[*at];
-        let severity = (it.class, it.anomaly != "lost-write", !is_break(it));
-        (!it.is_diagnosed(), severity, it.index.filter(|_| is_break(it)), it.name())
+        let severity = (it.class, it.anomaly != "lost-write", !it.breaks_cluster());
+        (it.diagnosis().is_none(), severity, it.index.filter(|_| it.breaks_cluster()), it.name())
     });
     let mut leads: Vec<usize> = Vec::new();
     for at in order {
         let earlier: Vec<&Violation> = leads.iter().map(|lead| &found[*lead]).collect();
-        match lead_of(&found[at], &earlier).map(|it| it.symptom_of.clone().unwrap_or(it.name())) {
+        match lead_of(&found[at], &earlier)
+            .map(|it| it.symptom_of.clone().unwrap_or(it.name().into()))
+        {
             Some(name) => found[at].symptom_of = Some(name),
             None => leads.push(at),
         }
@@ -34,7 +36,7 @@ pub(in crate::diagnosis) fn attribute_outages(found: &mut [Violation]) {
 }
 
 fn lead_of<'a>(own: &Violation, leads: &[&'a Violation]) -> Option<&'a Violation> {
-    if own.is_diagnosed() || own.class != Class::Liveness || own.symptom_of.is_some() {
+    if own.diagnosis().is_some() || own.class != Class::Liveness || own.symptom_of.is_some() {
         return None;
     }
     let leads = || leads.iter().copied();
@@ -42,17 +44,13 @@ fn lead_of<'a>(own: &Violation, leads: &[&'a Violation]) -> Option<&'a Violation
         own.keys.iter().all(|key| key.is_some() && leads().any(|lead| lead.keys.contains(key)));
     let same_place = leads().find(|lead| is_covered && !lead.keys.is_disjoint(&own.keys));
     let broke_cluster = |lead: &&Violation| {
-        if is_break(lead) {
+        if lead.breaks_cluster() {
             lead.index.zip(own.index).is_some_and(|(crash, failure)| crash <= failure)
         } else {
-            lead.class == Class::Liveness && !lead.is_diagnosed()
+            lead.class == Class::Liveness && lead.diagnosis().is_none()
         }
     };
-    same_place.or_else(|| leads().filter(|_| !is_break(own)).find(broke_cluster))
-}
-
-fn is_break(violation: &Violation) -> bool {
-    breaks_cluster(&violation.anomaly, violation.cause.as_deref())
+    same_place.or_else(|| leads().filter(|_| !own.breaks_cluster()).find(broke_cluster))
 }
 
 #[cfg(test)]
@@ -63,10 +61,10 @@ mod tests {
     fn violation(text: &str) -> Violation {
         let words: Vec<&str> = text.split(' ').collect();
         let mut names = words[0].split('/').map(str::to_owned);
-        let (anomaly, check) = (names.next().unwrap(), names.next());
+        let (anomaly, check) = (names.next().unwrap(), names.next().map(Into::into));
         Violation {
             class: Class::of(&anomaly),
-            signature: words.get(3).map(ToString::to_string).or(check.clone()),
+            signature: words.get(3).map(|it| it.to_string().into()).or(check.clone()),
             keys: [Some(words[1].to_owned())].into(),
             index: words[2].parse().ok(),
             anomaly,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use history::History;
 
-use super::identity::{DefectId, defect_name};
+use super::identity::{DefectId, Identified, undiagnosed_name};
 use super::incident::bounds;
 use super::occurrences::{Diagnosed, Occurrence, Origin};
 use super::outages::attribute_outages;
@@ -23,7 +23,7 @@ fn unsigned(verdict: &Verdict, anomaly: &str, example: &Example) -> Violation {
     Violation {
         anomaly: anomaly.to_owned(),
         class: class.unwrap_or_else(|| Class::of(anomaly)),
-        check: example.check.clone(),
+        check: example.check.as_deref().map(DefectId::parse),
         keys: [example.key.clone()].into(),
         example: cited_by_line(&example.text, &example.ops),
         index: example.ops.iter().max().copied(),
@@ -31,8 +31,8 @@ fn unsigned(verdict: &Verdict, anomaly: &str, example: &Example) -> Violation {
     }
 }
 
-fn cause_of(diagnosis: &Diagnosis) -> Option<String> {
-    (diagnosis.basis != Basis::Unknown).then(|| diagnosis.cause.clone())
+fn cause_of(diagnosis: &Diagnosis) -> Option<DefectId> {
+    (diagnosis.basis != Basis::Unknown).then(|| DefectId::of_diagnosis(diagnosis))
 }
 
 fn of_diagnosis(
@@ -47,11 +47,13 @@ fn of_diagnosis(
         format!("The run lost {writes} writes in {ranges} such ranges")
     });
     let sentences = [Some(diagnosis.extent()), total, Some(diagnosis.summary.clone())];
+    let unsigned =
+        unsigned(verdict, &diagnosis.anomaly, &Example { check, key, ..Example::default() });
     Violation {
         example: sentences.into_iter().flatten().collect::<Vec<_>>().join(". "),
-        signature: cause.clone().or(check.clone()),
+        signature: cause.clone().or(unsigned.check.clone()),
         cause,
-        ..unsigned(verdict, &diagnosis.anomaly, &Example { check, key, ..Example::default() })
+        ..unsigned
     }
 }
 
@@ -64,7 +66,7 @@ fn of_diagnosis(
 pub fn violations(
     history: &History,
     stored: &Verdict,
-    identify: impl Fn(&str, &Example) -> Option<String>,
+    identify: impl Fn(&str, &Example) -> Option<DefectId>,
 ) -> Vec<Violation> {
     let mut found = of_verdict(history, &crate::internal::judge_exhaustively(history), identify);
     for anomaly in stored.broken() {
@@ -83,7 +85,7 @@ pub fn violations(
 pub(in crate::diagnosis) fn of_verdict(
     history: &History,
     verdict: &Verdict,
-    identify: impl Fn(&str, &Example) -> Option<String>,
+    identify: impl Fn(&str, &Example) -> Option<DefectId>,
 ) -> Vec<Violation> {
     let Diagnosed { incidents, occurrences } =
         Diagnosed::new(history, &BrokerLogs::new(history), verdict);
@@ -108,14 +110,15 @@ pub(in crate::diagnosis) fn of_verdict(
     for it @ Occurrence { anomaly, example, site, origin } in &occurrences {
         let cause = match origin {
             Origin::Incident(at) => cause_of(&incidents[*at].diagnosis),
-            Origin::Own(own) if own.basis != Basis::Unknown => own.cause.map(|it| it.to_string()),
+            Origin::Own(own) if own.basis != Basis::Unknown => own.cause.map(DefectId::Cause),
             Origin::Own(_) | Origin::Unknown => None,
         };
+        let unsigned = unsigned(verdict, anomaly, example);
         let signature = match origin {
             Origin::Incident(_) => cause.clone(),
-            _ => cause.clone().or_else(|| identify(anomaly, example)).or(example.check.clone()),
+            _ => cause.clone().or_else(|| identify(anomaly, example)).or(unsigned.check.clone()),
         };
-        let violation = Violation { cause, signature, ..unsigned(verdict, anomaly, example) };
+        let violation = Violation { cause, signature, ..unsigned };
         let place = it.place().or(site.as_ref().map(|it| it.topic.as_str()));
         let (offsets, events) = (bounds(it.offsets()), bounds(&example.ops));
         let kind = site.as_ref().map_or(AnomalyKind::named(anomaly), |it| Some(it.like));
@@ -140,11 +143,12 @@ pub(in crate::diagnosis) fn of_verdict(
 
 /// Returns what identifies `violation`, without its place and time.
 fn seen(violation: &Violation) -> Seen<'static> {
-    let check = violation.check.as_deref();
-    let is_mechanism = check.is_some_and(|it| DefectId::parse(it).is_lane_mechanism());
+    let check = violation.check.as_ref();
+    let is_mechanism = check.is_some_and(DefectId::is_lane_mechanism);
     Seen {
-        name: defect_name(&violation.anomaly, check, None),
-        cause: (violation.diagnosis().is_some() || is_mechanism).then(|| violation.name()),
+        name: undiagnosed_name(&violation.anomaly, check).into(),
+        cause: (violation.cause_or_crash().is_some() || is_mechanism)
+            .then(|| violation.name().into()),
         kind: AnomalyKind::named(&violation.anomaly),
         class: violation.class,
         place: None,

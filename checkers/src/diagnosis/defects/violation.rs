@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use history::internal::PartitionName;
 
-use super::identity::{DefectId, defect_name};
+use super::identity::{DefectId, Identified};
 use crate::Class;
 
 /// The occurrences of an anomaly that have the same check, signature and attribution.
@@ -12,13 +12,13 @@ use crate::Class;
 pub struct Violation {
     pub anomaly: String,
     pub class: Class,
-    pub check: Option<String>,
+    pub check: Option<DefectId>,
     /// The partition, node or lane of each occurrence. Empty for those beyond
     /// [`MAX_OCCURRENCES`](crate::MAX_OCCURRENCES).
     pub keys: BTreeSet<Option<String>>,
-    pub cause: Option<String>,
+    pub cause: Option<DefectId>,
     /// The diagnosed cause, or else the caller's id, or else the check id.
-    pub signature: Option<String>,
+    pub signature: Option<DefectId>,
     /// A description of the first occurrence.
     pub example: String,
     /// The index of the event that completed the first occurrence.
@@ -39,23 +39,6 @@ impl Violation {
         keys.collect::<Option<_>>().unwrap_or_default()
     }
 
-    pub fn is_of_lane(&self) -> bool {
-        matches!(self.check.as_deref().map(DefectId::parse), Some(DefectId::Lane(_)))
-    }
-
-    /// Returns the id of its cause or crash.
-    pub(in crate::diagnosis) fn diagnosis(&self) -> Option<&str> {
-        self.signature.as_deref().filter(|it| self.check.as_deref() != Some(it))
-    }
-
-    pub(in crate::diagnosis) fn is_diagnosed(&self) -> bool {
-        self.diagnosis().is_some_and(|it| DefectId::parse(it).is_specific())
-    }
-
-    pub(in crate::diagnosis) fn name(&self) -> String {
-        defect_name(&self.anomaly, self.check.as_deref(), self.diagnosis())
-    }
-
     pub(in crate::diagnosis) fn merge_into(self, found: &mut Vec<Self>) {
         let same = found.iter_mut().find(|it| {
             (&it.anomaly, &it.check, &it.signature) == (&self.anomaly, &self.check, &self.signature)
@@ -68,5 +51,19 @@ impl Violation {
             }
             None => found.push(self),
         }
+    }
+}
+
+impl Identified for Violation {
+    fn anomaly(&self) -> &str {
+        &self.anomaly
+    }
+
+    fn check_id(&self) -> Option<&DefectId> {
+        self.check.as_ref()
+    }
+
+    fn signature_id(&self) -> Option<&DefectId> {
+        self.signature.as_ref()
     }
 }

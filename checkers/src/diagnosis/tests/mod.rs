@@ -544,7 +544,7 @@ fn logged_election_explains_only_the_next_truncation() {
 fn signatures_of(fixture: &Fixture) -> BTreeSet<Option<String>> {
     violations(&fixture.history(), &Verdict::default(), |_, _| None)
         .into_iter()
-        .map(|violation| violation.signature)
+        .map(|violation| violation.signature.map(String::from))
         .collect()
 }
 

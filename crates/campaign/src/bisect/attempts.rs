@@ -16,6 +16,7 @@ use crate::known::KnownIssues;
 use crate::result::bisection::{Search, Step, Trial};
 use crate::result::{Attempt, Finding, Rate, RunRecord, Target};
 use crate::runner::{Runner, cpus, default_jobs, plan_job, repeat_on, strip};
+use checkers::internal::diagnosis::DefectId;
 
 const FILE: &str = "bisect.json";
 
@@ -135,11 +136,11 @@ fn count(trial: &mut Trial, target: &Target, record: &RunRecord) -> bool {
         Attempt::Reproduced => {
             trial.reproduced += 1;
             trial.is_proven |= matches.any(Finding::is_conclusive);
-            let is_shown = |name: &&String| {
+            let is_shown = |name: &&DefectId| {
                 let one = Target { defects: vec![(*name).clone()], ..target.clone() };
                 record.assessment.findings.iter().any(|it| one.is_shown_by(it))
             };
-            trial.shown.extend(target.defects.iter().filter(is_shown).cloned());
+            trial.shown.extend(target.defects.iter().filter(is_shown).map(ToString::to_string));
             return trial.reproduced == 1;
         }
         Attempt::Passed => {

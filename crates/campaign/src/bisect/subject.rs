@@ -17,6 +17,7 @@ use crate::diagnosis::all_findings;
 use crate::findings::{FollowUp, Ledger, Tracked, digest, is_digest};
 use crate::result::{LOST_WRITE, Rate, Target};
 use crate::track_record;
+use checkers::internal::diagnosis::{DefectId, Identified};
 
 #[derive(Debug)]
 enum Source {
@@ -78,7 +79,8 @@ impl Subject {
             let subject = Self::of_follow_up(results, &finding.id, follow_up)?;
             return Ok(Self { measured: follow_up.own.trial.rate(), ..subject });
         }
-        let defects = finding.merged.iter().chain([&finding.name]).cloned().collect();
+        let names = finding.merged.iter().chain([&finding.name]);
+        let defects = names.map(|it| DefectId::parse(it)).collect();
         Self::of_run(&finding.stored_run(results)?, Some(Target { defects, ..Target::default() }))
     }
 
@@ -88,7 +90,8 @@ impl Subject {
         id: &str,
         follow_up: &FollowUp,
     ) -> Result<Self, Failure> {
-        let target = Target { defects: follow_up.defects.clone(), ..Target::default() };
+        let defects = follow_up.defects.iter().map(|it| DefectId::parse(it)).collect();
+        let target = Target { defects, ..Target::default() };
         if !follow_up.runs_test {
             return Self::of_run(&follow_up.stored_run(results)?, Some(target));
         }
@@ -144,7 +147,8 @@ impl Subject {
             (None, Expectation::Invalid { anomalies, causes }) => (anomalies, causes),
             (None, _) => Default::default(),
         };
-        let target = Target { anomalies, defects: causes };
+        let target =
+            Target { anomalies, defects: causes.into_iter().map(DefectId::from).collect() };
         Self::new(Source::Scenario(Box::new(scenario)), target)
     }
 
@@ -171,10 +175,13 @@ impl Subject {
 
     /// Returns the defects to reproduce, or else the anomalies.
     pub(super) fn name(&self) -> String {
-        let Target { anomalies, defects } = &self.target;
-        let mut names = if defects.is_empty() { anomalies } else { defects }.clone();
-        names.sort();
-        Target::of_anomalies(names).to_string()
+        let mut target = self.target.clone();
+        if !target.defects.is_empty() {
+            target.anomalies.clear();
+        }
+        target.anomalies.sort();
+        target.defects.sort();
+        target.to_string()
     }
 
     /// Returns what identifies the subject in earlier bisections.
@@ -231,7 +238,7 @@ fn primary_defect(run: &RunDir) -> Result<Target, Failure> {
     let primary = leads.min_by_key(|it| (it.class, it.anomaly != LOST_WRITE)).ok_or_else(|| {
         Failure::usage(format!("{} has no violation to reproduce", run.path().display()))
     })?;
-    Ok(Target { defects: vec![primary.own_name()], ..Target::default() })
+    Ok(Target { defects: vec![primary.name()], ..Target::default() })
 }
 
 #[cfg(test)]

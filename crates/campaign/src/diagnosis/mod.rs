@@ -4,6 +4,7 @@ mod crash;
 
 use std::fs::File;
 
+use checkers::internal::diagnosis::DefectId;
 use checkers::internal::diagnosis::{Violation, violations};
 use checkers::internal::{Verdict, judge_exhaustively};
 use checkers::{Anomaly, MAX_EXAMPLES, Validity};
@@ -45,8 +46,9 @@ fn read_history(run: &RunDir) -> History {
 pub(crate) fn diagnose(run: &RunDir, verdict: &Verdict) -> Vec<Violation> {
     let history = read_history(run);
     let crashes = Crashes::new(&history, run.path());
-    let mut found =
-        violations(&history, verdict, |anomaly, example| crashes.identify(anomaly, example));
+    let mut found = violations(&history, verdict, |anomaly, example| {
+        crashes.identify(anomaly, example).map(DefectId::Crash)
+    });
     if let Ok(test) = run.read_test() {
         for violation in found.iter_mut().filter(|violation| violation.cause.is_some()) {
             violation.example.extend(config_citation(violation.cause.as_deref(), &test.plan));

@@ -20,7 +20,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use checkers::Class;
-use checkers::internal::diagnosis::{DefectId, is_precursor};
+use checkers::internal::diagnosis::{Cause, DefectId, Identified, is_precursor};
 use serde::{Deserialize, Serialize};
 
 use crate::known::names_mechanism;
@@ -55,7 +55,7 @@ pub(super) struct Fingerprint {
     label: Option<String>,
     /// The signature of a known issue that covers these occurrences, if one can.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) signature: Option<String>,
+    pub(super) signature: Option<DefectId>,
     /// The anomaly to which that issue must be restricted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) anomaly: Option<String>,
@@ -95,7 +95,7 @@ impl Fingerprint {
         let in_cell = |it: Self| it.in_cell(run);
         let by_name = Self { defect: finding.own_name(), ..Self::default() };
         if let Some(cause) = finding.diagnosis() {
-            let own = Self { signature: Some(cause.to_owned()), ..by_name };
+            let own = Self { signature: Some(cause.clone()), ..by_name };
             return if names_mechanism(cause) { own } else { in_cell(own) };
         }
         let (label, check) = (Some(finding.label()), finding.check.as_deref());
@@ -127,8 +127,8 @@ impl Fingerprint {
     }
 
     /// Returns the defect, if that was diagnosed.
-    pub(super) fn cause(&self) -> Option<DefectId<'_>> {
-        self.signature.as_deref().filter(|it| *it == self.defect).map(DefectId::parse)
+    pub(super) fn cause(&self) -> Option<&DefectId> {
+        self.signature.as_ref().filter(|it| **it == self.defect)
     }
 
     /// Returns true if accepting this fingerprint accepts `finding` of `run`.
@@ -170,8 +170,9 @@ pub(super) fn has_mechanism(finding: &Finding) -> bool {
 /// Adds the variants of each of `names` after it.
 pub(super) fn with_variants(names: impl IntoIterator<Item = String>) -> Vec<String> {
     let expand = |name: String| {
-        let variants = DefectId::parse(&name).variants().map(|it| it.to_string());
-        std::iter::once(name.clone()).chain(variants).collect::<Vec<_>>()
+        let cause = Cause::from_id(&name).map(DefectId::Cause);
+        let variants = cause.iter().flat_map(DefectId::variants).map(|it| it.to_string());
+        std::iter::once(name).chain(variants).collect::<Vec<_>>()
     };
     names.into_iter().flat_map(expand).collect()
 }
@@ -186,7 +187,8 @@ pub(super) fn names_of(finding: &Finding) -> Vec<String> {
 pub(super) fn own_names(finding: &Finding) -> Vec<String> {
     let is_own = finding.symptom_of.is_none() || finding.is_companion();
     let lead = finding.reached_by.clone().or_else(|| (!is_own).then(|| finding.defect()));
-    let former = (finding.is_of_lane() || finding.cause().is_none()).then(|| finding.label());
+    let former =
+        (finding.is_of_lane() || finding.cause_or_crash().is_none()).then(|| finding.label());
     with_variants(lead.into_iter().chain(former).chain([finding.own_name()]))
 }
 

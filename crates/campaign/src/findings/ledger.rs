@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Class;
 use checkers::internal::LaneSignature;
-use checkers::internal::diagnosis::{DefectId, are_related};
+use checkers::internal::diagnosis::{DefectId, Identified, are_related};
 use cluster::no_such;
 use rand::RngExt as _;
 use rig::internal::process::exit::Failure;
@@ -371,7 +371,7 @@ impl Tracked {
         let is_alike = match finding.diagnosis() {
             Some(own) if names_mechanism(own) => false,
             Some(own) if causes.clone().next().is_some() => {
-                DefectId::parse(own).is_bad_leader() && causes.any(DefectId::is_bad_leader)
+                own.is_bad_leader() && causes.any(DefectId::is_bad_leader)
             }
             _ => self.anomalies.iter().any(|it| are_related(it, &finding.anomaly)),
         };

@@ -11,6 +11,7 @@ use super::ledger::{Ledger, is_digest};
 use super::life::Tracked;
 use crate::diagnosis::all_findings;
 use crate::result::LOST_WRITE;
+use checkers::internal::diagnosis::Identified;
 
 /// The most severe violation that a finding has in a run.
 #[derive(Clone, Debug)]
@@ -57,7 +58,8 @@ pub fn locate(results: &Path, id: &str, run: Option<RunDir>) -> Result<Option<Lo
     findings.retain(|it| names_of(it).iter().any(|name| tracked.has_name(name)));
     let worst =
         findings.iter().min_by_key(|it| (it.symptom_of.is_some(), it.anomaly != LOST_WRITE));
-    let cause = worst.and_then(|it| it.cause().filter(|_| !it.is_crash()).or(it.check.as_deref()));
-    let (anomaly, cause) = (worst.map(|it| it.anomaly.clone()), cause.map(str::to_owned));
+    let cause =
+        worst.and_then(|it| it.cause_or_crash().filter(|_| !it.is_crash()).or(it.check_id()));
+    let (anomaly, cause) = (worst.map(|it| it.anomaly.clone()), cause.map(ToString::to_string));
     Ok(Some(Located { run: run.path().to_owned(), anomaly, cause }))
 }

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
-use checkers::internal::diagnosis::DefectId;
+use checkers::internal::diagnosis::{DefectId, Identified};
 use report::internal::plain_text::{sanitized, shell_path};
 use serde::Serialize;
 
@@ -154,8 +154,8 @@ pub struct Defects {
 
 /// Formats the narrowest entry that matches `finding`, unless it would match other defects too.
 fn entry(finding: &Finding, evidence: &Path) -> Option<String> {
-    let is_narrow = |id: DefectId<'_>| id.is_specific() && !id.is_recovery_check();
-    let signature = finding.signature.as_ref().filter(|it| is_narrow(DefectId::parse(&it.id)))?;
+    let is_narrow = |id: &DefectId| id.is_specific() && !id.is_recovery_check();
+    let signature = finding.signature.as_ref().filter(|it| is_narrow(&it.id))?;
     let version = numeric_version(&signature.release.version);
     let mut text = "[[issue]]\n".to_owned();
     let mut set = |key: &str, value: &str| {
@@ -164,7 +164,7 @@ fn entry(finding: &Finding, evidence: &Path) -> Option<String> {
     set("system", &signature.release.system);
     set("versions", &version.map_or_else(|| "*".to_owned(), |it| it.to_string()));
     set("signature", &signature.id);
-    if finding.cause().is_none() {
+    if finding.cause_or_crash().is_none() {
         set("anomaly", &finding.anomaly);
     }
     set("link", &evidence.to_string_lossy());

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use checkers::internal::diagnosis::Cause;
+use checkers::internal::diagnosis::Identified;
 use checkers::internal::diagnosis::overview::{Candidate, Overview};
 use report::internal::bundle::Defect;
 use report::internal::explain::Diagnosis;
@@ -70,7 +71,7 @@ fn diagnosed<'a>(findings: &'a [Finding], anomaly: &str, cause: &str) -> Option<
     let own: Vec<_> = findings.iter().filter(|it| it.anomaly == anomaly).collect();
     match own[..] {
         [only] if only.is_of_lane() || only.is_crash() => Some(only),
-        _ => own.into_iter().find(|it| it.cause() == Some(cause)),
+        _ => own.into_iter().find(|it| it.cause_or_crash().is_some_and(|it| it == cause)),
     }
 }
 

@@ -6,8 +6,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use checkers::ANOMALIES;
-use checkers::internal::LaneSignature;
-use checkers::internal::diagnosis::DefectId;
+use checkers::internal::diagnosis::{CRASH_PREFIX, DefectId};
 use cluster::{nearest, no_such};
 use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Failure;
@@ -65,7 +64,7 @@ pub fn built_in() -> Result<String, Failure> {
 pub(crate) fn names_mechanism(signature: &str) -> bool {
     static ISSUES: LazyLock<Vec<Issue>> =
         LazyLock::new(|| parse(WITH_SIGNATURES, &[]).unwrap_or_default());
-    matches!(DefectId::parse(signature), DefectId::Crash(_))
+    signature.starts_with(CRASH_PREFIX)
         || ISSUES.iter().flat_map(Issue::signatures).any(|it| it == signature)
 }
 
@@ -134,9 +133,9 @@ fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
     if let Some(first) = issue.introduced.as_ref().filter(|text| numeric_version(text).is_none()) {
         return Some(format!("`introduced` must be one version, such as \"3.7.0\", got `{first}`"));
     }
-    let is_specific = |id| DefectId::parse(id).is_specific();
+
     if let Some(id) =
-        issue.lanes.iter().find(|id| !id.starts_with(LaneSignature::PREFIX) || !is_specific(id))
+        issue.lanes.iter().find(|id| !matches!(id, DefectId::Lane(_)) || !id.is_specific())
     {
         return Some(format!("`lanes`: `{id}` is not the signature of a failed lane"));
     }
@@ -158,7 +157,7 @@ fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
     if signature.is_empty() && (fixed.is_none() || anomaly.is_none()) {
         return Some("an issue needs a `signature`, or else `fixed` and `anomaly`".to_owned());
     }
-    if !signature.is_empty() && !is_specific(signature) {
+    if !signature.is_empty() && !signature.is_specific() {
         return Some(format!(
             "signature `{signature}` does not identify one defect; use the cause id or check id \
              that is printed with the finding"

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Class;
 use checkers::internal::LaneSignature;
-use checkers::internal::diagnosis::{Cause, DefectId};
+use checkers::internal::diagnosis::{Cause, DefectId, Identified};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -38,11 +38,11 @@ pub struct Issue {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) title: Option<String>,
     /// A cause id, crash id or check id. If it is empty, the issue never matches.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) signature: String,
+    #[serde(default, skip_serializing_if = "str::is_empty")]
+    pub(crate) signature: DefectId,
     /// Other signatures with which the issue makes a lane fail, besides those of its cause.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) lanes: Vec<String>,
+    pub(crate) lanes: Vec<DefectId>,
     /// Restricts the issue to one anomaly. A check can report several. The signature of a lane
     /// names one rule, and has another anomaly only as a consequence of the same record's loss.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,7 +61,7 @@ pub struct Issue {
 
 impl Issue {
     /// Creates an issue for the version of `release`, or for all if that has no number.
-    pub(crate) fn new(release: &Release, signature: String, link: String) -> Self {
+    pub(crate) fn new(release: &Release, signature: DefectId, link: String) -> Self {
         let exact = numeric_version(&release.version).and_then(|it| it.to_string().try_into().ok());
         Self {
             system: release.system.clone(),
@@ -127,23 +127,23 @@ impl Issue {
     /// Returns the issue's own signature, and the others with which it makes a lane fail.
     pub(super) fn signatures(&self) -> impl Iterator<Item = &str> {
         let of_cause = Cause::from_id(&self.signature).map_or(&[][..], |it| it.spec().lanes);
-        let listed = self.lanes.iter().chain([&self.signature]).map(String::as_str);
+        let listed = self.lanes.iter().chain([&self.signature]).map(DefectId::as_str);
         listed.chain(of_cause.iter().copied())
     }
 
     /// Iterates over the IDs of `finding` that an issue may name. A diagnosed cause replaces the check
     /// id, except in a lane. A crash has no cause, so its check id identifies it too.
-    fn ids_of(finding: &Finding) -> impl Iterator<Item = DefectId<'_>> {
+    fn ids_of(finding: &Finding) -> impl Iterator<Item = &DefectId> {
         let keeps_check = finding.is_of_lane()
             || finding.is_crash()
-            || finding.cause() == Some(Cause::ScramUserLostAfterRestart.id());
+            || finding.cause_or_crash() == Some(&DefectId::Cause(Cause::ScramUserLostAfterRestart));
         finding
             .ids()
             .take(usize::from(finding.signature.is_some()) * (1 + usize::from(keeps_check)))
     }
 
     fn has_signature_of(&self, finding: &Finding) -> bool {
-        let own = || self.lanes.iter().chain([&self.signature]).map(|it| DefectId::parse(it));
+        let own = || self.lanes.iter().chain([&self.signature]);
         Self::ids_of(finding).any(|id| own().any(|it| it.covers(id)))
     }
 

@@ -188,7 +188,7 @@ fn built_in_issues_cover_the_documented_defects() {
         let Expectation::Invalid { causes, .. } = &scenario.expect["kafka"] else {
             panic!("{name} expects no anomaly");
         };
-        assert!(causes.iter().all(|cause| *cause == issue.signature), "{name}");
+        assert!(causes.iter().all(|cause| issue.signature == *cause), "{name}");
     }
     let has_cause = |it: &&Issue| it.anomaly.is_none() && !it.signature.starts_with("crash:");
     for Issue { signature, .. } in issues.iter().filter(has_cause) {
@@ -225,7 +225,7 @@ fn upgrade_matches_the_issues_of_both_releases() {
     {
         let mut finding = caused_by("a.b", &["lost-write"]).assessment.findings.remove(0);
         let release = Release { upgraded_to: Some(to.into()), ..kafka(from) };
-        finding.signature = Some(Signature { id: "a.b".into(), release });
+        finding.signature = Some(Signature { id: "a.b".to_owned().into(), release });
         assert_eq!(known(ENTRY).matches(&finding), matches, "{from} {to}");
     }
 }

@@ -154,7 +154,7 @@ impl Entry {
         let Assessment { classes, findings, unconfirmed, reasons, .. } = &self.assessment;
         let all = self.assessment.violations().cloned();
         let (mut mismatches, violations): (Vec<_>, _) =
-            all.partition(|it| it.check.as_ref() == Some(&self.cell));
+            all.partition(|it| it.check.as_deref() == Some(&*self.cell));
         let has_failed = self.outcome == Outcome::Failed;
         let run = Execution {
             ending: match self.outcome {
@@ -286,6 +286,8 @@ impl Entry {
 
 #[cfg(test)]
 mod tests {
+    use checkers::internal::diagnosis::{DefectId, Identified};
+
     use super::*;
     use crate::result::fixtures::rerun;
 
@@ -320,7 +322,7 @@ mod tests {
             "example": "", "signature": {"id": "a.b", "system": "kafka", "version": "4.4.0"}}]"#;
         let entry: Entry = serde_json::from_str(&FORMAT_1.replace(r#""failed""#, known)).unwrap();
         assert_eq!(
-            (entry.outcome, entry.assessment.known[0].cause()),
+            (entry.outcome, entry.assessment.known[0].cause_or_crash().map(DefectId::as_str)),
             (Outcome::Known, Some("a.b"))
         );
     }

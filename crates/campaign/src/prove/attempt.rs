@@ -180,7 +180,7 @@ pub(super) fn accepting_issues(
 
 fn signatures_if_known(findings: &[Finding], known: &KnownIssues) -> BTreeSet<String> {
     let signature =
-        |it: &Finding| Some(it.signature.as_ref().filter(|_| known.matches(it))?.id.clone());
+        |it: &Finding| Some(it.signature.as_ref().filter(|_| known.matches(it))?.id.to_string());
     let leads = findings.iter().filter(|finding| !finding.follows_from(findings));
     leads.map(signature).collect::<Option<_>>().unwrap_or_default()
 }

@@ -7,7 +7,7 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use checkers::internal::diagnosis::Cause;
+use checkers::internal::diagnosis::{DefectId, Identified};
 use history::History;
 use rig::internal::plan::Plan;
 use rig::internal::process::exit::Failure;
@@ -53,7 +53,7 @@ pub struct Reproduction {
     /// The anomalies of the target that occurred.
     pub anomalies: Vec<String>,
     /// Their known causes.
-    pub causes: Vec<String>,
+    pub causes: Vec<DefectId>,
 }
 
 /// The results of a series of attempts.
@@ -178,13 +178,13 @@ impl Attempts<'_> {
             let is_shown = self.target.is_shown_in(&findings);
             findings.retain(|it| self.target.anomalies.contains(&it.anomaly));
             for finding in &findings {
-                let cause = finding.diagnosis().filter(|it| Cause::from_id(it).is_some());
-                found.causes.extend(cause.or(finding.check.as_deref()).map(str::to_owned));
+                let cause = finding.diagnosis().filter(|it| matches!(it, DefectId::Cause(_)));
+                found.causes.extend(cause.or(finding.check_id()).cloned());
                 found.anomalies.push(finding.anomaly.clone());
             }
             is_shown
         };
-        let cause = found.causes.first().cloned();
+        let cause = found.causes.first().map(ToString::to_string);
         let tally = &mut results.tally;
         let attempt = Attempt::of(record, is_reproduced);
         results.runs.extend(store::newest(&record.dir).map(|run| (attempt, run)));

@@ -236,8 +236,10 @@ mod tests {
         let text = commented(&steps, &[]);
         assert_eq!((parse(&text), text.matches("# ").count()), (steps.clone(), steps.len()));
         assert!(text.contains("# Once the controller has fenced n1, freeze n3.\n"), "{text}");
-        let target =
-            |defect: &str| Target { anomalies: vec!["G1a".into()], defects: vec![defect.into()] };
+        let target = |defect: &str| Target {
+            anomalies: vec!["G1a".into()],
+            defects: vec![defect.to_owned().into()],
+        };
         assert_eq!(title(&target("a"), &steps), "G1a (a) after intercept, kill and pause");
         assert_eq!(title(&target(&"a".repeat(70)), &[]), "G1a without any fault");
     }

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use checkers::Class;
 use checkers::internal::FailedLaneCheck;
+use checkers::internal::diagnosis::DefectId;
 use history::History;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::{Expectation, Plan};
@@ -21,7 +22,7 @@ use super::attempts::{Attempts, Limits, Results};
 use super::reduce::{HOST_OPTIONS, TIMING_CONFIGS};
 use super::regression::Satisfied;
 use super::trial::{Purpose, Trial, TrialResult, Trials};
-use crate::result::{Attempt, Target, is_same_cause};
+use crate::result::{Attempt, Target};
 use crate::runner::SEEDED_BUGS;
 
 /// The configs that can make a correct broker lose records.
@@ -141,8 +142,9 @@ impl<'a> ClusterTrials<'a> {
         let verdicts = of(Attempt::Reproduced).filter_map(|run| run.read_verdict().ok()?);
         let Target { anomalies, defects } = &self.target;
         let is_target = |it: &FailedLaneCheck| {
+            let check = DefectId::parse(&it.check);
             anomalies.contains(&it.anomaly)
-                && (defects.is_empty() || defects.iter().any(|id| is_same_cause(id, &it.check)))
+                && (defects.is_empty() || defects.iter().any(|id| id.reproduces(&check)))
         };
         let lanes = verdicts.flat_map(|it| it.lanes);
         let failed = lanes.filter(|lane| lane.failures.iter().any(is_target));

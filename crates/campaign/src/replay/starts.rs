@@ -4,6 +4,7 @@
 //! tiers, likeliest first. The search runs a tier's scenarios side by side.
 
 use checkers::internal::Verdict;
+use checkers::internal::diagnosis::DefectId;
 use checkers::internal::diagnosis::{Cause, Diagnosis, FailedLane};
 use checkers::{Class, times_of};
 use cluster::NodeName;
@@ -64,7 +65,7 @@ impl Recording<'_> {
     pub fn searched(&self, target: &Target) -> Target {
         let mut searched = target.clone();
         // A lane's failure has its cause only where its partitions are probed.
-        let signature = self.failed_lane().map(|it| it.signature.clone());
+        let signature = self.failed_lane().map(|it| DefectId::parse(&it.signature));
         searched.defects.extend(
             signature.filter(|it| !target.defects.is_empty() && !target.defects.contains(it)),
         );

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write as _};
 
+use checkers::internal::diagnosis::DefectId;
+
 use super::attempts::{Reproduction, Results, Tally};
-use crate::result::{Target, is_same_cause};
+use crate::result::Target;
 
 /// Returns the line that starts with `REPRODUCED`, `NOT REPRODUCED` or `INCONCLUSIVE`.
 pub fn headline(subject: &impl Display, tally: Tally) -> String {
@@ -30,7 +32,7 @@ pub struct Summary<'a> {
     /// The incident's main anomaly and its cause.
     pub main: &'a Target,
     /// All known causes of the incident.
-    pub causes: &'a [String],
+    pub causes: &'a [DefectId],
     pub results: &'a Results,
 }
 
@@ -40,8 +42,8 @@ impl Summary<'_> {
         self.results.reproductions.iter().filter(|it| self.same_cause(it).is_some()).count()
     }
 
-    fn same_cause<'a>(&self, found: &'a Reproduction) -> Option<&'a String> {
-        found.causes.iter().find(|cause| self.causes.iter().any(|it| is_same_cause(it, cause)))
+    fn same_cause<'a>(&self, found: &'a Reproduction) -> Option<&'a DefectId> {
+        found.causes.iter().find(|cause| self.causes.iter().any(|it| it.reproduces(cause)))
     }
 
     /// Returns the headline, and the lines that qualify it.
@@ -102,9 +104,10 @@ mod tests {
     /// Summarizes four attempts, of which `found` had one anomaly with some causes.
     fn lines(found: &[(&str, &[&str])]) -> Vec<String> {
         let names = |names: &[&str]| names.iter().map(|it| (*it).to_owned()).collect::<Vec<_>>();
+        let ids = |ids: &[&str]| ids.iter().map(|it| DefectId::parse(it)).collect::<Vec<_>>();
         let reproductions = found.iter().map(|(anomaly, causes)| Reproduction {
             anomalies: names(&[anomaly]),
-            causes: names(causes),
+            causes: ids(causes),
         });
         let reproduced = found.len().try_into().unwrap();
         let results = Results {
@@ -112,8 +115,8 @@ mod tests {
             reproductions: reproductions.collect(),
             ..Results::default()
         };
-        let main = &Target { anomalies: names(&["lost-write"]), defects: names(&["a"]) };
-        Summary { main, causes: &names(&["a", "b"]), results: &results }.lines()
+        let main = &Target { anomalies: names(&["lost-write"]), defects: ids(&["a"]) };
+        Summary { main, causes: &ids(&["a", "b"]), results: &results }.lines()
     }
 
     #[test]

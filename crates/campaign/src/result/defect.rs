@@ -1,7 +1,7 @@
 //! The defect to which a finding belongs. `checkers` names defects and attributes their symptoms.
 
 use checkers::Class;
-use checkers::internal::diagnosis::{DefectId, breaks_cluster, defect_name};
+use checkers::internal::diagnosis::Identified;
 
 use super::finding::Finding;
 
@@ -13,20 +13,9 @@ impl Finding {
         self.symptom_of.clone().unwrap_or_else(|| self.own_name())
     }
 
-    /// Returns the name of a defect that this finding leads.
+    /// Returns its [name](Identified::name), as ledgers and other findings store it.
     pub(crate) fn own_name(&self) -> String {
-        defect_name(&self.anomaly, self.check.as_deref(), self.cause())
-    }
-
-    /// Returns the cause or the crash id, unless it only names a symptom.
-    pub(crate) fn diagnosis(&self) -> Option<&str> {
-        self.cause().filter(|id| DefectId::parse(id).is_specific())
-    }
-
-    /// Iterates over the IDs by which a known issue or a target can refer to the finding.
-    pub(crate) fn ids(&self) -> impl Iterator<Item = DefectId<'_>> {
-        let signature = self.signature.iter().map(|it| &it.id);
-        signature.chain(&self.check).map(|it| DefectId::parse(it))
+        self.name().into()
     }
 
     /// Returns true if the finding is listed with a defect that is not known to have reached it, and
@@ -40,8 +29,7 @@ impl Finding {
     /// it failed to recover from.
     pub(crate) fn follows_from(&self, leads: &[Self]) -> bool {
         leads.iter().filter(|it| it.reached_by.is_none()).any(|lead| {
-            let is_break =
-                self.class == Class::Liveness && breaks_cluster(&lead.anomaly, lead.cause());
+            let is_break = self.class == Class::Liveness && lead.breaks_cluster();
             let name = Some(lead.own_name());
             self.reached_by == name || (is_break && self.symptom_of == name)
         })

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use checkers::internal::diagnosis::Identified;
 use checkers::internal::{LaneReport, Verdict};
 use checkers::{Class, GapOrigin, Validity};
 use serde::{Deserialize, Serialize};

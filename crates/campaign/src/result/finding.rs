@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
+use checkers::internal::Verdict;
 use checkers::internal::diagnosis::history_lines::cited_by_line;
-use checkers::internal::diagnosis::{DefectId, Violation};
-use checkers::internal::{LaneSignature, Verdict};
+use checkers::internal::diagnosis::{DefectId, Identified, Violation};
 use rig::internal::plan::ClusterPlan;
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +51,7 @@ impl Release {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Signature {
     /// The diagnosed cause, or else the id of a crash, or else the check id.
-    pub id: String,
+    pub id: DefectId,
     #[serde(flatten)]
     pub release: Release,
 }
@@ -61,7 +61,7 @@ pub(crate) struct Signature {
 pub(crate) struct Finding {
     pub anomaly: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub check: Option<String>,
+    pub check: Option<DefectId>,
     /// `None` if the finding was not diagnosed, or has neither a cause nor a check id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) signature: Option<Signature>,
@@ -93,7 +93,7 @@ impl Finding {
     pub(crate) fn new(anomaly: &str, check: Option<String>, class: Class, example: String) -> Self {
         Self {
             anomaly: anomaly.to_owned(),
-            check,
+            check: check.map(DefectId::from),
             signature: None,
             class,
             example,
@@ -112,35 +112,26 @@ impl Finding {
         let signature = signature.map(|id| Signature { id, release: release.clone() });
         let partitions = violation.partitions();
         Self {
+            check,
             signature,
             symptom_of,
             reached_by,
             partitions,
-            ..Self::new(&anomaly, check, class, example)
+            ..Self::new(&anomaly, None, class, example)
         }
     }
 
-    /// Returns the finding's identity: `anomaly`, `anomaly (check)` or `anomaly (crash id)`.
+    /// Returns the finding's label: `anomaly`, `anomaly (check)` or `anomaly (crash id)`.
     pub(crate) fn label(&self) -> String {
-        match self.cause().filter(|_| self.is_crash()).or(self.check.as_deref()) {
+        match self.cause_or_crash().filter(|_| self.is_crash()).or(self.check_id()) {
             Some(check) => format!("{} ({check})", self.anomaly),
             None => self.anomaly.clone(),
         }
     }
 
-    /// Returns the id of the diagnosed cause or of the crash.
-    pub(crate) fn cause(&self) -> Option<&str> {
-        let id = self.signature.as_ref()?.id.as_str();
-        (self.check.as_deref() != Some(id)).then_some(id)
-    }
-
-    pub(crate) fn is_crash(&self) -> bool {
-        matches!(self.cause().map(DefectId::parse), Some(DefectId::Crash(_)))
-    }
-
     /// Returns what a second sighting must share to confirm the finding.
     pub(crate) fn identity(&self) -> String {
-        self.cause().map_or_else(|| self.label(), str::to_owned)
+        self.cause_or_crash().map_or_else(|| self.label(), ToString::to_string)
     }
 
     /// Returns true if the finding needs no rerun, because its proof does not rest on a timeout.
@@ -175,16 +166,26 @@ impl Finding {
         self.lane_run.as_ref().map_or_else(|| of_job.to_owned(), |run| plan_command(&dir.join(run)))
     }
 
-    pub(crate) fn is_of_lane(&self) -> bool {
-        self.check.as_ref().is_some_and(|check| check.starts_with(LaneSignature::PREFIX))
-    }
-
     pub(crate) fn is_of_reduced_lane(&self) -> bool {
         self.lane_run.as_ref().is_some_and(|run| run.starts_with(Path::new(LANES).join(ALONE)))
     }
 
     pub(super) fn is_in(&self, findings: &[Self]) -> bool {
         findings.iter().any(|other| other.label() == self.label())
+    }
+}
+
+impl Identified for Finding {
+    fn anomaly(&self) -> &str {
+        &self.anomaly
+    }
+
+    fn check_id(&self) -> Option<&DefectId> {
+        self.check.as_ref()
+    }
+
+    fn signature_id(&self) -> Option<&DefectId> {
+        self.signature.as_ref().map(|it| &it.id)
     }
 }
 

@@ -48,7 +48,7 @@ pub(crate) fn violations(names: &[&str]) -> Vec<Finding> {
 
 /// Builds a violation on Kafka 4.4.0 with the signature `id`.
 pub(crate) fn signed(name: &str, id: Option<&str>) -> Finding {
-    let signature = id.map(|id| Signature { id: id.into(), release: kafka("4.4.0") });
+    let signature = id.map(|id| Signature { id: id.to_owned().into(), release: kafka("4.4.0") });
     Finding { signature, ..violations(&[name]).remove(0) }
 }
 

@@ -45,4 +45,4 @@ pub(crate) use rate::{Rate, is_within};
 pub(crate) use record::{Assessment, RunRecord, UNAVAILABLE};
 pub(crate) use record_counts::RecordCounts;
 pub(crate) use situations::SituationCounts;
-pub use target::{Target, is_same_cause};
+pub use target::Target;

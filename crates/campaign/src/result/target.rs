@@ -4,7 +4,7 @@
 use std::fmt;
 
 use checkers::internal::diagnosis::causes::{Outage, Replay};
-use checkers::internal::diagnosis::{Cause, DefectId, Diagnosis};
+use checkers::internal::diagnosis::{Cause, DefectId, Diagnosis, Identified};
 
 use super::finding::Finding;
 
@@ -14,18 +14,13 @@ pub struct Target {
     /// Empty if the target is an outage.
     pub anomalies: Vec<String>,
     /// The IDs of causes or checks, or the names of defects.
-    pub defects: Vec<String>,
-}
-
-/// Returns true if `rerun` is the cause `original`, or can stand for it in another run.
-pub fn is_same_cause(original: &str, rerun: &str) -> bool {
-    DefectId::parse(original).reproduces(DefectId::parse(rerun))
+    pub defects: Vec<DefectId>,
 }
 
 /// Returns false if `diagnosis` names only a symptom. A rerun records more evidence than an imported
 /// history, so it may find the actual cause.
 fn is_explained(diagnosis: &Diagnosis) -> bool {
-    !diagnosis.is(Cause::LogTruncated) && DefectId::parse(&diagnosis.cause).is_specific()
+    !diagnosis.is(Cause::LogTruncated) && DefectId::of_diagnosis(diagnosis).is_specific()
 }
 
 impl Target {
@@ -35,9 +30,12 @@ impl Target {
 
     pub(crate) fn is_shown_by(&self, finding: &Finding) -> bool {
         // Another run may have the evidence to diagnose what the first could only name.
-        let names = [finding.own_name(), finding.label(), finding.anomaly.clone()];
-        let ids = || finding.ids().chain(names.iter().map(|it| DefectId::parse(it)));
-        let is_named = |name: &String| ids().any(|it| DefectId::parse(name).reproduces(it));
+        let name = finding.name();
+        let is_named = |defect: &DefectId| {
+            finding.ids().chain([&name]).any(|it| defect.reproduces(it))
+                || *defect == finding.anomaly
+                || *defect == finding.label()
+        };
         (self.defects.is_empty() || self.defects.iter().any(is_named))
             && (self.anomalies.is_empty() || self.anomalies.contains(&finding.anomaly))
     }
@@ -56,7 +54,8 @@ impl Target {
 
     /// Returns the unhealthy state that a run must show, if the target is not an anomaly.
     pub fn outage(&self) -> Option<Outage> {
-        match Cause::from_id(self.defects.first()?)?.spec().replay {
+        let DefectId::Cause(cause) = self.defects.first()? else { return None };
+        match cause.spec().replay {
             Replay::Outage(outage) if self.anomalies.is_empty() => Some(outage),
             _ => None,
         }
@@ -68,11 +67,12 @@ impl Target {
     }
 
     /// Returns the distinct causes that explain the anomalies. One defect can have several.
-    pub fn causes(&self, diagnoses: &[Diagnosis]) -> Vec<String> {
+    pub fn causes(&self, diagnoses: &[Diagnosis]) -> Vec<DefectId> {
         let mut causes = Vec::new();
         for it in diagnoses.iter().filter(|it| self.anomalies.contains(&it.anomaly)) {
-            if is_explained(it) && !causes.contains(&it.cause) {
-                causes.push(it.cause.clone());
+            let cause = DefectId::of_diagnosis(it);
+            if is_explained(it) && !causes.contains(&cause) {
+                causes.push(cause);
             }
         }
         causes
@@ -85,14 +85,14 @@ impl Target {
         let explained = diagnosis.filter(|diagnosis| is_explained(diagnosis));
         Self {
             anomalies: anomaly.or(self.anomalies.first()).into_iter().cloned().collect(),
-            defects: explained.into_iter().map(|diagnosis| diagnosis.cause.clone()).collect(),
+            defects: explained.into_iter().map(DefectId::of_diagnosis).collect(),
         }
     }
 }
 
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match [&self.anomalies, &self.defects].map(|it| it.join(" or ")) {
+        match [self.anomalies.join(" or "), self.defects.join(" or ")] {
             [anomalies, defects] if anomalies.is_empty() && defects.is_empty() => {
                 f.write_str("a violation")
             }
@@ -115,10 +115,19 @@ mod tests {
             ("acks-1.isolated-leader", "lost-write", None, false),
             ("acks-1.isolated-leader", "duplicate", Some("acks-1.isolated-leader"), false),
             ("lost-write", "lost-write", Some("unclean-election"), true),
+            ("lost-write (lane.lost-record)", "lost-write/lane.lost-record.moved", None, true),
+            (
+                "lost-write (lane.lost-record.moved)",
+                "lost-write/lane.lost-record.moved",
+                None,
+                true,
+            ),
             ("lane.lost-record.moved", "lost-write/lane.lost-record", None, true),
         ] {
-            let target =
-                Target { anomalies: vec!["lost-write".into()], defects: vec![defect.into()] };
+            let target = Target {
+                anomalies: vec!["lost-write".into()],
+                defects: vec![DefectId::parse(defect)],
+            };
             assert_eq!(target.is_shown_by(&signed(name, cause)), expected, "{defect}, {cause:?}");
         }
     }
@@ -126,7 +135,7 @@ mod tests {
     #[test]
     fn undiagnosed_anomaly_reproduces_only_beside_the_cause() {
         let (cause, other) = (Some("election.outside-isr"), Some("disk.unsynced-data-lost"));
-        let defects = cause.into_iter().map(str::to_owned).collect();
+        let defects = cause.into_iter().map(DefectId::parse).collect();
         let target = Target { anomalies: vec!["lost-write".into()], defects };
         for (of_loss, of_other, expected) in
             [(None, cause, true), (None, other, false), (other, cause, false)]

@@ -336,7 +336,7 @@ impl Driver<'_, '_> {
         let (class, example) =
             (Class::of(&failure.anomaly), cited_by_line(&failure.text, &failure.ops));
         let finding = Finding {
-            signature: Some(Signature { id: id.clone(), release: release.clone() }),
+            signature: Some(Signature { id: id.clone().into(), release: release.clone() }),
             lane_run: Some(run),
             ..Finding::new(&failure.anomaly, Some(id), class, example)
         };

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::result::Finding;
+use checkers::internal::diagnosis::Identified;
 
 /// A logical time: the number of runs that had ended.
 pub(super) type Tick = u64;
@@ -20,11 +21,11 @@ enum Identity {
 
 impl Identity {
     fn of(group: &str, finding: &Finding) -> Self {
-        match finding.cause().zip(finding.signature.as_ref()) {
+        match finding.cause_or_crash().zip(finding.signature.as_ref()) {
             Some((id, signature)) => Self::Cause {
                 system: signature.release.system.clone(),
                 version: signature.release.version.clone(),
-                id: id.to_owned(),
+                id: id.to_string(),
             },
             None => Self::Label { group: group.to_owned(), label: finding.label() },
         }

@@ -7,6 +7,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
 
+use checkers::internal::diagnosis::Identified;
 use checkers::{Class, GapOrigin, Validity};
 use nix::sys::signal::Signal;
 use rig::internal::process::exit::Exit;

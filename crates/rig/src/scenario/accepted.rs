@@ -14,7 +14,7 @@
 
 use checkers::Class;
 use checkers::internal::diagnosis::causes::family_of;
-use checkers::internal::diagnosis::{DefectId, Violation};
+use checkers::internal::diagnosis::{DefectId, Identified, Violation};
 
 use crate::plan::Expectation;
 
@@ -27,8 +27,7 @@ impl Expectation {
                 .cause
                 .as_ref()
                 .or(violation.check.as_ref().filter(|_| violation.is_of_lane()));
-            let is_listed = |id| causes.iter().any(|it| DefectId::parse(it).covers(id));
-            return id.is_some_and(|it| is_listed(DefectId::parse(it)));
+            return id.is_some_and(|id| causes.iter().any(|it| DefectId::parse(it).covers(id)));
         }
         let cause_of = |name: &String| all.iter().filter(|it| it.anomaly == *name).find_map(family);
         if let Some(own) = family(violation) {
@@ -64,7 +63,8 @@ mod tests {
     /// Parses `ANOMALY KEY [CAUSE]`.
     fn violation(text: &str) -> Violation {
         let mut words = text.split(' ').map(str::to_owned);
-        let (anomaly, key, cause) = (words.next().unwrap(), words.next(), words.next());
+        let (anomaly, key, cause) =
+            (words.next().unwrap(), words.next(), words.next().map(DefectId::from));
         let class = Class::of(&anomaly);
         Violation { anomaly, class, cause, keys: [key].into(), ..Violation::default() }
     }
@@ -103,7 +103,7 @@ mod tests {
         let expected = Expectation::Invalid { anomalies: vec!["G1a".into()], causes: Vec::new() };
         for (other, is_accepted) in [("G1a", true), ("unavailable", true), ("lost-write", false)] {
             let all = ["G1a", other].map(|anomaly| Violation {
-                check: Some("lane.rule".to_owned()),
+                check: Some(DefectId::parse("lane.rule")),
                 ..violation(&format!("{anomaly} a"))
             });
             assert_eq!(expected.accepts(&all[1], &all), is_accepted, "{other}");

@@ -23,6 +23,7 @@ use rig::internal::scenario::{Expectation, Scenario};
 
 use super::selection::{no_hypothesis, select};
 use crate::cli::{By, GivenFlag, IncidentArgs, given_flags};
+use checkers::internal::diagnosis::DefectId;
 
 /// The flags that apply only to a timed fault schedule.
 const SCHEDULE_FLAGS: [&str; 7] = [
@@ -47,7 +48,7 @@ pub(super) struct Incident<'a> {
     /// All diagnoses of the input.
     pub(super) findings: Vec<Diagnosis>,
     /// The known causes of the target.
-    pub(super) causes: Vec<String>,
+    pub(super) causes: Vec<DefectId>,
     /// The recorded or inferred plan, without overrides.
     original: Plan,
     /// The inferred and assumed values of the plan. Empty if the plan was recorded.
@@ -466,7 +467,7 @@ fn known_causes(
     target: &Target,
     diagnosis: Option<&Diagnosis>,
     findings: &[Diagnosis],
-) -> Vec<String> {
+) -> Vec<DefectId> {
     let main = target.narrowed(diagnosis).defects.pop();
     let mut others = target.causes(findings);
     others.retain(|cause| target.defects.is_empty() && main.as_ref() != Some(cause));

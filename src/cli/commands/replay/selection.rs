@@ -2,6 +2,7 @@
 
 use campaign::internal::replay::Target;
 use checkers::ANOMALIES;
+use checkers::internal::diagnosis::DefectId;
 use checkers::internal::diagnosis::Diagnosis;
 use checkers::internal::diagnosis::causes::{Cause, Outage};
 use cluster::no_such;
@@ -32,7 +33,7 @@ pub(super) fn select(
     let is_loss =
         |it: &&Diagnosis| LOGGED_LOSSES.contains(&it.anomaly.as_str()) && it.outage().is_none();
     let logged = |it: &Diagnosis| {
-        let defects = it.outage().into_iter().map(|_| it.cause.clone()).collect();
+        let defects = it.outage().into_iter().map(|_| DefectId::of_diagnosis(it)).collect();
         (Target { anomalies: Vec::new(), defects }, Some(it.clone()))
     };
     if let [name] = names
@@ -41,7 +42,10 @@ pub(super) fn select(
         return match findings.iter().find(|it| it.is(cause)) {
             Some(it) if is_loss(&it) || it.outage().is_some() => Ok(logged(it)),
             Some(it) if input.verdict.broken().any(|name| name == it.anomaly) => Ok((
-                Target { anomalies: vec![it.anomaly.clone()], defects: vec![it.cause.clone()] },
+                Target {
+                    anomalies: vec![it.anomaly.clone()],
+                    defects: vec![DefectId::Cause(cause)],
+                },
                 Some(it.clone()),
             )),
             Some(it) => Err(no_hypothesis(input, Some(it))),

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use checkers::internal::diagnosis::Identified;
 use checkers::internal::diagnosis::causes::family_of;
 
 use super::cell::{Cell, Field};
@@ -21,7 +22,7 @@ impl Failed {
     fn causes(&self) -> String {
         let causes = self.findings.iter().filter_map(|it| {
             it.diagnosis()
-                .map(family_of)
+                .map(|id| family_of(id))
                 .or_else(|| (it.anomaly == LOST_WRITE).then_some("unknown"))
         });
         let causes = Vec::from_iter(causes.collect::<BTreeSet<_>>());

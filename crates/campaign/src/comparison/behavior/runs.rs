@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use checkers::Validity;
 use checkers::internal::Verdict;
+use checkers::internal::diagnosis::Identified;
 use history::internal::lane::LanePlan;
 use nemesis::internal::{Action, Step, parse_steps};
 use rig::internal::plan::Plan;

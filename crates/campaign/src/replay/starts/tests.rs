@@ -149,8 +149,10 @@ fn missed_deadline_of_a_lane_may_be_shown_by_any_traffic() {
             Diagnosis { anomaly: anomaly.to_owned(), lane: Some(lane), ..Diagnosis::default() };
         let (plan, history) =
             (&resolve(&[&patch("--controllers 1")]).unwrap(), &history(Vec::new()));
-        let target =
-            Target { anomalies: vec![anomaly.to_owned()], defects: vec!["lane.rule".to_owned()] };
+        let target = Target {
+            anomalies: vec![anomaly.to_owned()],
+            defects: vec![DefectId::parse("lane.rule")],
+        };
         Recording { plan, history, verdict: &Verdict::default(), diagnoses: &[&main] }
             .searched(&target)
             .defects

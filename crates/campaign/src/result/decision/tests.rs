@@ -3,6 +3,7 @@ use std::path::Path;
 
 use checkers::GapOrigin;
 use checkers::internal::Verdict;
+use checkers::internal::diagnosis::Identified;
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use workloads::rng::{Stream, stream};
@@ -203,7 +204,9 @@ fn further_violation_or_gap_never_makes_a_job_pass() {
         // A crash would explain a recovery that is attributed to it, and a violation that ends a
         // session would be the verdict of its first round.
         let lacks_round = case.evidence.rounds.iter().any(|it| !it.is_judged);
-        let violation = all.choose(rng).filter(|it| it.cause() != Some(CRASH) && !lacks_round);
+        let violation = all
+            .choose(rng)
+            .filter(|it| it.cause_or_crash().is_none_or(|id| id != CRASH) && !lacks_round);
         further.push(Execution {
             violations: run.violations.iter().chain(violation).cloned().collect(),
             ..run
