@@ -6,6 +6,7 @@
 //! difference. For the same reason, such a field hides the others of its response.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 use history::internal::head_if_longer;
 use history::internal::lane::{LanePlan, Response, ResponseBody, StepResponses};
@@ -17,7 +18,6 @@ use super::normalize::Normalizer;
 /// Stands for the API in the differences of a whole lane.
 pub(super) const LANE: &str = "lane";
 pub(super) const VERDICT: &str = "verdict";
-pub(super) const VALID: &str = "valid";
 /// Stands for the field if one side has no fields.
 pub(super) const RESPONSE: &str = "response";
 /// Stands for the field if only one side has a config as an override of the topic.
@@ -35,8 +35,25 @@ pub(super) struct Recorded {
     pub(super) steps: Vec<StepResponses>,
     /// The ID of the first record that was sent with each timestamp.
     pub(super) sent_times: BTreeMap<i64, u32>,
-    /// `valid`, `unknown`, or the signatures of the lane's failures.
-    pub(super) verdict: Option<String>,
+    pub(super) verdict: Option<LaneVerdict>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum LaneVerdict {
+    Valid,
+    Unknown,
+    /// The signatures of the lane's failures.
+    Failed(BTreeSet<String>),
+}
+
+impl fmt::Display for LaneVerdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Valid => f.write_str("valid"),
+            Self::Unknown => f.write_str("unknown"),
+            Self::Failed(signatures) => f.write_str(&Vec::from_iter(signatures.clone()).join(", ")),
+        }
+    }
 }
 
 /// What all occurrences of a difference have in common.
@@ -78,23 +95,21 @@ pub(in super::super) struct Found {
     pub(super) prefix: LanePlan,
     /// The state in which a wait ended.
     pub(super) detail: Option<String>,
+    /// A key for each signature, if the lane has failed on one system and is valid on the other.
+    parts: Vec<Key>,
 }
 
 impl Found {
     /// Splits a verdict with several signatures, if the lane is valid on the other system. Each
     /// combination would otherwise be a difference of its own, and shrink badly.
     pub(super) fn by_signature(self) -> Vec<Self> {
-        let Key { api, field, values } = &self.key;
-        let failed = values.iter().position(|it| it == VALID).map(|side| 1 - side);
-        let Some(side) = failed.filter(|_| api == LANE && field == VERDICT) else {
+        if self.parts.is_empty() {
             return vec![self];
-        };
-        let part = |signature: &str| {
-            let mut part = self.clone();
-            signature.clone_into(&mut part.key.values[side]);
-            part
-        };
-        values[side].split(", ").collect::<BTreeSet<_>>().into_iter().map(part).collect()
+        }
+        self.parts
+            .iter()
+            .map(|key| Self { key: key.clone(), parts: Vec::new(), ..self.clone() })
+            .collect()
     }
 
     /// Returns `FIELD=VALUE` for the arguments and configs of the steps, and `restart` after one.
@@ -150,7 +165,7 @@ pub(super) fn compare_lane(plan: &LanePlan, mut runs: [Recorded; 2]) -> LaneComp
                 let mut prefix = plan.clone();
                 prefix.phases.truncate(phase + 1);
                 prefix.phases[phase].truncate(step + 1);
-                result.found.push(Found { key, prefix, detail: detail.clone() });
+                result.found.push(Found { key, prefix, detail: detail.clone(), parts: Vec::new() });
             }
         }
         if has_diverged {
@@ -160,10 +175,26 @@ pub(super) fn compare_lane(plan: &LanePlan, mut runs: [Recorded; 2]) -> LaneComp
     if let [Some(one), Some(other)] = runs.map(|run| run.verdict)
         && one != other
     {
-        let key = Key::new(LANE, VERDICT, [one, other]);
-        result.found.push(Found { key, prefix: plan.clone(), detail: None });
+        let key = Key::new(LANE, VERDICT, [one.to_string(), other.to_string()]);
+        let parts = split(&key, [one, other]);
+        result.found.push(Found { key, prefix: plan.clone(), detail: None, parts });
     }
     result
+}
+
+/// Returns the [`Found::parts`] of the `key` of two different `verdicts`.
+fn split(key: &Key, verdicts: [LaneVerdict; 2]) -> Vec<Key> {
+    let (side, signatures) = match verdicts {
+        [LaneVerdict::Failed(signatures), LaneVerdict::Valid] => (0, signatures),
+        [LaneVerdict::Valid, LaneVerdict::Failed(signatures)] => (1, signatures),
+        _ => return Vec::new(),
+    };
+    let part = |signature| {
+        let mut part = key.clone();
+        part.values[side] = signature;
+        part
+    };
+    signatures.into_iter().map(part).collect()
 }
 
 const fn state(step: Option<&StepResponses>) -> &'static str {

@@ -14,7 +14,7 @@ use rig::internal::run::store::RunDir;
 use super::super::deliberate::Deliberate;
 use super::super::side::{Side, names};
 use super::groups::Responses;
-use super::lane::{LaneComparison, Recorded, compare_lane};
+use super::lane::{LaneComparison, LaneVerdict, Recorded, compare_lane};
 use crate::result::JudgedLanes;
 
 /// Compares the lanes of all scenarios. Returns `None` if no compared lane ran on both systems.
@@ -72,13 +72,11 @@ fn read(run: &RunDir) -> anyhow::Result<Option<(BTreeMap<String, Recorded>, ApiV
     }
     let judged = JudgedLanes::new(&verdict);
     for lane in judged.all() {
-        let mut checks: Vec<_> =
-            judged.failures_of(&lane.name).iter().map(|it| &*it.check).collect();
-        checks.sort_unstable();
+        let checks = judged.failures_of(&lane.name).into_iter().map(|it| it.check.clone());
         lanes.entry(lane.name.clone()).or_default().verdict = Some(match lane.valid {
-            Validity::True => super::lane::VALID.to_owned(),
-            Validity::Unknown => "unknown".to_owned(),
-            Validity::False => checks.join(", "),
+            Validity::True => LaneVerdict::Valid,
+            Validity::Unknown => LaneVerdict::Unknown,
+            Validity::False => LaneVerdict::Failed(checks.collect()),
         });
     }
     Ok(Some((lanes, versions)))

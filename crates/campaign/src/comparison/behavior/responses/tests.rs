@@ -5,7 +5,7 @@ use serde_json::{Value as Json, json};
 use super::super::deliberate::Deliberate;
 use super::super::outcome::Outcome;
 use super::groups::Responses;
-use super::lane::{LaneComparison, Recorded, compare_lane};
+use super::lane::{LaneComparison, LaneVerdict, Recorded, compare_lane};
 use super::rounds::compared_rounds;
 
 const SYSTEMS: [[&str; 2]; 2] = [["a", "a"], ["b:2", "b"]];
@@ -28,7 +28,7 @@ fn run(steps: &Json) -> Recorded {
             unsettled: responses.as_str().map(str::to_owned),
         });
     let sent_times = [(100, 1), (200, 2)].into();
-    Recorded { steps: steps.collect(), sent_times, verdict: Some("valid".to_owned()) }
+    Recorded { steps: steps.collect(), sent_times, verdict: Some(LaneVerdict::Valid) }
 }
 
 fn compare_runs(runs: [Recorded; 2]) -> LaneComparison {
@@ -118,14 +118,24 @@ fn lane_ends_at_a_difference_only_if_its_state_may_differ_afterwards() {
     }
 }
 
+fn failed(signatures: &[&str]) -> LaneVerdict {
+    LaneVerdict::Failed(signatures.iter().map(ToString::to_string).collect())
+}
+
 #[test]
 fn each_signature_is_a_difference_unless_their_combination_is_accepted() {
-    for (first, reason, expected) in
-        [("valid", None, 2), ("valid", Some("r"), 1), ("lane.c", None, 1)]
-    {
-        let judged = |verdict: &str| Recorded { verdict: Some(verdict.into()), ..run(&json!([])) };
+    for (first, reason, expected) in [
+        (LaneVerdict::Valid, None, 2),
+        (LaneVerdict::Valid, Some("r"), 1),
+        (failed(&["lane.c"]), None, 1),
+    ] {
+        let judged = |verdict| Recorded { verdict: Some(verdict), ..run(&json!([])) };
         let mut all = Responses::new(["a".into(), "b".into()]);
-        all.add(0, compare_runs([judged(first), judged("lane.a, lane.b")]), |_| reason);
+        all.add(
+            0,
+            compare_runs([judged(first.clone()), judged(failed(&["lane.a", "lane.b"]))]),
+            |_| reason,
+        );
         assert_eq!(all.groups.len(), expected, "{first} {reason:?}");
     }
 }
@@ -134,7 +144,7 @@ fn each_signature_is_a_difference_unless_their_combination_is_accepted() {
 fn unsettled_lane_and_failed_lane_are_never_the_same() {
     let lane = compare(&json!([[], "no leader"]), &json!([[], "no leader"]));
     assert_eq!((lane.found[0].key.is_undecided(), lane.compared_steps), (true, 1));
-    let failed = Recorded { verdict: Some("lane.lost-write".into()), ..run(&json!([])) };
+    let failed = Recorded { verdict: Some(failed(&["lane.lost-write"])), ..run(&json!([])) };
     let lane = compare_runs([run(&json!([])), failed]);
     assert_eq!(keys(&lane), ["lane verdict: valid / lane.lost-write"]);
 }
