@@ -14,6 +14,8 @@ mod file;
 mod issue;
 mod last_day;
 #[cfg(test)]
+mod matching_tests;
+#[cfg(test)]
 mod planted_loss_tests;
 mod status;
 #[cfg(test)]

@@ -81,7 +81,7 @@ fn directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("src/known/recorded")
 }
 
-fn recordings() -> BTreeSet<String> {
+pub(super) fn recordings() -> BTreeSet<String> {
     let files = fs::read_dir(directory()).unwrap().map(|entry| entry.unwrap().file_name());
     files.filter_map(|name| Some(name.to_str()?.strip_suffix(EXTENSION)?.to_owned())).collect()
 }
@@ -181,15 +181,15 @@ fn new_losses(record: &RunRecord) -> usize {
     record.assessment.findings.iter().filter(|it| it.anomaly == "lost-write").count()
 }
 
-struct Recording {
+pub(super) struct Recording {
     directory: TempDir,
     /// Without their indices.
-    events: Vec<Json>,
+    pub(super) events: Vec<Json>,
     plan: Plan,
 }
 
 impl Recording {
-    fn open(name: &str) -> Self {
+    pub(super) fn open(name: &str) -> Self {
         let archive = File::open(directory().join(format!("{name}{EXTENSION}"))).unwrap();
         let directory = tempfile::tempdir().unwrap();
         tar::Archive::new(zstd::Decoder::new(archive).unwrap()).unpack(directory.path()).unwrap();
@@ -201,7 +201,7 @@ impl Recording {
     }
 
     /// Returns what a campaign makes of `events`, with and without the scenario's expectation.
-    fn assess(&self, events: &[Json], issues: &KnownIssues) -> [(&'static str, RunRecord); 2] {
+    pub(super) fn assess(&self, events: &[Json], issues: &KnownIssues) -> [(&'static str, RunRecord); 2] {
         let line = |(index, event): (usize, &Json)| {
             format!("{{\"index\":{index},{}", event.to_string().split_off(1))
         };
