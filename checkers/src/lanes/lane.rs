@@ -45,7 +45,8 @@ pub(super) struct Lane<'a> {
     leader_reads: BTreeMap<(i32, u64), (u64, &'a LogRead)>,
     /// The indices of all requests to delete the topic.
     topic_deletions: BTreeSet<u64>,
-    /// The index of each answered request that may be repeated, and the time until which.
+    /// The admin requests that got a response, but of which a forwarded copy may still be in flight.
+    /// Each entry has the request's event index, and the last time at which that copy can arrive.
     repetitions: Vec<(u64, u64)>,
     pub(super) topic: &'a str,
     pub(super) brokers: &'a [i32],
@@ -421,6 +422,11 @@ impl<'a> Lane<'a> {
             self.metadata.has_changed_min_isr_offline |= self.metadata.may_depend_on(&disturbed);
         }
         self.metadata.write(request, certainty, now.index);
+        if let AdminRequest::Reassign { partition, .. } = request
+            && write.outcome.is_error(&["NO_REASSIGNMENT_IN_PROGRESS"])
+        {
+            self.metadata.end_reassignment(*partition);
+        }
         if let Some(until_ns) = conditions.repeatable_until_ns(write, now.time_ns) {
             self.metadata.write(request, Certainty::Unknown, now.index);
             self.repetitions

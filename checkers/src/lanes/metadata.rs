@@ -107,11 +107,13 @@ impl<'a> Metadata<'a> {
                 let reassignments = self.reassignments.entry(*partition).or_default();
                 let target = if let Some(replicas) = replicas {
                     moves.push(index);
-                    reassignments.request(replicas, register);
+                    reassignments.request(replicas, certainty, register);
                     Some(replicas.clone())
                 } else {
                     self.unordered.insert(*partition);
-                    reassignments.cancel(certainty, register);
+                    if certainty == Certainty::Applied {
+                        reassignments.end(register);
+                    }
                     // After several reassignments, the result depends on which had completed.
                     let is_certain = moves.len() == 1
                         && certainty == Certainty::Applied
@@ -163,6 +165,16 @@ impl<'a> Metadata<'a> {
             || (has_unknown && brokers.len() >= min_replicas)
     }
 
+    /// Notes that the controller had no reassignment of `partition` to cancel.
+    pub(super) fn end_reassignment(&mut self, partition: i32) {
+        let register = self.replicas.get(&partition);
+        if let Some((reassignments, register)) =
+            self.reassignments.get_mut(&partition).zip(register)
+        {
+            reassignments.end(register);
+        }
+    }
+
     /// Allows for a cancellation that a broker forwarded twice, and that was rejected the second time.
     pub(super) fn may_have_cancelled(&mut self, partition: i32) {
         self.replicas.entry(partition).or_default().allow(&None);
@@ -174,7 +186,11 @@ impl<'a> Metadata<'a> {
         self.unordered.insert(partition);
         let (register, target) =
             (self.replicas.entry(partition).or_default(), Vec::from_iter(target));
-        self.reassignments.entry(partition).or_default().request(&target, register);
+        self.reassignments.entry(partition).or_default().request(
+            &target,
+            Certainty::Unknown,
+            register,
+        );
         register.write(&Some(target), Certainty::Unknown, index);
     }
 

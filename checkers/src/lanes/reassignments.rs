@@ -1,7 +1,9 @@
 //! Whether a reassignment of a partition can have replaced one that was still in progress.
 //!
 //! One that only reorders the replicas completes at once. Any other is in progress until it is
-//! cancelled, or until a view lacks a replica that it removes.
+//! cancelled, until the controller responds with `NO_REASSIGNMENT_IN_PROGRESS`, or until a view
+//! lacks a replica that it removes. A replacement stops counting once a later move has replaced
+//! nothing.
 
 use std::collections::BTreeSet;
 
@@ -16,21 +18,29 @@ pub(super) struct Reassignments {
 
 impl Reassignments {
     /// `replicas` has the targets before this request. `None` is an assignment by the controller.
-    pub(super) fn request(&mut self, target: &[i32], replicas: &Register<Option<Vec<i32>>>) {
+    pub(super) fn request(
+        &mut self,
+        target: &[i32],
+        certainty: Certainty,
+        replicas: &Register<Option<Vec<i32>>>,
+    ) {
         let set = |ids: &[i32]| ids.iter().copied().collect::<BTreeSet<_>>();
         let (target, before) =
             (set(target), || replicas.possible().map(|it| it.as_deref().map(set)));
         let is_move = before().any(|it| it.as_ref() != Some(&target));
         // A request in flight can arrive after this one.
-        self.has_replaced |= self.in_progress.is_some() || (is_move && replicas.has_pending());
+        let replaces = self.in_progress.is_some() || (is_move && replicas.has_pending());
+        let starts_over = is_move && certainty == Certainty::Applied;
+        self.has_replaced = replaces || (self.has_replaced && !starts_over);
         if is_move {
             let removes = before().all(|it| it.is_some_and(|it| !it.is_subset(&target)));
             self.in_progress = Some((target, removes));
         }
     }
 
-    pub(super) fn cancel(&mut self, certainty: Certainty, replicas: &Register<Option<Vec<i32>>>) {
-        self.in_progress.take_if(|_| certainty == Certainty::Applied && !replicas.has_pending());
+    /// Notes that the controller has no reassignment. A request in flight can still start one.
+    pub(super) fn end(&mut self, replicas: &Register<Option<Vec<i32>>>) {
+        self.in_progress.take_if(|_| !replicas.has_pending());
     }
 
     pub(super) fn view(&mut self, found: &[i32], replicas: &Register<Option<Vec<i32>>>) {

@@ -3,6 +3,7 @@ mod excuses;
 mod guarantee;
 mod permissions;
 mod presets;
+mod reassignments;
 mod responses;
 mod scopes;
 mod signatures;
