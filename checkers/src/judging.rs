@@ -4,16 +4,20 @@ use std::io::Read;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread;
 
-use history::{History, ReadError};
+use history::internal::lane::LaneValue;
+use history::{At, History, ReadError};
 
 use crate::algorithms::parallel;
 use crate::checks::custom::CustomChecker;
 use crate::checks::findings::Findings;
+use crate::diagnosis::lane_signature;
+use crate::lanes;
 use crate::model::order::Orders;
 use crate::registry::{built_in, crashed};
 use crate::situations;
 use crate::stats::{self, PartitionStats, Readers};
 use crate::verdict::sentence::Sentence;
+use crate::verdict::lane_report::LaneReport;
 use crate::verdict::stats::Stats;
 use crate::verdict::{Verdict, citations, event_times, exhaustive};
 
@@ -47,7 +51,12 @@ pub fn judge_exhaustively(history: &History) -> Verdict {
 pub fn judge_without_stats(history: &History) -> Verdict {
     let (suite, orders) = (built_in(history), Orders::new(history));
     let findings = orders.map(|order| suite.check_partition(order));
-    suite.verdict(suite.check_history(&orders, history, findings), &[], history, &[])
+    suite.verdict(
+        suite.check_history(&orders, history, lane_signature, findings),
+        &[],
+        history,
+        &[],
+    )
 }
 
 /// Checks a parsed history with the built-in checkers and with `custom`.
@@ -83,6 +92,14 @@ pub fn check_with_allowing(
     }
 }
 
+/// Gives `test` a function that checks the events of one lane under the faults of `history`.
+pub fn with_lane_checker<T>(
+    history: &History,
+    test: impl FnOnce(&dyn Fn(&[At<LaneValue>]) -> LaneReport) -> T,
+) -> T {
+    lanes::with_checker(history, lane_signature, test)
+}
+
 /// Computes findings, statistics and warnings together, so that each version order is built only
 /// once. A panic in the statistics does not discard the findings.
 fn analyze(history: &History) -> (Vec<Findings>, thread::Result<(Stats, Vec<Sentence>)>) {
@@ -92,7 +109,7 @@ fn analyze(history: &History) -> (Vec<Findings>, thread::Result<(Stats, Vec<Sent
     });
     let (findings, partition_stats): (Vec<_>, Vec<_>) = partitions.into_iter().unzip();
     parallel::join(
-        || built_in(history).check_history(&orders, history, findings),
+        || built_in(history).check_history(&orders, history, lane_signature, findings),
         || {
             let mut stats = catch(|| stats::measure(history))?;
             for partition in partition_stats {

@@ -45,9 +45,10 @@
 //! inconclusive. Otherwise it is unknown.
 //!
 //! `diagnosis/` then groups the anomalies into incidents and names their causes. It never changes
-//! the verdict. `stats/` measures latency and availability, and `windows/` applies the same checks
-//! to a history that does not fit into memory. `situations/` reports which dangerous states the run
-//! reached, and so what a valid verdict has tested.
+//! the result, and contributes only the signatures of lanes. `stats/` measures latency and
+//! availability, and `windows/` applies the same checks to a history that does not fit into memory.
+//! `situations/` reports which dangerous states the run reached, and so what a valid verdict has
+//! tested.
 #![forbid(unsafe_code)]
 
 mod algorithms;
@@ -63,6 +64,7 @@ mod registry;
 mod situations;
 mod stats;
 mod verdict;
+mod violations;
 mod windows;
 
 pub use checks::custom::{CustomChecker, CustomFindings};
@@ -97,8 +99,8 @@ pub use windows::Windowing;
 pub mod internal {
     pub use crate::checks::coverage::libraries::LIBRDKAFKA_FEATURE;
     pub use crate::judging::{check, check_with, check_with_allowing, judge, judge_allowing};
-    pub use crate::judging::{judge_exhaustively, judge_without_stats};
-    pub use crate::lanes::{LaneSignature, with_lane_checker};
+    pub use crate::judging::{judge_exhaustively, judge_without_stats, with_lane_checker};
+    pub use crate::lanes::LaneSignature;
     pub use crate::model::decisions::state::describe_decision;
     pub use crate::registry::reader_of;
     pub use crate::situations::SituationTracker;
@@ -113,5 +115,6 @@ pub mod internal {
 
     pub mod diagnosis {
         pub use crate::diagnosis::*;
+        pub use crate::violations::violations;
     }
 }

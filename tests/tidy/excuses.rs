@@ -24,11 +24,9 @@ const READING: &[&str] = &[
     ".disturbed_brokers(",
     ".has_had(",
     ".has_intercepted_markers(",
-    ".has_lost_power(",
     ".has_outage(",
     ".has_restart(",
     ".is_disturbed(",
-    ".without_metadata(",
 ];
 
 const EXPOSURE: &str = "requires writes before the last fault, or reads after it";
@@ -63,11 +61,12 @@ const READERS: &[Uses] = &[
     ("checks/replication/operator.rs", 1, "another fault can delay a procedure"),
     ("checks/replication/reassignments.rs", 2, SUBJECT),
     ("lanes/conclusion.rs", 2, "counts exposed records, and attributes a gap"),
-    ("lanes/conditions.rs", 6, "defines the queries for contexts, and lists reassignments"),
-    ("lanes/contexts.rs", 7, SIGNATURE),
+    ("lanes/conditions.rs", 4, "defines the queries for contexts, and lists reassignments"),
+    ("lanes/contexts.rs", 1, SIGNATURE),
     ("lanes/inheritance.rs", 1, SIGNATURE),
     ("lanes/lane.rs", 1, SIGNATURE),
     ("lanes/lane.rs", 1, UNHEALED),
+    ("lanes/observations.rs", 3, SIGNATURE),
     ("legacy/log_workload/mod.rs", 1, EXPOSURE),
     ("legacy/log_workload/survival.rs", 1, FINAL_READS),
     ("model/cleanup_configs.rs", 5, "bounds the periods of permissions"),

@@ -13,6 +13,9 @@ pub(crate) enum Scope {
     Partition(fn(&PartitionOrder<'_>, &mut Findings)),
     /// All partitions.
     Orders(fn(&Orders<'_>, &History, &mut Findings)),
+    /// The lanes. The registry runs their checker, which also needs the recognizers of the
+    /// diagnosis.
+    Lanes,
     /// The ledger, as filled in by the checkers listed before this one.
     Ledger(fn(&Ledger, &History, &mut Findings)),
 }

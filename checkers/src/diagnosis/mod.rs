@@ -1,5 +1,5 @@
 //! Determines the causes of a verdict's violations from the history. A diagnosis never changes the
-//! verdict.
+//! result. The verdict takes only the signatures of lanes from it.
 //!
 //! Each directory imports only from those below it:
 //!
@@ -44,7 +44,7 @@ pub use broker_files::replica_files::{Comparison, OpenTransaction, ReplicaFiles}
 pub use causes::Cause;
 pub use defects::identity::{CRASH_PREFIX, DefectId, Identified};
 use defects::occurrences::{Diagnosed, Occurrence, Origin};
-pub use defects::signatures::violations;
+pub(crate) use defects::signatures::violations_of;
 pub use defects::symptoms::{are_related, is_precursor};
 pub use defects::violation::Violation;
 pub use evidence::broker_logs::{BrokerLogs, events_of};
@@ -58,6 +58,7 @@ pub use finding::{
 };
 use finding::{Conclusion, Risk, sort_by_loss};
 use recognizers::anomalies::client;
+pub(crate) use recognizers::anomalies::lane_signature;
 use recognizers::application;
 pub use recognizers::application::application_record_fate;
 pub use record::record_fate;
@@ -97,7 +98,7 @@ fn diagnose_others(
     losses: &mut [Diagnosis],
 ) -> Vec<Diagnosis> {
     let (mut found, mut causes) = (Vec::new(), BTreeSet::new());
-    for Occurrence { anomaly, example, site, origin } in occurrences {
+    for Occurrence { anomaly, example, site, origin, .. } in occurrences {
         let lane = site.zip(example.check.clone()).map(|(site, signature)| FailedLane {
             topic: site.topic,
             partition: site.partition,

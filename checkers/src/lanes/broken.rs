@@ -17,7 +17,7 @@ pub(super) struct Record {
 
 /// A property of one occurrence that its rule does not imply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Detail {
+pub(crate) enum Detail {
     /// The leader lacks the record, possibly because it is below the log start offset.
     Lost { is_deleted: bool },
     /// No loss of data can explain it.

@@ -2,19 +2,32 @@
 
 use history::History;
 
+use super::judgment::Recognize;
 use super::rule::Rule;
 use super::with_judgments;
-use crate::checks::checker::{Checker, gray_box};
+use crate::checks::checker::{Checker, Scope};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::verdict::Validity;
 use crate::verdict::class::Class;
 use crate::verdict::lane_report::LaneGap;
 
-pub(crate) const CHECKER: Checker = gray_box("lanes", Rule::ANOMALIES, check);
+pub(crate) const CHECKER: Checker = Checker {
+    name: "lanes",
+    anomalies: Rule::ANOMALIES,
+    scope: Scope::Lanes,
+    is_gray_box: true,
+    requires: None,
+    input: None,
+};
 
-fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
-    with_judgments(history, &orders.replicas, &orders.permissions, |lane| {
+pub(crate) fn check(
+    orders: &Orders<'_>,
+    history: &History,
+    recognize: Recognize,
+    findings: &mut Findings,
+) {
+    with_judgments(history, &orders.replicas, &orders.permissions, recognize, |lane| {
         let (result, key) = (lane.result(), format!("lane {}", lane.name));
         for failure in &result.failures {
             let anomaly = failure.signature.rule.anomaly();

@@ -1,19 +1,18 @@
 //! What a run's faults mean for a lane: the permissions that its models may rely on, and the facts
-//! from which the contexts of its failures follow.
+//! that describe its failures.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use history::internal::fault::{Fault, MessageRule};
+use history::internal::COORDINATOR_TOPICS;
+use history::internal::fault::Fault;
 use history::internal::lane::{Request, Write};
-use history::internal::{COORDINATOR_TOPICS, PartitionName};
-use history::{Effect, History, NodeEvent, NodeLogValue};
+use history::{Effect, History};
 
 use crate::model::permissions::{
     Act, Outages, Permission, Permissions, SETTLE_NS, Size, Subject, admin_api, may_stop_nodes,
 };
-use crate::model::replicas::MAX_LOG_DELAY_NS;
 use crate::model::starvation::stalled;
 
 /// The shortest time after which a broker gives up on the controller and forwards a request again.
@@ -102,14 +101,6 @@ impl<'a> Conditions<'a> {
             .any(|rule| rule.api == "WriteTxnMarkers")
     }
 
-    /// Returns the nodes on whose links a fault held the messages of the metadata log at `time_ns`.
-    pub(super) fn without_metadata(self, time_ns: u64) -> impl Iterator<Item = &'a str> {
-        let active =
-            self.history.faults().possible().filter(move |it| it.overlaps(time_ns, time_ns));
-        let rules = active.filter_map(|it| it.targets.rule.as_ref());
-        rules.filter(|it| it.holds_metadata()).flat_map(MessageRule::nodes)
-    }
-
     /// Returns the index, partition and target of each reassignment of `topic` by an operator.
     pub(super) fn reassignments(self, topic: &str) -> Vec<(u64, i32, BTreeSet<i32>)> {
         let faults = self.history.faults().with_effects(&[Effect::Reassignment]);
@@ -125,34 +116,6 @@ impl<'a> Conditions<'a> {
     /// Returns true if a fault with one of `effects` had started by `time_ns`.
     pub(super) fn has_had(self, effects: &[Effect], time_ns: u64) -> bool {
         self.history.faults().with_effects(effects).any(|it| it.requested.time_ns <= time_ns)
-    }
-
-    /// Returns true if a node logged `event` shortly before `time_ns`.
-    pub(super) fn has_just_logged(self, event: NodeEvent, time_ns: u64) -> bool {
-        let recent = time_ns.saturating_sub(SETTLE_NS)..=time_ns;
-        self.history
-            .node_logs
-            .iter()
-            .any(|it| it.value.event == event && recent.contains(&it.time_ns))
-    }
-
-    /// Iterates over the messages of `event` that a node can have logged during `period`, each with
-    /// its partition.
-    pub(super) fn logged(
-        self,
-        event: NodeEvent,
-        period: RangeInclusive<u64>,
-    ) -> impl Iterator<Item = (PartitionName<'a>, &'a NodeLogValue)> {
-        let (from_ns, to_ns) = period.into_inner();
-        let messages = self.history.node_logs.iter().filter(move |it| {
-            let is_in_time = it.time_ns <= to_ns.saturating_add(MAX_LOG_DELAY_NS)
-                || (it.time_ns <= to_ns.saturating_add(SETTLE_NS)
-                    && self.has_stall(to_ns, it.time_ns));
-            it.value.event == event && from_ns <= it.time_ns && is_in_time
-        });
-        messages.filter_map(|it| {
-            Some((PartitionName::parse(it.value.partition.as_deref()?)?, &it.value))
-        })
     }
 
     pub(super) fn skew_ms(self, time_ns: u64) -> i64 {
@@ -172,12 +135,6 @@ impl<'a> Conditions<'a> {
         let topics = self.history.promises.iter().flat_map(|it| &it.value.topics);
         let own = topics.filter(|(name, _)| COORDINATOR_TOPICS.contains(&name.as_str()));
         own.map(|(_, promise)| promise.replicas).min().unwrap_or(1)
-    }
-
-    /// Returns true if `node` may have lost power during the inclusive interval.
-    pub(super) fn has_lost_power(self, node: &str, from_ns: u64, to_ns: u64) -> bool {
-        let mut faults = self.history.faults().with_effects(&[Effect::UnsyncedDataLoss]);
-        faults.any(|it| it.overlaps(from_ns, to_ns) && it.affects(Some(node)))
     }
 
     /// Returns true if any node may have started during the inclusive interval.

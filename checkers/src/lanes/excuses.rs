@@ -69,7 +69,7 @@ pub(super) fn add_tolerated(
                     _ => None,
                 })
             } else {
-                conditions.permitting(*act, 0, occurrence.time_ns).last().cloned()
+                conditions.permitting(*act, 0, occurrence.evidence.time_ns).last().cloned()
             };
             if let Some(permission) = permission {
                 waived.entry(occurrence.key).or_insert(permission);

@@ -1,4 +1,4 @@
-//! Recognizes the failures that the cleanup configs of a deleted topic would explain.
+//! Finds the failures that the cleanup configs of a deleted topic would explain.
 //!
 //! A view shows an inherited config only at the end of a phase. By then the lane has already missed
 //! its records, and may have replaced the config or deleted the topic. A failed lane is therefore
@@ -31,10 +31,11 @@ pub(super) fn judge<'a>(
         let is_seen = remaining.iter().any(|it| {
             it.key.rule == Rule::InheritedConfig && it.created_ns == occurrence.created_ns
         });
-        let (from_ns, to_ns) = (occurrence.created_ns, occurrence.time_ns);
+        let (from_ns, to_ns) = (occurrence.created_ns, occurrence.evidence.time_ns);
         let may_be_unseen = has_unseen_configs(events, occurrence.index)
             && (conditions.has_restart(from_ns, to_ns) || conditions.has_stall(from_ns, to_ns));
         if is_seen || may_be_unseen {
+            occurrence.evidence.fits_former_configs = true;
             occurrence.failure.signature.context = Some("former-config".to_owned());
         }
     }

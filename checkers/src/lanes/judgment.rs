@@ -6,16 +6,20 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::broken::Fate;
+use history::History;
+
+use super::evidence::{LaneEvidence, Site};
 use super::exemptions::Exemptions;
 use super::former_checks::FormerChecks;
 use super::rule::Rule;
 use super::signature::LaneSignature;
 use crate::model::permissions::Permission;
-use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
 use crate::verdict::ledger::Ledger;
 use crate::verdict::{Example, Validity};
+
+/// Returns the signature of the cause that the evidence shows, if there is one.
+pub(crate) type Recognize = fn(&History, &LaneEvidence) -> Option<LaneSignature>;
 
 /// A broken rule, with its evidence.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,36 +83,12 @@ pub(super) struct Key {
     pub(super) index: Option<u64>,
 }
 
-/// A committed record that the leader lacks.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct LostRecord {
-    pub(crate) fate: Fate,
-    /// The index and the start of its first attempt.
-    pub(crate) sent: (u64, u64),
-    /// The time of the event that showed it to be committed.
-    pub(crate) committed_ns: u64,
-}
-
-/// What an occurrence concerns.
-#[derive(Clone, Debug)]
-pub(crate) struct Site {
-    pub(crate) topic: String,
-    pub(crate) partition: Option<String>,
-    pub(crate) offset: Option<i64>,
-    /// The ID of the topic, which may have been recreated.
-    pub(crate) topic_id: String,
-    pub(crate) lost: Option<LostRecord>,
-    /// The anomaly that shows the same state to be wrong in the other workloads.
-    pub(crate) like: AnomalyKind,
-}
-
 #[derive(Debug)]
 pub(super) struct Occurrence {
     pub(super) key: Key,
     pub(super) failure: LaneFailure,
-    pub(super) site: Site,
+    pub(super) evidence: LaneEvidence,
     pub(super) index: u64,
-    pub(super) time_ns: u64,
     /// When the creation of its topic was requested.
     pub(super) created_ns: u64,
     /// True if the leader lacks the record.
@@ -132,25 +112,36 @@ impl Judgment<'_> {
         self.waived.keys().any(|it| rules.contains(&it.rule))
     }
 
-    /// Iterates over every failure, each with the earlier loss of its record, and then at its offset.
-    pub(super) fn failures(&self) -> impl Iterator<Item = (LaneFailure, Site)> {
+    /// Gives each failure with a known cause the signature of that cause.
+    pub(super) fn recognize(&mut self, history: &History, recognize: Recognize) {
+        for it in &mut self.occurrences {
+            if let Some(signature) = recognize(history, &it.evidence) {
+                it.failure.signature = signature;
+            }
+        }
+    }
+
+    /// Iterates over every failure. One that follows the loss of its record has the offset and the
+    /// evidence of that loss.
+    pub(super) fn failures(&self) -> impl Iterator<Item = (LaneFailure, Site, &LaneEvidence)> {
         let mut losses: BTreeMap<u32, &Occurrence> = BTreeMap::new();
         self.occurrences.iter().map(
-            move |it @ Occurrence { key, failure, is_loss, site, .. }| {
+            move |it @ Occurrence { key, failure, is_loss, evidence, .. }| {
                 let loss = key.record.and_then(|id| losses.get(&id)).copied();
                 if let Some(id) = key.record.filter(|_| *is_loss) {
                     losses.entry(id).or_insert(it);
                 }
                 let cause = loss.map(|it| it.failure.signature.clone());
-                let offset = loss.filter(|_| !is_loss).map_or(site.offset, |it| it.site.offset);
-                (LaneFailure { cause, ..failure.clone() }, Site { offset, ..site.clone() })
+                let offset = loss.filter(|_| !is_loss).unwrap_or(it).evidence.site.offset;
+                let site = Site { offset, ..evidence.site.clone() };
+                (LaneFailure { cause, ..failure.clone() }, site, &loss.unwrap_or(it).evidence)
             },
         )
     }
 
     pub(super) fn result(&self) -> LaneResult {
         let mut failures: Vec<LaneFailure> = Vec::new();
-        for (new, _) in self.failures() {
+        for (new, ..) in self.failures() {
             if failures.iter().all(|it| (&it.signature, &it.cause) != (&new.signature, &new.cause))
             {
                 failures.push(new);

@@ -15,7 +15,7 @@ use super::consumers::Consumers;
 use super::deletions::TopicDeletions;
 use super::former_checks::FormerChecks;
 use super::group::Group;
-use super::judgment::{Judgment, Key, LaneFailure, LostRecord, Occurrence, Site};
+use super::judgment::{Judgment, Key, LaneFailure, Occurrence};
 use super::last_stable::LastStable;
 use super::late::LateRequests;
 use super::log::{Log, NextRead, Topic};
@@ -45,8 +45,9 @@ pub(super) struct Lane<'a> {
     leader_reads: BTreeMap<(i32, u64), (u64, &'a LogRead)>,
     /// The indices of all requests to delete the topic.
     topic_deletions: BTreeSet<u64>,
-    /// The admin requests that got a response, but of which a forwarded copy may still be in flight.
-    /// Each entry has the request's event index, and the last time at which that copy can arrive.
+    /// The admin requests that got a response, but of which a forwarded copy may still be in
+    /// flight. Each entry has the request's event index, and the last time at which that copy can
+    /// arrive.
     repetitions: Vec<(u64, u64)>,
     pub(super) topic: &'a str,
     pub(super) brokers: &'a [i32],
@@ -211,6 +212,11 @@ impl<'a> Lane<'a> {
         start_ns(self.events, index)
     }
 
+    /// Returns the time of the lane's last event up to `index`.
+    pub(super) fn time_ns(&self, index: u64) -> Option<u64> {
+        events_before(self.events, index + 1).last().map(|it| it.time_ns)
+    }
+
     pub(super) fn partition_name(&self, partition: Option<i32>) -> String {
         format!("{}-{}", self.topic, partition.unwrap_or(0))
     }
@@ -242,34 +248,11 @@ impl<'a> Lane<'a> {
                 indices: earlier.into_iter().chain([index]).collect(),
             };
             let created_ns = self.start_ns(self.metadata.created_index.unwrap_or(0));
-            let time_ns = now.time_ns;
             // The cleaner removes a record that it takes for aborted. Otherwise that stays in the log.
             let is_loss = is_loss && (rule != Rule::HiddenRecord || self.is_compacted());
-            let site = self.site(broken);
-            let occurrence = Occurrence { key, failure, site, index, time_ns, created_ns, is_loss };
+            let evidence = self.evidence(broken, now);
+            let occurrence = Occurrence { key, failure, evidence, index, created_ns, is_loss };
             self.judgment.occurrences.push(occurrence);
-        }
-    }
-
-    fn site(&self, broken: &Broken) -> Site {
-        let &Broken { rule, partition, subject, earlier, .. } = broken;
-        let lost = || {
-            let is_lost = matches!(subject.detail, Some(Detail::Lost { .. }));
-            // A hidden record is still in the log, and one with acks=1 was never committed.
-            let record = subject
-                .record
-                .filter(|_| is_lost && rule != Rule::HiddenRecord && subject.leader.is_none())?;
-            let sent = self.logs.get(&partition?)?.sent_index(record.id)?;
-            let committed_ns = events_before(self.events, earlier? + 1).last()?.time_ns;
-            Some(LostRecord { fate: subject.fate, sent: (sent, self.start_ns(sent)), committed_ns })
-        };
-        Site {
-            topic: self.topic.to_owned(),
-            partition: partition.map(|it| self.partition_name(Some(it))),
-            offset: subject.record.map(|it| it.offset),
-            topic_id: self.consumers.topic_id.to_owned(),
-            lost: lost(),
-            like: rule.like(),
         }
     }
 

@@ -3,6 +3,7 @@
 use history::internal::lane::{DelayedApi, GroupRequest, Outcome, Request, Txn, Write};
 
 use super::broken::Broken;
+use super::evidence::LateRequest;
 use super::register::Certainty;
 use super::rule::Rule;
 use super::transactions::Transactions;
@@ -27,16 +28,16 @@ impl Late {
             || (self.is_in_flight && transactions.follows(number, txn))
             || (self.api != DelayedApi::EndTxn && txn.number == number)
     }
+}
 
-    fn context(&self) -> String {
-        let api = match self.api {
-            DelayedApi::Produce => "produce",
-            DelayedApi::OffsetCommit => "offset-commit",
-            DelayedApi::TxnOffsetCommit => "txn-offset-commit",
-            DelayedApi::EndTxn => "end-txn",
-        };
-        format!("late-{api}{}", self.txn.map_or("", |txn| if txn.v2 { "-v2" } else { "-v1" }))
-    }
+fn describe(request: LateRequest) -> String {
+    let api = match request.api {
+        DelayedApi::Produce => "produce",
+        DelayedApi::OffsetCommit => "offset-commit",
+        DelayedApi::TxnOffsetCommit => "txn-offset-commit",
+        DelayedApi::EndTxn => "end-txn",
+    };
+    request.version.map_or_else(|| format!("late-{api}"), |it| format!("late-{api}-v{it}"))
 }
 
 #[derive(Debug, Default)]
@@ -79,6 +80,15 @@ impl LateRequests {
         if broken.rule == Rule::RejectedSequence && is_fenced {
             return Some("fenced-batch".to_owned());
         }
+        self.last_cause(broken, transactions).map(describe)
+    }
+
+    /// Returns the last request that was not rejected, and that can have caused `broken`.
+    pub(super) fn last_cause(
+        &self,
+        broken: &Broken,
+        transactions: &Transactions,
+    ) -> Option<LateRequest> {
         let may_cause = |late: &&Late| {
             let is_its = |api| late.api == api && late.partition == broken.partition;
             match (broken.rule, broken.subject.txn) {
@@ -92,6 +102,7 @@ impl LateRequests {
                 _ => false,
             }
         };
-        self.accepted.iter().rfind(may_cause).map(Late::context)
+        let late = self.accepted.iter().rfind(may_cause)?;
+        Some(LateRequest { api: late.api, version: late.txn.map(|it| if it.v2 { 2 } else { 1 }) })
     }
 }

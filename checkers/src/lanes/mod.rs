@@ -16,8 +16,12 @@
 //! Each model allows both outcomes of an indeterminate request (`register.rs`). No model knows of
 //! restarts or elections, so none of them may change what a lane has observed. A model reports
 //! every broken rule, and every case that a rule cannot decide (`exemptions.rs`). `excuses.rs` then
-//! looks for a permission, `contexts.rs` completes the signature,
-//! and `conclusion.rs` accounts for the records and the missing evidence.
+//! looks for a permission, and `conclusion.rs` accounts for the records and the missing evidence.
+//!
+//! No model names a cause. `observations.rs` exports the evidence about each failure
+//! (`evidence.rs`) to the recognizers of the diagnosis. If one matches, the failure has the
+//! signature of its cause. Otherwise `contexts.rs` completes the signature with a description of
+//! the lane.
 
 mod broken;
 pub(crate) mod check;
@@ -27,6 +31,7 @@ mod conditions;
 mod consumers;
 mod contexts;
 mod deletions;
+mod evidence;
 mod excuses;
 mod exemptions;
 mod former_checks;
@@ -39,6 +44,7 @@ mod late;
 mod log;
 mod lookups;
 mod metadata;
+mod observations;
 mod reassignments;
 mod register;
 mod rule;
@@ -62,10 +68,13 @@ use crate::model::replicas::{ReplicatedLog, replicated_logs};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::lane_report::LaneReport;
-pub(crate) use broken::Fate;
+pub(crate) use broken::{Detail, Fate};
 use conditions::Conditions;
+pub(crate) use evidence::{LaneEvidence, LateRequest, LostRecord, Site};
 use judgment::Judgment;
-pub(crate) use judgment::{LostRecord, Site};
+pub(crate) use judgment::Recognize;
+pub(crate) use log::Removal;
+pub(crate) use rule::Rule;
 pub use signature::LaneSignature;
 
 /// Checks each lane of a history, in the order of their names.
@@ -73,6 +82,7 @@ fn with_judgments(
     history: &History,
     logs: &[ReplicatedLog<'_>],
     permissions: &Permissions<'_>,
+    recognize: Recognize,
     mut visit: impl FnMut(Judgment<'_>),
 ) {
     let mut lanes: BTreeMap<&str, Vec<_>> = BTreeMap::new();
@@ -86,26 +96,31 @@ fn with_judgments(
     let conditions = Conditions { history, permissions, outages, withheld: &[] };
     for (name, events) in lanes {
         let mut judgment = inheritance::judge(name, &events, conditions);
+        judgment.recognize(history, recognize);
         excuses::add_tolerated(&mut judgment, &events, conditions);
         visit(judgment);
     }
 }
 
 /// Returns every failure of the lanes, of which a verdict has only the first with each signature.
-pub(crate) fn failures(history: &History) -> Vec<(AnomalyKind, Example, Site)> {
+pub(crate) fn failures(
+    history: &History,
+    recognize: Recognize,
+) -> Vec<(AnomalyKind, Example, Site, LaneEvidence)> {
     let mut all = Vec::new();
     let logs = replicated_logs(history, &Decisions::new(history));
-    with_judgments(history, &logs, &Permissions::new(history, &logs), |lane| {
-        all.extend(lane.failures().map(|(failure, site)| {
-            (failure.signature.rule.anomaly(), failure.example(lane.name), site)
+    with_judgments(history, &logs, &Permissions::new(history, &logs), recognize, |lane| {
+        all.extend(lane.failures().map(|(failure, site, evidence)| {
+            (failure.signature.rule.anomaly(), failure.example(lane.name), site, evidence.clone())
         }));
     });
     all
 }
 
 /// Gives `test` a function that checks the events of one lane under the faults of `history`.
-pub fn with_lane_checker<T>(
+pub(crate) fn with_checker<T>(
     history: &History,
+    recognize: Recognize,
     test: impl FnOnce(&dyn Fn(&[At<LaneValue>]) -> LaneReport) -> T,
 ) -> T {
     let logs = &replicated_logs(history, &Decisions::new(history));
@@ -115,7 +130,8 @@ pub fn with_lane_checker<T>(
         let name = events.first().map_or("", |it| &it.value.lane);
         let conditions = Conditions { history, permissions, outages, withheld: &[] };
         let events: Vec<_> = events.iter().collect();
-        let judgment = inheritance::judge(name, &events, conditions);
+        let mut judgment = inheritance::judge(name, &events, conditions);
+        judgment.recognize(history, recognize);
         judgment.result().into_report(&judgment)
     })
 }

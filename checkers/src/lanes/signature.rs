@@ -5,21 +5,6 @@ use std::fmt;
 use super::rule::Rule;
 use crate::verdict::anomaly::AnomalyKind;
 
-/// The contexts that need evidence of a known defect's mechanism and have no cause, with their rules.
-const MECHANISMS: &[(&str, &[Rule])] = &[
-    ("compacted", &[Rule::ShareStuck]),
-    ("failed-first-join", &[Rule::CoordinatorError, Rule::StuckGroup]),
-    ("fenced-state", &[Rule::ShareStuck]),
-    ("min-isr-changed", &[Rule::Leaderless]),
-    ("mixed", &[Rule::TwoOwners, Rule::StaleAssignment]),
-    ("read-committed-error", &[Rule::ShareSkipped, Rule::ShareWrongCount, Rule::ShareStuck]),
-    ("shrunk-topic", &[Rule::CoordinatorError]),
-    ("tiered", &[Rule::ForgottenProducer, Rule::RejectedSequence, Rule::UncommittedRecord]),
-    ("tiered", &[Rule::WrongMaxTimestamp]),
-    ("tiered-again", &[Rule::DeletedEarly, Rule::ShareStuck, Rule::Unreadable]),
-    ("tiered-by-duration", &[Rule::ShareStuck]),
-];
-
 /// The rules that state for a lane what their anomaly states for the other workloads.
 const SHARED_RULES: &[Rule] = &[
     Rule::AboveHighWatermark,
@@ -44,7 +29,7 @@ const SHARED_RULES: &[Rule] = &[
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LaneSignature {
     pub(crate) rule: Rule,
-    /// What can have caused it, such as `late-end-txn-v1` (`contexts.rs`).
+    /// The end of its cause's alias, or else a description of the lane (`contexts.rs`).
     pub(crate) context: Option<String>,
 }
 
@@ -59,14 +44,10 @@ impl LaneSignature {
         Some(Self { rule, context: parts.next().map(str::to_owned) })
     }
 
-    pub(crate) fn has_mechanism(&self) -> bool {
-        let mut own = MECHANISMS.iter().filter(|(name, _)| Some(*name) == self.context.as_deref());
-        own.any(|(_, rules)| rules.contains(&self.rule))
-    }
-
-    /// Omits a context that only describes the lane, and so differs between failures of one defect.
+    /// Omits the context. Unless the signature is the alias of a cause, that only describes the
+    /// lane, and so differs between failures of one defect.
     pub(crate) fn without_description(self) -> Self {
-        if self.has_mechanism() { self } else { Self { context: None, ..self } }
+        Self { context: None, ..self }
     }
 
     /// Returns the anomaly, if the signature says no more than that.

@@ -1,3 +1,4 @@
+mod causes;
 mod consumers;
 mod excuses;
 mod guarantee;
@@ -21,6 +22,7 @@ use super::register::{Certainty, Register};
 use super::rule::Rule;
 use super::with_judgments;
 use crate::Validity;
+use crate::diagnosis::lane_signature;
 use crate::model::decisions::Decisions;
 use crate::model::permissions::Permissions;
 use crate::model::replicas::replicated_logs;
@@ -147,7 +149,7 @@ fn sleep(seconds: u64) -> Json {
 fn judge_lanes(history: &History) -> Vec<LaneResult> {
     let mut results = Vec::new();
     let logs = replicated_logs(history, &Decisions::new(history));
-    with_judgments(history, &logs, &Permissions::new(history, &logs), |lane| {
+    with_judgments(history, &logs, &Permissions::new(history, &logs), lane_signature, |lane| {
         results.push(lane.result());
     });
     results

@@ -22,7 +22,7 @@ use crate::checks::{
     client_logs, coverage, decisions, durability, groups, liveness, protocol, records, replication,
     transactions, visibility,
 };
-use crate::lanes;
+use crate::lanes::{self, Recognize};
 use crate::legacy;
 use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::class::Class;
@@ -136,7 +136,7 @@ impl Suite<'_> {
     pub(crate) fn check_partition(self, order: &PartitionOrder<'_>) -> Vec<Findings> {
         let findings = self.0.iter().map(|checker| match checker.scope {
             Scope::Partition(check) => guarded(|findings| check(order, findings)),
-            Scope::Orders(_) | Scope::Ledger(_) => Findings::default(),
+            Scope::Orders(_) | Scope::Lanes | Scope::Ledger(_) => Findings::default(),
         });
         findings.collect()
     }
@@ -146,10 +146,14 @@ impl Suite<'_> {
         self,
         orders: &Orders<'_>,
         history: &History,
+        recognize: Recognize,
         per_partition: Vec<Vec<Findings>>,
     ) -> Vec<Findings> {
         let mut sums = map_parallel(self.0, |checker| match checker.scope {
             Scope::Orders(check) => guarded(|findings| check(orders, history, findings)),
+            Scope::Lanes => {
+                guarded(|findings| lanes::check::check(orders, history, recognize, findings))
+            }
             Scope::Partition(_) | Scope::Ledger(_) => Findings::default(),
         });
         for found in per_partition {
@@ -272,8 +276,12 @@ mod tests {
 
     fn run_all(checkers: &[&Checker], orders: &Orders<'_>, history: &History) -> Verdict {
         let suite = Suite(checkers);
-        let findings =
-            suite.check_history(orders, history, orders.map(|order| suite.check_partition(order)));
+        let findings = suite.check_history(
+            orders,
+            history,
+            |_, _| None,
+            orders.map(|order| suite.check_partition(order)),
+        );
         suite.verdict(findings, &[], history, &[])
     }
 

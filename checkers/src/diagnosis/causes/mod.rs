@@ -68,7 +68,7 @@ pub struct CauseSpec {
     pub refined_by: Vec<Cause>,
     /// The ends of the links of Kafka bugs that have no cause of their own and appear as this one.
     pub bugs: &'static [&'static str],
-    /// The signatures with which it makes a lane fail.
+    /// Its aliases: the signature that a failure of each rule of lanes has with this cause.
     pub lanes: &'static [&'static str],
 }
 

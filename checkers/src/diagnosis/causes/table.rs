@@ -268,6 +268,10 @@ causes! {
     BlockedByRemoteDeletion = "broker.blocked-by-remote-deletion";
     /// A crashed broker could not register, because the controller's ELR index named a deleted topic.
     ElrStaleIndex = "elr.stale-index";
+    /// A partition stayed without a leader after its minimum ISR changed while it may have been
+    /// offline.
+    ElrErasedByMinIsrChange = "elr.erased-by-min-isr-change",
+        lanes(&["lane.leaderless.min-isr-changed"]);
     /// A follower stayed out of the ISR after its disk was full.
     FollowerStoppedAfterDiskFull = "follower.stopped-after-disk-full";
     /// A broker exited because a segment needs more entries than its index can hold.
@@ -329,6 +333,69 @@ causes! {
     ConsumerOvertakenByRetention = "consumer.overtaken-by-retention",
         replay(Replay::Outage(Outage::OvertakenConsumer)),
         remedy("Raise the retention, or set auto.offset.reset=none to fail instead of skipping.");
+
+    // Tiered storage
+
+    /// A replica that was added, moved or out of sync lacks the producer state of the remote
+    /// segments.
+    TieredProducerSnapshotDeleted = "tiered.producer-snapshot-deleted",
+        lanes(&[
+            "lane.forgotten-producer.tiered",
+            "lane.rejected-sequence.tiered",
+            "lane.uncommitted-record.tiered",
+        ]);
+    /// After remote storage was disabled and enabled again, older records were deleted or
+    /// unreadable.
+    TieredEnabledAgain = "tiered.enabled-again",
+        lanes(&[
+            "lane.deleted-early.tiered-again",
+            "lane.share-stuck.tiered-again",
+            "lane.unreadable.tiered-again",
+            "lane.vanished-record.tiered-again",
+        ]);
+    /// ListOffsets missed the largest timestamp, whose record was only in the remote store.
+    TieredMaxTimestampIgnored = "tiered.max-timestamp-ignored",
+        lanes(&["lane.wrong-max-timestamp.tiered"]);
+
+    // Groups
+
+    /// The group epoch kept rising without a change, as if two assignors were requested equally
+    /// often.
+    GroupEndlessRebalance = "group.endless-rebalance",
+        lanes(&["lane.endless-rebalance"]);
+    /// A partition had two owners or a stale assignment in a group that used both protocols.
+    GroupRebalanceDroppedInMigration = "group.rebalance-dropped-in-migration",
+        lanes(&[
+            "lane.stale-assignment.mixed",
+            "lane.two-owners.mixed",
+        ]);
+    /// The coordinator failed the join that would have created the consumer group.
+    GroupUpgradeWhileForming = "group.upgrade-while-forming",
+        lanes(&[
+            "lane.coordinator-error.failed-first-join",
+            "lane.stuck-group.failed-first-join",
+        ]);
+    /// The coordinator failed after the topic of classic members was recreated with fewer
+    /// partitions.
+    GroupUpgradeAfterTopicShrank = "group.upgrade-after-topic-shrank",
+        lanes(&["lane.coordinator-error.shrunk-topic"]);
+    /// A `read_committed` ShareFetch failed in the broker after it had acquired records.
+    ShareStartInAbortedBatch = "share.start-in-aborted-batch",
+        lanes(&[
+            "lane.share-skipped.read-committed-error",
+            "lane.share-stuck.read-committed-error",
+            "lane.share-wrong-count.read-committed-error",
+        ]);
+    /// A share group of a compacted topic was stuck after the leader may have changed.
+    ShareStartOffsetCompacted = "share.start-offset-compacted",
+        lanes(&["lane.share-stuck.compacted"]);
+    /// A share group with `by_duration` never started on a tiered topic.
+    ShareTieredLookupNotAwaited = "share.tiered-lookup-not-awaited",
+        lanes(&["lane.share-stuck.tiered-by-duration"]);
+    /// A share group was stuck after its state was deleted, and a coordinator rejected its
+    /// initialization.
+    ShareFencedByDeletedState = "share.fenced-by-deleted-state",
+        lanes(&["lane.share-stuck.fenced-state"]);
 
     // Transactions
 

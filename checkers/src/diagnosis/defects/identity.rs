@@ -90,10 +90,9 @@ impl DefectId {
         }
     }
 
-    /// Returns true for a lane's signature whose context needs evidence of a known defect.
+    /// Returns true for a lane's signature that is the alias of a cause.
     pub fn is_lane_mechanism(&self) -> bool {
-        matches!(self, Self::Lane(id) if self.cause().is_some()
-            || LaneSignature::parse(id).is_some_and(|it| it.has_mechanism()))
+        matches!(self, Self::Lane(_) if self.cause().is_some())
     }
 
     /// Returns true for the checks that any broken cluster fails, whatever broke it.
@@ -318,7 +317,7 @@ mod tests {
             ("duplicate", "lane.duplicate-record.late-produce", "duplicate"),
             ("lost-write", "lane.lost-record.compacted", "lost-write (lane.lost-record)"),
             ("wrong-answer", "lane.vanished-record", "wrong-answer (lane.vanished-record)"),
-            ("G1a", "lane.uncommitted-record.tiered", "G1a (lane.uncommitted-record.tiered)"),
+            ("G1a", "lane.uncommitted-record.tiered", "tiered.producer-snapshot-deleted"),
             ("G1a", "lane.uncommitted-record.skipped-marker", "transaction.skipped-marker"),
             ("corrupt-record", "records.disks", "corrupt-record"),
             ("stuck-hw", "recovery.after-heal", "stuck-hw"),

@@ -3,7 +3,7 @@
 //!
 //! The first of these applies to an occurrence:
 //! 1. It is a loss of the queue's records, or a consequence of one (`incident.rs`).
-//! 2. The recognizer of a known defect matches it, or its lane's signature names a mechanism.
+//! 2. The recognizer of a known defect matches it, in a lane or in any other traffic.
 //! 3. It is a loss of a lane's records, or a consequence of one.
 //! 4. It is a consequence of an election that dropped committed records of its partition.
 
@@ -12,7 +12,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::{History, Probe};
 
-use super::identity::DefectId;
 use super::incident::Incident;
 use crate::Example;
 use crate::diagnosis::evidence::broker_logs::BrokerLogs;
@@ -23,11 +22,12 @@ use crate::diagnosis::evidence::losses::losses;
 use crate::diagnosis::evidence::probes::probes_of;
 use crate::diagnosis::finding::anomaly_order::rank;
 use crate::diagnosis::finding::{Basis, Conclusion};
-use crate::diagnosis::recognizers::anomalies::patterns::Symptom;
+use crate::diagnosis::recognizers::anomalies::lane_signature;
+use crate::diagnosis::recognizers::anomalies::patterns::{Located, Symptom};
 use crate::diagnosis::recognizers::application::is_of_application;
 use crate::diagnosis::recognizers::losses::Mechanism;
 use crate::diagnosis::recognizers::losses::lane_losses::{LaneLoss, lane_losses, without_election};
-use crate::lanes::{self, Fate, LaneSignature, Site};
+use crate::lanes::{self, Fate, LaneEvidence, LaneSignature, Site};
 use crate::verdict::Verdict;
 
 /// Why an occurrence happened.
@@ -43,6 +43,7 @@ pub(in crate::diagnosis) struct Occurrence<'a> {
     pub(in crate::diagnosis) example: Cow<'a, Example>,
     /// What it concerns in a lane, whose examples name only the lane.
     pub(in crate::diagnosis) site: Option<Site>,
+    evidence: Option<LaneEvidence>,
     pub(in crate::diagnosis) origin: Origin,
 }
 
@@ -56,9 +57,19 @@ impl Occurrence<'_> {
         self.site.as_ref().map_or(&self.example.offsets, |it| it.offset.as_slice())
     }
 
-    fn is_open(&self) -> bool {
-        let check = self.example.check.as_deref().map(DefectId::parse);
-        matches!(self.origin, Origin::Unknown) && !check.is_some_and(|it| it.is_lane_mechanism())
+    const fn is_open(&self) -> bool {
+        matches!(self.origin, Origin::Unknown)
+    }
+
+    /// Returns the input of the recognizers. A lane's failure that only a stored verdict has lacks
+    /// it.
+    fn located(&self) -> Option<Located<'_>> {
+        let check = self.example.check.as_deref().unwrap_or_default();
+        match &self.evidence {
+            Some(lane) => Some(Located::in_lane(lane)),
+            None if check.starts_with(LaneSignature::PREFIX) => None,
+            None => Some(Located::new(&self.example)),
+        }
     }
 
     fn follows_from(&self, incident: &Incident) -> bool {
@@ -100,7 +111,8 @@ impl<'a> Diagnosed<'a> {
             all.add(Incident::new(&Case::new(history, logs, faults, &loss, probes)));
         }
         for it in all.occurrences.iter_mut().filter(|it| it.is_open()) {
-            let conclusion = Symptom { history, faults, example: &it.example }.conclude(it.anomaly);
+            let Some(example) = &it.located() else { continue };
+            let conclusion = Symptom { history, faults, example }.conclude(it.anomaly);
             it.origin = conclusion.map_or(Origin::Unknown, Origin::Own);
         }
         all.add_lane_losses(evidence);
@@ -190,16 +202,25 @@ fn occurrences<'a>(history: &History, verdict: &'a Verdict) -> Vec<Occurrence<'a
         verdict.broken().map(|name| (name, &verdict.anomalies[name])).collect();
     broken.sort_by_key(|(name, anomaly)| rank(name, anomaly));
     let has_failed_lane = verdict.lanes.iter().any(|it| !it.failures.is_empty());
-    let mut of_lanes = if has_failed_lane { lanes::failures(history) } else { Vec::new() };
+    let mut of_lanes =
+        if has_failed_lane { lanes::failures(history, lane_signature) } else { Vec::new() };
     let mut all = Vec::new();
     for (anomaly, found) in broken {
         let own: Vec<_> = of_lanes.extract_if(.., |(kind, ..)| kind.name() == anomaly).collect();
         let stored = found.examples.iter();
         let stored =
             stored.filter(|it| !is_of_application(it) && (own.is_empty() || !is_of_lane(it)));
-        let new = |example, site| Occurrence { anomaly, example, site, origin: Origin::Unknown };
-        all.extend(stored.map(|it| new(Cow::Borrowed(it), None)));
-        all.extend(own.into_iter().map(|(_, example, site)| new(Cow::Owned(example), Some(site))));
+        let new = |example, site, evidence| Occurrence {
+            anomaly,
+            example,
+            site,
+            evidence,
+            origin: Origin::Unknown,
+        };
+        all.extend(stored.map(|it| new(Cow::Borrowed(it), None, None)));
+        all.extend(own.into_iter().map(|(_, example, site, evidence)| {
+            new(Cow::Owned(example), Some(site), Some(evidence))
+        }));
     }
     all
 }

@@ -57,18 +57,18 @@ fn of_diagnosis(
     }
 }
 
-/// Returns the distinct violations in `history`, losses first. Checks the history again, because
-/// a second cause could hide among the occurrences that a stored verdict has no room for.
+/// Returns the distinct violations of the `exhaustive` verdict of `history`, losses first.
 ///
 /// `identify` can supply an id, from evidence outside the history, for an occurrence of an anomaly
 /// that has no diagnosed cause. The `stored` verdict is authoritative: an anomaly that only it has,
 /// such as a custom checker's, is returned without a signature.
-pub fn violations(
+pub(crate) fn violations_of(
     history: &History,
+    exhaustive: &Verdict,
     stored: &Verdict,
     identify: impl Fn(&str, &Example) -> Option<DefectId>,
 ) -> Vec<Violation> {
-    let mut found = of_verdict(history, &crate::internal::judge_exhaustively(history), identify);
+    let mut found = of_verdict(history, exhaustive, identify);
     for anomaly in stored.broken() {
         if found.iter().any(|violation| violation.anomaly == anomaly) {
             continue;
@@ -107,9 +107,11 @@ pub(in crate::diagnosis) fn of_verdict(
         // Nothing on a partition's records can explain it.
         all.push((violation.clone(), Seen { kind: None, ..seen(&violation) }));
     }
-    for it @ Occurrence { anomaly, example, site, origin } in &occurrences {
+    for it @ Occurrence { anomaly, example, site, origin, .. } in &occurrences {
         let cause = match origin {
             Origin::Incident(at) => cause_of(&incidents[*at].diagnosis),
+            // The signature of a lane is an alias of its cause, and the only ID that a round has.
+            Origin::Own(_) if site.is_some() => None,
             Origin::Own(own) if own.basis != Basis::Unknown => own.cause.map(DefectId::Cause),
             Origin::Own(_) | Origin::Unknown => None,
         };

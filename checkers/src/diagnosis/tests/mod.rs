@@ -11,8 +11,9 @@ use super::defects::incident::Incident;
 use super::evidence::case::Case;
 use super::evidence::losses::Loss;
 use super::fixture::Fixture;
-use super::recognizers::anomalies::patterns::Symptom;
+use super::recognizers::anomalies::patterns::{Located, Symptom};
 use super::*;
+use crate::violations::violations;
 
 /// Starts a history in which n1 leads and offset 0 is committed.
 fn start(acks: &str, unclean: bool) -> Fixture {
@@ -1177,7 +1178,7 @@ impl Fixture {
     fn cause_at(&self, anomaly: &str, offset: i64) -> Option<Cause> {
         let (history, key) = (self.history(), Some("t-0".into()));
         let (offsets, ops) = (vec![offset], vec![history.events - 1]);
-        let example = &Example { key, offsets, ops, ..Example::default() };
+        let example = &Located { key, offsets, ops, ..Located::default() };
         let conclusion = Symptom { history: &history, faults: &[], example }.conclude(anomaly)?;
         conclusion.into_diagnosis(anomaly, None).known_cause()
     }

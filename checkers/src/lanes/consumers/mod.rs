@@ -33,6 +33,7 @@ use self::member::{Member, Timeouts};
 use self::rebalances::Rebalances;
 use super::broken::{Detail, Now, Subject};
 use super::conditions::Conditions;
+use super::evidence::Members;
 use super::rule::Rule;
 use crate::model::permissions::Act;
 
@@ -41,8 +42,6 @@ use crate::model::permissions::Act;
 const EPOCHS_PER_MEMBER: usize = 2;
 /// The group epochs that pending changes of topics and regular expressions can cause.
 const EPOCHS_PER_GROUP: usize = 6;
-/// The context of a group that has used both protocols.
-const MIXED: &str = "mixed";
 
 /// Two members that processed one partition at the same time.
 #[derive(Debug)]
@@ -145,23 +144,29 @@ impl<'a> Consumers<'a> {
         }
     }
 
-    pub(super) fn has_had_classic_member(&self) -> bool {
-        self.features.contains(&Feature::Classic)
+    pub(super) fn members(&self) -> Members {
+        Members {
+            used_classic_protocol: self.features.contains(&Feature::Classic),
+            used_consumer_protocol: self.features.contains(&Feature::Consumer),
+            has_failed_first_join: self.features.contains(&Feature::FailedFirstJoin),
+        }
     }
 
-    /// Returns the most unusual feature that the group has used. A migration between the protocols
-    /// counts only if it `may_be_migration`.
-    pub(super) fn context(&self, may_be_migration: bool) -> Option<&'static str> {
-        let contexts: [(&[Feature], _); 5] = [
-            (&[Feature::FailedFirstJoin], "failed-first-join"),
-            (&[Feature::Classic, Feature::Consumer], MIXED),
-            (&[Feature::Classic], "classic"),
-            (&[Feature::Pattern], "pattern"),
-            (&[Feature::Static], "static"),
+    /// Returns the most unusual feature that the group has used, unless that would give a failure
+    /// of `rule` the signature of a cause.
+    pub(super) fn context(&self, rule: Rule) -> Option<&'static str> {
+        use Rule::{CoordinatorError, StaleAssignment, StuckGroup, TwoOwners};
+        let contexts: [(&[Feature], _, &[Rule]); 5] = [
+            (&[Feature::FailedFirstJoin], "failed-first-join", &[CoordinatorError, StuckGroup]),
+            (&[Feature::Classic, Feature::Consumer], "mixed", &[TwoOwners, StaleAssignment]),
+            (&[Feature::Classic], "classic", &[]),
+            (&[Feature::Pattern], "pattern", &[]),
+            (&[Feature::Static], "static", &[]),
         ];
-        let is_used = |features: &[Feature]| features.iter().all(|it| self.features.contains(it));
-        let mut used = contexts.into_iter().filter(|it| is_used(it.0)).map(|it| it.1);
-        used.find(|it| may_be_migration || *it != MIXED)
+        contexts.into_iter().find_map(|(features, context, reserved)| {
+            let is_used = features.iter().all(|it| self.features.contains(it));
+            (is_used && !reserved.contains(&rule)).then_some(context)
+        })
     }
 
     fn exchange(&mut self, exchange: &'a MemberExchange, may_fail_over: bool, now: &mut Now) {

@@ -14,7 +14,7 @@ use crate::lanes::rule::Rule;
 
 /// How a broker may have removed a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::lanes) enum Removal {
+pub(crate) enum Removal {
     Deletion,
     Compaction,
 }

@@ -18,7 +18,7 @@ use std::ops::Range;
 use history::internal::lane::{Batch, LogRead, Outcome, ReadRecord, Reply, SentRecord, Write};
 
 use self::cleanup::RecordDeletions;
-pub(super) use self::cleanup::Removal;
+pub(crate) use self::cleanup::Removal;
 use self::high_watermark::HighWatermark;
 pub(super) use self::producers::NextRead;
 use self::producers::ProducerState;

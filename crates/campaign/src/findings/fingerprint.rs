@@ -144,7 +144,9 @@ impl Fingerprint {
             }
             None => {
                 let is_explained = finding.diagnosis().is_some() || has_mechanism(finding);
-                with_variants([finding.own_name()]).contains(&self.defect)
+                // Earlier releases named some causes of lanes after their signatures.
+                let has_former_name = has_mechanism(finding) && self.defect == finding.label();
+                (has_former_name || with_variants([finding.own_name()]).contains(&self.defect))
                     && (is_explained || finding.anomaly != LOST_WRITE)
             }
             Some(label) => *label == finding.label() && names_of(finding).contains(&self.defect),
@@ -213,5 +215,40 @@ impl fmt::Display for Fingerprint {
             f.write_str(" with the same --system-config")?;
         }
         self.seed.iter().try_for_each(|seed| write!(f, " with seed {seed}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+    use crate::result::fixtures::caused_by;
+
+    #[test]
+    fn finding_that_was_stored_under_the_signature_of_a_lane_keeps_its_name_and_acceptance() {
+        const ALIAS: &str = "lane.deleted-early.tiered-again";
+        let name = format!("lost-write ({ALIAS})");
+        let stored = json!({"defect": name, "signature": ALIAS, "anomaly": "lost-write"});
+        let stored: Fingerprint = from_value(stored).unwrap();
+        for (signature, expected) in [(ALIAS, true), ("lane.deleted-early.tiered", false)] {
+            let assessment =
+                &caused_by(signature, &[&format!("lost-write/{signature}")]).assessment;
+            let run = Run {
+                cell: "a",
+                configs: "",
+                seed: None,
+                outcome: Outcome::Failed,
+                assessment,
+                dir: PathBuf::new(),
+                command: "",
+                took_ms: 0,
+                passed_before: false,
+                has_regressed: false,
+            };
+            let finding = &assessment.findings[0];
+            assert_eq!(stored.covers(finding, &run), expected);
+            assert_eq!(names_of(finding)[0] == name, expected);
+        }
     }
 }

@@ -207,6 +207,13 @@ impl Ledger {
             self.findings[position].merged.insert(name.clone());
             Some(position)
         });
+        // An earlier release may have named it after a lane's signature. Its symptoms name its
+        // cause.
+        if let Some(position) = position.filter(|_| has_mechanism(finding))
+            && self.position_of(system, std::slice::from_ref(&name)).is_none()
+        {
+            self.findings[position].merged.insert(name.clone());
+        }
         let position = position.unwrap_or_else(|| {
             self.findings.push(Tracked {
                 id: id_of(system, &name),

@@ -154,10 +154,15 @@ impl Issue {
                 && self.signatures().any(|it| finding.check.as_deref() == Some(it)))
     }
 
+    /// Returns true if the issue's signature is that of a lane, or a cause that has some.
+    fn is_of_lanes(&self) -> bool {
+        self.signature.starts_with(LaneSignature::PREFIX)
+            || Cause::from_id(&self.signature).is_some_and(|it| !it.spec().lanes.is_empty())
+    }
+
     /// Returns true if the entry could not recognize `finding` even if it were this issue.
     fn lacks_signature_for(&self, finding: &Finding) -> bool {
-        let is_for_lanes =
-            self.signature.starts_with(LaneSignature::PREFIX) && self.anomaly.is_some();
+        let is_for_lanes = self.is_of_lanes() && self.anomaly.is_some();
         self.signature.is_empty()
             || (is_for_lanes && !finding.is_of_lane() && finding.diagnosis().is_none())
     }
@@ -272,9 +277,7 @@ impl KnownIssues {
         let issues = || self.issues.iter().filter(|it| it.system == release.system);
         let mut shown = issues().filter(|issue| issue.has_scenario(scenario));
         let needs_signature = |issue: &Issue| {
-            finding.is_of_lane()
-                || (finding.class == Class::Safety
-                    && issue.signature.starts_with(LaneSignature::PREFIX))
+            finding.is_of_lane() || (finding.class == Class::Safety && issue.is_of_lanes())
         };
         shown.any(needs_signature) && !issues().any(|issue| issue.has_signature_of(finding))
     }

@@ -9,6 +9,8 @@
 //! | `candidates.rs` | the known bugs that fit imported broker files, or a run | reads the run |
 //! | `status.rs` | which issues reproduced | yes |
 
+#[cfg(test)]
+mod alias_tests;
 mod candidates;
 mod file;
 mod issue;

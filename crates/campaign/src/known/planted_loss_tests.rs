@@ -201,7 +201,11 @@ impl Recording {
     }
 
     /// Returns what a campaign makes of `events`, with and without the scenario's expectation.
-    pub(super) fn assess(&self, events: &[Json], issues: &KnownIssues) -> [(&'static str, RunRecord); 2] {
+    pub(super) fn assess(
+        &self,
+        events: &[Json],
+        issues: &KnownIssues,
+    ) -> [(&'static str, RunRecord); 2] {
         let line = |(index, event): (usize, &Json)| {
             format!("{{\"index\":{index},{}", event.to_string().split_off(1))
         };

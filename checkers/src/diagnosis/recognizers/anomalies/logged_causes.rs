@@ -8,12 +8,13 @@ use history::internal::fault::FaultOutcome;
 use history::wait::Response;
 use history::{At, Effect, ExtraValue, History, NodeEvent, NodeLogValue, ReadFrom};
 
-use super::patterns::{Symptom, inferred};
+use super::patterns::{Symptom, inferred, logged};
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::case::Case;
 use crate::diagnosis::evidence::faults::{Fault, STOPPING};
 use crate::diagnosis::evidence::probes::probes_of;
 use crate::diagnosis::finding::{Basis, Conclusion};
+use crate::lanes::Detail;
 use crate::model::replicas::MAX_LOG_DELAY_NS;
 
 type Message = At<NodeLogValue>;
@@ -34,11 +35,17 @@ pub(in crate::diagnosis) fn messages<'a>(
     history: &'a History,
     partition: &'a str,
 ) -> impl DoubleEndedIterator<Item = &'a Message> + Clone {
+    let is_own = is_about(partition);
+    history.node_logs.iter().filter(move |message| is_own(&message.value))
+}
+
+/// Returns a predicate for the messages about `partition`.
+pub(super) fn is_about(partition: &str) -> impl Fn(&NodeLogValue) -> bool + Clone {
     let plain = plain_name(partition);
-    history.node_logs.iter().filter(move |message| {
-        let logged = message.value.partition.as_deref();
+    move |message: &NodeLogValue| {
+        let logged = message.partition.as_deref();
         logged.is_some_and(|it| it == partition || Some(it) == plain.as_deref())
-    })
+    }
 }
 
 /// Returns the last fault with one of `effects` on the node of `message` that precedes it.
@@ -105,9 +112,18 @@ fn timestamp_lost() -> Conclusion {
 }
 
 impl Symptom<'_> {
-    /// Matches a read of the `log` workload whose log start offset has passed an undated segment, and
-    /// also the cited write, if there is one.
+    /// Matches a read whose log start offset has passed an undated segment, and also the cited
+    /// write, if there is one. In a lane, that write must have been synced before a power loss.
     pub(in crate::diagnosis) fn read_after_undated_segment(&self) -> Option<Conclusion> {
+        if let Some(lane) = self.lane() {
+            let is_deleted = lane.detail == Some(Detail::Lost { is_deleted: true });
+            self.synced_power_loss(lane).filter(|_| is_deleted)?;
+            let period = lane.record.written_ns..=lane.time_ns;
+            let own = logged(self.history, NodeEvent::UndatedSegmentDeletion, period)
+                .filter(|it| it.value.partition == lane.site.partition);
+            return undated_deletion(own, self.history, self.faults, lane.site.offset?, "it")
+                .filter(|it| it.cause == Some(Cause::RetentionTimeIndexLost));
+        }
         let extra = &self.history.extra;
         let positions =
             self.example.ops.iter().map(|op| extra.binary_search_by_key(op, |it| it.index));

@@ -4,13 +4,12 @@
 use std::ops::Range;
 
 use history::Probe;
-use history::internal::topic_of;
 
-use super::patterns::Symptom;
+use super::patterns::{Symptom, inferred};
 use crate::diagnosis::causes::Cause;
-use crate::diagnosis::evidence::probes::{epoch_at, probes_of};
+use crate::diagnosis::evidence::probes::epoch_at;
 use crate::diagnosis::finding::{Basis, Conclusion, offset_range};
-use crate::model::compaction::tombstone_retention_ms;
+use crate::lanes::{Detail, Removal, Rule};
 
 /// Divergent records that a replica had when the leader's log start offset passed their start.
 struct DeletedDivergence<'a> {
@@ -60,12 +59,38 @@ impl<'a> DeletedDivergence<'a> {
 }
 
 impl Symptom<'_> {
+    /// Matches an offset at which replicas differ, if deletion or compaction hid that from one of
+    /// them. A lane may have seen both records itself. Otherwise the probes must show them.
+    pub(super) fn hidden_divergence(&self) -> Option<Conclusion> {
+        let by_probes =
+            || self.compacted_epoch_start().or_else(|| self.deleted_divergence_served());
+        let Some(lane) = self.lane() else { return by_probes() };
+        if lane.rule == Rule::VanishedRecord
+            && lane.detail == Some(Detail::Lost { is_deleted: true })
+        {
+            return None;
+        }
+        match lane.record.divergence {
+            Some(Removal::Deletion) => Some(inferred(
+                Cause::DivergenceDeleted,
+                "a replica kept a divergent record below its leader's log start offset",
+            )),
+            Some(Removal::Compaction) => Some(inferred(
+                Cause::EpochStartCompacted,
+                "a replica kept a divergent record, because compaction had removed the start of \
+                 the next leader epoch",
+            )),
+            // The probes show that replicas differ, but not that this explains a missing record.
+            None if matches!(lane.rule, Rule::LostRecord | Rule::ShareSkipped) => None,
+            None => by_probes(),
+        }
+    }
+
     /// Matches an offset between the start of an epoch and the later start that a leader of a
     /// compacted partition has for it, if another replica had a record of an earlier epoch there.
-    pub(in crate::diagnosis) fn compacted_epoch_start(&self) -> Option<Conclusion> {
-        let (key, offset) = (self.example.key.as_ref()?, *self.example.offsets.first()?);
-        tombstone_retention_ms(self.history, topic_of(key))?;
-        let probes = probes_of(self.history, key);
+    fn compacted_epoch_start(&self) -> Option<Conclusion> {
+        let offset = *self.example.offsets.first().filter(|_| self.is_compacted())?;
+        let probes = self.probes()?;
         probes.iter().filter(|it| it.leads).find_map(|leader| {
             let assumed = epoch_at(leader, offset)?;
             let (epoch, late_start) = *leader.epochs.iter().find(|(_, start)| *start > offset)?;
@@ -86,7 +111,7 @@ impl Symptom<'_> {
     }
 
     /// Matches an offset at which such a replica still had its divergent record as leader.
-    pub(in crate::diagnosis) fn deleted_divergence_served(&self) -> Option<Conclusion> {
+    fn deleted_divergence_served(&self) -> Option<Conclusion> {
         self.deleted_divergence(|found, probes| {
             let offsets = self.conflicting_offsets(found.tail);
             let mut leading = found.later(probes).filter(|it| it.leads);
@@ -132,7 +157,7 @@ impl Symptom<'_> {
         &self,
         effect: impl for<'a> Fn(&DeletedDivergence<'a>, &[&'a Probe]) -> Option<&'a Probe>,
     ) -> Option<Conclusion> {
-        let probes = probes_of(self.history, self.example.key.as_ref()?);
+        let probes = self.probes()?;
         DeletedDivergence::all(&probes).iter().find_map(|found| {
             let (shown, Range { start, end }) = (effect(found, &probes)?, &found.offsets);
             let text = format!(

@@ -3,17 +3,17 @@
 
 use std::collections::BTreeSet;
 
-use history::{History, NodeEvent, OpId, Outcome};
+use history::{History, OpId, Outcome};
 
 use super::client::stale_assignment;
-use super::logged_causes::messages;
+use super::logged_causes::is_about;
+use super::markers::{ended_by_delayed_request, skipped_marker};
 use super::patterns::{Symptom, inferred};
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::case::Case;
 use crate::diagnosis::evidence::transaction_log::{Logged, is_transaction, logged_at, samples};
 use crate::diagnosis::finding::{Basis, Conclusion};
 use crate::model::held_requests::{Api, HeldRequests};
-use crate::model::replicas::MAX_LOG_DELAY_NS;
 
 /// A record of a transaction, as the final log holds it.
 struct Write<'a> {
@@ -25,10 +25,15 @@ struct Write<'a> {
 
 impl Write<'_> {
     fn conclude(&self, cause: Cause, basis: Basis, text: &str) -> Conclusion {
+        self.introduce(Conclusion::new(cause, basis, text))
+    }
+
+    /// Starts `conclusion` with the record and its marker.
+    fn introduce(&self, conclusion: Conclusion) -> Conclusion {
         let Self { partition, offset, logged, .. } = self;
-        let marker = logged.describe_marker();
+        let (marker, text) = (logged.describe_marker(), &conclusion.text);
         let text = format!("Offset {offset} of {partition} is followed by {marker}. {text}");
-        Conclusion::new(cause, basis, text).citing([logged.index])
+        Conclusion { text, ..conclusion }.citing([logged.index])
     }
 }
 
@@ -97,38 +102,25 @@ fn wrong_marker(history: &History, writes: &[Write]) -> Option<Conclusion> {
         }
     };
     let explain =
-        |write| delayed_end_txn(history, write).or_else(|| skipped_marker(history, write));
+        |write| delayed_end_txn(history, write).or_else(|| marker_skipped_after(history, write));
     wrong.clone().find_map(explain).or_else(|| {
         Some(wrong.clone().next()?.conclude(Cause::TransactionWrongMarker, Basis::Observed, text))
     })
 }
 
-/// Attributes a wrong or missing marker to KAFKA-20734. That needs a coordinator that skipped a
-/// marker of the partition after the transaction can have ended, and before its producer committed
-/// the next one.
-fn skipped_marker(history: &History, write: &Write) -> Option<Conclusion> {
+/// Looks for a skipped marker after the transaction can have ended, and before its producer
+/// committed the next one.
+fn marker_skipped_after(history: &History, write: &Write) -> Option<Conclusion> {
     let own = history.op(write.op);
     // Only the commit of a transaction that did not time out is known to have ended it.
     let commit = history.transactions.end(write.op).filter(|_| own.outcome == Outcome::Ok);
-    let ended = u64::from(commit.map_or(own.invoked, |it| it.index));
     let mut later = history.transactions.ends.iter().filter(|it| it.op > write.op && it.commit);
     let next = later.find_map(|end| {
         Some(history.op(end.op)).filter(|it| it.process == own.process && it.outcome == Outcome::Ok)
     });
-    let until_ns = next.map_or(u64::MAX, |it| it.completed_ns.saturating_add(MAX_LOG_DELAY_NS));
-    let skip = messages(history, write.partition).find(|it| {
-        it.value.event == NodeEvent::SkippedMarker && ended < it.index && it.time_ns <= until_ns
-    })?;
-    let text = format!(
-        "The coordinator on {} skipped a marker while the partition had no leader, so this \
-         transaction stayed open there.",
-        skip.value.node
-    );
-    Some(
-        write
-            .conclude(Cause::TransactionSkippedMarker, Basis::Inferred, &text)
-            .citing([skip.index]),
-    )
+    let period = commit.map_or(own.invoked_ns, |it| it.time_ns)
+        ..=next.map_or(u64::MAX, |it| it.completed_ns);
+    skipped_marker(history, period, is_about(write.partition)).map(|it| write.introduce(it))
 }
 
 /// Attributes an unrequested marker to KAFKA-17754. That needs transaction version 1, in which a
@@ -149,9 +141,7 @@ fn delayed_end_txn(history: &History, write: &Write) -> Option<Conclusion> {
             .find(|it| it.earliest_ns <= ended.completed_ns && ended.invoked_ns <= it.latest_ns)?;
         Some((end, open))
     })?;
-    let text = "Likely cause: a delayed EndTxn request of an earlier transaction ended this one, \
-                because both have the same producer epoch (transaction version 1).";
-    let conclusion = write.conclude(Cause::TransactionDelayedEndTxn, Basis::Inferred, text);
+    let conclusion = write.introduce(ended_by_delayed_request());
     Some(conclusion.citing([earlier.index.into(), open.fault.injected().index]))
 }
 
@@ -204,7 +194,7 @@ impl Symptom<'_> {
         if logged.marker.is_none()
             && let Some(op) = sender(self.history, partition, offset)
             && let Some(skipped) =
-                skipped_marker(self.history, &Write { op, partition, offset, logged })
+                marker_skipped_after(self.history, &Write { op, partition, offset, logged })
         {
             return Some(skipped);
         }

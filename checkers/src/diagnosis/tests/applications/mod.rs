@@ -6,9 +6,10 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
+use crate::diagnosis::diagnose;
 use crate::diagnosis::fixture::Fixture;
-use crate::diagnosis::{diagnose, violations};
 use crate::internal::judge;
+use crate::violations::violations;
 use crate::{ApplicationLedger, Validity};
 
 fn processor(guarantee: &str) -> Fixture {

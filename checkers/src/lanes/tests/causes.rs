@@ -1,0 +1,93 @@
+//! Tests that the diagnosis and the signature of a lane's failure name the same cause.
+
+use super::*;
+use crate::diagnosis::{Cause, diagnose};
+use crate::lanes::LaneSignature;
+
+/// Returns the signature and the cause of each diagnosis of a lane.
+fn causes(events: &Json) -> Vec<(String, Option<Cause>)> {
+    let history = history(events);
+    let diagnoses = diagnose(&history, &crate::internal::judge(&history));
+    diagnoses.iter().filter_map(|it| Some((it.lane.clone()?.signature, it.known_cause()))).collect()
+}
+
+#[test]
+fn failure_of_a_lane_has_a_cause_only_with_its_evidence() {
+    let skip = |partition| json!({"node-log": {"node": "n1", "event": "skipped-marker", "line": 7, "partition": partition}});
+    let aborted = json!([in_txn(1), end(false, DONE)]);
+    let written = produce(1, at(0));
+    let switch =
+        json!(["true", "false", "true"].map(|it| configure("remote.storage.enable", it, DONE)));
+    let emptied = with(read(&[0]), "/log_start", 1);
+    for (events, signature, cause) in [
+        (
+            json!([aborted, skip("t-0"), read(&[1])]),
+            "lane.uncommitted-record.skipped-marker",
+            Some(Cause::TransactionSkippedMarker),
+        ),
+        (json!([aborted, skip("t-1"), read(&[1])]), "lane.uncommitted-record", None),
+        (
+            json!([written, switch, emptied]),
+            "lane.deleted-early.tiered-again",
+            Some(Cause::TieredEnabledAgain),
+        ),
+        (json!([switch, written, emptied]), "lane.deleted-early.tiered", None),
+    ] {
+        assert_eq!(causes(&events), [(signature.to_owned(), cause)], "{events}");
+    }
+}
+
+#[test]
+fn undated_deletion_needs_the_power_loss_of_the_node_that_logged_it() {
+    let defaults = json!({"cleanup.policy": "delete", "retention.ms": "60000", "log.flush.interval.messages": "1"});
+    for (node, expected) in
+        [("n1", "lane.deleted-early.synced-power-loss"), ("n2", "lane.deleted-early")]
+    {
+        let deletion = with(undated("t-0", 0), "/node", node);
+        let emptied = with(read(&[0]), "/log_start", 1);
+        let events = json!([produce(1, at(0)), power_off("n1"), deletion, emptied]);
+        let lane = judge_lanes(&history_with_defaults(&defaults, &events)).remove(0);
+        assert_eq!(lane.failures[0].id(), expected);
+    }
+}
+
+#[test]
+fn probes_explain_a_vanished_record_only_at_their_offset_in_its_compacted_topic() {
+    let probes = |topic_id: &str, leader_epochs: &Json| {
+        let epochs = [json!([[0, 0]]), json!([[1, 0]]), leader_epochs.clone()];
+        let probe = |(id, epochs): (i32, Json)| {
+            json!({"probe": {
+                "node": format!("n{id}"), "id": id, "key": "t-0", "topic_id": topic_id,
+                "asked_ns": 0, "leads": id == 3, "leader_epoch": 1, "partition_epoch": 0,
+                "isr": [1, 2, 3], "min_insync_replicas": 2, "high_watermark": 2, "log_end": 2,
+                "log_start": 0, "epochs": epochs,
+            }})
+        };
+        (1..).zip(epochs).map(probe).collect::<Json>()
+    };
+    let (misplaced, right) = (json!([[0, 0], [1, 1]]), json!([[1, 0]]));
+    for (policy, probes, context) in [
+        ("compact", probes("a", &misplaced), ".compacted-divergence"),
+        ("compact", probes("a", &right), ".compacted"),
+        ("compact", probes("deleted", &misplaced), ".compacted"),
+        ("delete", probes("a", &misplaced), ""),
+    ] {
+        let replaced = json!([produce(1, LOST), read(&[1]), produce(2, at(0)), read(&[2])]);
+        let events = json!([configure("cleanup.policy", policy, DONE), probes, replaced]);
+        let failures = judge_lanes(&history(&events)).remove(0).failures;
+        let vanished = failures.iter().find(|it| it.signature.rule == Rule::VanishedRecord);
+        assert_eq!(vanished.unwrap().id(), format!("lane.vanished-record{context}"), "{probes}");
+    }
+}
+
+#[test]
+fn each_alias_has_one_cause_and_each_cause_one_alias_per_rule() {
+    let mut aliases = BTreeSet::new();
+    for cause in Cause::ALL {
+        let mut rules = BTreeSet::new();
+        for alias in cause.spec().lanes {
+            assert!(aliases.insert(alias), "{alias}");
+            assert!(rules.insert(LaneSignature::parse(alias).unwrap().rule), "{alias}");
+        }
+    }
+}

@@ -1,0 +1,19 @@
+//! Lists the diagnosed violations of a history, for campaigns and scenarios.
+
+use history::History;
+
+use crate::diagnosis::{Violation, violations_of};
+use crate::judging::judge_exhaustively;
+use crate::verdict::{Example, Verdict};
+
+/// Returns the distinct violations in `history`, losses first. Checks the history again, because
+/// a second cause could hide among the occurrences that the `stored` verdict has no room for.
+///
+/// `identify` can supply an id for an occurrence without a diagnosed cause, such as a crash.
+pub fn violations(
+    history: &History,
+    stored: &Verdict,
+    identify: impl Fn(&str, &Example) -> Option<String>,
+) -> Vec<Violation> {
+    violations_of(history, &judge_exhaustively(history), stored, identify)
+}
