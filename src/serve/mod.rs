@@ -27,6 +27,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Json, Response};
 use axum::routing::get;
 use campaign::internal::findings::Ledger;
+use campaign::internal::known::notices;
 use history::History;
 use place::Place;
 use report::internal::page::page_of_run;
@@ -227,7 +228,9 @@ async fn run(State(site): State<Arc<Site>>, AtPath(name): AtPath<String>) -> Res
         let history = History::read(file).map_err(|error| Failure::bad_data(error.to_string()))?;
         let goes_on = verdict.is_none() && rows::is_going_on(run.path());
         let verdict = verdict.unwrap_or_else(|| checkers::internal::judge(&history));
-        page_of_run(&run, &history, &verdict, goes_on)
+        let known =
+            if goes_on { Vec::new() } else { notices(&history, &verdict, Some(run.path())) };
+        page_of_run(&run, &history, &verdict, &known, goes_on)
     })
     .await
 }

@@ -54,7 +54,7 @@ pub(crate) fn conclude(
     let history_bytes = fs::metadata(run.history()).context("cannot read the history")?.len();
     let (verdict, diagnoses) = if history_bytes <= window_bytes {
         let verdict = judge(&run.history(), &[])?;
-        leave_page(run, &verdict);
+        leave_page(run, &verdict, &[]);
         let diagnoses = diagnose_run(run, &verdict);
         (verdict, diagnoses)
     } else {
@@ -75,7 +75,7 @@ pub(crate) fn conclude(
     shown.stats.partition_availability.clear();
     let mut report = format!(
         "{title}\n{}{}\nfiles    {}\nreport   {}\n",
-        verdict_report(&shown, &diagnoses, Shown::FirstOf("see verdict.json")),
+        verdict_report(&shown, &diagnoses, &[], Shown::FirstOf("see verdict.json")),
         text::report(&status, started_at),
         dir.display(),
         page_path.display(),
@@ -115,7 +115,7 @@ fn check_windows(
             let _ = std::os::unix::fs::symlink(format!("../{node}"), link);
         }
         excerpt.write_verdict(&worst)?;
-        leave_page(&excerpt, &worst);
+        leave_page(&excerpt, &worst, &[]);
     }
     Ok((verdict, diagnoses))
 }

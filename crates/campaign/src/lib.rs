@@ -64,7 +64,8 @@ pub mod internal {
     }
     pub mod known {
         pub use crate::known::{
-            DEFAULT_ACCEPTANCE, KnownIssues, built_in, candidates, defect_of, load,
+            DEFAULT_ACCEPTANCE, KnownIssues, built_in, candidates, defect_of, load, notices,
+            notices_of_run,
         };
     }
     pub mod night {

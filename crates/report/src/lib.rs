@@ -68,7 +68,9 @@ pub mod internal {
         pub use crate::table::{Format, Table, Text};
     }
     pub mod terminal {
-        pub use crate::terminal::{Shown, headline, run_report, verdict_report, warnings};
+        pub use crate::terminal::{
+            Shown, headline, known_issues, run_report, verdict_report, warnings,
+        };
     }
     pub mod verdict_summary {
         pub use crate::verdict_summary::summary_rows;

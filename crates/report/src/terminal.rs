@@ -48,8 +48,15 @@ pub enum Shown<'a> {
     All,
 }
 
-/// Formats the report of a stored run. Shows every detail if `all` is set.
-pub fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -> String {
+/// Formats the report of a stored run, with a sentence on each `known` issue. Shows every detail if
+/// `all` is set.
+pub fn run_report(
+    run: &RunDir,
+    test: &TestFile,
+    verdict: &Verdict,
+    known: &[String],
+    all: bool,
+) -> String {
     let path = near(run.path());
     let argument = shell_path(&path);
     let show_all = format!("highwater show {argument} --all");
@@ -74,12 +81,14 @@ pub fn run_report(run: &RunDir, test: &TestFile, verdict: &Verdict, all: bool) -
     }
     let diagnoses = diagnose_run(run, verdict);
     let shown = if all { Shown::All } else { Shown::FirstOf(&show_all) };
-    let body = verdict_report(verdict, &diagnoses, shown);
+    let body = verdict_report(verdict, &diagnoses, known, shown);
     let report = run_header(test, verdict, false, all) + &body + &footer(false);
     if all || verdict.valid != Validity::False || report.lines().count() <= MAX_INVALID_LINES {
         return report;
     }
-    run_header(test, verdict, true, all) + &invalid_summary(verdict, &diagnoses) + &footer(true)
+    run_header(test, verdict, true, all)
+        + &invalid_summary(verdict, &diagnoses, known)
+        + &footer(true)
 }
 
 /// Describes what was tested.
@@ -152,12 +161,17 @@ fn skipped_faults(faults: &BTreeMap<FaultKind, String>) -> String {
 }
 
 /// Formats a verdict without run metadata, as needed for a standalone history.
-pub fn verdict_report(verdict: &Verdict, diagnoses: &[Diagnosis], shown: Shown) -> String {
+pub fn verdict_report(
+    verdict: &Verdict,
+    diagnoses: &[Diagnosis],
+    known: &[String],
+    shown: Shown,
+) -> String {
     // Imported broker logs can have findings although the clients' records are valid.
     if let (Shown::FirstOf(rest), Validity::True, []) = (shown, verdict.valid, diagnoses) {
         return format!("{}\n  more details: {rest}\n", valid_report(verdict, 2));
     }
-    let mut text = format!("\n{}\n", headline(verdict));
+    let mut text = format!("\n{}\n{}", headline(verdict), known_issues(known));
     let open = verdict.checkers.iter().filter(|(_, result)| result.valid != Validity::True);
     let (first, rest): (Vec<_>, Vec<_>) = open.partition(|(name, _)| *name == SHORTAGE);
     let reasons = |checkers: Vec<(&String, &CheckerReport)>| -> String {
@@ -219,6 +233,11 @@ pub fn headline(verdict: &Verdict) -> String {
         Validity::Unknown => (33, "UNKNOWN"),
     };
     format!("\x1b[1;{colour}m{label}\x1b[0m: {}", verdict.headline())
+}
+
+/// Formats the sentences on known issues, which follow the headline.
+pub fn known_issues(sentences: &[String]) -> String {
+    sentences.iter().map(|it| wrapped(&format!("known issue: {it}"), 2) + "\n").collect()
 }
 
 /// Formats the verdict's warnings, one paragraph each.

@@ -13,14 +13,14 @@ use report::internal::explain::{
     overview_report, subjects,
 };
 use report::internal::plain_text::{sanitized, shell_path};
-use report::internal::terminal::{headline, warnings};
+use report::internal::terminal::{headline, known_issues, warnings};
 use rig::internal::process::console::print;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::run::input::Input;
 use rig::internal::run::store::{RunDir, near};
 use serde::Serialize;
 
-use super::stored::print_json;
+use super::stored::{notices_of, print_json};
 use crate::cli::{ExplainArgs, Format, GivenFlag, campaigns, given_flags};
 
 const NO_VERDICT: &str = "do not show which writes were acknowledged";
@@ -74,16 +74,15 @@ fn frame(input: &Input, overview: Option<&Overview>) -> (String, String) {
     let Input { history, verdict, .. } = input;
     let warnings = Some(warnings(verdict)).filter(|it| !it.is_empty());
     let warnings = warnings.map(|it| format!("\n{it}")).unwrap_or_default();
+    let head = format!("{}\n{}", headline(verdict), known_issues(&notices_of(input)));
     match overview.map(|it| (it, overview_report(it))) {
         Some((overview, summary)) if history.operations.is_empty() => {
             let files =
                 if overview.examined.has_broker_files { "broker files" } else { "these logs" };
             (summary, format!("\nThe verdict is unknown: {files} {NO_VERDICT}.\n{warnings}"))
         }
-        Some((_, summary)) if !summary.is_empty() => {
-            (format!("{}\n\n{summary}", headline(verdict)), warnings)
-        }
-        _ => (format!("{}\n", headline(verdict)), warnings),
+        Some((_, summary)) if !summary.is_empty() => (format!("{head}\n{summary}"), warnings),
+        _ => (head, warnings),
     }
 }
 

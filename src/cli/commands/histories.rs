@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
+use campaign::internal::known::notices;
 use checkers::Validity;
 use import::to_jepsen;
 use report::internal::explain::{Diagnosed, diagnose_with_configs};
@@ -36,7 +37,9 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
         if is_quiet {
             print(&format!("{name}{}", verdict.valid))?;
         } else if args.format == Format::Human {
-            let report = verdict_report(&verdict, &diagnoses, Shown::FirstOf("--format json"));
+            let known = notices(&history, &verdict, run_dir);
+            let report =
+                verdict_report(&verdict, &diagnoses, &known, Shown::FirstOf("--format json"));
             print(&format!("{name}{}{report}", inputs_report(&history.source.info)))?;
         }
         verdicts.push((verdict, diagnoses));

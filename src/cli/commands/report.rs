@@ -9,6 +9,7 @@ use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::run::input::Input;
 
 use super::explain::overview_of;
+use super::stored::notices_of;
 use crate::cli::ReportArgs;
 
 /// Writes the report and prints its path.
@@ -25,7 +26,7 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit, Failure> {
         Some(path) => (path.clone(), svg_chart(&input.history, &input.verdict)),
         None => (
             args.output.clone().unwrap_or_else(|| default_path(args, &input)),
-            page_of_input(&input, overview_of(&input, None)?.as_ref())?,
+            page_of_input(&input, overview_of(&input, None)?.as_ref(), &notices_of(&input))?,
         ),
     };
     fs::write(&path, contents)

@@ -5,6 +5,7 @@ use std::fs;
 use std::ops::ControlFlow::Continue;
 use std::path::PathBuf;
 
+use campaign::internal::known::notices_of_run;
 use campaign::internal::{plan_job, repeat};
 use report::internal::page::leave_page;
 use report::internal::terminal::run_report;
@@ -250,7 +251,7 @@ impl Batch<'_> {
         }
         if let Ended::Judged(verdict) = ended? {
             run_dir.write_verdict(&verdict)?;
-            leave_page(&run_dir, &verdict);
+            leave_page(&run_dir, &verdict, &notices_of_run(&run_dir, &verdict));
         }
         self.report(index, Some(&run_dir))
     }
@@ -302,7 +303,8 @@ impl Batch<'_> {
                 && (self.plans.len() == 1 || !is_expected)
             {
                 let (test, all) = (run_dir.read_test()?, output.verbose > 0);
-                self.console.print(&run_report(run_dir, &test, &verdict, all))?;
+                let known = notices_of_run(run_dir, &verdict);
+                self.console.print(&run_report(run_dir, &test, &verdict, &known, all))?;
             }
         }
         if output.format == Format::Human {

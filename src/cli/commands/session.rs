@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use campaign::internal::known::notices_of_run;
 use campaign::internal::rounds::Session;
 use report::internal::page::leave_page;
 use rig::internal::process::console::Console;
@@ -40,7 +41,7 @@ fn run(session: &Session, file: &Path, args: &TestArgs) -> Result<Exit, Failure>
             Some(Ended::Aborted) => Exit::Unknown,
             Some(Ended::Judged(verdict)) => {
                 run_dir.write_verdict(&verdict)?;
-                leave_page(run_dir, &verdict);
+                leave_page(run_dir, &verdict, &notices_of_run(run_dir, &verdict));
                 verdict.valid.into()
             }
         })

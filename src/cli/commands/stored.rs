@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
+use campaign::internal::known::{notices, notices_of_run};
 use campaign::internal::night::stored_report;
 use campaign::internal::reporting::Extent;
 use checkers::internal::{Verdict, counted};
@@ -152,12 +153,17 @@ pub(super) fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     let diagnoses = diagnose(history, verdict);
     let shown = if args.all { Shown::All } else { Shown::FirstOf("add --all") };
     match args.format {
-        Format::Human => print(&verdict_report(verdict, &diagnoses, shown))?,
+        Format::Human => print(&verdict_report(verdict, &diagnoses, &notices_of(&input), shown))?,
         Format::Json => print_json(
             &json!({ "path": path, "test": null, "verdict": verdict, "diagnoses": diagnoses }),
         )?,
     }
     Ok(Exit::Valid)
+}
+
+/// Returns a sentence on each known issue of Kafka that `input` shows.
+pub(super) fn notices_of(input: &Input) -> Vec<String> {
+    notices(&input.history, &input.verdict, input.run_dir.as_ref().map(RunDir::path))
 }
 
 /// Prints the report of a night or a hunt. Other campaigns have none, and list their runs.
@@ -182,7 +188,9 @@ fn show_run(run: &RunDir, args: &ShowArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Valid);
     }
     match verdict {
-        Some(verdict) => print(&run_report(run, &test, &verdict, args.all))?,
+        Some(verdict) => {
+            print(&run_report(run, &test, &verdict, &notices_of_run(run, &verdict), args.all))?
+        }
         None => print(&format!(
             "{}: started {}, seed {}; the run has no verdict\nto check its partial history: highwater check {0}",
             run.path().display(),

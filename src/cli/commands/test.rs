@@ -8,6 +8,7 @@ use std::process::ExitStatus;
 
 use anyhow::Context as _;
 use campaign::internal::CoverageFiles;
+use campaign::internal::known::notices_of_run;
 use checkers::Validity;
 use checkers::internal::Verdict;
 use cluster::namespaces::sandbox;
@@ -290,7 +291,8 @@ fn conclude(
     console: &Console,
 ) -> Result<Exit, Failure> {
     run_dir.write_verdict(verdict)?;
-    leave_page(run_dir, verdict);
+    let known = notices_of_run(run_dir, verdict);
+    leave_page(run_dir, verdict, &known);
     if !test.plan.keep_data && verdict.valid == Validity::True {
         run_dir.remove_data();
     }
@@ -301,7 +303,13 @@ fn conclude(
         })?,
         Format::Human if options.output.quiet => console.print(&format!("{}", verdict.valid))?,
         Format::Human => {
-            console.print(&run_report(run_dir, test, verdict, options.output.verbose > 0))?;
+            console.print(&run_report(
+                run_dir,
+                test,
+                verdict,
+                &known,
+                options.output.verbose > 0,
+            ))?;
         }
     }
     Ok(verdict.valid.into())

@@ -15,8 +15,7 @@ use rig::internal::run::store::RunDir;
 use tracing::warn;
 
 use crate::result::{Finding, Release};
-use crash::Crashes;
-pub(crate) use crash::first_root_exception;
+pub(crate) use crash::{Crashes, first_root_exception};
 
 /// Returns the diagnosed findings of `run`, whatever its scenario expects. Blocks the thread.
 pub(crate) fn all_findings(run: &RunDir) -> Result<Vec<Finding>, Failure> {
@@ -34,7 +33,7 @@ pub(crate) fn diagnosed_findings(
 }
 
 /// Returns an empty history if the file is unreadable, so that nothing is explained.
-fn read_history(run: &RunDir) -> History {
+pub(crate) fn read_history(run: &RunDir) -> History {
     let path = run.history();
     let history = File::open(&path).map_err(Into::into).and_then(History::read);
     history.unwrap_or_else(|error| {

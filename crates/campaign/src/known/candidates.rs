@@ -17,7 +17,7 @@ use super::versions::numeric_version;
 use crate::diagnosis::all_findings;
 use crate::result::Finding;
 
-fn kafka_issues() -> Result<Vec<Issue>, Failure> {
+pub(super) fn kafka_issues() -> Result<Vec<Issue>, Failure> {
     let mut issues = parse(&built_in()?, &[])?;
     issues.retain(|issue| issue.system == "kafka");
     Ok(issues)

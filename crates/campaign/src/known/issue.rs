@@ -176,7 +176,7 @@ impl Issue {
             && !self.describes(finding)
     }
 
-    fn summary(&self) -> String {
+    pub(super) fn summary(&self) -> String {
         let title = self.title.as_ref().map(|title| format!("{title}: ")).unwrap_or_default();
         let versions = String::from(self.versions.clone());
         let fixed = self.fixed.as_ref().map(|it| format!("; fixed in {it}")).unwrap_or_default();

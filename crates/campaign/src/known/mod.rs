@@ -7,6 +7,7 @@
 //! | `last_day.rs` | the day on which an issue or an acceptance ends | yes |
 //! | `file.rs` | loads and validates known-issues files | reads files |
 //! | `candidates.rs` | the known bugs that fit imported broker files, or a run | reads the run |
+//! | `notices.rs` | the known issues in the report of a single run | reads the run |
 //! | `status.rs` | which issues reproduced | yes |
 
 #[cfg(test)]
@@ -17,6 +18,9 @@ mod issue;
 mod last_day;
 #[cfg(test)]
 mod matching_tests;
+#[cfg(test)]
+mod notice_tests;
+mod notices;
 #[cfg(test)]
 mod planted_loss_tests;
 mod status;
@@ -32,5 +36,6 @@ pub(crate) use issue::Issue;
 pub use issue::KnownIssues;
 pub use last_day::DEFAULT_ACCEPTANCE;
 pub(crate) use last_day::LastDay;
+pub use notices::{notices, notices_of_run};
 pub(crate) use status::{IssueStatus, statuses};
 pub(crate) use versions::numeric_version;

@@ -182,7 +182,7 @@ fn new_losses(record: &RunRecord) -> usize {
 }
 
 pub(super) struct Recording {
-    directory: TempDir,
+    pub(super) directory: TempDir,
     /// Without their indices.
     pub(super) events: Vec<Json>,
     plan: Plan,

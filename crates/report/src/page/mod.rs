@@ -71,6 +71,8 @@ struct Header {
     in_progress: bool,
     /// The command that prints the full details.
     command: String,
+    /// A sentence on each known issue that the verdict shows.
+    known_issues: Vec<String>,
     overview: Option<Screen>,
 }
 
@@ -80,6 +82,7 @@ struct Data<'a> {
     title: &'a str,
     valid: String,
     headline: String,
+    known_issues: &'a [String],
     overview: &'a Option<Screen>,
     findings: Vec<Finding<'a>>,
     summary: Vec<(&'static str, String)>,
@@ -191,6 +194,7 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         title: &header.title,
         valid: verdict.valid.to_string(),
         headline: verdict.headline(),
+        known_issues: &header.known_issues,
         overview: &header.overview,
         findings: findings.collect(),
         summary: summary_rows(verdict),

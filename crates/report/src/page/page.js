@@ -579,6 +579,7 @@ function head(parent) {
   parent.append(
     element("h1", {}, run.title),
     element("p", { class: "verdict " + run.valid }, VERDICTS[run.valid] + ": " + run.headline),
+    ...run.known_issues.map((sentence) => element("p", {}, element("b", {}, "Known issue: "), sentence)),
     ...brokerOverview(),
     ...run.findings.slice(0, 1).map((finding) => element("p", {}, element("b", {}, "Cause: " + finding.cause + (finding.basis === "inferred" ? " (inferred). " : ". ")), finding.summary)),
     ...run.reasons.slice(0, run.valid === "unknown" ? 1 : 0).map((reason) => element("p", {}, reason)),

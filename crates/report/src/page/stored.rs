@@ -17,12 +17,13 @@ use super::{Header, page};
 use crate::explain::{Context, Limits, Screen};
 use crate::plain_text::shell_path;
 
-/// Renders the report of `run`. Set `in_progress` for a run in progress, to make the page refresh
-/// itself.
+/// Renders the report of `run`, with a sentence on each `known` issue. Set `in_progress` for a run
+/// in progress, to make the page refresh itself.
 pub fn page_of_run(
     run: &RunDir,
     history: &History,
     verdict: &Verdict,
+    known: &[String],
     in_progress: bool,
 ) -> Result<String, Failure> {
     let test = run.read_test().ok();
@@ -36,6 +37,7 @@ pub fn page_of_run(
         started_at,
         in_progress,
         command: format!("highwater {command} {path}"),
+        known_issues: known.to_vec(),
         overview: None,
     };
     let run_dir = Some(run.path());
@@ -46,34 +48,37 @@ pub fn page_of_run(
 }
 
 /// Renders the report of any input. `overview` summarizes its broker files.
-pub fn page_of_input(input: &Input, overview: Option<&Overview>) -> Result<String, Failure> {
+pub fn page_of_input(
+    input: &Input,
+    overview: Option<&Overview>,
+    known: &[String],
+) -> Result<String, Failure> {
     if let Some(run) = &input.run_dir {
-        return page_of_run(run, &input.history, &input.verdict, false);
+        return page_of_run(run, &input.history, &input.verdict, known, false);
     }
     let started_at =
         input.started_ns().map(|ns| chrono::DateTime::from_timestamp_nanos(ns).to_rfc3339());
     let overview = overview.map(|it| Screen::new(it, Limits::PAGE));
-    render(
-        &Context::of(input),
-        &Header { title: input.name.clone(), started_at, overview, ..Header::default() },
-    )
+    let (title, known_issues) = (input.name.clone(), known.to_vec());
+    let header = Header { title, started_at, known_issues, overview, ..Header::default() };
+    render(&Context::of(input), &header)
 }
 
 /// Writes `report.html` into the run directory, except for the valid runs of a campaign.
-pub fn leave_page(run: &RunDir, verdict: &Verdict) {
+pub fn leave_page(run: &RunDir, verdict: &Verdict, known: &[String]) {
     if verdict.valid == Validity::True && is_one_of_many() {
         return;
     }
-    if let Err(failure) = write_page(run, verdict) {
+    if let Err(failure) = write_page(run, verdict, known) {
         warn!("{failure}");
     }
 }
 
-fn write_page(run: &RunDir, verdict: &Verdict) -> Result<(), Failure> {
+fn write_page(run: &RunDir, verdict: &Verdict, known: &[String]) -> Result<(), Failure> {
     let failure = |error: String| Failure::internal(format!("report.html: {error}"));
     let file = File::open(run.history()).map_err(|error| failure(error.to_string()))?;
     let history = History::read(file).map_err(|error| failure(error.to_string()))?;
-    let page = page_of_run(run, &history, verdict, false)?;
+    let page = page_of_run(run, &history, verdict, known, false)?;
     fs::write(run.path().join("report.html"), page).map_err(|error| failure(error.to_string()))
 }
 

@@ -10,7 +10,7 @@ use checkers::internal::{Verdict, counted};
 use checkers::{Anomaly, Example, SHORTAGE, Validity};
 
 use super::rows::{list_row, row};
-use super::{example_line, headline};
+use super::{example_line, headline, known_issues};
 use crate::explain::{Diagnosis, diagnosis_report};
 use crate::plain_text::{wrapped, wrapped_with_log};
 use crate::verdict_summary::summary_rows;
@@ -19,8 +19,12 @@ use crate::verdict_summary::summary_rows;
 const KEPT_ROWS: [&str; 6] =
     ["durability", "visibility", "application", "failover", "not checked", "omitted"];
 
-pub(super) fn invalid_summary(verdict: &Verdict, diagnoses: &[Diagnosis]) -> String {
-    let mut text = format!("\n{}\n", headline(verdict));
+pub(super) fn invalid_summary(
+    verdict: &Verdict,
+    diagnoses: &[Diagnosis],
+    known: &[String],
+) -> String {
+    let mut text = format!("\n{}\n{}", headline(verdict), known_issues(known));
     let shortage = verdict.checkers.get(SHORTAGE).filter(|it| it.valid != Validity::True);
     if let Some(reason) = shortage.and_then(|it| it.reasons.first()) {
         let reason = verdict.with_lines(reason);
@@ -68,7 +72,7 @@ pub(super) fn invalid_summary(verdict: &Verdict, diagnoses: &[Diagnosis]) -> Str
     text
 }
 
-/// Returns the signatures of the failed lanes, which have no diagnosis, each with its known cause.
+/// Returns the signatures of the failed lanes, each with its known cause.
 fn lane_signatures(verdict: &Verdict) -> BTreeSet<String> {
     let checks = verdict.lanes.iter().flat_map(|lane| &lane.failures).map(|it| it.check.as_str());
     let describe = |check| match Cause::ALL.iter().find(|it| it.spec().lanes.contains(&check)) {

@@ -1,0 +1,48 @@
+//! Tests which known issues the report of a single run names.
+
+use std::collections::BTreeSet;
+
+use checkers::internal::judge;
+use history::History;
+use rig::internal::run::store::RunDir;
+
+use super::planted_loss_tests::{Recording, recordings};
+use super::tests::known;
+use super::{built_in, notices, notices_of_run};
+
+#[test]
+fn recorded_run_names_the_issues_that_a_campaign_matches() {
+    let issues = known(&built_in().unwrap());
+    for name in recordings() {
+        let recording = Recording::open(&name);
+        let [_, (_, record)] = recording.assess(&recording.events, &issues);
+        let run = RunDir::open(recording.directory.path().to_owned());
+        let found = notices_of_run(&run, &run.read_verdict().unwrap().unwrap());
+        let named = found.iter().filter_map(|it| it.split(' ').next());
+        let matched = record.assessment.known.iter();
+        let matched = matched.filter_map(|it| issues.issues.iter().find(|own| own.describes(it)));
+        let expected: BTreeSet<&str> = matched.map(|it| it.signature.as_str()).collect();
+        assert_eq!(named.collect::<BTreeSet<_>>(), expected, "{name}");
+    }
+}
+
+#[test]
+fn history_names_an_issue_only_for_its_system_and_versions() {
+    let recording = Recording::open("tiered-max-timestamp");
+    recording.assess(&recording.events, &known(""));
+    let text = std::fs::read(recording.directory.path().join("history.jsonl")).unwrap();
+    let mut history = History::read(text.as_slice()).unwrap();
+    let verdict = judge(&history);
+    let notice = "tiered.max-timestamp-ignored also occurs on stock Kafka. See \
+                  docs/findings/local-largest-timestamp.md (seen in >=4.0, <4.5).";
+    for (system, version, expected) in
+        [("kafka", "4.4.0", notice), ("kafka", "4.5.0", ""), ("highwater", "4.4.0", "")]
+    {
+        let cluster = &mut history.plan.as_mut().unwrap()["cluster"];
+        cluster["system"] = system.into();
+        cluster["version"] = version.into();
+        assert_eq!(notices(&history, &verdict, None).concat(), expected, "{system} {version}");
+    }
+    history.plan = None;
+    assert!(notices(&history, &verdict, None).is_empty());
+}
