@@ -32,6 +32,8 @@ use crate::plan::Plan;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for reading to the end of the log, before the workload and after it.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
+/// A run that gives up at its start has no decisions at all.
+const MAX_START_ATTEMPTS: u32 = 6;
 const CATCH_UP_BACKOFF: Duration = Duration::from_millis(20);
 
 /// Records decisions until it is finished or dropped.
@@ -53,7 +55,7 @@ impl Decisions {
         }
         let nodes = cluster.nodes().to_vec();
         let reader = Arc::new(Reader { source, nodes, recorder, tail: Mutex::default() });
-        if let Err(reason) = reader.catch_up().await {
+        if let Err(reason) = reader.first_catch_up().await {
             record(&*reader.recorder, DecisionValue::Gap { reason });
             return Self::default();
         }
@@ -132,6 +134,18 @@ impl Reader {
                 record(&*self.recorder, value);
             }
         }
+    }
+
+    /// Catches up before the first fault, when only a busy host can keep a controller from responding.
+    async fn first_catch_up(&self) -> Result<u64, GapReason> {
+        let mut result = self.catch_up().await;
+        for _ in 1..MAX_START_ATTEMPTS {
+            if result != Err(GapReason::Unavailable) {
+                break;
+            }
+            result = self.catch_up().await;
+        }
+        result
     }
 
     /// Reads to the end of the log. Returns a time, within this call, at which nothing was unread.
