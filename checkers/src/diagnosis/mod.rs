@@ -132,6 +132,11 @@ fn diagnose_others(
             found.push(diagnosis);
         }
     }
+    // A cause that another one refines says less.
+    let known: BTreeSet<_> = found.iter().filter_map(Diagnosis::known_cause).collect();
+    found.sort_by_key(|it| {
+        it.known_cause().is_some_and(|own| known.iter().any(|it| *it != own && it.is_within(own)))
+    });
     found
 }
 

@@ -7,6 +7,7 @@ use super::evidence::broker_logs::BrokerLogs;
 use super::evidence::case::Case;
 use super::evidence::losses::{Reads, group};
 use super::evidence::probes::{contains, epoch_at, epoch_in, probes_of};
+use super::evidence::timeline::with_partitions;
 use super::evidence::transaction_log::logged_at;
 use super::finding::facts::{Fact, Statement};
 use super::finding::{Conclusion, Diagnosis};
@@ -32,11 +33,13 @@ pub fn record_fate(
             history.logs.get(partition as usize)?.sends.iter().find(|it| it.value == value)?;
         Some(LostRecord { partition, offset: Some(offset), value, send: sent.op, was_read: false })
     });
-    let losses = group(history, "", record.into_iter().collect(), &Reads::new());
+    let losses = group(history, "", record.into_iter().collect(), &Reads::new(), |_| ());
     if let Some(loss) = losses.first().filter(|loss| loss.reused_by.is_some()) {
         let logs = BrokerLogs::new(history);
-        let case = Case::new(history, &logs, &[], loss, probes);
-        return fate(none().citing(loss.events.clone()).stating(case.outcome()));
+        let outcome = with_partitions(history, |partitions| {
+            Case::new(history, &logs, &[], loss, partitions.of_clients(partition)).outcome()
+        });
+        return fate(none().citing(loss.events.clone()).stating(outcome));
     }
     if let Some(logged) = logged_at(history, partition, offset) {
         return fate(

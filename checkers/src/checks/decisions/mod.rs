@@ -15,7 +15,7 @@
 mod adoption;
 mod departures;
 mod members;
-mod rule;
+pub(crate) mod rule;
 mod sampled_elr;
 #[cfg(test)]
 mod tests;

@@ -8,7 +8,7 @@ use crate::verdict::class::Class;
 macro_rules! rules {
     ($($variant:ident = $name:literal: $requirement:literal,)*) => {
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(super) enum Rule {
+        pub(crate) enum Rule {
             $($variant,)*
         }
 
@@ -17,7 +17,7 @@ macro_rules! rules {
             pub(super) const ALL: &[Self] = &[$(Self::$variant,)*];
 
             /// Returns the check ID.
-            pub(super) const fn id(self) -> &'static str {
+            pub(crate) const fn id(self) -> &'static str {
                 match self {
                     $(Self::$variant => concat!("decisions.", $name),)*
                 }

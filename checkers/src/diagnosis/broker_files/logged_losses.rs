@@ -12,6 +12,7 @@ use history::broker::{BrokerChange as Change, Election};
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::broker_logs::BrokerLogs;
 use crate::diagnosis::evidence::case::{Acks, Case};
+use crate::diagnosis::evidence::course::Course;
 use crate::diagnosis::evidence::epochs::{Epochs, Term, Truncation};
 use crate::diagnosis::evidence::failover::{Failover, Replication};
 use crate::diagnosis::evidence::faults::broker_id;
@@ -19,10 +20,11 @@ use crate::diagnosis::evidence::losses::Loss;
 use crate::diagnosis::finding::{
     Basis, Conclusion, Diagnosis, Risk, Severity, node_list, offset_range,
 };
-use crate::diagnosis::recognizers::losses::{
-    damaged_log, elected_from_elr, elected_from_isr, elected_outside_isr, qualified,
-    truncated_by_recovery, unclean_election,
+use crate::diagnosis::recognizers::losses::disks::{damaged_log, truncated_by_recovery};
+use crate::diagnosis::recognizers::losses::logged_elections::{
+    elected_from_elr, elected_from_isr, elected_outside_isr, unclean_election,
 };
+use crate::diagnosis::recognizers::losses::qualified;
 
 /// The evidence that a leader change discarded records.
 struct Discard<'a> {
@@ -56,7 +58,15 @@ pub(in crate::diagnosis) fn discarded_records(
         let offsets = end.map(|end| (first, end - 1));
         let loss = Loss { partition, offsets, ..Loss::default() };
         let failover = discard.failover;
-        let case = Case { history, logs, faults: &[], loss: &loss, probes: Vec::new(), failover };
+        let case = Case {
+            history,
+            logs,
+            faults: &[],
+            loss: &loss,
+            probes: Vec::new(),
+            failover,
+            course: Course::Unknown,
+        };
         let mut conclusion = cause(&case, truncation, term).citing(rolled.map(|(_, index)| index));
         if is_lower_bound {
             conclusion.text.push_str(" Later offsets may be affected too.");

@@ -1,5 +1,8 @@
 //! The causes that a diagnosis can name. `table.rs` has one entry for each, from which diagnoses,
 //! advice, candidate bugs, `replay` and the reference all take what they need.
+//!
+//! Causes form trees. A parent says only what its children have in common, so it is what a diagnosis
+//! names when it lacks the evidence to choose among them.
 
 mod table;
 
@@ -64,8 +67,12 @@ pub struct CauseSpec {
     /// A remedy other than a config, in complete sentences.
     pub remedy: Option<&'static str>,
     pub replay: Replay,
-    /// The more precise causes that a recorded run reports where broker logs show this one.
-    pub refined_by: Vec<Cause>,
+    /// The more general cause, which is diagnosed with less evidence.
+    pub parent: Option<Cause>,
+    /// True if only the moment of an election distinguishes it from its siblings.
+    is_circumstance: bool,
+    /// True if it names a rule of replication, and not the defect or the fault that broke it.
+    is_rule: bool,
     /// The ends of the links of Kafka bugs that have no cause of their own and appear as this one.
     pub bugs: &'static [&'static str],
     /// Its aliases: the signature that a failure of each rule of lanes has with this cause.
@@ -89,9 +96,16 @@ impl CauseSpec {
         Self { replay, ..self }
     }
 
-    fn refined_by(mut self, causes: &[Cause]) -> Self {
-        self.refined_by.extend(causes);
-        self
+    fn parent(self, parent: Cause) -> Self {
+        Self { parent: Some(parent), ..self }
+    }
+
+    fn circumstance_of(self, parent: Cause) -> Self {
+        Self { is_circumstance: true, ..self.parent(parent) }
+    }
+
+    fn rule(self) -> Self {
+        Self { is_rule: true, ..self }
     }
 
     fn lanes(self, lanes: &'static [&'static str]) -> Self {
@@ -108,6 +122,31 @@ impl Cause {
         static SPECS: LazyLock<Vec<CauseSpec>> =
             LazyLock::new(|| Cause::ALL.iter().map(|cause| cause.build_spec()).collect());
         &SPECS[self as usize]
+    }
+
+    /// Iterates over this cause and its ancestors, the most general last.
+    pub fn lineage(self) -> impl Iterator<Item = Self> {
+        std::iter::successors(Some(self), |it| it.spec().parent)
+    }
+
+    /// Returns true if this cause is `general`, or one of its descendants.
+    pub fn is_within(self, general: Self) -> bool {
+        self.lineage().any(|it| it == general)
+    }
+
+    /// Returns the cause without the circumstances that differ between runs of one defect.
+    #[must_use]
+    pub fn defect(self) -> Self {
+        self.spec().parent.filter(|_| self.spec().is_circumstance).unwrap_or(self)
+    }
+
+    /// Returns true if one defect can be diagnosed as either cause, depending on the evidence.
+    pub fn is_related_to(self, other: Self) -> bool {
+        self.is_within(other.defect()) || other.is_within(self.defect())
+    }
+
+    pub fn is_rule(self) -> bool {
+        self.spec().is_rule
     }
 }
 

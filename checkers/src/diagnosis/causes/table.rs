@@ -56,78 +56,126 @@ causes! {
 
     /// The leader kept acknowledging while its successor could not fetch.
     AcksOneIsolatedLeader = "acks-1.isolated-leader",
+        circumstance_of(Cause::AcksOneUnreplicatedWrites),
         permitted_by(&[LeaderAcks]),
         replay(Replay::IsolatedLeader),
         advice(&[LeaderAcks, SingleCopy]);
     /// The leader was paused and replaced, with unreplicated writes.
     AcksOnePausedLeader = "acks-1.paused-leader",
+        circumstance_of(Cause::AcksOneUnreplicatedWrites),
         permitted_by(&[LeaderAcks]),
         replay(Replay::IsolatedLeader),
         advice(&[LeaderAcks, SingleCopy]);
     /// Leadership moved before the last writes, at most one second's worth, were replicated.
     AcksOneFailoverRace = "acks-1.failover-race",
+        circumstance_of(Cause::AcksOneUnreplicatedWrites),
         permitted_by(&[LeaderAcks]),
         replay(Replay::IsolatedLeader),
         advice(&[LeaderAcks, SingleCopy]);
-    /// From broker logs alone: a clean election discarded uncommitted records, which are lost only
-    /// if a producer did not use `acks=all`.
+    /// A clean election discarded uncommitted records, which are lost only if a producer did not use
+    /// `acks=all`.
     AcksOneUnreplicatedWrites = "acks-1.unreplicated-writes",
         permitted_by(&[LeaderAcks]),
         replay(Replay::IsolatedLeader),
-        advice(&[LeaderAcks, SingleCopy]),
-        refined_by(&[Cause::AcksOneIsolatedLeader, Cause::AcksOnePausedLeader]),
-        refined_by(&[Cause::AcksOneFailoverRace]);
+        advice(&[LeaderAcks, SingleCopy]);
+    /// A leader lacked acknowledged or committed records. The evidence does not show whether a config, a
+    /// disk or a defect is to blame.
+    LeaderLackedRecords = "leader.lacked-records",
+        rule();
     /// The logs record an unclean election, or the config allowed one and the new leader was out of
     /// sync.
     UncleanElection = "unclean-election",
+        parent(Cause::LeaderLackedRecords),
         permitted_by(&[UncleanElections, SingleCopy]),
         replay(Replay::UncleanElection),
         advice(&[UncleanElections, SingleCopy]);
-    /// The new leader was not in the last known ISR, without evidence of an unclean election.
+    /// A leader lacked committed records, although unclean elections were disabled and no fault damaged
+    /// a disk. The evidence does not show which rule was broken.
+    ReplicationLostRecords = "replication.lost-records",
+        parent(Cause::LeaderLackedRecords),
+        rule();
+    /// The controller elected a leader from outside the ISR and the ELR, and no config is known to have
+    /// allowed that.
     ElectionOutsideIsr = "election.outside-isr",
+        rule(),
+        parent(Cause::ReplicationLostRecords),
         permitted_by(&[UncleanElections]),
         replay(Replay::UncleanElection),
-        refined_by(&[Cause::UncleanElection]),
         advice(&[UncleanElections, SingleCopy]);
     /// A replica was elected while the ISR and ELR were empty.
     ElectionNoEligibleReplica = "election.no-eligible-replica",
+        rule(),
+        parent(Cause::ReplicationLostRecords),
         permitted_by(&[UncleanElections, SingleCopy]),
         advice(&[DeferredFlush, SingleCopy]),
         replay(Replay::PowerLoss);
     /// An ELR member was elected after a reassignment had deleted its log.
-    ElrReassignedReplicaElected = "elr.reassigned-replica-elected";
+    ElrReassignedReplicaElected = "elr.reassigned-replica-elected",
+        parent(Cause::ElrMemberLackedRecords);
     /// A leader committed records without an ELR member before it saw a raised minimum ISR.
-    ElrRaisedMinIsrUnseen = "elr.raised-min-isr-unseen";
+    ElrRaisedMinIsrUnseen = "elr.raised-min-isr-unseen",
+        parent(Cause::LeaderCommittedBelowMinIsr);
     /// A cleanly stopped replica was elected after its directory had been removed, although another
     /// ELR member had the records.
-    ElrMissingLogElected = "elr.missing-log-elected";
+    ElrMissingLogElected = "elr.missing-log-elected",
+        parent(Cause::LeaderLackedRecords);
     /// An ELR member was stopped while it started, and a replica that had lost data was elected.
-    ElrInterruptedStart = "elr.interrupted-start";
-    /// An ELR member was elected without committed records, and no reassignment explains it.
-    ElrMemberLackedRecords = "elr.member-lacked-records";
+    ElrInterruptedStart = "elr.interrupted-start",
+        parent(Cause::LeaderLackedRecords);
+    /// The controller had a replica in the ELR although the ISR was large enough to commit without it.
+    /// From broker logs alone: an ELR member was elected without committed records.
+    ElrMemberLackedRecords = "elr.member-lacked-records",
+        rule(),
+        parent(Cause::IsrMemberLackedRecords);
     /// A fault damaged a voter's metadata log, and a replica without the records was then elected.
-    QuorumDamagedLog = "quorum.damaged-log";
+    QuorumDamagedLog = "quorum.damaged-log",
+        parent(Cause::LeaderLackedRecords);
     /// A delayed AlterPartition request added a lagging replica to the ISR.
-    IsrDelayedExpansion = "isr.delayed-expansion";
-    /// An ISR member was elected without committed records.
+    IsrDelayedExpansion = "isr.delayed-expansion",
+        parent(Cause::IsrJoinedWithoutRecords);
+    /// A member of the ISR or the ELR lacked committed records. The evidence does not show why.
     IsrMemberLackedRecords = "isr.member-lacked-records",
+        rule(),
+        parent(Cause::ReplicationLostRecords),
         bugs(&["KAFKA-14617", "KAFKA-18991"]);
-    /// An ISR member was elected without committed records that it once had.
-    IsrMemberLostRecords = "isr.member-lost-records";
+    /// A replica had committed records and then lacked them, without a fault on its disk.
+    IsrMemberLostRecords = "isr.member-lost-records",
+        rule(),
+        parent(Cause::IsrMemberLackedRecords);
+    /// A replica joined the ISR without committed records.
+    IsrJoinedWithoutRecords = "isr.joined-without-records",
+        parent(Cause::IsrMemberLackedRecords),
+        rule();
+    /// A leader exposed records before every member had them, or with too small an ISR.
+    LeaderDidNotWait = "leader.did-not-wait",
+        parent(Cause::IsrMemberLackedRecords),
+        rule();
+    /// A leader's high watermark passed records that a member of the controller's ISR lacked.
+    LeaderHwPassedMember = "leader.hw-passed-member",
+        parent(Cause::LeaderDidNotWait),
+        rule();
+    /// A leader's high watermark advanced while the ISR was smaller than `min.insync.replicas`.
+    LeaderCommittedBelowMinIsr = "leader.committed-below-min-isr",
+        parent(Cause::LeaderDidNotWait),
+        rule();
     /// Records that were acknowledged with `acks=all` were then not below the high watermark of their
     /// leader, before any election.
-    AckNotCommitted = "ack.not-committed";
-    /// A consumer received records that were then not below the high watermark of their leader, and an
-    /// election dropped them.
-    FetchAboveHighWatermark = "fetch.above-high-watermark";
+    AckNotCommitted = "ack.not-committed",
+        rule(),
+        parent(Cause::LeaderDidNotWait);
+    /// A consumer received records that were then not below the high watermark of their leader.
+    FetchAboveHighWatermark = "fetch.above-high-watermark",
+        rule(),
+        parent(Cause::LeaderDidNotWait);
     /// Forged Fetch requests advanced the high watermark.
-    IsrSpoofedFetch = "isr.spoofed-fetch";
+    IsrSpoofedFetch = "isr.spoofed-fetch",
+        parent(Cause::IsrMemberLackedRecords);
     /// From broker logs alone: a replica was elected right after a crash, so it lacks records if
     /// its host lost power. Only a symptom.
     FailoverLeaderCrashed = "failover.leader-crashed",
+        parent(Cause::LeaderLackedRecords),
         advice(&[DeferredFlush, SingleCopy]),
-        replay(Replay::PowerLoss),
-        refined_by(&[Cause::DiskUnsyncedDataLost]);
+        replay(Replay::PowerLoss);
     /// A new leader wrote other records at the lost offsets. Only a symptom.
     FailoverOffsetsReused = "failover.offsets-reused";
 
@@ -136,12 +184,14 @@ causes! {
     /// A power loss removed the records from the new leader's disk, or it logged a crash and lacked
     /// them.
     DiskUnsyncedDataLost = "disk.unsynced-data-lost",
+        parent(Cause::RecoveryTruncatedLog),
         permitted_by(&[DeferredFlush, SingleCopy]),
         advice(&[DeferredFlush, SingleCopy]),
         replay(Replay::PowerLoss);
     /// A fault replaced or corrupted the replica's disk, or a new leader logged an empty replica
     /// and lacked the records.
     DiskReplacedOrCorrupted = "disk.replaced-or-corrupted",
+        parent(Cause::LeaderLackedRecords),
         permitted_by(&[SingleCopy]),
         advice(&[SingleCopy]),
         replay(Replay::ReplacedDisk);
@@ -152,13 +202,14 @@ causes! {
     /// After a fault on its disk, a replica lacked records in the middle of its log and led.
     RecoveryKeptHole = "recovery.kept-hole";
     /// The new leader recovered from a crash on a full or failing disk.
-    RecoveryTruncatedAfterIoError = "recovery.truncated-after-io-error";
+    RecoveryTruncatedAfterIoError = "recovery.truncated-after-io-error",
+        parent(Cause::RecoveryTruncatedLog);
     /// The new leader logged that recovery discarded segments.
     RecoveryTruncatedLog = "recovery.truncated-log",
+        parent(Cause::FailoverLeaderCrashed),
         advice(&[SingleCopy]),
         replay(Replay::PowerLoss),
-        bugs(&["KAFKA-15375", "findings/recovery-io-error.md"]),
-        refined_by(&[Cause::DiskUnsyncedDataLost]);
+        bugs(&["KAFKA-15375", "findings/recovery-io-error.md"]);
 
     // Topics and retention
 
@@ -187,7 +238,7 @@ causes! {
         advice(&[ProducerTimestamps, SingleCopy]);
     /// Retention used the default of 7 days, although the broker logged a longer time.
     RetentionBrokerConfigIgnored = "retention.broker-config-ignored",
-        refined_by(&[Cause::LogStartOffsetAdvanced]),
+        parent(Cause::LogStartOffsetAdvanced),
         bugs(&["KAFKA-17584"]);
 
     // Log contents
@@ -239,6 +290,7 @@ causes! {
     /// A replica kept divergent records, because its leader had copied a log in which compaction had
     /// removed the first records of the next epoch.
     EpochStartCompacted = "follower.epoch-start-compacted",
+        parent(Cause::FollowerNotTruncated),
         lanes(&[
             "lane.divergent-follower.compacted-divergence",
             "lane.lost-record.compacted-divergence",
@@ -248,6 +300,7 @@ causes! {
     /// A replica kept divergent records, or their producer state, below its leader's log start
     /// offset.
     DivergenceDeleted = "follower.divergence-below-log-start",
+        parent(Cause::FollowerNotTruncated),
         lanes(&[
             "lane.divergent-follower.deleted-divergence",
             "lane.lost-record.deleted-divergence",
@@ -255,9 +308,13 @@ causes! {
             "lane.vanished-record.deleted-divergence",
         ]);
     /// A replica whose records had all been deleted truncated its log after a crash, and then led.
-    EmptiedLogTruncated = "follower.emptied-log-truncated";
-    /// An ISR member kept records that differ from the leader's.
-    FollowerNotTruncated = "follower.not-truncated";
+    EmptiedLogTruncated = "follower.emptied-log-truncated",
+        parent(Cause::IsrMemberLostRecords);
+    /// A follower kept records that differ from its leader's, because the leader did not report the
+    /// divergence or the follower did not truncate.
+    FollowerNotTruncated = "follower.not-truncated",
+        rule(),
+        parent(Cause::IsrMemberLackedRecords);
     /// A follower truncated below a high watermark that it had just taken from a new leader.
     FollowerHwAdoptedBeforeTruncation = "follower.hw-adopted-before-truncation";
     /// A follower stayed out of the ISR after an I/O error while it opened its log.

@@ -141,7 +141,9 @@ impl DefectId {
             || match (self.cause(), found.cause(), self, found) {
                 (Some(own), Some(its), ..) => {
                     family_of(own.id()) == family_of(its.id())
-                        || own.spec().refined_by.contains(&its)
+                        || own.is_related_to(its)
+                        || (own.spec().replay == super::super::causes::Replay::UncleanElection
+                            && its == Cause::UncleanElection)
                         || self.variants().any(|it| it == its)
                 }
                 (None, None, Self::Lane(own), Self::Lane(its)) => {
@@ -297,7 +299,7 @@ mod tests {
             ("election.outside-isr", "unclean-election", false, true),
             ("unclean-election", "election.outside-isr", false, false),
             ("isr.member-lacked-records", "elr.member-lacked-records", false, true),
-            ("isr.member-lacked-records", "isr.member-lost-records", false, false),
+            ("isr.member-lacked-records", "isr.member-lost-records", false, true),
             ("elr.interrupted-start", "elr.missing-log-elected", false, false),
             ("transaction.skipped-marker", "lane.hidden-record.skipped-marker", true, true),
             ("lane.hidden-record.skipped-marker", "transaction.skipped-marker", false, true),

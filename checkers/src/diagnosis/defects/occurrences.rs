@@ -6,29 +6,34 @@
 //! 2. The recognizer of a known defect matches it, in a lane or in any other traffic.
 //! 3. It is a loss of a lane's records, or a consequence of one.
 //! 4. It is a consequence of an election that dropped committed records of its partition.
+//! 5. The timeline of its partition shows the rule of replication that was broken.
 
 use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use history::{History, Probe};
+use history::History;
 
 use super::incident::Incident;
 use crate::Example;
 use crate::diagnosis::evidence::broker_logs::BrokerLogs;
 use crate::diagnosis::evidence::case::Case;
+use crate::diagnosis::evidence::course::Course;
 use crate::diagnosis::evidence::cuts::cuts;
+use crate::diagnosis::evidence::failover::Failover;
 use crate::diagnosis::evidence::faults::{Fault, faults};
-use crate::diagnosis::evidence::losses::losses;
-use crate::diagnosis::evidence::probes::probes_of;
+use crate::diagnosis::evidence::losses::{Loss, losses};
+use crate::diagnosis::evidence::timeline::{Partitions, Timeline, with_partitions};
 use crate::diagnosis::finding::anomaly_order::rank;
 use crate::diagnosis::finding::{Basis, Conclusion};
 use crate::diagnosis::recognizers::anomalies::lane_signature;
 use crate::diagnosis::recognizers::anomalies::patterns::{Located, Symptom};
 use crate::diagnosis::recognizers::application::is_of_application;
-use crate::diagnosis::recognizers::losses::Mechanism;
 use crate::diagnosis::recognizers::losses::lane_losses::{LaneLoss, lane_losses, without_election};
+use crate::diagnosis::recognizers::losses::{self, Mechanism};
+use crate::diagnosis::recognizers::replication::visibility::broken_rule;
 use crate::lanes::{self, Fate, LaneEvidence, LaneSignature, Site};
 use crate::verdict::Verdict;
+use crate::verdict::anomaly::AnomalyKind;
 
 /// Why an occurrence happened.
 pub(in crate::diagnosis) enum Origin {
@@ -91,10 +96,20 @@ pub(in crate::diagnosis) struct Diagnosed<'a> {
 
 /// The evidence that the rules share.
 #[derive(Clone, Copy)]
-struct Evidence<'a> {
+struct Evidence<'a, 'p> {
     history: &'a History,
     logs: &'a BrokerLogs<'a>,
     faults: &'a [&'a Fault],
+    partitions: &'a Partitions<'p>,
+}
+
+impl<'a> Evidence<'a, '_> {
+    fn case<'c>(self, loss: &'c Loss<'c>, timeline: Option<&'c Timeline<'c>>) -> Case<'c>
+    where
+        'a: 'c,
+    {
+        Case::new(self.history, self.logs, self.faults, loss, timeline)
+    }
 }
 
 impl<'a> Diagnosed<'a> {
@@ -103,21 +118,32 @@ impl<'a> Diagnosed<'a> {
         logs: &BrokerLogs<'_>,
         verdict: &'a Verdict,
     ) -> Self {
-        let faults = &faults(history);
-        let evidence = Evidence { history, logs, faults };
         let mut all = Self { incidents: Vec::new(), occurrences: occurrences(history, verdict) };
-        for loss in losses(history, verdict) {
-            let probes = probes_of(history, loss.partition);
-            all.add(Incident::new(&Case::new(history, logs, faults, &loss, probes)));
+        if verdict.broken().next().is_some() {
+            let faults = &faults(history);
+            with_partitions(history, |partitions| {
+                all.find_causes(Evidence { history, logs, faults, partitions }, verdict)
+            });
         }
-        for it in all.occurrences.iter_mut().filter(|it| it.is_open()) {
+        all
+    }
+
+    fn find_causes(&mut self, evidence: Evidence<'_, '_>, verdict: &Verdict) {
+        let Evidence { history, faults, partitions, .. } = evidence;
+        let key = |loss: &Loss<'_>| {
+            losses::evidence(&evidence.case(loss, partitions.of_clients(loss.partition)))
+        };
+        for loss in losses(history, verdict, key) {
+            self.add(Incident::new(&evidence.case(&loss, partitions.of_clients(loss.partition))));
+        }
+        for it in self.occurrences.iter_mut().filter(|it| it.is_open()) {
             let Some(example) = &it.located() else { continue };
             let conclusion = Symptom { history, faults, example }.conclude(it.anomaly);
             it.origin = conclusion.map_or(Origin::Unknown, Origin::Own);
         }
-        all.add_lane_losses(evidence);
-        all.add_cuts(evidence);
-        all
+        self.add_lane_losses(evidence);
+        self.add_cuts(evidence);
+        self.add_broken_rules(partitions);
     }
 
     /// Returns the anomaly of the first occurrence that `incident` explains.
@@ -136,23 +162,22 @@ impl<'a> Diagnosed<'a> {
         first
     }
 
-    fn add_lane_losses(&mut self, Evidence { history, logs, faults }: Evidence<'_>) {
+    fn add_lane_losses(&mut self, evidence: Evidence<'_, '_>) {
         let open = self.occurrences.iter().filter(|it| it.is_open());
         let missed = open.filter_map(|it| {
             let anomaly =
                 ["lost-write", "read-uncommitted-hw"].into_iter().find(|a| *a == it.anomaly);
             Some((anomaly?, it.site.as_ref()?, it.example.ops.as_slice()))
         });
-        let losses = lane_losses(history, &missed.collect::<Vec<_>>());
+        let losses = lane_losses(evidence.partitions, &missed.collect::<Vec<_>>());
         let has_holes = losses.iter().any(LaneLoss::is_hole);
         let incidents = losses.iter().filter_map(|it| {
             let is_hole = has_holes && matches!(it.fate, Fate::Skipped { .. });
-            let failover = it.election.clone().filter(|_| !is_hole);
-            let is_recorded = failover.is_some() || it.fate == Fate::Deleted;
-            let (loss, probes, failover) =
-                (&it.loss, it.probes.clone(), failover.unwrap_or_default());
-            let case = Case { history, logs, faults, loss, probes, failover };
-            let incident = if is_recorded {
+            let mut case = evidence.case(&it.loss, Some(it.timeline));
+            if is_hole || !it.is_dropped {
+                (case.course, case.failover) = (Course::Unknown, Failover::default());
+            }
+            let incident = if case.dropped().is_some() || it.fate == Fate::Deleted {
                 Incident::new(&case)
             } else {
                 Incident::with(&case, without_election(it, has_holes)?, Mechanism::Hole)
@@ -164,20 +189,39 @@ impl<'a> Diagnosed<'a> {
         }
     }
 
-    fn add_cuts(&mut self, Evidence { history, logs, faults }: Evidence<'_>) {
+    fn add_cuts(&mut self, evidence: Evidence<'_, '_>) {
         let open = self.occurrences.iter().filter(|it| it.is_open());
         let partitions: BTreeSet<String> = open.filter_map(|it| Some(it.place()?.into())).collect();
         for partition in &partitions {
-            let mut incarnations = BTreeMap::<_, Vec<&Probe>>::new();
-            for probe in probes_of(history, partition) {
-                incarnations.entry(probe.topic_id).or_default().push(probe);
-            }
-            for probes in incarnations.values() {
-                for cut in cuts(partition, probes) {
-                    let case = Case::new(history, logs, faults, &cut, probes.clone());
-                    self.add_cut(Incident::new(&case).without_ids());
+            for timeline in evidence.partitions.all(partition) {
+                for cut in cuts(partition, timeline) {
+                    self.add_cut(Incident::new(&evidence.case(&cut, Some(timeline))).without_ids());
                 }
             }
+        }
+    }
+
+    /// Leaves out the partitions on which a known defect or a fault has broken the rules. Their other
+    /// violations are symptoms if that has reached them.
+    fn add_broken_rules(&mut self, partitions: &Partitions<'_>) {
+        let cause_of = |it: &Occurrence<'_>| match &it.origin {
+            Origin::Incident(at) => self.incidents[*at].diagnosis.known_cause(),
+            Origin::Own(own) => own.cause,
+            Origin::Unknown => None,
+        };
+        let explained =
+            self.occurrences.iter().filter(|it| cause_of(it).is_some_and(|it| !it.is_rule()));
+        let explained: BTreeSet<String> =
+            explained.filter_map(|it| Some(it.place()?.into())).collect();
+        for it in self.occurrences.iter_mut().filter(|it| it.is_open()) {
+            let place = it.place().filter(|it| !explained.contains(*it));
+            let conclusion =
+                AnomalyKind::named(it.anomaly).zip(place).and_then(|(anomaly, place)| {
+                    partitions
+                        .all(place)
+                        .find_map(|timeline| broken_rule(timeline, anomaly, &it.example))
+                });
+            it.origin = conclusion.map_or(Origin::Unknown, Origin::Own);
         }
     }
 

@@ -1,5 +1,10 @@
 //! The evidence about one loss, gathered for the rules that determine its cause.
 
+use super::course::{Course, Dropped};
+use super::faults::DISK_DAMAGE;
+use super::timeline::Timeline;
+use crate::diagnosis::finding::Conclusion;
+use history::internal::decision::UNCLEAN_ELECTION;
 use history::internal::{COORDINATOR_TOPICS, topic_of};
 use history::{Effect, History, NEVER, Probe};
 
@@ -11,8 +16,6 @@ use super::losses::Loss;
 use super::probes;
 use crate::diagnosis::finding::Basis;
 use crate::diagnosis::finding::facts::{Fact, Records, Standing, Statement};
-
-pub(in crate::diagnosis) const UNCLEAN_CONFIG: &str = "unclean.leader.election.enable";
 
 /// The producer's `acks`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +33,7 @@ pub(in crate::diagnosis) struct Case<'a> {
     pub(in crate::diagnosis) loss: &'a Loss<'a>,
     pub(in crate::diagnosis) probes: Vec<&'a Probe>,
     pub(in crate::diagnosis) failover: Failover,
+    pub(in crate::diagnosis) course: Course<'a>,
 }
 
 impl<'a> Case<'a> {
@@ -38,12 +42,31 @@ impl<'a> Case<'a> {
         logs: &'a BrokerLogs<'a>,
         faults: &'a [&'a Fault],
         loss: &'a Loss<'a>,
-        probes: Vec<&'a Probe>,
+        timeline: Option<&'a Timeline<'a>>,
     ) -> Self {
-        let failover = incarnations::failover(logs, loss)
-            .or_else(|| probes::failover(history, &probes, loss))
-            .unwrap_or_default();
-        Self { history, logs, faults, loss, probes, failover }
+        let probes = timeline
+            .map_or_else(|| probes::probes_of(history, loss.partition), |it| it.log.probes.clone());
+        let logged = incarnations::failover(logs, loss);
+        let course = timeline
+            .filter(|_| logged.is_none())
+            .map_or(Course::Unknown, |it| Course::of(it, loss));
+        let mut case =
+            Self { history, logs, faults, loss, probes, failover: Failover::default(), course };
+        case.failover = logged.or_else(|| Some(case.dropped()?.failover(loss))).unwrap_or_default();
+        case
+    }
+
+    /// Returns the election that dropped the records, if the timeline shows one.
+    pub(in crate::diagnosis) const fn dropped(&self) -> Option<&Dropped<'a>> {
+        match &self.course {
+            Course::Dropped(dropped) => Some(dropped),
+            Course::Kept | Course::Unknown => None,
+        }
+    }
+
+    /// Returns true if a fault can have removed the records from the disk of any replica.
+    pub(in crate::diagnosis) fn has_disk_damage(&self) -> bool {
+        self.faults_on(None, DISK_DAMAGE).next().is_some()
     }
 
     pub(in crate::diagnosis) fn acks(&self) -> Acks {
@@ -72,6 +95,18 @@ impl<'a> Case<'a> {
         self.loss.was_read || self.failover.replication == Replication::Committed
     }
 
+    /// Returns true if the new leader had the records, or was required to have them.
+    pub(in crate::diagnosis) fn must_have_had_records(&self) -> bool {
+        let failover = &self.failover;
+        let was_reelected =
+            failover.new_leader.is_some() && failover.new_leader == failover.old_leader;
+        failover.had_records
+        || was_reelected
+        || self.was_committed()
+        // Broker logs alone do not show that the records were acknowledged.
+        || (self.acks() == Acks::All && self.loss.count > 0)
+    }
+
     /// Returns `unclean.leader.election.enable` at the time of the election, if it is known.
     pub(in crate::diagnosis) fn allows_unclean_election(&self) -> Option<bool> {
         let (partition, until_ns) = (self.loss.partition, self.lost_by_ns());
@@ -87,9 +122,31 @@ impl<'a> Case<'a> {
             }
         }
         let before = self.failover.events.first().copied().unwrap_or(u64::MAX);
-        let logged = self.logs.config(partition, None, UNCLEAN_CONFIG, before);
-        let stated = self.history.source.topic_config(topic_of(partition), UNCLEAN_CONFIG);
-        allowed.or_else(|| stated.or(logged.map(|it| it.value))?.parse().ok())
+        let logged = self.logs.config(partition, None, UNCLEAN_ELECTION, before);
+        let stated = self.history.source.topic_config(topic_of(partition), UNCLEAN_ELECTION);
+        let decided = || Some(self.dropped()?.by.decided?.1.configs.allows_unclean);
+        allowed.or_else(|| stated.or(logged.map(|it| it.value))?.parse().ok()).or_else(decided)
+    }
+
+    /// Adds what is known of the config under which a replica was elected from outside the ISR.
+    pub(in crate::diagnosis) fn with_unclean_config(&self, conclusion: Conclusion) -> Conclusion {
+        let mut reported =
+            self.history.reported_configs.iter().filter(|it| it.value.name == UNCLEAN_ELECTION);
+        let has_difference = reported.clone().any(|it| it.value.differs());
+        match (self.allows_unclean_election(), reported.find(|it| it.value.value == "false")) {
+            // Every loss states the differences.
+            _ if has_difference => conclusion,
+            (Some(true), _) => conclusion.adding("The config allowed unclean elections."),
+            (_, Some(it)) => {
+                conclusion.stating(Statement::Config(it.value.clone()).citing([it.index]))
+            }
+            // The broker may have run with another value.
+            (Some(false), None) => {
+                conclusion.adding("The stated config has unclean.leader.election.enable=false.")
+            }
+            (None, None) => conclusion
+                .adding("The input does not show why it was eligible; check the controller's log."),
+        }
     }
 
     /// Returns the time by which the records are known to have been dropped.

@@ -1,42 +1,36 @@
 //! Finds the elections that dropped committed records, whether or not a client missed one.
 //!
 //! A leader epoch *cuts* a partition if it starts below the high watermark of an earlier leader. That
-//! needs only the probes, so it also applies to internal topics and to lanes.
-
-use std::collections::BTreeMap;
-
-use history::Probe;
+//! needs no client, so it also applies to internal topics and to lanes.
 
 use super::losses::Loss;
-use super::probes::leaderless_epochs;
+use super::timeline::Timeline;
+use crate::model::timeline::Source;
 
-/// Returns the records that each cut dropped. `probes` are those of one incarnation of `partition`.
-pub(in crate::diagnosis) fn cuts<'a>(partition: &'a str, probes: &[&Probe]) -> Vec<Loss<'a>> {
-    let (leaderless, mut starts) = (leaderless_epochs(probes), BTreeMap::new());
-    for &(epoch, start) in probes.iter().flat_map(|it| &it.epochs) {
-        // A deletion raises the start of the oldest epoch.
-        let lowest = starts.entry(epoch).or_insert(start);
-        *lowest = start.min(*lowest);
-    }
-    let (mut previous, mut cuts) = (i32::MIN, Vec::new());
-    for (epoch, start) in starts.into_iter().filter(|(epoch, _)| !leaderless.contains(epoch)) {
-        let leaders = || probes.iter().filter(|it| it.leads);
-        let committed = leaders().filter(|it| {
-            (previous..epoch).contains(&it.state.leader_epoch) && it.state.high_watermark > start
+/// Returns the records that each cut dropped. Clients call the partition of `timeline` `partition`.
+pub(in crate::diagnosis) fn cuts<'a>(partition: &'a str, timeline: &Timeline<'_>) -> Vec<Loss<'a>> {
+    let (probes, mut previous, mut cuts) = (&timeline.log.probes, i32::MIN, Vec::new());
+    for (epoch, start) in timeline.terms.iter().filter_map(|it| Some((it.epoch, it.start?))) {
+        let committed = timeline.claims.iter().filter(|it| {
+            matches!(it.source, Source::Replica(own) if own.leads && (previous..epoch).contains(&own.epoch) && own.high_watermark > start)
         });
-        let end = committed.clone().map(|it| it.state.high_watermark).max();
+        let end = committed.clone().map(|it| it.end).max();
         let Some((first, end)) = committed.clone().next().zip(end) else { continue };
-        let before = leaders().rfind(|it| it.index < first.index && it.state.log_end <= start);
-        let before = before.unwrap_or(&probes[0]);
+        let mut earlier = probes
+            .iter()
+            .filter(|it| it.leads && it.index < first.index && it.state.leader_epoch < epoch);
+        let before = earlier.rfind(|it| it.state.log_end <= start).or(probes.first());
         cuts.push(Loss {
             partition,
             offsets: Some((start, end - 1)),
-            first_sent: before.index,
-            first_sent_ns: before.answered_ns,
-            first_acked_ns: first.answered_ns,
-            last_acked_ns: first.answered_ns,
+            first_sent: before.map_or(0, |it| it.index),
+            first_sent_ns: before.map_or(0, |it| it.answered_ns),
+            first_acked_ns: first.time_ns,
+            last_acked_ns: first.time_ns,
             was_read: true,
+            is_replaced: true,
             has_acks_all: true,
+            events: vec![first.index],
             ..Loss::default()
         });
         previous = epoch;

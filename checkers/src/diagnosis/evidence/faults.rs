@@ -10,6 +10,9 @@ pub(in crate::diagnosis) use crate::model::downtime::{STOPPING, has_restarted};
 pub(in crate::diagnosis) const DISK_DAMAGE: &[Effect] =
     &[Effect::DiskLoss, Effect::ReplicaCorruption, Effect::UnsyncedDataLoss];
 
+/// How long after its release a request can reach the metadata log.
+pub(in crate::diagnosis) const DELIVERY_NS: u64 = 1_000_000_000;
+
 /// Parses a node name such as `n1`.
 pub(in crate::diagnosis) fn broker_id(node: &str) -> Option<i32> {
     node.strip_prefix('n')?.parse().ok()

@@ -1,4 +1,7 @@
 //! Groups lost records into ranges that share a cause.
+//!
+//! Neighboring records first form one range. If the evidence about its first and last record differs,
+//! it is bisected to find where, so that no cause covers a record that it does not explain.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -28,7 +31,7 @@ pub(in crate::diagnosis) struct Loss<'a> {
     pub(in crate::diagnosis) offsets: Option<(i64, i64)>,
     /// The values of the first and last records to be acknowledged.
     pub(in crate::diagnosis) values: (i64, i64),
-    /// The index of the first record's invocation.
+    /// The index of the first invocation.
     pub(in crate::diagnosis) first_sent: u64,
     pub(in crate::diagnosis) first_sent_ns: u64,
     /// When the first record was acknowledged or, for a `read-uncommitted-hw`, read.
@@ -44,13 +47,17 @@ pub(in crate::diagnosis) struct Loss<'a> {
     pub(in crate::diagnosis) expected_with: Option<&'static str>,
     /// The first send of a different record that was assigned one of the lost offsets.
     pub(in crate::diagnosis) reused_by: Option<&'a Operation>,
-    /// True if a later leader may have had another record at the offset in its first sample already.
-    pub(in crate::diagnosis) may_be_unsampled: bool,
+    /// True if a log is known to have ended below them, or to have had other records there.
+    pub(in crate::diagnosis) is_replaced: bool,
     pub(in crate::diagnosis) events: Vec<u64>,
 }
 
-/// Returns the losses behind the violations in `verdict`.
-pub(in crate::diagnosis) fn losses<'a>(history: &'a History, verdict: &Verdict) -> Vec<Loss<'a>> {
+/// Returns the losses behind the violations in `verdict`. Each has the same `evidence` at both ends.
+pub(in crate::diagnosis) fn losses<'a, K: PartialEq>(
+    history: &'a History,
+    verdict: &Verdict,
+    evidence: impl Fn(&Loss<'a>) -> K,
+) -> Vec<Loss<'a>> {
     let mut explained = BTreeSet::new();
     let mut losses = Vec::new();
     for anomaly in ["lost-write", "inconsistent-offsets", "read-uncommitted-hw"] {
@@ -62,7 +69,7 @@ pub(in crate::diagnosis) fn losses<'a>(history: &'a History, verdict: &Verdict) 
         };
         records.retain(|record| !explained.contains(&record.partition));
         explained.extend(records.iter().map(|record| record.partition));
-        losses.extend(group(history, anomaly, records, &reads));
+        losses.extend(group(history, anomaly, records, &reads, &evidence));
     }
     losses
 }
@@ -120,11 +127,12 @@ fn vanished(history: &History, verdict: &Verdict, anomaly: &str) -> (Vec<LostRec
     (records.collect(), reads)
 }
 
-pub(in crate::diagnosis) fn group<'a>(
+pub(in crate::diagnosis) fn group<'a, K: PartialEq>(
     history: &'a History,
     anomaly: &'static str,
     mut records: Vec<LostRecord>,
     reads: &Reads,
+    evidence: impl Fn(&Loss<'a>) -> K,
 ) -> Vec<Loss<'a>> {
     let acked_ns = |record: &LostRecord| exposure(history, reads, record).time_ns;
     records.sort_by_key(|record| (record.partition, acked_ns(record), record.offset));
@@ -151,16 +159,44 @@ pub(in crate::diagnosis) fn group<'a>(
                 _ => acked_ns(next) - acked_ns(record) <= MAX_GAP_NS,
             });
             if !continues {
-                losses.push(Loss {
+                let whole = &records[start..=position];
+                let is_reused =
+                    |at: &i64| writers.range((*at, i64::MIN)..=(*at, i64::MAX)).nth(1).is_some();
+                // A log that was cut at one offset has lost all later ones too.
+                let cut = offsets.iter().copied().find(is_reused);
+                let loss = |records: &[LostRecord]| Loss {
                     anomaly,
                     expected_with,
-                    ..summarize(history, &records[start..=position], &writers, reads)
-                });
+                    is_replaced: cut.is_some() && cut <= records[0].offset,
+                    ..summarize(history, records, &writers, reads)
+                };
+                let parts = split(whole, |it| evidence(&loss(std::slice::from_ref(it))));
+                losses.extend(parts.into_iter().map(loss));
                 (start, offsets) = (position + 1, BTreeSet::new());
             }
         }
     }
     losses
+}
+
+/// Splits `items` where `key` changes. Takes a slice whose ends have the same key for uniform, and so
+/// needs a logarithmic number of keys for each part.
+pub(in crate::diagnosis) fn split<T, K: PartialEq>(
+    mut items: &[T],
+    key: impl Fn(&T) -> K,
+) -> Vec<&[T]> {
+    let mut parts = Vec::new();
+    while let [first, .., last] = items {
+        let own = key(first);
+        if own == key(last) {
+            break;
+        }
+        let (part, rest) = items.split_at(items.partition_point(|it| key(it) == own).max(1));
+        parts.push(part);
+        items = rest;
+    }
+    parts.extend((!items.is_empty()).then_some(items));
+    parts
 }
 
 /// The send of each (offset, value) pair that was acknowledged or read.
@@ -184,7 +220,8 @@ fn summarize<'a>(
     reads: &Reads,
 ) -> Loss<'a> {
     let (first, last) = (records[0], records[records.len() - 1]);
-    let first_send = history.op(first.send);
+    let sends = records.iter().map(|it| history.op(it.send));
+    let first_send = sends.min_by_key(|it| it.invoked).unwrap_or(history.op(first.send));
     let [first_exposure, last_exposure] = [first, last].map(|it| exposure(history, reads, &it));
     let offsets = records.iter().filter_map(|record| record.offset);
     let others = records.iter().flat_map(|record| {
@@ -216,7 +253,7 @@ fn summarize<'a>(
         has_acks_all: records.iter().any(|record| is_transaction(history, record.send)),
         allows_unclean_election: None,
         reused_by,
-        may_be_unsampled: false,
+        is_replaced: false,
         events: events.filter(|index| *index != u64::from(NEVER)).collect(),
     }
 }

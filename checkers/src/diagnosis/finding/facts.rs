@@ -50,6 +50,14 @@ pub enum Statement {
         records: Records,
     },
     Config(ReportedConfig),
+    /// The log or the disk of a leader has this `start` for its epoch, and its probe another or none.
+    Conflict {
+        node: String,
+        epoch: i32,
+        start: i64,
+        is_logged: bool,
+        probed: Option<i64>,
+    },
     /// These nodes have a record at `offset`: on their disks, or in the last sample of a leader.
     Held {
         offset: i64,
@@ -72,6 +80,8 @@ pub enum Standing {
     /// It was a member of this ISR.
     InIsr(Vec<i32>),
     InElr,
+    /// It was a member of the ELR, but not necessarily until its election.
+    OnceInElr,
     /// It was not a member of the ISR, which is given if it is known.
     OutsideIsr(Option<Vec<i32>>),
     /// The ISR and the ELR were empty.
@@ -138,6 +148,15 @@ impl Display for Statement {
                 write!(f, "The log start offset advanced to {start}, past {records}")
             }
             Self::Config(config) => config.fmt(f),
+            Self::Conflict { node, epoch, start, is_logged, probed } => {
+                let source = if *is_logged { "log" } else { "disk" };
+                let probed = probed.map_or("omit that epoch".to_owned(), |it| format!("give {it}"));
+                write!(
+                    f,
+                    "The sources disagree: by its {source}, {node} started epoch {epoch} at offset \
+                     {start}, but its Fetch responses {probed}, so the probed epochs were not used"
+                )
+            }
             Self::Held { offset, epoch, nodes, is_on_disk } => {
                 let epoch = epoch.map(|it| format!(" of leader epoch {it}")).unwrap_or_default();
                 write!(f, "Offset {offset} has a record{epoch} on ")?;
@@ -165,6 +184,7 @@ fn lacked(
             write!(f, "{node} was in the last known ISR {}, but lacked {records}", node_list(isr))
         }
         Standing::InElr => write!(f, "{node} was elected from the ELR without {records}"),
+        Standing::OnceInElr => write!(f, "{node} was in the ELR, but lacked {records}"),
         Standing::OutsideIsr(Some(isr)) => {
             let isr = node_list(isr);
             write!(f, "{node} was not in the last known ISR {isr} and lacked {records}")

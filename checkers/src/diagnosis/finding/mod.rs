@@ -49,6 +49,9 @@ pub struct Diagnosis {
     pub acknowledged_ns: Option<(u64, u64)>,
     pub old_leader: Option<String>,
     pub new_leader: Option<String>,
+    /// The node that broke the rule, if the evidence shows which.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub broken_by: Option<String>,
     /// A description of the cause in complete sentences, which says which parts were inferred.
     pub summary: String,
     /// What `summary` states about replicas and configs.
@@ -162,14 +165,24 @@ pub(super) fn totals_by_cause(losses: &[impl Borrow<Diagnosis>]) -> BTreeMap<Str
     totals
 }
 
-/// Puts the cause that lost the most writes first, and an unknown one after its equals.
+/// Puts the cause that lost the most writes first, and an unknown one after its equals. A general cause
+/// follows its most harmful descendant, which probably explains those losses too.
 pub(super) fn sort_by_loss(losses: &mut [impl Borrow<Diagnosis>]) {
     let totals = totals_by_cause(losses);
+    let causes: Vec<_> =
+        totals.iter().filter_map(|(id, it)| Some((Cause::from_id(id)?, it.writes))).collect();
     losses.sort_by_cached_key(|it| {
         let it @ Diagnosis { cause, lost_writes, .. } = it.borrow();
+        let own = it.known_cause();
+        let writes =
+            |leaf: Cause| causes.iter().filter(|it| leaf.is_within(it.0)).map(|it| it.1).sum();
+        let descendants = causes.iter().filter(|it| own.is_some_and(|own| it.0.is_within(own)));
+        let most = descendants.clone().map(|it| writes(it.0)).max().unwrap_or(totals[cause].writes);
         (
+            Reverse(most),
+            own.is_none(),
+            descendants.count(),
             Reverse(totals[cause].writes),
-            it.known_cause().is_none(),
             cause.clone(),
             Reverse(*lost_writes),
         )
@@ -205,6 +218,8 @@ pub(super) struct Conclusion {
     /// `None` if no rule explains the anomaly.
     pub(super) cause: Option<Cause>,
     pub(super) basis: Basis,
+    /// The node that broke the rule.
+    pub(super) node: Option<String>,
     pub(super) text: String,
     pub(super) facts: Vec<Fact>,
     pub(super) events: Vec<u64>,
@@ -218,7 +233,11 @@ impl Conclusion {
     /// Returns a conclusion whose id will be `ANOMALY.unexplained`.
     pub(super) fn unexplained(text: impl Into<String>) -> Self {
         let (facts, events) = (Vec::new(), Vec::new());
-        Self { cause: None, basis: Basis::Unknown, text: text.into(), facts, events }
+        Self { cause: None, basis: Basis::Unknown, node: None, text: text.into(), facts, events }
+    }
+
+    pub(super) fn blaming(self, node: &str) -> Self {
+        Self { node: Some(node.to_owned()), ..self }
     }
 
     /// Appends the sentence of `fact`.
@@ -245,6 +264,7 @@ impl Conclusion {
             cause: self.cause.map_or_else(|| format!("{anomaly}.unexplained"), |it| it.to_string()),
             basis: self.basis,
             partition: partition.map(str::to_owned),
+            broken_by: self.node,
             summary: self.text,
             facts: self.facts,
             events: self.events,

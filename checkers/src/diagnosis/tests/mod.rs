@@ -1,5 +1,6 @@
 mod applications;
 mod late_requests;
+mod recorded;
 mod transactions;
 
 use std::ops::Range;
@@ -10,6 +11,7 @@ use serde_json::{Value, json};
 use super::defects::incident::Incident;
 use super::evidence::case::Case;
 use super::evidence::losses::Loss;
+use super::evidence::timeline::with_partitions;
 use super::fixture::Fixture;
 use super::recognizers::anomalies::patterns::{Located, Symptom};
 use super::*;
@@ -125,24 +127,34 @@ fn election_from_empty_isr_is_not_diagnosed_as_unclean() {
 
 #[test]
 fn eligible_leader_is_blamed_only_for_records_that_were_committed() {
-    assert_eq!(start("all", false).write(&[1, 2]).fail_over().cause, "ack.not-committed");
+    // An unseen leader of epoch 1 can have acknowledged the records instead.
+    for (epoch, cause) in [(1, "ack.not-committed"), (2, "isr.member-lacked-records")] {
+        let mut fixture = start("all", false);
+        fixture.write(&[1, 2]).leader(2, epoch, 1, &[2]).follower(1, epoch, 1, &[2]);
+        assert_eq!(fixture.overwrite().diagnoses().remove(0).cause, cause);
+    }
     assert_eq!(start("all", false).commit(&[1, 2]).fail_over().cause, "isr.member-lacked-records");
     let unsampled = start("all", false).send(1, 11).send(2, 12).fail_over();
+    assert_eq!(unsampled.cause, "replication.lost-records");
     assert!(
-        unsampled.summary.contains("lacked offsets 1-2. They had been acknowledged."),
+        unsampled.summary.contains("without offsets 1-2, which had been acknowledged."),
         "{unsampled:?}"
     );
 }
 
 #[test]
 fn elr_is_taken_from_an_earlier_sample_of_the_same_partition_epoch() {
-    for (partition_epoch, cause) in [(7, "elr.member-lacked-records"), (8, "election.outside-isr")]
+    for (partition_epoch, standing) in
+        [(7, "n2 was elected from the ELR"), (8, "n2 was in the ELR, but")]
     {
         let mut fixture = start("all", false);
         fixture.commit(&[1]).with("partition_epoch", json!(6));
         fixture.follower(3, 0, 1, &[1]).with("partition_epoch", json!(7)).with("elr", json!([2]));
         fixture.follower(2, 0, 1, &[1]).with("partition_epoch", json!(partition_epoch));
-        assert_eq!(fixture.fail_over().cause, cause);
+        fixture.leader(2, 2, 1, &[2]).with("partition_epoch", json!(partition_epoch + 1));
+        let found = fixture.overwrite().diagnoses().remove(0);
+        assert_eq!(found.cause, "isr.member-lacked-records");
+        assert!(found.summary.starts_with(standing), "{found:?}");
     }
 }
 
@@ -194,7 +206,7 @@ fn acks_1_does_not_explain_the_loss_of_committed_records() {
 #[test]
 fn follower_sample_supplies_the_elr_of_an_unsampled_leader() {
     for (to, cause) in
-        [("n1", "elr.reassigned-replica-elected"), ("n2", "elr.member-lacked-records")]
+        [("n1", "elr.reassigned-replica-elected"), ("n2", "isr.member-lacked-records")]
     {
         let mut fixture = start("all", false);
         fixture.commit(&[1, 2]).reassign(&[to]).follower(2, 1, 1, &[3]).with("elr", json!([2]));
@@ -234,7 +246,7 @@ fn loss_on_the_only_replica_has_one_cause_whatever_the_probes_saw() {
         (&[1], false, None, "isr.member-lost-records"),
         (&[1], false, Some(json!([1])), "isr.member-lost-records"),
         (&[1], false, Some(json!([])), "isr.member-lost-records"),
-        (&[1, 2], false, None, "isr.member-lacked-records"),
+        (&[1, 2], false, None, "isr.member-lost-records"),
     ] {
         let mut fixture = Fixture::default();
         let topic = json!({ "replicas": isr.len(), "min_isr": 1, "unclean": false });
@@ -830,8 +842,7 @@ fn reused_offsets_imply_a_failover_only_with_a_fault_and_another_broker() {
         let (logs, faults) = (BrokerLogs::new(&history), faults(&history));
         let loss = Loss { partition: "t-0", ..Loss::default() };
         assert_eq!(
-            Case::new(&history, &logs, &faults, &loss, probes_of(&history, "t-0"))
-                .may_have_failed_over(),
+            Case::new(&history, &logs, &faults, &loss, None).may_have_failed_over(),
             expected
         );
     }
@@ -841,11 +852,15 @@ fn reused_offsets_imply_a_failover_only_with_a_fault_and_another_broker() {
 fn cause_of_deletion(fixture: &mut Fixture) -> String {
     fixture.send(3, 13).leader(1, 0, 4, &[1, 2]).with("log_start", json!(3));
     let history = fixture.history();
-    let logs = BrokerLogs::new(&history);
-    let loss = Loss { partition: "t-0", offsets: Some((0, 2)), ..Loss::default() };
-    Incident::new(&Case::new(&history, &logs, &faults(&history), &loss, probes_of(&history, "t-0")))
-        .diagnosis
-        .cause
+    cause_of_loss(&history, &Loss { partition: "t-0", offsets: Some((0, 2)), ..Loss::default() })
+}
+
+fn cause_of_loss(history: &History, loss: &Loss<'_>) -> String {
+    let (logs, faults) = (BrokerLogs::new(history), faults(history));
+    with_partitions(history, |all| {
+        let case = Case::new(history, &logs, &faults, loss, all.of_clients(loss.partition));
+        Incident::new(&case).diagnosis.cause
+    })
 }
 
 #[test]
@@ -1049,7 +1064,7 @@ fn committed_loss_explains_conflicting_epoch_caches_but_no_divergence_on_disk() 
 #[test]
 fn reassignment_does_not_explain_an_elr_member_that_had_rejoined_the_isr() {
     for (isr, cause) in
-        [(&[1][..], "elr.reassigned-replica-elected"), (&[1, 2], "elr.member-lacked-records")]
+        [(&[1][..], "elr.reassigned-replica-elected"), (&[1, 2], "isr.member-lacked-records")]
     {
         let mut fixture = start("all", false);
         fixture.reassign(&["n1"]).reassign(&["n1", "n2"]).commit(isr);
@@ -1089,11 +1104,7 @@ fn inherited_retention_must_be_that_of_the_deleted_topic_and_short_enough() {
         let history = fixture.heal().leader(1, 0, 4, &[1]).with("log_start", json!(3)).history();
         let (partition, offsets, first_sent_ns) = ("t.2-0", Some((0, 2)), 5_000_000);
         let loss = Loss { partition, offsets, first_sent_ns, ..Loss::default() };
-        let (logs, faults) = (BrokerLogs::new(&history), faults(&history));
-        let cause =
-            Incident::new(&Case::new(&history, &logs, &faults, &loss, probes_of(&history, "t-0")))
-                .diagnosis
-                .cause;
+        let cause = cause_of_loss(&history, &loss);
         assert_eq!(cause == "topic.inherited-configs", is_inherited, "{topic} {ms}");
     }
 }
@@ -1335,7 +1346,7 @@ fn consumed_record_is_diagnosed_from_its_read_although_a_retry_is_acknowledged_l
         let mut fixture = start("all", false);
         fixture.push(11, "invoke", "send", json!([["send", "t-0", 11]])).read(&[10, 11]);
         fixture.leader(1, 0, 2, &[1, 2]).with("high_watermark", json!(high_watermark));
-        fixture.leader(2, 2, 1, &[2]).send(1, 21);
+        fixture.leader(2, 1, 1, &[2]).follower(1, 1, 1, &[2]).send(1, 21);
         fixture.push(11, "ok", "send", json!([["send", "t-0", [2, 11]]]));
         let history = fixture.history();
         let key = Some("t-0".to_owned());
@@ -1352,7 +1363,8 @@ fn consumed_record_is_diagnosed_from_its_read_although_a_retry_is_acknowledged_l
 
 #[test]
 fn unsampled_record_has_an_epoch_only_if_no_other_is_possible() {
-    for (has_follower, elected, is_known) in [(true, 1, true), (true, 2, false), (false, 1, false)]
+    for (has_follower, elected, is_known) in
+        [(true, 1, true), (true, 2, false), (false, 1, true), (false, 2, false)]
     {
         let mut fixture = start("1", false);
         if has_follower {

@@ -195,10 +195,6 @@ impl<'a> LanePartitions<'a> {
         all
     }
 
-    pub(crate) fn topic(&self, name: &str) -> Option<&LaneTopic<'a>> {
-        self.topics.get(name).map(Arc::as_ref)
-    }
-
     /// Takes a partition that a probe has seen, if it belongs to the topic of a lane.
     pub(super) fn take(&mut self, name: &'a str, topic_id: &'a str) -> Option<LanePartition<'a>> {
         self.used.remove(&(name, topic_id)).or_else(|| {

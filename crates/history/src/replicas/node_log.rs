@@ -12,7 +12,7 @@ pub const NODE_LOG: &str = "node-log";
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum NodeEvent {
-    /// The node became a partition's leader.
+    /// The node became a partition's leader. `offset` is its log end offset.
     Election,
     /// The node became a follower, or its leader epoch changed. `offset` is its high watermark.
     Following,

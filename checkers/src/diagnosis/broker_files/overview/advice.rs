@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use history::History;
 use history::broker::BrokerChange;
+use history::internal::decision::UNCLEAN_ELECTION;
 use serde::Serialize;
 
 use super::activity::Activity;
@@ -12,8 +13,6 @@ use crate::diagnosis::causes::{Cause, Weakness};
 use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Config};
 use crate::diagnosis::finding::history_lines::source_of;
 use crate::diagnosis::finding::{Risk, Severity};
-
-const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// A config that permitted a finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -69,17 +68,21 @@ impl Collector {
         for weakness in diagnosis.known_cause().into_iter().flat_map(|it| it.spec().advice) {
             let (name, config, change) = match weakness {
                 Weakness::LeaderAcks => ("acks", None, "Set it to all in every producer."),
-                Weakness::UncleanElections => match config(None, UNCLEAN)
-                    .filter(|it| it.value == "true")
-                {
-                    None => (
-                        UNCLEAN,
-                        None,
-                        "Check that it is false for the topic, and that no operator forced an \
+                Weakness::UncleanElections => {
+                    match config(None, UNCLEAN_ELECTION).filter(|it| it.value == "true") {
+                        None => (
+                            UNCLEAN_ELECTION,
+                            None,
+                            "Check that it is false for the topic, and that no operator forced an \
                          unclean election.",
-                    ),
-                    logged => (UNCLEAN, logged, "Set it to false to wait for an in-sync replica."),
-                },
+                        ),
+                        logged => (
+                            UNCLEAN_ELECTION,
+                            logged,
+                            "Set it to false to wait for an in-sync replica.",
+                        ),
+                    }
+                }
                 Weakness::DeferredFlush => match config(node, "flush.messages") {
                     Some(Config { value: "1", .. }) => continue,
                     flush => (

@@ -5,14 +5,11 @@ use history::internal::fault::{MessageAction, MessageRule};
 
 use super::patterns::{Symptom, inferred};
 use crate::diagnosis::causes::Cause;
-use crate::diagnosis::evidence::faults::Fault;
+use crate::diagnosis::evidence::faults::{DELIVERY_NS, Fault};
 use crate::diagnosis::finding::Conclusion;
 use crate::model::decisions::partition::Membership;
 use crate::model::decisions::state::State;
 use crate::model::decisions::{Decisions, node_of};
-
-/// How long after its release a request can reach the metadata log.
-const DELIVERY_NS: u64 = 1_000_000_000;
 
 impl Symptom<'_> {
     pub(in crate::diagnosis) fn member_after_unseen_min_isr(&self) -> Option<Conclusion> {

@@ -20,7 +20,7 @@ use crate::lanes::LaneEvidence;
 use crate::model::permissions::SETTLE_NS;
 use crate::model::replicas::MAX_LOG_DELAY_NS;
 use crate::model::starvation::stalled;
-use crate::model::survival::compaction::tombstone_retention_ms;
+use crate::model::compaction::tombstone_retention_ms;
 
 /// Where an anomaly occurred, in a lane or in any other traffic.
 #[derive(Default)]

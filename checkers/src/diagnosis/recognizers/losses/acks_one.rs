@@ -44,8 +44,12 @@ pub(in crate::diagnosis) fn unreplicated(case: &Case) -> Option<Conclusion> {
         .old_leader
         .as_ref()
         .map_or("the leader".to_owned(), |node| format!("leader {node}"));
+    // The circumstances depend on both leaders.
+    let is_vague =
+        !case.probes.is_empty() && (failover.old_leader.is_none() || failover.new_leader.is_none());
+    let cause = if is_vague { Some(Cause::AcksOneUnreplicatedWrites) } else { mechanism.cause };
     let text = format!("{opening}: {leader} acknowledged {} {}.", case.records(), mechanism.text);
-    Some(Conclusion { basis, text, ..mechanism }.stating(case.outcome()).adding(&caveat))
+    Some(Conclusion { cause, basis, text, ..mechanism }.stating(case.outcome()).adding(&caveat))
 }
 
 /// Returns true if the samples rule out a failover: the leader epoch in which the records were sent

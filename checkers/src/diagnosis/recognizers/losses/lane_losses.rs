@@ -3,54 +3,47 @@
 //! If the probes show the election or the deletion, the rules of all other losses apply. If they show
 //! that no election dropped the records, the way in which the lane missed them decides.
 
-use history::internal::topic_of;
-use history::{History, Probe};
+use history::Probe;
 
 use crate::diagnosis::causes::Cause;
-use crate::diagnosis::evidence::failover::Failover;
-use crate::diagnosis::evidence::losses::{Loss, MAX_GAP_NS};
-use crate::diagnosis::evidence::probes::{failover, unchanged_leader};
+use crate::diagnosis::evidence::course::Course;
+use crate::diagnosis::evidence::losses::{Loss, MAX_GAP_NS, split};
+use crate::diagnosis::evidence::probes::unchanged_leader;
+use crate::diagnosis::evidence::timeline::{Partitions, Timeline};
 use crate::diagnosis::finding::{Conclusion, offset_range};
 use crate::diagnosis::recognizers::anomalies::patterns::inferred;
 use crate::lanes::{Fate, LostRecord, Site};
-use crate::model::replicas::lane_topics::LanePartitions;
 
 /// Records of a lane that disappeared together.
 pub(in crate::diagnosis) struct LaneLoss<'a> {
     pub(in crate::diagnosis) loss: Loss<'a>,
     pub(in crate::diagnosis) fate: Fate,
-    pub(in crate::diagnosis) probes: Vec<&'a Probe>,
-    /// The election that dropped the records.
-    pub(in crate::diagnosis) election: Option<Failover>,
+    pub(in crate::diagnosis) timeline: &'a Timeline<'a>,
+    /// True if an election dropped the records.
+    pub(in crate::diagnosis) is_dropped: bool,
     uncommitted: Option<&'a Probe>,
 }
 
 impl<'a> LaneLoss<'a> {
-    fn new(history: &History, mut loss: Loss<'a>, fate: Fate, probes: Vec<&'a Probe>) -> Self {
+    fn new(loss: Loss<'a>, fate: Fate, timeline: &'a Timeline<'a>) -> Self {
+        let loss = Loss { is_replaced: fate == Fate::Missing, ..loss };
         // An election that precedes their first attempt has only dropped an older record there.
-        let find = |loss: &Loss| {
-            let found = failover(history, &probes, loss)?;
-            found.seen_ns.is_none_or(|ns| loss.first_sent_ns <= ns).then_some(found)
-        };
-        let mut election = find(&loss);
-        if election.is_none() && fate == Fate::Missing {
-            loss.may_be_unsampled = true;
-            election = find(&loss);
-        }
-        Self { uncommitted: uncommitted(&loss, fate, &probes), loss, fate, probes, election }
+        let is_dropped = matches!(Course::of(timeline, &loss), Course::Dropped(it) if loss.first_sent_ns <= it.by.seen_ns);
+        let uncommitted = uncommitted(&loss, fate, &timeline.log.probes);
+        Self { loss, fate, timeline, is_dropped, uncommitted }
     }
 
     /// Returns true if a read skipped the records in a log without compaction, for no known reason.
     pub(in crate::diagnosis) fn is_hole(&self) -> bool {
         self.fate == Fate::Skipped { is_compacted: false }
-            && self.election.is_none()
+            && !self.is_dropped
             && self.uncommitted.is_none()
     }
 
     /// Returns true if a leader's log ended below an earlier high watermark, which no cleaner causes.
     fn has_cut_log(&self) -> bool {
         let mut committed = (0, 0);
-        self.probes.iter().filter(|it| it.leads).any(|it| {
+        self.timeline.log.probes.iter().filter(|it| it.leads).any(|it| {
             let is_cut = it.state.leader_epoch > committed.0 && it.state.log_end < committed.1;
             committed = committed.max((it.state.leader_epoch, it.state.high_watermark));
             is_cut
@@ -108,39 +101,57 @@ impl<'a> Located<'a> {
     }
 }
 
-/// Groups the records of the partitions that were probed.
+/// Groups the records of the probed partitions, and splits them by the election that dropped them.
 pub(in crate::diagnosis) fn lane_losses<'a>(
-    history: &'a History,
+    partitions: &'a Partitions<'_>,
     missed: &[Missed<'a>],
 ) -> Vec<LaneLoss<'a>> {
     let mut located: Vec<_> = missed.iter().filter_map(Located::new).collect();
     located.sort_by_key(|it| (it.log(), it.record.committed_ns, it.offset));
     // Each read that misses a record reports it.
     located.dedup_by_key(|it| (it.log(), it.record.sent, it.offset));
-    let lanes = LanePartitions::new(history);
-    let groups = located.chunk_by(Located::is_followed_by).map(|group| {
-        let (first, last) = (group[0], group[group.len() - 1]);
-        let loss = Loss {
-            anomaly: first.anomaly,
-            partition: first.partition,
-            count: group.len() as u64,
-            offsets: Some((first.offset, last.offset)),
-            first_sent: first.record.sent.0,
-            first_sent_ns: first.record.sent.1,
-            first_acked_ns: first.record.committed_ns,
-            last_acked_ns: last.record.committed_ns,
-            has_acks_all: true,
-            allows_unclean_election: lanes
-                .topic(topic_of(first.partition))
-                .and_then(|it| it.may_enable_unclean_elections().then_some(true)),
-            events: first.events.to_vec(),
-            ..Loss::default()
+    let mut losses = Vec::new();
+    for group in located.chunk_by(Located::is_followed_by) {
+        let mut timelines = partitions.all(group[0].partition);
+        let Some(timeline) =
+            timelines.find(|it| it.log.topic_id == group[0].topic_id && !it.log.probes.is_empty())
+        else {
+            continue;
         };
-        let ids = (history.probed.find(first.partition), history.probed.find(first.topic_id));
-        let probes = history.probes.iter().filter(|it| (Some(it.key), Some(it.topic_id)) == ids);
-        LaneLoss::new(history, loss, first.record.fate, probes.collect())
-    });
-    groups.filter(|it| !it.probes.is_empty()).collect()
+        let loss = |part: &[Located<'a>]| {
+            LaneLoss::new(summarize(part, timeline), part[0].record.fate, timeline)
+        };
+        let parts = split(group, |it| match Course::of(timeline, &loss(&[*it]).loss) {
+            Course::Dropped(dropped) => Some(dropped.by.epoch),
+            Course::Kept | Course::Unknown => None,
+        });
+        losses.extend(parts.into_iter().map(loss));
+    }
+    losses
+}
+
+fn summarize<'a>(group: &[Located<'a>], timeline: &Timeline<'_>) -> Loss<'a> {
+    let (first, last) = (group[0], group[group.len() - 1]);
+    let is_enabled =
+        timeline.log.lane.as_ref().is_some_and(|it| it.topic.may_enable_unclean_elections());
+    // Otherwise the brokers' default applies, which only the queue's topics show.
+    let mut promised =
+        timeline.history.promises.iter().flat_map(|it| it.value.topics.values()).peekable();
+    let is_disabled = promised.peek().is_some() && promised.all(|it| !it.unclean);
+    Loss {
+        anomaly: first.anomaly,
+        partition: first.partition,
+        count: group.len() as u64,
+        offsets: Some((first.offset, last.offset)),
+        first_sent: first.record.sent.0,
+        first_sent_ns: first.record.sent.1,
+        first_acked_ns: first.record.committed_ns,
+        last_acked_ns: last.record.committed_ns,
+        has_acks_all: true,
+        allows_unclean_election: (is_enabled || is_disabled).then_some(is_enabled),
+        events: first.events.to_vec(),
+        ..Loss::default()
+    }
 }
 
 /// Explains a loss that no election and no deletion accounts for. The cleaner is not to blame if
@@ -184,7 +195,14 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::diagnosis::evidence::timeline::with_partitions;
     use crate::diagnosis::fixture::Fixture;
+
+    fn cause_of(history: &history::History, loss: Loss<'static>, fate: Fate) -> Option<Cause> {
+        with_partitions(history, |all| {
+            without_election(&LaneLoss::new(loss, fate, all.of_clients("t-0")?), false)?.cause
+        })
+    }
 
     #[test]
     fn record_that_two_reads_miss_is_lost_once() {
@@ -200,7 +218,9 @@ mod tests {
         };
         let sites = [1, 2, 1].map(site);
         let missed = sites.each_ref().map(|it| ("lost-write", it, &[0][..]));
-        assert!(lane_losses(&history, &missed).iter().map(|it| it.loss.count).eq([2]));
+        with_partitions(&history, |all| {
+            assert!(lane_losses(all, &missed).iter().map(|it| it.loss.count).eq([2]))
+        });
     }
 
     #[test]
@@ -213,8 +233,7 @@ mod tests {
                 fixture.leader(1, 1, log_end, &[1]).with("epochs", json!([[0, 0]])).history();
             let loss = Loss { anomaly: "lost-write", offsets: Some((1, 1)), ..Loss::default() };
             let fate = Fate::Skipped { is_compacted: true };
-            let loss = LaneLoss::new(&history, loss, fate, history.probes.iter().collect());
-            assert_eq!(without_election(&loss, false).and_then(|it| it.cause), Some(cause));
+            assert_eq!(cause_of(&history, loss, fate), Some(cause));
         }
     }
 
@@ -240,8 +259,7 @@ mod tests {
                 events: vec![1],
                 ..Loss::default()
             };
-            let loss = LaneLoss::new(&history, loss, fate, history.probes.iter().collect());
-            assert_eq!(without_election(&loss, false).and_then(|it| it.cause), expected);
+            assert_eq!(cause_of(&history, loss, fate), expected);
         }
     }
 }

@@ -94,6 +94,7 @@ pub fn kafka_events() -> Vec<LogPattern> {
 /// Returns the state changes and failures that the in-repo broker logs.
 pub fn highwater_events() -> Vec<LogPattern> {
     events(&[
+        ("became leader partition=\"{partition}\" {}log_end_offset={offset}", NodeEvent::Election),
         ("became leader partition=\"{partition}\"", NodeEvent::Election),
         ("ISR changed partition=\"{partition}\" {}expanded=true", NodeEvent::IsrExpansion),
         ("truncating log partition=\"{partition}\" {}to_offset={offset}", NodeEvent::Truncation),

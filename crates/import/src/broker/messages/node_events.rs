@@ -50,7 +50,7 @@ pub fn kafka_node_events(line: &str) -> Vec<(NodeEvent, Option<String>, Option<i
 
 fn event_of(change: &Change, phrase: &str) -> Option<(NodeEvent, Option<i64>)> {
     Some(match *change {
-        Change::Leader { .. } => (NodeEvent::Election, None),
+        Change::Leader { log_end, .. } => (NodeEvent::Election, Some(log_end)),
         Change::Follower { high_watermark, .. } => (NodeEvent::Following, high_watermark),
         Change::IsrShrinkRequested { high_watermark, .. } => (NodeEvent::IsrShrink, high_watermark),
         // The other messages with an ISR repeat this one, or report a change by the controller.

@@ -1,0 +1,120 @@
+//! Diagnoses recorded failures whose cause is known, with all of their evidence and with less.
+//!
+//! `tests/causes/` has `NAME.jsonl.zst` for each row of [`TRUTH`]: the scenario of a seeded bug, a run of
+//! Kafka 4.4.0 without one of its safety checks, or a run with unclean elections on a starved host.
+//! `reduce.py` there has kept one partition of each run. `HIGHWATER_RECORDINGS` names a directory of other
+//! histories, for the second test.
+
+use std::collections::BTreeSet;
+use std::env;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use history::History;
+use rand::{RngExt as _, SeedableRng as _};
+use rand_chacha::ChaCha8Rng;
+
+use crate::diagnosis::{Basis, Diagnosis, diagnose};
+use crate::internal::judge_without_stats;
+
+/// Each recording, with the cause of its first diagnosis and the node that broke the rule.
+const TRUTH: &[(&str, &str, &str)] = &[
+    ("r4-no-epoch-clause", "isr.joined-without-records", "n2"),
+    ("r7-update-on-diverging", "follower.not-truncated", "n2"),
+    ("r9-maximal-is-isr", "leader.did-not-wait", "n1"),
+    ("r10-assume-success", "leader.hw-passed-member", "n1"),
+    ("r19-no-min-isr", "leader.committed-below-min-isr", "n1"),
+    ("r24-truncate-to-hw", "isr.member-lost-records", "n3"),
+    ("r29-ignore-topic", "election.outside-isr", "n4"),
+    ("r34-serve-to-log-end", "fetch.above-high-watermark", "n1"),
+    ("r36-no-eligibility", "isr.joined-without-records", "n1"),
+    ("kafka-duplicate-acked-at-once", "leader.did-not-wait", "n1"),
+    ("kafka-elr-off-by-one", "elr.member-lacked-records", "n4"),
+    ("kafka-hw-skips-silent-follower", "leader.hw-passed-member", "n2"),
+    ("kafka-hw-trusts-pending-shrink", "leader.hw-passed-member", "n2"),
+    ("kafka-joins-isr-before-epoch-start", "isr.joined-without-records", "n2"),
+    ("unclean-without-decisions", "unclean-election", ""),
+];
+
+fn directory() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/causes")
+}
+
+fn histories(directory: &Path) -> BTreeSet<PathBuf> {
+    let paths = fs::read_dir(directory).unwrap().map(|it| it.unwrap().path());
+    paths.filter(|it| it.to_string_lossy().contains(".jsonl")).collect()
+}
+
+fn read(path: &Path) -> History {
+    History::read(File::open(path).unwrap()).unwrap()
+}
+
+fn diagnoses(history: &History) -> Vec<Diagnosis> {
+    diagnose(history, &judge_without_stats(history))
+}
+
+#[test]
+fn first_diagnosis_names_the_broken_rule_and_its_node() {
+    for (name, cause, node) in TRUTH {
+        let first = diagnoses(&read(&directory().join(format!("{name}.jsonl.zst")))).remove(0);
+        assert_eq!(
+            (&*first.cause, first.broken_by.as_deref().unwrap_or_default()),
+            (*cause, *node),
+            "{name}: {}",
+            first.summary
+        );
+    }
+    assert_eq!(histories(&directory()).len(), TRUTH.len());
+}
+
+fn overlap<T: Ord>(one: Option<(T, T)>, other: Option<(T, T)>) -> bool {
+    one.zip(other).is_some_and(|(a, b)| a.0 <= b.1 && b.0 <= a.1)
+}
+
+/// Returns the diagnosis with all evidence that `weak` contradicts. Other anomalies than lost writes
+/// change with the probes, so any diagnosis of the run may stand for those.
+fn contradicted<'a>(weak: &Diagnosis, all: &'a [Diagnosis]) -> Option<&'a Diagnosis> {
+    let cause = weak.known_cause().filter(|_| weak.basis != Basis::Unknown)?;
+    let agrees = |it: &Diagnosis| it.known_cause().is_some_and(|it| it.is_within(cause));
+    if weak.lost_writes == 0 {
+        return all.first().filter(|_| !all.iter().any(agrees));
+    }
+    all.iter().find(|it| {
+        it.partition == weak.partition
+            && overlap(it.offsets, weak.offsets)
+            && overlap(it.acknowledged_ns, weak.acknowledged_ns)
+            && !agrees(it)
+    })
+}
+
+#[test]
+fn less_evidence_gives_the_same_cause_an_ancestor_or_none() {
+    let seed = env::var("HIGHWATER_TEST_SEED").map_or(1, |it| it.parse().unwrap());
+    let directory = env::var_os("HIGHWATER_RECORDINGS").map_or_else(directory, PathBuf::from);
+    let (mut compared, mut wrong) = (0, Vec::new());
+    for path in histories(&directory) {
+        let mut history = read(&path);
+        let (all, probes) = (diagnoses(&history), history.probes.clone());
+        let decisions = history.decisions.clone();
+        for (has_decisions, share) in
+            [(false, 1.0), (false, 0.5), (false, 0.1), (true, 0.5), (true, 0.1)]
+        {
+            let mut random = ChaCha8Rng::seed_from_u64(seed);
+            history.probes = probes.iter().filter(|_| random.random_bool(share)).cloned().collect();
+            history.decisions = if has_decisions { decisions.clone() } else { Vec::new() };
+            for weak in diagnoses(&history) {
+                compared += usize::from(weak.basis != Basis::Unknown);
+                wrong.extend(contradicted(&weak, &all).map(|it| {
+                    let (path, extent) = (path.display(), weak.extent());
+                    format!(
+                        "{path}, decisions: {has_decisions}, {share} of the probes: {extent} has {} \
+                         instead of {}: {}",
+                        weak.cause, it.cause, weak.summary
+                    )
+                }));
+            }
+        }
+    }
+    println!("{compared} diagnoses were compared");
+    assert!(compared > 0 && wrong.is_empty(), "HIGHWATER_TEST_SEED={seed}: {wrong:#?}");
+}
