@@ -16,8 +16,8 @@ use crate::model::order::Orders;
 use crate::registry::{built_in, crashed};
 use crate::situations;
 use crate::stats::{self, PartitionStats, Readers};
-use crate::verdict::sentence::Sentence;
 use crate::verdict::lane_report::LaneReport;
+use crate::verdict::sentence::Sentence;
 use crate::verdict::stats::Stats;
 use crate::verdict::{Verdict, citations, event_times, exhaustive};
 

@@ -2,7 +2,7 @@
 
 use history::History;
 
-use crate::diagnosis::{Violation, violations_of};
+use crate::diagnosis::{DefectId, Violation, violations_of};
 use crate::judging::judge_exhaustively;
 use crate::verdict::{Example, Verdict};
 
@@ -13,7 +13,7 @@ use crate::verdict::{Example, Verdict};
 pub fn violations(
     history: &History,
     stored: &Verdict,
-    identify: impl Fn(&str, &Example) -> Option<String>,
+    identify: impl Fn(&str, &Example) -> Option<DefectId>,
 ) -> Vec<Violation> {
     violations_of(history, &judge_exhaustively(history), stored, identify)
 }

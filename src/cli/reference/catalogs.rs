@@ -94,13 +94,15 @@ pub(super) fn causes() -> String {
     let rows = Cause::ALL.iter().map(|cause| {
         let id = cause.id();
         let mark = if issues.contains(&format!("signature = \"{id}\"")) { " *" } else { "" };
-        [format!("`{id}`{mark}"), cause.meaning().to_owned()]
+        let parent = cause.spec().parent.map(|it| format!("`{it}`")).unwrap_or_default();
+        [format!("`{id}`{mark}"), cause.meaning().to_owned(), parent]
     });
     format!(
         "# Causes\n\nThe causes that [`highwater explain`](../explain.md) can name. Their ids are \
          stable. Those marked * match a current or fixed [defect in Apache Kafka](../findings.md), \
-         which `highwater nightly known-issues` lists.\n\n{}",
-        table(["cause", "meaning"], rows)
+         which `highwater nightly known-issues` lists. A [parent](../explain.md#general-and-specific-causes) is \
+         named if the evidence does not decide among its children.\n\n{}",
+        table(["cause", "meaning", "parent"], rows)
     )
 }
 

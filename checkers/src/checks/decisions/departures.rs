@@ -8,8 +8,8 @@ use history::{Effect, History};
 
 use super::rule::Rule;
 use crate::checks::findings::Findings;
+use crate::model::decisions::Departure;
 use crate::model::decisions::state::{State, describe_decision};
-use crate::model::decisions::{Departure, node_of};
 use crate::model::order::Orders;
 
 /// The exit code after SIGKILL.
@@ -58,7 +58,7 @@ pub(super) fn check(orders: &Orders<'_>, history: &History, findings: &mut Findi
 /// Returns the event that reports the crash of the process which `departure` replaces.
 fn crash_before(history: &History, departure: &Departure<'_>) -> Option<u64> {
     let (from, to, node) =
-        (departure.predecessor?, departure.at, node_of(history, departure.broker));
+        (departure.predecessor?, departure.at, history.brokers.name(departure.broker));
     let mut faults = history.faults().possible().filter(|fault| {
         fault.overlaps(from.earliest_ns, to.latest_ns)
             && (fault.nodes().is_empty() || fault.nodes().contains(&node))

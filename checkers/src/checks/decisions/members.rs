@@ -16,7 +16,6 @@ use history::{History, OnDisk};
 
 use super::rule::example;
 use crate::checks::findings::Findings;
-use crate::model::decisions::node_of;
 use crate::model::decisions::partition::{Membership, PartitionRecord};
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Periods, Permissions, Subject};
@@ -68,7 +67,7 @@ impl<'a> Evidence<'a> {
         let brokers: BTreeSet<i32> =
             record.states.iter().flat_map(|it| it.value.members()).collect();
         for broker in brokers {
-            let (partition, node) = (log.name, &node_of(self.history, broker));
+            let (partition, node) = (log.name, &self.history.brokers.name(broker));
             let periods = self.permissions.periods(&acts, Subject::Replica { partition, node });
             let probes = log.probes_from(0).filter(|(own, _)| own == node).map(|(_, it)| LogEnd {
                 offset: it.state.log_end,

@@ -1,10 +1,8 @@
 //! Names defects, and decides whether two failures are the same one.
 //!
-//! | relation | admits | used by |
-//! |---|---|---|
-//! | [`covers`](DefectId::covers) | the same ID, and the other names of that defect | known issues, scenarios |
-//! | [`reproduces`](DefectId::reproduces) | also what only the timing or the evidence of a run changes | `replay`, `shrink`, `bisect` |
-//! | [`variants`](DefectId::variants) | the causes among which only the moment of an election decides | findings, and their acceptance in one cell |
+//! Causes are the same by one relation, that of [a parent](crate::diagnosis::causes) to its children. An
+//! ID that a user writes [covers](DefectId::covers) its descendants. An ID that a run has given is also
+//! [reproduced](DefectId::reproduces) by its ancestors, because another run can have less evidence.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;
@@ -15,19 +13,13 @@ use std::ops::Deref;
 use serde::{Deserialize, Serialize};
 
 use crate::Class;
-use crate::diagnosis::causes::{Cause, family_of};
+use crate::diagnosis::causes::{Cause, Replay, family_of};
 use crate::diagnosis::finding::Diagnosis;
 use crate::lanes::LaneSignature;
 use crate::verdict::anomaly::AnomalyKind;
 
 /// The start of the ID of a crash, which continues with its exception and stack frames.
 pub const CRASH_PREFIX: &str = "crash:";
-
-/// The causes among which only the moment of an election decides.
-const VARIANTS: [&[Cause]; 2] = [
-    &[Cause::AcksOneIsolatedLeader, Cause::AcksOnePausedLeader, Cause::AcksOneFailoverRace],
-    &[Cause::IsrMemberLackedRecords, Cause::ElrMemberLackedRecords],
-];
 
 /// An ID by which a finding, a known issue or a scenario refers to a defect. It is stored, compared
 /// and ordered as its text.
@@ -101,33 +93,10 @@ impl DefectId {
             || ["scenario.recovery", "nodes.keep-running"].contains(&id.as_str()))
     }
 
-    /// Iterates over the other causes that this one becomes if an election comes earlier or later.
-    pub fn variants(&self) -> impl Iterator<Item = Cause> + use<> {
-        let own = self.cause();
-        let sets = VARIANTS.into_iter().filter(move |it| own.is_some_and(|own| it.contains(&own)));
-        sets.flatten().copied().filter(move |it| Some(*it) != own)
-    }
-
-    /// Returns true for a cause that blames a leader without committed records, and neither a fault
-    /// nor a config. A missed sample changes which of them is diagnosed.
-    pub fn is_bad_leader(&self) -> bool {
-        matches!(
-            self.cause(),
-            Some(
-                Cause::AckNotCommitted
-                    | Cause::ElectionNoEligibleReplica
-                    | Cause::ElectionOutsideIsr
-                    | Cause::ElrMemberLackedRecords
-                    | Cause::IsrMemberLackedRecords
-                    | Cause::IsrMemberLostRecords
-            )
-        )
-    }
-
     /// Returns true if a failure with the ID `found` is this defect.
     pub fn covers(&self, found: &Self) -> bool {
         match (self, found) {
-            (Self::Cause(cause), Self::Lane(_)) => found.cause() == Some(*cause),
+            (Self::Cause(cause), _) => found.cause().is_some_and(|it| it.is_within(*cause)),
             (Self::Other(former), Self::Lane(id)) => LaneSignature::replaces(id, former),
             (Self::Other(family), Self::Cause(cause)) => family_of(cause.id()) == family,
             _ => self == found,
@@ -140,11 +109,12 @@ impl DefectId {
         self.covers(found)
             || match (self.cause(), found.cause(), self, found) {
                 (Some(own), Some(its), ..) => {
-                    family_of(own.id()) == family_of(its.id())
-                        || own.is_related_to(its)
-                        || (own.spec().replay == super::super::causes::Replay::UncleanElection
-                            && its == Cause::UncleanElection)
-                        || self.variants().any(|it| it == its)
+                    // `replay` stands in for an election outside the ISR with an unclean one.
+                    let is_substitute = (own.spec().replay, its)
+                        == (Replay::UncleanElection, Cause::UncleanElection);
+                    own.is_related_to(its)
+                        || is_substitute
+                        || family_of(own.id()) == family_of(its.id())
                 }
                 (None, None, Self::Lane(own), Self::Lane(its)) => {
                     rule(own).is_some_and(|it| Some(it) == rule(its))
@@ -298,8 +268,12 @@ mod tests {
             ("acks-1.isolated-leader", "acks-1.failover-race", false, true),
             ("election.outside-isr", "unclean-election", false, true),
             ("unclean-election", "election.outside-isr", false, false),
-            ("isr.member-lacked-records", "elr.member-lacked-records", false, true),
-            ("isr.member-lacked-records", "isr.member-lost-records", false, true),
+            ("isr.member-lacked-records", "elr.member-lacked-records", true, true),
+            ("ack.not-committed", "isr.member-lacked-records", false, true),
+            ("ack.not-committed", "isr.joined-without-records", false, false),
+            ("unclean-election", "leader.lacked-records", false, true),
+            ("unclean-election", "replication.lost-records", false, false),
+            ("isr.member-lacked-records", "isr.member-lost-records", true, true),
             ("elr.interrupted-start", "elr.missing-log-elected", false, false),
             ("transaction.skipped-marker", "lane.hidden-record.skipped-marker", true, true),
             ("lane.hidden-record.skipped-marker", "transaction.skipped-marker", false, true),

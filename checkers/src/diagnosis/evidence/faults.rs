@@ -18,6 +18,11 @@ pub(in crate::diagnosis) fn broker_id(node: &str) -> Option<i32> {
     node.strip_prefix('n')?.parse().ok()
 }
 
+/// Returns the ID of the broker on `node` of a run.
+pub(in crate::diagnosis) fn broker_on(history: &History, node: &str) -> Option<i32> {
+    history.brokers.id(node).or_else(|| broker_id(node))
+}
+
 /// Returns the faults that were, or may have been, injected, in the order of their requests.
 pub fn faults(history: &History) -> Vec<&Fault> {
     history.faults().possible().filter(|fault| fault.injection.is_some()).collect()

@@ -19,12 +19,12 @@ use history::{At, History, NodeEvent, NodeLogValue, OnDisk, Probe};
 
 use super::probes::{epoch_at, epoch_in, leaderless_epochs, recreated_name};
 use crate::diagnosis::finding::facts::{Fact, Statement};
+use crate::model::compaction::may_rewrite;
+use crate::model::decisions::Decisions;
 use crate::model::decisions::partition::PartitionRecord;
 use crate::model::decisions::state::State;
-use crate::model::decisions::{Decisions, node_of};
 use crate::model::downtime::Downtime;
 use crate::model::replicas::{MAX_LOG_DELAY_NS, ReplicatedLog, replicated_logs};
-use crate::model::compaction::may_rewrite;
 use crate::model::timeline::{Claim, Timelines};
 
 /// The timelines of a run. Each is built on its first use.
@@ -162,7 +162,7 @@ impl<'a> Timeline<'a> {
             self.leaderless.remove(&epoch);
             terms.entry(epoch).or_insert_with(|| Term {
                 epoch,
-                leader: Some(node_of(self.history, leader)),
+                leader: Some(self.history.brokers.name(leader)),
                 not_before_ns: state.at.earliest_ns,
                 seen_ns: state.at.latest_ns,
                 decided: before.map(|before| (before, state)),

@@ -1,6 +1,7 @@
 mod applications;
 mod late_requests;
 mod recorded;
+mod timelines;
 mod transactions;
 
 use std::ops::Range;

@@ -2,7 +2,7 @@
 //!
 //! `tests/causes/` has `NAME.jsonl.zst` for each row of [`TRUTH`]: the scenario of a seeded bug, a run of
 //! Kafka 4.4.0 without one of its safety checks, or a run with unclean elections on a starved host.
-//! `reduce.py` there has kept one partition of each run. `HIGHWATER_RECORDINGS` names a directory of other
+//! `keep_partition.py` there has kept one partition of each run. `HIGHWATER_RECORDINGS` names a directory of other
 //! histories, for the second test.
 
 use std::collections::BTreeSet;

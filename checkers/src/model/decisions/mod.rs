@@ -15,8 +15,8 @@ pub(crate) mod state;
 
 use std::collections::BTreeMap;
 
+use history::internal::METADATA_PARTITION;
 use history::internal::decision::{DecisionValue, GapReason};
-use history::internal::{METADATA_PARTITION, NodeName};
 use history::{At, Effect, History};
 
 use self::partition::PartitionRecord;
@@ -123,18 +123,10 @@ impl<'a> Decisions<'a> {
     }
 }
 
-/// Returns the name of the node with this broker or controller ID.
-pub(crate) fn node_of(history: &History, id: i32) -> String {
-    history
-        .brokers
-        .node(id)
-        .map_or_else(|| NodeName::new(id.cast_unsigned()).to_string(), str::to_owned)
-}
-
 /// Returns the index of the first fault that destroyed synced metadata of a voter. A controller that
 /// is replaced leaves the voters instead.
 fn first_damage(history: &History, controllers: &[i32]) -> Option<u64> {
-    let voters: Vec<String> = controllers.iter().map(|id| node_of(history, *id)).collect();
+    let voters: Vec<String> = controllers.iter().map(|id| history.brokers.name(*id)).collect();
     let damages = history.faults().possible().filter(|fault| {
         let is_corrupted = fault.has_any(&[Effect::ReplicaCorruption])
             && fault.targets.key.as_deref() == Some(METADATA_PARTITION);

@@ -7,7 +7,7 @@
 //! | a lost write without a cause | the same scenario, or the same cell and seed; with a lane's context, the same cell |
 //! | another failed lane that does not violate safety, or a check of conformance | that defect |
 //! | another liveness anomaly, or missing evidence | that anomaly and check, in a run with all the same kinds of fault and the same first root exception |
-//! | anything else | that defect in the same cell |
+//! | anything else | that defect in the same cell, also with [a more or less specific cause](is_same_defect) |
 //!
 //! Whatever a defect has reached needs no fingerprint, because [`decide`](crate::result::decide) sets
 //! it aside with that defect. A defect can also occur without the election that makes it lose records, so
@@ -144,12 +144,14 @@ impl Fingerprint {
             }
             None => {
                 let is_explained = finding.diagnosis().is_some() || has_mechanism(finding);
-                // Earlier releases named some causes of lanes after their signatures.
-                let has_former_name = has_mechanism(finding) && self.defect == finding.label();
-                (has_former_name || with_variants([finding.own_name()]).contains(&self.defect))
+                let is_former = has_former_name(finding) && self.defect == finding.label();
+                (is_former || is_same_defect(&self.defect, &finding.own_name()))
                     && (is_explained || finding.anomaly != LOST_WRITE)
             }
-            Some(label) => *label == finding.label() && names_of(finding).contains(&self.defect),
+            Some(label) => {
+                *label == finding.label()
+                    && names_of(finding).iter().any(|it| is_same_defect(it, &self.defect))
+            }
         };
         let has_faults = |own: &BTreeSet<String>| {
             // The empty set is a subset of all, but says nothing about runs with faults.
@@ -169,19 +171,35 @@ pub(super) fn has_mechanism(finding: &Finding) -> bool {
     finding.ids().any(DefectId::is_lane_mechanism)
 }
 
-/// Adds the variants of each of `names` after it.
-pub(super) fn with_variants(names: impl IntoIterator<Item = String>) -> Vec<String> {
-    let expand = |name: String| {
-        let cause = Cause::from_id(&name).map(DefectId::Cause);
-        let variants = cause.iter().flat_map(DefectId::variants).map(|it| it.to_string());
-        std::iter::once(name).chain(variants).collect::<Vec<_>>()
-    };
-    names.into_iter().flat_map(expand).collect()
+/// Returns true if two names can be diagnoses of one defect. A cause that names a mechanism needs its own
+/// evidence, and so equals only itself.
+pub(super) fn is_same_defect(one: &str, other: &str) -> bool {
+    let general = |name| Cause::from_id(name).filter(|_| !names_mechanism(name));
+    one == other || general(one).zip(general(other)).is_some_and(|(a, b)| a.is_related_to(b))
+}
+
+/// Iterates over `all`, without the causes that another one refines in the same cell. The specific cause
+/// covers the general one, which would also cover every other defect of its kind.
+pub(super) fn most_specific(all: &BTreeSet<Fingerprint>) -> impl Iterator<Item = &Fingerprint> {
+    let cause = |it: &Fingerprint| it.cause().and_then(DefectId::cause);
+    all.iter().filter(move |general| {
+        !all.iter().any(|it| {
+            (&it.cell, &it.configs) == (&general.cell, &general.configs)
+                && is_same_defect(&it.defect, &general.defect)
+                && cause(it).zip(cause(general)).is_some_and(|(a, b)| a != b && a.is_within(b))
+        })
+    })
+}
+
+/// Returns true if earlier releases had no cause for `finding`, and named it after its anomaly or check.
+fn has_former_name(finding: &Finding) -> bool {
+    let is_rule = finding.diagnosis().and_then(DefectId::cause).is_some_and(Cause::is_rule);
+    has_mechanism(finding) || (is_rule && is_precursor(&finding.anomaly))
 }
 
 /// Returns the names under which a ledger may have `finding`, the closest first.
 pub(super) fn names_of(finding: &Finding) -> Vec<String> {
-    [own_names(finding), with_variants([finding.defect()])].concat()
+    [own_names(finding), vec![finding.defect()]].concat()
 }
 
 /// Like [`names_of`], without a defect that only lists `finding`. Earlier releases named a defect after
@@ -191,7 +209,8 @@ pub(super) fn own_names(finding: &Finding) -> Vec<String> {
     let lead = finding.reached_by.clone().or_else(|| (!is_own).then(|| finding.defect()));
     let former =
         (finding.is_of_lane() || finding.cause_or_crash().is_none()).then(|| finding.label());
-    with_variants(lead.into_iter().chain(former).chain([finding.own_name()]))
+    let undiagnosed = has_former_name(finding).then(|| finding.label());
+    lead.into_iter().chain(former).chain([finding.own_name()]).chain(undiagnosed).collect()
 }
 
 impl fmt::Display for Fingerprint {

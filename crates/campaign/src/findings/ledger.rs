@@ -9,14 +9,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Class;
 use checkers::internal::LaneSignature;
-use checkers::internal::diagnosis::{DefectId, Identified, are_related};
+use checkers::internal::diagnosis::{Identified, are_related};
 use cluster::no_such;
 use rand::RngExt as _;
 use rig::internal::process::exit::Failure;
 use serde::{Deserialize, Serialize};
 use workloads::rng::stream;
 
-use super::fingerprint::{Fingerprint, Run, has_mechanism, names_of, own_names, with_variants};
+use super::fingerprint::{
+    Fingerprint, Run, has_mechanism, is_same_defect, most_specific, names_of, own_names,
+};
 use super::life::{Acceptance, Example, Stamp, State, Tracked};
 use crate::known::{Issue, names_mechanism};
 use crate::result::{Finding, LOST_WRITE, Outcome, Rate, Release};
@@ -59,7 +61,9 @@ impl Ledger {
             let is_own = |it: &Tracked, name| it.system == system && is_named(it, name);
             names.iter().find_map(|name| self.findings.iter().position(|it| is_own(it, name)))
         };
-        find(Tracked::has_name).or_else(|| find(Tracked::has_precursor))
+        find(Tracked::has_name)
+            .or_else(|| find(Tracked::has_relative))
+            .or_else(|| find(Tracked::has_precursor))
     }
 
     /// Returns the name under which `finding` is reported, which differs after a merge.
@@ -109,7 +113,7 @@ impl Ledger {
         let own = self.findings.iter().filter(|it| it.system == system);
         let own = own.filter(|it| !is_regression || it.was_accepted_in(run.cell, build));
         let acceptances = own.filter_map(|it| it.acceptance_on(tonight.day()));
-        acceptances.flat_map(|it| &it.fingerprints).any(|it| it.covers(finding, run))
+        acceptances.flat_map(|it| most_specific(&it.fingerprints)).any(|it| it.covers(finding, run))
     }
 
     /// Returns true if another passing run of `cell` would help to show that a finding is fixed.
@@ -207,10 +211,11 @@ impl Ledger {
             self.findings[position].merged.insert(name.clone());
             Some(position)
         });
-        // An earlier release may have named it after a lane's signature. Its symptoms name its
-        // cause.
-        if let Some(position) = position.filter(|_| has_mechanism(finding))
-            && self.position_of(system, std::slice::from_ref(&name)).is_none()
+        // It may be there under a related cause, or under the name of an earlier release. Its symptoms
+        // name its own cause.
+        if let Some(position) =
+            position.filter(|_| has_mechanism(finding) || finding.diagnosis().is_some())
+            && self.of(system, &name).is_none()
         {
             self.findings[position].merged.insert(name.clone());
         }
@@ -258,7 +263,7 @@ impl Ledger {
 
     /// Merges the finding at `position` and that of the defect `name` into the older of the two.
     fn join(&mut self, system: &str, position: usize, name: String) {
-        let other = self.position_of(system, &with_variants([name])).unwrap_or(position);
+        let other = self.position_of(system, &[name]).unwrap_or(position);
         let (older, newer) = (position.min(other), position.max(other));
         let may_include = |a: usize, b: usize| self.findings[a].may_include(&self.findings[b].name);
         if older != newer && may_include(older, newer) && may_include(newer, older) {
@@ -365,24 +370,24 @@ impl Tracked {
         self.id == id || self.merged.iter().any(|name| id_of(&self.system, name) == id)
     }
 
+    /// Returns true if the cause `name` can be another diagnosis of one that the finding has had.
+    fn has_relative(&self, name: &str) -> bool {
+        let mut causes = most_specific(&self.fingerprints).filter_map(Fingerprint::cause);
+        !self.separate.contains(name) && causes.any(|it| is_same_defect(it, name))
+    }
+
     fn has_precursor(&self, name: &str) -> bool {
         !self.separate.contains(name)
             && self.fingerprints.iter().any(|it| it.is_precursor && it.defect == name)
     }
 
     /// Returns true if nothing but the samples and the timing of a run in `cell` distinguishes
-    /// `finding` from this one. Two causes must both blame a bad leader, and a cause that names a
-    /// mechanism resembles nothing.
+    /// `finding` from this one, and at least one of them has no cause. A cause that names a mechanism
+    /// resembles nothing.
     fn resembles(&self, finding: &Finding, cell: &str) -> bool {
-        let mut causes = self.fingerprints.iter().filter_map(Fingerprint::cause);
-        let is_alike = match finding.diagnosis() {
-            Some(own) if names_mechanism(own) => false,
-            Some(own) if causes.clone().next().is_some() => {
-                own.is_bad_leader() && causes.any(DefectId::is_bad_leader)
-            }
-            _ => self.anomalies.iter().any(|it| are_related(it, &finding.anomaly)),
-        };
-        is_alike
+        let has_cause = self.fingerprints.iter().any(|it| it.cause().is_some());
+        finding.diagnosis().is_none_or(|own| !has_cause && !names_mechanism(own))
+            && self.anomalies.iter().any(|it| are_related(it, &finding.anomaly))
             && finding.violates_safety()
             && !(has_mechanism(finding) || names_mechanism(&self.name))
             && self.fingerprints.iter().any(|it| it.cell.as_deref() == Some(cell))
@@ -402,7 +407,8 @@ impl Tracked {
             Some(issue)
         };
         let applies = |it: &&Fingerprint| cell.zip(it.cell.as_deref()).is_none_or(|(a, b)| a == b);
-        let mut issues = fingerprints.iter().filter(applies).filter_map(issue).collect::<Vec<_>>();
+        let mut issues =
+            most_specific(fingerprints).filter(applies).filter_map(issue).collect::<Vec<_>>();
         issues.dedup();
         issues
     }

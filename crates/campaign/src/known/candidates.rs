@@ -71,7 +71,9 @@ fn diagnosed<'a>(findings: &'a [Finding], anomaly: &str, cause: &str) -> Option<
     let own: Vec<_> = findings.iter().filter(|it| it.anomaly == anomaly).collect();
     match own[..] {
         [only] if only.is_of_lane() || only.is_crash() => Some(only),
-        _ => own.into_iter().find(|it| it.cause_or_crash().is_some_and(|it| it == cause) || it.own_name() == cause),
+        _ => own
+            .into_iter()
+            .find(|it| it.cause_or_crash().is_some_and(|it| it == cause) || it.own_name() == cause),
     }
 }
 

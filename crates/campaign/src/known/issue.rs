@@ -132,10 +132,12 @@ impl Issue {
     }
 
     /// Iterates over the IDs of `finding` that an issue may name. A diagnosed cause replaces the check
-    /// id, except in a lane. A crash has no cause, so its check id identifies it too.
+    /// id, except in a lane, or if it names only the rule that the check tests. A crash has no cause, so its
+    /// check id identifies it too.
     fn ids_of(finding: &Finding) -> impl Iterator<Item = &DefectId> {
         let keeps_check = finding.is_of_lane()
             || finding.is_crash()
+            || finding.cause_or_crash().and_then(DefectId::cause).is_some_and(Cause::is_rule)
             || finding.cause_or_crash() == Some(&DefectId::Cause(Cause::ScramUserLostAfterRestart));
         finding
             .ids()

@@ -24,6 +24,8 @@ const SCENARIO: &str = "kafka scenario calm";
 /// A cause that names a mechanism, which `a.b` does not.
 const MECHANISM: &str = "elr.interrupted-start";
 const ISR: &str = "isr.member-lacked-records";
+const UNCLEAN: &str = "unclean-election";
+const ANY_LEADER: &str = "leader.lacked-records";
 
 struct Nights {
     results: tempfile::TempDir,
@@ -256,6 +258,13 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
         (loss("kafka a", ISR), loss("kafka a", "elr.member-lacked-records"), true),
         (loss("kafka a", ISR), loss("kafka b", "elr.member-lacked-records"), false),
         (loss("kafka a", ISR), loss("kafka a", "election.outside-isr"), false),
+        (loss("kafka a", UNCLEAN), loss("kafka a", ANY_LEADER), true),
+        (loss("kafka a", UNCLEAN), loss("kafka a", "replication.lost-records"), false),
+        (loss("kafka a", "ack.not-committed"), loss("kafka a", "leader.hw-passed-member"), false),
+        (loss("kafka a", "acks-1.paused-leader"), loss("kafka a", "acks-1.failover-race"), true),
+        (loss("kafka a", "isr.delayed-expansion"), loss("kafka a", ISR), false),
+        (duplicate(1, "isr-invalid"), entry("kafka a", caused_by(ISR, &["isr-invalid"])), true),
+        (duplicate(1, "isr-invalid"), entry("kafka a", caused_by(ISR, &["lost-write"])), false),
         (duplicate(1, "duplicate"), duplicate(2, "duplicate/lane.duplicate-record.moved"), true),
         (duplicate(1, "duplicate"), elsewhere(duplicate(1, "duplicate")), false),
         (
@@ -281,6 +290,17 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
             assert_eq!(nights.run("1", vec![later]).status, expected, "case {case}");
             assert_eq!(nights.posted[1], usize::from(!is_covered), "case {case}");
         }
+    }
+}
+
+#[test]
+fn general_cause_beside_a_specific_one_accepts_no_other_defect() {
+    for (cause, expected) in [(ANY_LEADER, Status::Passed), (ISR, Status::Failed)] {
+        let mut nights = Nights::new("");
+        let first = nights.run("1", vec![loss("kafka a", ANY_LEADER), loss("kafka a", UNCLEAN)]);
+        assert_eq!(first.findings.len(), 1);
+        nights.accept(first.findings[0].id.as_ref().unwrap(), "2026-12-31");
+        assert_eq!(nights.run("1", vec![loss("kafka a", cause)]).status, expected, "{cause}");
     }
 }
 
@@ -422,8 +442,9 @@ fn split_defect_is_new_although_its_finding_was_accepted() {
 fn defects_of_one_cell_are_one_finding_only_if_samples_or_timing_can_explain_the_difference() {
     let alone = |cell, anomaly| entry(cell, record(&[anomaly]));
     let findings = |first, second| Nights::new("").run("1", vec![first, second]).findings.len();
-    assert_eq!(findings(loss("kafka a", ISR), loss("kafka a", "election.outside-isr")), 1);
-    assert_eq!(findings(loss("kafka a", ISR), loss("kafka b", "election.outside-isr")), 2);
+    assert_eq!(findings(loss("kafka a", ISR), loss("kafka a", "ack.not-committed")), 1);
+    assert_eq!(findings(loss("kafka a", "ack.not-committed"), loss("kafka b", ISR)), 1);
+    assert_eq!(findings(loss("kafka a", ISR), loss("kafka a", "election.outside-isr")), 2);
     assert_eq!(findings(loss("kafka a", ISR), loss("kafka a", "disk.unsynced-data-lost")), 2);
     assert_eq!(findings(loss("kafka a", ISR), alone("kafka a", "isr-invalid")), 1);
     assert_eq!(findings(loss("kafka a", MECHANISM), alone("kafka a", "isr-invalid")), 2);

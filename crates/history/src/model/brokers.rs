@@ -42,6 +42,12 @@ impl Brokers {
         self.nodes(id).next().filter(|_| self.nodes(id).count() == 1)
     }
 
+    /// Returns the name of the node with this broker or controller ID, which is its number by default.
+    #[doc(hidden)]
+    pub fn name(&self, id: i32) -> String {
+        self.node(id).map_or_else(|| NodeName::new(id.cast_unsigned()).to_string(), str::to_owned)
+    }
+
     pub fn id(&self, node: &str) -> Option<i32> {
         self.nodes.iter().find(|(_, nodes)| nodes.contains(node)).map(|(id, _)| *id)
     }

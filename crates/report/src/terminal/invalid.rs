@@ -51,7 +51,9 @@ pub(super) fn invalid_summary(
         });
     text.extend(if leading.is_some() { [of_cause, other] } else { [other, of_cause] });
     text.push('\n');
-    text += &list_row("other causes", causes.iter().skip(1).map(|it| it[0].cause.clone()));
+    let mut named = BTreeSet::new();
+    let others = causes.iter().filter(|it| named.insert(&it[0].cause)).skip(1);
+    text += &list_row("other causes", others.map(|it| it[0].cause.clone()));
     for (label, valid) in [
         ("anomalies", Validity::False),
         ("inconclusive", Validity::Unknown),

@@ -7,9 +7,9 @@ use super::patterns::{Symptom, inferred};
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::faults::{DELIVERY_NS, Fault};
 use crate::diagnosis::finding::Conclusion;
+use crate::model::decisions::Decisions;
 use crate::model::decisions::partition::Membership;
 use crate::model::decisions::state::State;
-use crate::model::decisions::{Decisions, node_of};
 
 impl Symptom<'_> {
     pub(in crate::diagnosis) fn member_after_unseen_min_isr(&self) -> Option<Conclusion> {
@@ -66,7 +66,7 @@ impl Symptom<'_> {
             decisions.of(history.probed.get(probe.key), history.probed.get(probe.topic_id))?;
         let memberships = record.memberships(probe.id);
         let membership = memberships.iter().rfind(|it| it.joined.at.latest_ns <= probe.asked_ns)?;
-        let leader = node_of(history, membership.joined.value.leader?);
+        let leader = history.brokers.name(membership.joined.value.leader?);
         let found = rules.find(|(fault, rule)| {
             rule.nodes().any(|node| node == leader) && explains(fault, membership, &record.states)
         });

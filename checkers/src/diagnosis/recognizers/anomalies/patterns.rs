@@ -17,10 +17,10 @@ use crate::diagnosis::evidence::faults::{Fault, has_restarted};
 use crate::diagnosis::evidence::probes::probes_of;
 use crate::diagnosis::finding::{Basis, Conclusion};
 use crate::lanes::LaneEvidence;
+use crate::model::compaction::tombstone_retention_ms;
 use crate::model::permissions::SETTLE_NS;
 use crate::model::replicas::MAX_LOG_DELAY_NS;
 use crate::model::starvation::stalled;
-use crate::model::compaction::tombstone_retention_ms;
 
 /// Where an anomaly occurred, in a lane or in any other traffic.
 #[derive(Default)]

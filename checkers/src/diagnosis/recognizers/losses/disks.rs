@@ -6,7 +6,7 @@ use history::internal::METADATA_PARTITION;
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::case::Case;
 use crate::diagnosis::evidence::course::{Course, Dropped};
-use crate::diagnosis::evidence::faults::{DISK_DAMAGE, broker_id};
+use crate::diagnosis::evidence::faults::{DISK_DAMAGE, broker_on};
 use crate::diagnosis::finding::{Basis, Conclusion};
 use crate::diagnosis::recognizers::replication::elections::{may_be_unclean, precedes_disk};
 
@@ -31,7 +31,7 @@ fn needed_no_join(case: &Case, dropped: &Dropped<'_>) -> bool {
     let damage = |node| case.faults_on(Some(node), DISK_DAMAGE).last();
     let was_member = || {
         let node = failover.new_leader.as_deref()?;
-        let (id, damaged) = (history.brokers.id(node).or_else(|| broker_id(node))?, damage(node)?);
+        let (id, damaged) = (broker_on(history, node)?, damage(node)?);
         dropped.holders().find(|it| {
             it.leads
                 && it.index < damaged.heal_requested.map_or(u64::MAX, |it| it.index)

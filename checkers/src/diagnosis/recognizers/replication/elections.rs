@@ -12,11 +12,10 @@ use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::case::{Acks, Case};
 use crate::diagnosis::evidence::course::Dropped;
 use crate::diagnosis::evidence::failover::Replication;
-use crate::diagnosis::evidence::faults::{DISK_DAMAGE, broker_id};
+use crate::diagnosis::evidence::faults::{DISK_DAMAGE, broker_on};
 use crate::diagnosis::evidence::probes::epoch_in;
 use crate::diagnosis::finding::facts::Standing;
 use crate::diagnosis::finding::{Basis, Conclusion, node_list};
-use crate::model::decisions::node_of;
 use crate::model::decisions::state::ElectionKind;
 
 /// Whether the first leader without the record came from the ISR or the ELR.
@@ -195,7 +194,7 @@ fn of_member(case: &Case, dropped: &Dropped<'_>, exposure: &Exposure<'_>) -> Opt
         return None;
     }
     let node = by.leader.as_deref()?;
-    let id = timeline.history.brokers.id(node).or_else(|| broker_id(node))?;
+    let id = broker_on(timeline.history, node)?;
     let lack =
         Lack { from_ns: by.not_before_ns, to_ns: by.seen_ns, followed: by.epoch - 1, index: None };
     let decided = Member { exposure, node, id, lack }.explain();
@@ -249,7 +248,7 @@ fn untruncated(case: &Case, dropped: &Dropped<'_>, id: i32, kept: i32) -> Option
         let joined = memberships
             .iter()
             .find(|it| it.is_in_isr && epochs.contains(&it.joined.value.leader_epoch))?;
-        Some(node_of(timeline.history, joined.joined.value.leader?))
+        Some(timeline.history.brokers.name(joined.joined.value.leader?))
     };
     let (leader, node) = (appended.or_else(joined)?, case.new_leader());
     let text = format!(

@@ -10,7 +10,6 @@ use super::exposure::{Exposed, Exposure, blame_controller};
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::faults::{DELIVERY_NS, has_restarted};
 use crate::diagnosis::finding::{Basis, Conclusion, node_list};
-use crate::model::decisions::node_of;
 use crate::model::decisions::state::State;
 use crate::model::replicas::MAX_LOG_DELAY_NS;
 
@@ -118,7 +117,7 @@ impl Member<'_> {
             return None;
         }
         let lack = self.lacked_since(joined.at.earliest_ns, joined.value.leader_epoch)?;
-        let leader = node_of(timeline.history, joined.value.leader?);
+        let leader = timeline.history.brokers.name(joined.value.leader?);
         let text = format!(
             "Leader {leader} had {node} added to the ISR although {node} lacked {records}, which had \
              already been committed."
@@ -160,7 +159,7 @@ impl Member<'_> {
     /// Returns true if broker `id` is known to have had the record before `state`.
     fn was_held_by(&self, id: i32, state: &State<'_>) -> bool {
         let Exposure { timeline, offset, epochs, .. } = self.exposure;
-        let node = node_of(timeline.history, id);
+        let node = timeline.history.brokers.name(id);
         let mut terms = timeline.terms.iter().filter(|it| epochs.contains(&it.epoch));
         terms.any(|it| it.leader.as_ref() == Some(&node) && it.epoch <= state.value.leader_epoch)
             || timeline.probes_of(&node).any(|it| {
@@ -199,7 +198,7 @@ impl Member<'_> {
         // Several leaders can have exposed the record. The first one had it before the others.
         let mut leaders = states.iter().filter_map(|it| it.value.leader);
         let first = leaders.next()?;
-        let leader = leaders.all(|it| it == first).then(|| node_of(timeline.history, first));
+        let leader = leaders.all(|it| it == first).then(|| timeline.history.brokers.name(first));
         let subject = leader.as_ref().map_or("A leader".to_owned(), |it| format!("Leader {it}"));
         let confirmation = exposure
             .confirmation()

@@ -14,7 +14,6 @@ use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::timeline::Timeline;
 use crate::diagnosis::finding::facts::Records;
 use crate::diagnosis::finding::{Basis, Conclusion, node_list};
-use crate::model::decisions::node_of;
 use crate::model::replicas::Sample;
 use crate::model::timeline::{Claim, Source};
 use crate::verdict::anomaly::AnomalyKind;
@@ -176,7 +175,7 @@ fn below_min_isr<'t>(timeline: &'t Timeline<'t>, claim: &Claim<'_>) -> Option<Co
         Some(_) => (Cause::LeaderCommittedBelowMinIsr, "committed"),
         None => (Cause::LeaderDidNotWait, exposure.kind.verb()),
     };
-    let leader = node_of(timeline.history, state.value.leader?);
+    let leader = timeline.history.brokers.name(state.value.leader?);
     let text = format!(
         "Leader {leader} {verb} {} while the ISR {} was smaller than min.insync.replicas={}.",
         exposure.records,

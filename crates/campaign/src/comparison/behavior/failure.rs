@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use checkers::internal::diagnosis::Identified;
 use checkers::internal::diagnosis::causes::family_of;
+use checkers::internal::diagnosis::{Cause, Identified};
 
 use super::cell::{Cell, Field};
 use crate::result::{Finding, LOST_WRITE, RecordCounts};
@@ -19,11 +19,20 @@ pub(super) struct Failed {
 }
 
 impl Failed {
-    fn causes(&self) -> String {
-        let causes = self.findings.iter().filter_map(|it| {
-            it.diagnosis()
-                .map(|id| family_of(id))
-                .or_else(|| (it.anomaly == LOST_WRITE).then_some("unknown"))
+    fn diagnosed(&self) -> impl Iterator<Item = Cause> {
+        self.findings.iter().filter_map(|it| it.diagnosis()?.cause())
+    }
+
+    /// Lists its causes. One that the `other` run has only in a more general form gets that name.
+    fn causes(&self, other: &Self) -> String {
+        let generalized = |own: Cause| {
+            let named =
+                |it: &Cause| self.diagnosed().chain(other.diagnosed()).any(|other| other == *it);
+            family_of(own.lineage().filter(named).last().unwrap_or(own).id())
+        };
+        let causes = self.findings.iter().filter_map(|it| match it.diagnosis() {
+            Some(id) => Some(id.cause().map_or(id.as_str(), generalized)),
+            None => (it.anomaly == LOST_WRITE).then_some("unknown"),
         });
         let causes = Vec::from_iter(causes.collect::<BTreeSet<_>>());
         if causes.is_empty() { "unknown".to_owned() } else { causes.join(", ") }
@@ -38,9 +47,10 @@ pub(super) fn cells(runs: &[Failed; 2], expect_the_same: bool, has_load: bool) -
     let expectation = |it: &Failed| if it.is_as_expected { "met" } else { "not met" }.to_owned();
     let ledger =
         |it: &Failed| format!("{} lost, {} unverified", it.records.lost, it.records.unverified);
+    let causes = || [runs[0].causes(&runs[1]), runs[1].causes(&runs[0])].map(Some);
     let cells = [
         expect_the_same.then(|| cell(Field::Expectation, expectation)),
-        runs.iter().any(|it| !it.is_as_expected).then(|| cell(Field::Cause, Failed::causes)),
+        runs.iter().any(|it| !it.is_as_expected).then(|| Cell::new(None, Field::Cause, causes())),
         (!has_load).then(|| cell(Field::Ledger, ledger)),
     ];
     cells.into_iter().flatten().collect()
@@ -57,6 +67,21 @@ mod tests {
         let stored: [Field; 3] =
             serde_json::from_str(r#"["expectation", "cause", "ledger"]"#).unwrap();
         assert_eq!(stored, [Field::Expectation, Field::Cause, Field::Ledger]);
+    }
+
+    #[test]
+    fn cause_equals_its_ancestor_and_differs_from_its_sibling() {
+        let failed = |cause| Failed {
+            is_as_expected: false,
+            findings: vec![signed(LOST_WRITE, Some(cause))],
+            records: RecordCounts::default(),
+        };
+        for (other, is_different) in
+            [("isr.member-lacked-records", false), ("leader.hw-passed-member", true)]
+        {
+            let cells = cells(&["ack.not-committed", other].map(failed), false, true);
+            assert_eq!(cells[0].status == Status::Different, is_different, "{other}");
+        }
     }
 
     #[test]

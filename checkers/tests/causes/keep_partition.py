@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints a history of the queue workload with only one partition, and the faults of the whole run.
 
-Usage: reduce.py HISTORY PARTITION | zstd -19 >NAME.jsonl.zst
+Usage: keep_partition.py HISTORY PARTITION | zstd -19 >NAME.jsonl.zst
 """
 
 import json
