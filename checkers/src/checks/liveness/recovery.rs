@@ -68,7 +68,7 @@ fn check_summaries(history: &History, findings: &mut Findings) {
     match exemption(history, summary) {
         None => report(summary, "without any fault", findings),
         Some(exemption) if problems(summary).next().is_some() => {
-            findings.unknown(Class::Liveness, inconclusive(summary).then(exemption))
+            findings.unknown(Class::Liveness, inconclusive(summary).then(exemption));
         }
         Some(_) => {}
     }

@@ -1,8 +1,8 @@
 //! The causes that a diagnosis can name. `table.rs` has one entry for each, from which diagnoses,
 //! advice, candidate bugs, `replay` and the reference all take what they need.
 //!
-//! Causes form trees. A parent says only what its children have in common, so it is what a diagnosis
-//! names when it lacks the evidence to choose among them.
+//! Causes form trees. A parent says only what its children have in common, so it is what a
+//! diagnosis names when it lacks the evidence to choose among them.
 
 mod table;
 

@@ -1,8 +1,9 @@
 //! Names defects, and decides whether two failures are the same one.
 //!
-//! Causes are the same by one relation, that of [a parent](crate::diagnosis::causes) to its children. An
-//! ID that a user writes [covers](DefectId::covers) its descendants. An ID that a run has given is also
-//! [reproduced](DefectId::reproduces) by its ancestors, because another run can have less evidence.
+//! Causes are the same by one relation, that of [a parent](crate::diagnosis::causes) to its
+//! children. An ID that a user writes [covers](DefectId::covers) its descendants. An ID that a run
+//! has given is also [reproduced](DefectId::reproduces) by its ancestors, because another run can
+//! have less evidence.
 
 use std::borrow::Borrow;
 use std::cmp::Ordering;

@@ -122,7 +122,7 @@ impl<'a> Diagnosed<'a> {
         if verdict.broken().next().is_some() {
             let faults = &faults(history);
             with_partitions(history, |partitions| {
-                all.find_causes(Evidence { history, logs, faults, partitions }, verdict)
+                all.find_causes(Evidence { history, logs, faults, partitions }, verdict);
             });
         }
         all
@@ -201,8 +201,8 @@ impl<'a> Diagnosed<'a> {
         }
     }
 
-    /// Leaves out the partitions on which a known defect or a fault has broken the rules. Their other
-    /// violations are symptoms if that has reached them.
+    /// Leaves out the partitions on which a known defect or a fault has broken the rules. Their
+    /// other violations are symptoms if that has reached them.
     fn add_broken_rules(&mut self, partitions: &Partitions<'_>) {
         let cause_of = |it: &Occurrence<'_>| match &it.origin {
             Origin::Incident(at) => self.incidents[*at].diagnosis.known_cause(),

@@ -1,9 +1,10 @@
-//! Follows one record along its partition's timeline, from its append to the election that dropped it.
+//! Follows one record along its partition's timeline, from its append to the election that dropped
+//! it.
 //!
-//! An offset does not identify a record, because leaders reuse offsets. The record is therefore first
-//! placed in a leader epoch: the latest one whose leader can have appended at that offset between the
-//! send and its response. It is *dropped* by the first later leader whose log has no record of that
-//! epoch there, and *kept* if the last leader still has one.
+//! An offset does not identify a record, because leaders reuse offsets. The record is therefore
+//! first placed in a leader epoch: the latest one whose leader can have appended at that offset
+//! between the send and its response. It is *dropped* by the first later leader whose log has no
+//! record of that epoch there, and *kept* if the last leader still has one.
 
 use history::broker::Election as Logged;
 use history::{At, NodeEvent, NodeLogValue, Probe};
@@ -14,6 +15,9 @@ use super::losses::Loss;
 use super::probes::epoch_in;
 use super::timeline::{Term, Timeline};
 use crate::model::decisions::state::{Election, ElectionKind};
+
+/// The number of terms that are tried as the one that appended a record, to keep time linear.
+const MAX_WRITERS: usize = 32;
 
 /// What became of the first record of a loss.
 #[derive(Clone, Copy)]
@@ -41,16 +45,23 @@ pub(in crate::diagnosis) struct Dropped<'t> {
 impl<'t> Course<'t> {
     pub(in crate::diagnosis) fn of(timeline: &'t Timeline<'t>, loss: &Loss<'_>) -> Self {
         let Some((offset, _)) = loss.offsets else { return Self::Unknown };
-        let terms = timeline.terms.iter().rev();
+        let begun = timeline
+            .terms
+            .iter()
+            .rev()
+            .filter(|it| it.not_before_ns <= loss.first_acked_ns && it.start <= Some(offset));
+        let terms = begun.take(MAX_WRITERS);
         let mut writers: Vec<_> =
             terms.filter(|it| may_have_appended(timeline, it, loss, offset)).collect();
-        // Nothing refutes a term of which little is known, so that comes last unless it has such a record.
+        // Nothing refutes a term of which little is known, so that comes last unless it has such a
+        // record.
         let has_record =
             |term: &Term<'_>| timeline.caches().any(|it| it.epoch_at(offset) == Some(term.epoch));
         writers.sort_by_cached_key(|it| {
             (it.start.is_none() || it.leader.is_none()) && !has_record(it)
         });
-        // Without a sign of another record at the offset, an earlier term had only a failed attempt.
+        // Without a sign of another record at the offset, an earlier term had only a failed
+        // attempt.
         let is_replaced =
             loss.is_replaced || loss.reused_by.is_some() || loss.expected_with.is_some();
         let mut tried = writers.iter().take(if is_replaced { writers.len() } else { 1 });
@@ -78,22 +89,22 @@ impl<'t> Course<'t> {
     }
 }
 
+/// Returns false if the leader of `term` had left it or passed `offset` before the send, or had not
+/// reached that offset after the response.
 fn may_have_appended(
     timeline: &Timeline<'_>,
     term: &Term<'_>,
     loss: &Loss<'_>,
     offset: i64,
 ) -> bool {
-    if loss.first_acked_ns < term.not_before_ns || term.start > Some(offset) {
-        return false;
-    }
     let Some(leader) = &term.leader else { return true };
     let refutes = |probe: &Probe| {
         let (epoch, end) = (probe.state.leader_epoch, probe.state.log_end);
         if probe.answered_ns < loss.first_sent_ns {
             epoch > term.epoch || (epoch == term.epoch && probe.leads && offset < end)
         } else {
-            // A truncation to the start of an epoch removes its entry, so this one has never had a record.
+            // A truncation to the start of an epoch removes its entry, so this one has never had a
+            // record.
             let is_current =
                 probe.epochs.last().is_some_and(|it| it.0 == term.epoch && it.1 == end);
             loss.first_acked_ns <= probe.asked_ns
@@ -133,7 +144,8 @@ impl<'t> Dropped<'t> {
         offset: i64,
     ) -> Option<Self> {
         let has = |term: &Term<'_>| holds(timeline, term, written.epoch, offset);
-        // A leader may have lacked the record before its acknowledgement, if a later one had it again.
+        // A leader may have lacked the record before its acknowledgement, if a later one had it
+        // again.
         let later = timeline.after(written.epoch).iter();
         let mut before_ack = later.filter(|it| it.not_before_ns <= loss.first_acked_ns);
         let mut held = before_ack.rfind(|it| has(it) == Some(true)).unwrap_or(written);
@@ -170,7 +182,8 @@ impl<'t> Dropped<'t> {
         self.timeline.leaderless.range(between.clone()).count() == between.len() || is_adjacent()
     }
 
-    /// Returns the first decided election since `held` whose leader was no member, or else that of `by`.
+    /// Returns the first decided election since `held` whose leader was no member, or else that of
+    /// `by`.
     pub(in crate::diagnosis) fn election(&self) -> Option<(&'t Term<'t>, ElectionKind)> {
         let terms = self.timeline.after(self.held.epoch).iter();
         for term in terms.take_while(|it| it.epoch <= self.by.epoch) {
@@ -183,8 +196,9 @@ impl<'t> Dropped<'t> {
         None
     }
 
-    /// Returns the newest sample of the ISR before the election. Followers learn it from the controller,
-    /// also while the leader does not. Not every sample of a partition epoch has its ELR.
+    /// Returns the newest sample of the ISR before the election. Followers learn it from the
+    /// controller, also while the leader does not. Not every sample of a partition epoch has its
+    /// ELR.
     pub(in crate::diagnosis) fn last_sample(&self) -> Option<&'t Probe> {
         let probes = self.timeline.log.probes.iter().copied();
         let before = probes.filter(|it| it.state.leader_epoch < self.by.epoch);
@@ -194,8 +208,9 @@ impl<'t> Dropped<'t> {
         })
     }
 
-    /// Returns the number of changes from [`Self::last_sample`] up to the election, if the partition
-    /// epochs show that each began a leader epoch. No replica has then joined the ISR meanwhile.
+    /// Returns the number of changes from [`Self::last_sample`] up to the election, if the
+    /// partition epochs show that each began a leader epoch. No replica has then joined the ISR
+    /// meanwhile.
     pub(in crate::diagnosis) fn changes_since_sample(&self) -> Option<i32> {
         let last = &self.last_sample().filter(|it| it.is_atomic())?.state;
         let later = self.timeline.log.probes.iter().filter(|it| it.is_atomic()).map(|it| &it.state);
@@ -217,8 +232,8 @@ impl<'t> Dropped<'t> {
         })
     }
 
-    /// Returns the message in which the new leader truncated its log to the record or below, between the
-    /// event `since` and its election.
+    /// Returns the message in which the new leader truncated its log to the record or below,
+    /// between the event `since` and its election.
     pub(in crate::diagnosis) fn truncation(&self, since: u64) -> Option<&'t At<NodeLogValue>> {
         let Self { timeline, offset, by, .. } = *self;
         let until = by.probe.map(|it| it.index).or(by.evidence).unwrap_or(u64::MAX);

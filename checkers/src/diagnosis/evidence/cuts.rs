@@ -1,7 +1,7 @@
 //! Finds the elections that dropped committed records, whether or not a client missed one.
 //!
-//! A leader epoch *cuts* a partition if it starts below the high watermark of an earlier leader. That
-//! needs no client, so it also applies to internal topics and to lanes.
+//! A leader epoch *cuts* a partition if it starts below the high watermark of an earlier leader.
+//! That needs no client, so it also applies to internal topics and to lanes.
 
 use super::losses::Loss;
 use super::timeline::Timeline;

@@ -1,7 +1,8 @@
 //! Groups lost records into ranges that share a cause.
 //!
-//! Neighboring records first form one range. If the evidence about its first and last record differs,
-//! it is bisected to find where, so that no cause covers a record that it does not explain.
+//! Neighboring records first form one range. If the evidence about its first and last record
+//! differs, it is bisected to find where, so that no cause covers a record that it does not
+//! explain.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -25,7 +26,8 @@ pub(in crate::diagnosis) struct Loss<'a> {
     pub(in crate::diagnosis) anomaly: &'static str,
     pub(in crate::diagnosis) partition: &'a str,
     pub(in crate::diagnosis) count: u64,
-    /// Those of them that the ledger omits, because only a read of their transaction committed them.
+    /// Those of them that the ledger omits, because only a read of their transaction committed
+    /// them.
     pub(in crate::diagnosis) unacknowledged: u64,
     /// The lowest and highest offsets, if any is known.
     pub(in crate::diagnosis) offsets: Option<(i64, i64)>,
@@ -52,7 +54,8 @@ pub(in crate::diagnosis) struct Loss<'a> {
     pub(in crate::diagnosis) events: Vec<u64>,
 }
 
-/// Returns the losses behind the violations in `verdict`. Each has the same `evidence` at both ends.
+/// Returns the losses behind the violations in `verdict`. Each has the same `evidence` at both
+/// ends.
 pub(in crate::diagnosis) fn losses<'a, K: PartialEq>(
     history: &'a History,
     verdict: &Verdict,
@@ -74,7 +77,8 @@ pub(in crate::diagnosis) fn losses<'a, K: PartialEq>(
     losses
 }
 
-/// The first read of each record that only a consumer showed to be in the log, by its send and value.
+/// The first read of each record that only a consumer showed to be in the log, by its send and
+/// value.
 pub(in crate::diagnosis) type Reads = BTreeMap<(OpId, i64), Moment>;
 
 /// Returns the event that showed `record` to be in the log. The send of a record that was read may
@@ -179,8 +183,8 @@ pub(in crate::diagnosis) fn group<'a, K: PartialEq>(
     losses
 }
 
-/// Splits `items` where `key` changes. Takes a slice whose ends have the same key for uniform, and so
-/// needs a logarithmic number of keys for each part.
+/// Splits `items` where `key` changes. Takes a slice whose ends have the same key for uniform, and
+/// so needs a logarithmic number of keys for each part.
 pub(in crate::diagnosis) fn split<T, K: PartialEq>(
     mut items: &[T],
     key: impl Fn(&T) -> K,

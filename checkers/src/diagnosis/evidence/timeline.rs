@@ -8,8 +8,8 @@
 //! | probes | the offsets and the leader epoch cache of a replica, at some moments |
 //!
 //! Any of them can be missing. A probe of Kafka reads the epoch cache through Fetch, so a defect in
-//! Fetch falsifies it. If a leader's own log or disk contradicts its probe, no cache of that partition
-//! is used, and the diagnosis states the [`Conflict`].
+//! Fetch falsifies it. If a leader's own log or disk contradicts its probe, no cache of that
+//! partition is used, and the diagnosis says so.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,7 +48,8 @@ pub(in crate::diagnosis) fn with_partitions<T>(
 }
 
 impl<'a> Partitions<'a> {
-    /// Iterates over the incarnations of `partition`, which has its name for clients or for brokers.
+    /// Iterates over the incarnations of `partition`, which has its name for clients or for
+    /// brokers.
     pub(in crate::diagnosis) fn all(&self, partition: &str) -> impl Iterator<Item = &Timeline<'a>> {
         let recreated = recreated_name(self.history, partition);
         let name = recreated.as_deref().unwrap_or(partition);
@@ -96,9 +97,6 @@ pub(in crate::diagnosis) struct Term<'a> {
     pub(in crate::diagnosis) evidence: Option<u64>,
 }
 
-/// A leader's probe that its own log or disk contradicts.
-pub(in crate::diagnosis) type Conflict = Fact;
-
 pub(in crate::diagnosis) struct Timeline<'a> {
     pub(in crate::diagnosis) history: &'a History,
     pub(in crate::diagnosis) log: &'a ReplicatedLog<'a>,
@@ -112,7 +110,8 @@ pub(in crate::diagnosis) struct Timeline<'a> {
     pub(in crate::diagnosis) leaderless: BTreeSet<i32>,
     pub(in crate::diagnosis) messages: Vec<&'a At<NodeLogValue>>,
     pub(in crate::diagnosis) disks: Vec<&'a OnDisk>,
-    pub(in crate::diagnosis) conflict: Option<Conflict>,
+    /// A leader's probe that its own log or disk contradicts.
+    pub(in crate::diagnosis) conflict: Option<Fact>,
     /// True if compaction can have moved the start of an epoch in a replica's cache.
     pub(in crate::diagnosis) is_compacted: bool,
 }
@@ -190,8 +189,8 @@ impl<'a> Timeline<'a> {
         self.terms = terms.into_values().collect();
     }
 
-    /// A message names no epoch. It belongs to a term if its node logged no other election from then
-    /// until its next term, and cannot have been late with that of its previous one.
+    /// A message names no epoch. It belongs to a term if its node logged no other election from
+    /// then until its next term, and cannot have been late with that of its previous one.
     fn add_logged_starts(&mut self) {
         let nodes: BTreeSet<_> = self.terms.iter().filter_map(|it| it.leader.clone()).collect();
         let known_until_ns = self.decided.map_or(0, |it| it.known_until_ns);
@@ -217,8 +216,9 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Returns the first probe of the leader of `term` that has another start than its log or its disk.
-    fn conflict_in(&self, term: &Term<'_>) -> Option<Conflict> {
+    /// Returns the first probe of the leader of `term` that has another start than its log or its
+    /// disk.
+    fn conflict_in(&self, term: &Term<'_>) -> Option<Fact> {
         let node = term.leader.clone()?;
         let on_disk = || {
             let disk = Cache::of_disk(self.disks.iter().find(|it| it.value.node == node)?);
@@ -298,7 +298,8 @@ impl<'a> Timeline<'a> {
         self.log.probes.iter().copied().filter(move |it| Some(it.node) == node)
     }
 
-    /// Returns the leader epoch of the record that `probe` has at `offset`, if its cache can be trusted.
+    /// Returns the leader epoch of the record that `probe` has at `offset`, if its cache can be
+    /// trusted.
     pub(in crate::diagnosis) fn epoch_at(&self, probe: &Probe, offset: i64) -> Option<i32> {
         epoch_at(probe, offset).filter(|_| self.conflict.is_none())
     }

@@ -44,8 +44,8 @@ pub struct Diagnosis {
     pub lost_writes: u64,
     /// The user's ids of the first and last affected records.
     pub ids: Option<(String, String)>,
-    /// When the first and last affected records were acknowledged or, for `read-uncommitted-hw`, read.
-    /// The times count from the start of the history.
+    /// When the first and last affected records were acknowledged or, for `read-uncommitted-hw`,
+    /// read. The times count from the start of the history.
     pub acknowledged_ns: Option<(u64, u64)>,
     pub old_leader: Option<String>,
     pub new_leader: Option<String>,
@@ -165,8 +165,8 @@ pub(super) fn totals_by_cause(losses: &[impl Borrow<Diagnosis>]) -> BTreeMap<Str
     totals
 }
 
-/// Puts the cause that lost the most writes first, and an unknown one after its equals. A general cause
-/// follows its most harmful descendant, which probably explains those losses too.
+/// Puts the cause that lost the most writes first, and an unknown one after its equals. A general
+/// cause follows its most harmful descendant, which probably explains those losses too.
 pub(super) fn sort_by_loss(losses: &mut [impl Borrow<Diagnosis>]) {
     let totals = totals_by_cause(losses);
     let causes: Vec<_> =

@@ -1,9 +1,9 @@
 //! Diagnoses recorded failures whose cause is known, with all of their evidence and with less.
 //!
-//! `tests/causes/` has `NAME.jsonl.zst` for each row of [`TRUTH`]: the scenario of a seeded bug, a run of
-//! Kafka 4.4.0 without one of its safety checks, or a run with unclean elections on a starved host.
-//! `keep_partition.py` there has kept one partition of each run. `HIGHWATER_RECORDINGS` names a directory of other
-//! histories, for the second test.
+//! `tests/causes/` has `NAME.jsonl.zst` for each row of [`TRUTH`]: the scenario of a seeded bug, a
+//! run of Kafka 4.4.0 without one of its safety checks, or a run with unclean elections on a
+//! starved host. `keep_partition.py` there has kept one partition of the long runs.
+//! `HIGHWATER_RECORDINGS` names a directory of other histories, for the second test.
 
 use std::collections::BTreeSet;
 use std::env;
@@ -71,8 +71,8 @@ fn overlap<T: Ord>(one: Option<(T, T)>, other: Option<(T, T)>) -> bool {
     one.zip(other).is_some_and(|(a, b)| a.0 <= b.1 && b.0 <= a.1)
 }
 
-/// Returns the diagnosis with all evidence that `weak` contradicts. Other anomalies than lost writes
-/// change with the probes, so any diagnosis of the run may stand for those.
+/// Returns the diagnosis with all evidence that `weak` contradicts. Other anomalies than lost
+/// writes change with the probes, so any diagnosis of the run may stand for those.
 fn contradicted<'a>(weak: &Diagnosis, all: &'a [Diagnosis]) -> Option<&'a Diagnosis> {
     let cause = weak.known_cause().filter(|_| weak.basis != Basis::Unknown)?;
     let agrees = |it: &Diagnosis| it.known_cause().is_some_and(|it| it.is_within(cause));

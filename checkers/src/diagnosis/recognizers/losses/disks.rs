@@ -10,8 +10,8 @@ use crate::diagnosis::evidence::faults::{DISK_DAMAGE, broker_on};
 use crate::diagnosis::finding::{Basis, Conclusion};
 use crate::diagnosis::recognizers::replication::elections::{may_be_unclean, precedes_disk};
 
-/// Returns false if the timeline shows that the records survived or never reached the new leader, or
-/// if an unclean election would explain their loss as well.
+/// Returns false if the timeline shows that the records survived or never reached the new leader,
+/// or if an unclean election would explain their loss as well.
 fn is_left_to_disk(case: &Case) -> bool {
     match &case.course {
         Course::Kept => false,
@@ -24,8 +24,8 @@ fn is_left_to_disk(case: &Case) -> bool {
     }
 }
 
-/// Returns false if the new leader can have joined the ISR with its damaged log, for all that the samples
-/// show.
+/// Returns false if the new leader can have joined the ISR with its damaged log, for all that the
+/// samples show.
 fn needed_no_join(case: &Case, dropped: &Dropped<'_>) -> bool {
     let Case { history, probes, failover, .. } = case;
     let damage = |node| case.faults_on(Some(node), DISK_DAMAGE).last();

@@ -1,7 +1,7 @@
 //! Determines the causes of the records that lanes have lost.
 //!
-//! If the probes show the election or the deletion, the rules of all other losses apply. If they show
-//! that no election dropped the records, the way in which the lane missed them decides.
+//! If the probes show the election or the deletion, the rules of all other losses apply. If they
+//! show that no election dropped the records, the way in which the lane missed them decides.
 
 use history::Probe;
 
@@ -40,7 +40,8 @@ impl<'a> LaneLoss<'a> {
             && self.uncommitted.is_none()
     }
 
-    /// Returns true if a leader's log ended below an earlier high watermark, which no cleaner causes.
+    /// Returns true if a leader's log ended below an earlier high watermark, which no cleaner
+    /// causes.
     fn has_cut_log(&self) -> bool {
         let mut committed = (0, 0);
         self.timeline.log.probes.iter().filter(|it| it.leads).any(|it| {

@@ -1,5 +1,5 @@
-//! Explains a loss by an election in imported broker logs. A run has a timeline instead, for the rules
-//! in `replication/`.
+//! Explains a loss by an election in imported broker logs. A run has a timeline instead, for the
+//! rules in `replication/`.
 
 use history::broker::Election;
 

@@ -2,16 +2,33 @@
 
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::case::Case;
+use crate::diagnosis::evidence::course::Dropped;
 use crate::diagnosis::evidence::faults::{broker_id, reassignments};
 use crate::diagnosis::finding::facts::Standing;
 use crate::diagnosis::finding::{Basis, Conclusion};
 
 pub(super) fn elected_after_removal(loss_case: &Case) -> Option<Conclusion> {
     loss_case.failover.epoch.filter(|_| loss_case.failover.was_in_elr())?;
-    let removal = lasting_removal(loss_case).or(loss_case.failover.damage.deletion)?;
+    let removal = decided_removal(loss_case)
+        .or_else(|| lasting_removal(loss_case))
+        .or(loss_case.failover.damage.deletion)?;
     let conclusion = Conclusion::new(Cause::ElrReassignedReplicaElected, Basis::Observed, "");
     let lacked = conclusion.citing([removal]).stating(loss_case.lacked(Standing::InElr));
     Some(lacked.adding("A reassignment had deleted its replica.").stating(loss_case.outcome()))
+}
+
+/// Returns the decision that unassigned the new leader since it was last in the ISR, whoever
+/// requested it.
+fn decided_removal(loss_case: &Case) -> Option<u64> {
+    let Dropped { timeline, by, .. } = loss_case.dropped()?;
+    let (_, elected) = by.decided?;
+    let id = elected.value.leader?;
+    let earlier =
+        timeline.decided?.states.iter().rev().skip_while(|it| it.value.leader_epoch >= by.epoch);
+    let mut outside = earlier.take_while(|it| !it.value.isr.contains(&id));
+    outside
+        .find(|it| !it.value.replicas.contains(&id) && it.value.elr.contains(&id))
+        .map(|it| it.at.index)
 }
 
 /// Returns the reassignment that removed the new leader's replica, unless the replica was in the

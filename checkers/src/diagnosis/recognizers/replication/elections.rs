@@ -1,7 +1,8 @@
 //! Finds the first broken rule on the way of a record that an election dropped.
 //!
-//! The controller's record shows whether the new leader was a member. Samples show that only if their
-//! partition epochs leave no room for an expansion of the ISR, or if they are newer than the commit.
+//! The controller's record shows whether the new leader was a member. Samples show that only if
+//! their partition epochs leave no room for an expansion of the ISR, or if they are newer than the
+//! commit.
 
 use history::broker::Election;
 use history::{Effect, Probe};
@@ -23,8 +24,8 @@ use crate::model::decisions::state::ElectionKind;
 enum Eligibility {
     Member,
     Outsider,
-    /// It was down, the last sample since the send excludes it, or it became the only member. But it may
-    /// have joined unseen.
+    /// It was down, the last sample since the send excludes it, or it became the only member. But
+    /// it may have joined unseen.
     LikelyOutsider,
     Unknown,
 }
@@ -73,7 +74,8 @@ fn eligibility(case: &Case, dropped: &Dropped<'_>) -> Eligibility {
     }
 }
 
-/// Returns true if the config allowed an unclean election, and the evidence does not show a clean one.
+/// Returns true if the config allowed an unclean election, and the evidence does not show a clean
+/// one.
 pub(in crate::diagnosis) fn may_be_unclean(case: &Case, dropped: &Dropped<'_>) -> bool {
     // After unclean elections, several leaders can acknowledge records at the same offset.
     let is_placed = dropped.is_placed
@@ -99,20 +101,15 @@ pub(in crate::diagnosis) fn unclean_election(case: &Case) -> Option<Conclusion> 
         _ => return None,
     };
     let conclusion = Conclusion::new(Cause::UncleanElection, basis, text);
-    let conclusion = match dropped.election().filter(|(term, _)| term.epoch != dropped.by.epoch) {
-        Some((term, _)) => {
-            let leader = term.leader.as_deref().unwrap_or_default();
-            let text =
-                format!("{leader} was no member when it was elected in epoch {}.", term.epoch);
-            Conclusion { basis: Basis::Inferred, ..conclusion }
-                .adding(&text)
-                .citing(term.decided.map(|it| it.1.at.index))
-        }
-        None => {
-            let isr =
-                case.failover.isr.clone().filter(|_| case.failover.was_in_isr() == Some(false));
-            conclusion.stating(case.lacked(Standing::OutsideIsr(isr)))
-        }
+    let earlier = dropped.election().filter(|(term, _)| term.epoch != dropped.by.epoch);
+    let conclusion = if let Some((term, _)) = earlier {
+        let leader = term.leader.as_deref().unwrap_or_default();
+        let text = format!("{leader} was no member when it was elected in epoch {}.", term.epoch);
+        let inferred = Conclusion { basis: Basis::Inferred, ..conclusion };
+        inferred.adding(&text).citing(term.decided.map(|it| it.1.at.index))
+    } else {
+        let isr = case.failover.isr.clone().filter(|_| case.failover.was_in_isr() == Some(false));
+        conclusion.stating(case.lacked(Standing::OutsideIsr(isr)))
     };
     let acks = if case.acks() == Acks::One { "The producer used acks=1." } else { "" };
     Some(conclusion.adding(acks).stating(case.outcome()))
@@ -132,14 +129,18 @@ pub(in crate::diagnosis) fn first_broken_rule(case: &Case) -> Option<Conclusion>
     } else {
         let found = of_member(case, dropped, &exposure).or_else(|| outside_isr(case, dropped));
         found.unwrap_or_else(|| {
+            let subject = match case.failover.new_leader {
+                Some(_) => format!("{node} was elected without"),
+                None => "A leader lacked".to_owned(),
+            };
             let text = format!(
-                "{} {records}, which had been {}. The evidence does not show which rule was broken, \
-                 such as whether it was in the ISR.",
-                if case.failover.new_leader.is_some() { format!("{node} was elected without") } else { "A leader lacked".to_owned() },
+                "{subject} {records}, which had been {}. The evidence does not show which rule was \
+                 broken, or whether it was in the ISR.",
                 exposure.kind.verb()
             );
             let is_clean = case.allows_unclean_election() == Some(false) && !case.has_disk_damage();
-            let cause = if is_clean { Cause::ReplicationLostRecords } else { Cause::LeaderLackedRecords };
+            let cause =
+                if is_clean { Cause::ReplicationLostRecords } else { Cause::LeaderLackedRecords };
             Conclusion::new(cause, Basis::Observed, text)
         })
     };
@@ -236,8 +237,8 @@ fn lost_again(case: &Case, dropped: &Dropped<'_>, node: &str) -> Option<Conclusi
     Some(conclusion.citing(had.map(|it| it.index)).citing(truncation.map(|it| it.index)))
 }
 
-/// Matches if a leader accepted fetches of the replica beyond its divergent records of epoch `kept`:
-/// it appended records of a later epoch to them, or joined the ISR with them.
+/// Matches if a leader accepted fetches of the replica beyond its divergent records of epoch
+/// `kept`: it appended records of a later epoch to them, or joined the ISR with them.
 fn untruncated(case: &Case, dropped: &Dropped<'_>, id: i32, kept: i32) -> Option<Conclusion> {
     let Dropped { timeline, written, by, .. } = dropped;
     let epochs = written.epoch..by.epoch;

@@ -53,9 +53,9 @@ pub(super) struct Exposure<'t> {
     pub(super) time_ns: u64,
 }
 
-/// Returns the last time before `until_ns` at which `offset` is known not to have been committed. The
-/// sample of a new leader shows nothing about inherited records, nor that of a deposed one about the
-/// time after its term.
+/// Returns the last time before `until_ns` at which `offset` is known not to have been committed.
+/// The sample of a new leader shows nothing about inherited records, nor that of a deposed one
+/// about the time after its term.
 pub(super) fn uncommitted_ns(timeline: &Timeline<'_>, offset: i64, until_ns: u64) -> u64 {
     let samples = timeline.log.samples.iter();
     let samples =
@@ -74,8 +74,8 @@ pub(super) fn uncommitted_ns(timeline: &Timeline<'_>, offset: i64, until_ns: u64
 }
 
 impl<'t> Exposure<'t> {
-    /// Returns the first claim that shows a leader's high watermark above the record. An acknowledgement
-    /// alone does not, nor does a read, but both together do.
+    /// Returns the first claim that shows a leader's high watermark above the record. An
+    /// acknowledgement alone does not, nor does a read, but both together do.
     pub(super) fn confirmation(&self) -> Option<&'t Claim<'t>> {
         let end_ns = self.timeline.term(self.epochs.end).map_or(u64::MAX, |it| it.not_before_ns);
         self.timeline.claims.iter().find(|it| {
@@ -94,7 +94,8 @@ impl<'t> Exposure<'t> {
         })
     }
 
-    /// Returns the states of the controller in which the record can have been committed by `time_ns`.
+    /// Returns the states of the controller in which the record can have been committed by
+    /// `time_ns`.
     pub(super) fn states_until(&self, time_ns: u64) -> Option<&'t [State<'t>]> {
         let decided = self.timeline.decided?;
         let states = decided.during(
@@ -112,8 +113,8 @@ impl<'t> Exposure<'t> {
         Some(own)
     }
 
-    /// Matches if the only leader that can have exposed the record then reported a high watermark that
-    /// excludes it, and none above it before.
+    /// Matches if the only leader that can have exposed the record then reported a high watermark
+    /// that excludes it, and none above it before.
     pub(super) fn early(&self) -> Option<Conclusion> {
         let mut terms = self
             .timeline
@@ -156,21 +157,16 @@ impl<'t> Exposure<'t> {
     }
 }
 
-/// Completes `conclusion` with a sentence whose subject is the controller that committed the event at
-/// `index`.
+/// Completes `conclusion` with a sentence whose subject is the controller that committed the event
+/// at `index`.
 pub(super) fn blame_controller(
     timeline: &Timeline<'_>,
     index: u64,
     conclusion: Conclusion,
     predicate: &str,
 ) -> Conclusion {
-    let mut earlier = timeline
-        .history
-        .node_logs
-        .iter()
-        .take_while(|it| it.index < index)
-        .collect::<Vec<_>>()
-        .into_iter();
+    let logged = &timeline.history.node_logs;
+    let mut earlier = logged[..logged.partition_point(|it| it.index < index)].iter();
     let conclusion = conclusion.citing([index]);
     match earlier.rfind(|it| it.value.event == NodeEvent::ControllerElection) {
         Some(active) => {

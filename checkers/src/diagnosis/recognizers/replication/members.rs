@@ -74,8 +74,8 @@ impl Member<'_> {
         )
     }
 
-    /// Returns the last state after `first` that made it a member or moved it into the ISR, other than by
-    /// electing it.
+    /// Returns the last state after `first` that made it a member or moved it into the ISR, other
+    /// than by electing it.
     fn last_entry(&self, first: &State<'_>) -> Option<&State<'_>> {
         let Exposure { timeline, epochs, .. } = self.exposure;
         let role = |it: &State<'_>| (it.value.has_member(self.id), it.value.isr.contains(&self.id));
@@ -103,13 +103,15 @@ impl Member<'_> {
             .citing(self.lack.index)
     }
 
-    /// Matches if it entered the ISR or the ELR in `joined`, after the record was committed in `before`.
+    /// Matches if it entered the ISR or the ELR in `joined`, after the record was committed in
+    /// `before`.
     fn joined(&self, joined: &State<'_>, before: &State<'_>) -> Option<Conclusion> {
         let (node, exposure @ Exposure { timeline, records, .. }) = (self.node, self.exposure);
         if !joined.value.isr.contains(&self.id) {
             return Some(self.stayed_in_elr(joined));
         }
-        // Otherwise the record may have been exposed early, and not have been committed at the join.
+        // Otherwise the record may have been exposed early, and not have been committed at the
+        // join.
         let is_confirmed =
             exposure.confirmation().is_some_and(|it| it.time_ns <= joined.at.earliest_ns);
         let is_replicated = || before.value.isr.iter().all(|id| self.was_held_by(*id, joined));
@@ -137,8 +139,8 @@ impl Member<'_> {
         Some(conclusion.citing(lack.index))
     }
 
-    /// Returns the release of a request that `leader` had sent before the state that precedes `joined`,
-    /// if `joined` follows at once. The controller must reject such a request.
+    /// Returns the release of a request that `leader` had sent before the state that precedes
+    /// `joined`, if `joined` follows at once. The controller must reject such a request.
     fn outdated_request(&self, leader: &str, joined: &State<'_>) -> Option<u64> {
         let timeline = self.exposure.timeline;
         let previous = timeline.decided?.states.iter().rfind(|it| it.at.index < joined.at.index)?;
@@ -180,7 +182,8 @@ impl Member<'_> {
         blame_controller(timeline, state.at.index, conclusion, &predicate).citing(self.lack.index)
     }
 
-    /// Matches if the leader of `last` exposed the record without it. It was a member in all `states`.
+    /// Matches if the leader of `last` exposed the record without it. It was a member in all
+    /// `states`.
     fn skipped(
         &self,
         states: &[State<'_>],
@@ -234,7 +237,8 @@ impl Member<'_> {
     }
 
     /// Returns an observation that shows that it already lacked the record at `time_ns`, in leader
-    /// epoch `epoch`. A replica truncates only when it starts or follows a new epoch, and logs that.
+    /// epoch `epoch`. A replica truncates only when it starts or follows a new epoch, and logs
+    /// that.
     fn lacked_since(&self, time_ns: u64, epoch: i32) -> Option<Lack> {
         let Exposure { timeline, offset, since_ns, .. } = *self.exposure;
         let mut probes = timeline

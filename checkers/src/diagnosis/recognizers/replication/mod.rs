@@ -1,7 +1,7 @@
 //! Names the first rule of replication that was broken on a record's way.
 //!
-//! Once a record is acknowledged with `acks=all` or served, every member of the ISR and the ELR must
-//! have it, and only a member may be elected. A replica that lacks it was therefore:
+//! Once a record is acknowledged with `acks=all` or served, every member of the ISR and the ELR
+//! must have it, and only a member may be elected. A replica that lacks it was therefore:
 //!
 //! | at the commit | broken rule | by |
 //! |---|---|---|
@@ -13,8 +13,8 @@
 //! | any, with other records there | a follower truncates what its leader never had | both |
 //! | any, and it had the record | a committed record is never truncated | that replica |
 //!
-//! Invariant: each cause needs evidence that excludes its siblings. Without that evidence, their parent
-//! is named, so less evidence gives an ancestor and never another cause.
+//! Invariant: each cause needs evidence that excludes its siblings. Without that evidence, their
+//! parent is named, so less evidence gives an ancestor and never another cause.
 //!
 //! | input | file |
 //! |---|---|

@@ -1,8 +1,8 @@
 //! Finds the broken rule behind a violation that has lost no record.
 //!
-//! Such an occurrence cites a claim that an offset is committed, and a later sample that contradicts
-//! it: a leader's lower high watermark, or a replica's shorter log. The rules for losses apply to the
-//! first offset that this replica lacked.
+//! Such an occurrence cites a claim that an offset is committed, and a later sample that
+//! contradicts it: a leader's lower high watermark, or a replica's shorter log. The rules for
+//! losses apply to the first offset that this replica lacked.
 
 use history::Probe;
 
@@ -36,7 +36,8 @@ pub(in crate::diagnosis) fn broken_rule<'t>(
     }
 }
 
-/// Gives a decision the cause that it would have after a loss. The other rules keep their check IDs.
+/// Gives a decision the cause that it would have after a loss. The other rules keep their check
+/// IDs.
 fn illegal_decision(timeline: &Timeline<'_>, example: &Example) -> Option<Conclusion> {
     let index = *example.ops.last()?;
 
@@ -161,8 +162,8 @@ fn of_member<'t>(
     })
 }
 
-/// Matches if the ISR was too small during all the time in which the last offset of `claim` can have
-/// been committed.
+/// Matches if the ISR was too small during all the time in which the last offset of `claim` can
+/// have been committed.
 fn below_min_isr<'t>(timeline: &'t Timeline<'t>, claim: &Claim<'_>) -> Option<Conclusion> {
     let exposure = exposure(timeline, claim, claim.last());
     if let Some(conclusion) = exposure.early() {
