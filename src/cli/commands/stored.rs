@@ -189,7 +189,7 @@ fn show_run(run: &RunDir, args: &ShowArgs) -> Result<Exit, Failure> {
     }
     match verdict {
         Some(verdict) => {
-            print(&run_report(run, &test, &verdict, &notices_of_run(run, &verdict), args.all))?
+            print(&run_report(run, &test, &verdict, &notices_of_run(run, &verdict), args.all))?;
         }
         None => print(&format!(
             "{}: started {}, seed {}; the run has no verdict\nto check its partial history: highwater check {0}",

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use checkers::internal::Verdict;
-use checkers::internal::diagnosis::{Diagnosis, diagnose};
+use checkers::internal::diagnosis::{DefectId, Diagnosis, diagnose};
 use checkers::{Class, Validity};
 use history::History;
 use rig::internal::plan::ClusterPlan;
@@ -31,14 +31,16 @@ pub fn notices(history: &History, verdict: &Verdict, run_dir: Option<&Path>) -> 
         signature: Some(Signature { id, release: release.clone() }),
         ..Finding::new(anomaly, check, Class::of(anomaly), String::new())
     };
-    let of_diagnosis =
-        |it: Diagnosis| finding(&it.anomaly, it.lane.map(|it| it.signature), it.cause);
+    let of_diagnosis = |it: Diagnosis| {
+        let id = DefectId::of_diagnosis(&it);
+        finding(&it.anomaly, it.lane.map(|it| it.signature), id)
+    };
     let mut findings: Vec<_> = diagnose(history, verdict).into_iter().map(of_diagnosis).collect();
     if let Some(crashes) = run_dir.map(|dir| Crashes::new(history, dir)) {
         for anomaly in verdict.broken() {
             let examples = verdict.anomalies[anomaly].examples.iter();
             let ids = examples.filter_map(|it| crashes.identify(anomaly, it));
-            findings.extend(ids.map(|id| finding(anomaly, None, id)));
+            findings.extend(ids.map(|id| finding(anomaly, None, id.into())));
         }
     }
     let mut sentences = Vec::new();
