@@ -132,11 +132,27 @@ fn diagnose_others(
             found.push(diagnosis);
         }
     }
-    // A cause that another one refines says less.
-    let known: BTreeSet<_> = found.iter().filter_map(Diagnosis::known_cause).collect();
-    found.sort_by_key(|it| {
-        it.known_cause().is_some_and(|own| known.iter().any(|it| *it != own && it.is_within(own)))
-    });
+    // Each broken rule is one finding, with its most specific cause.
+    let is_refined = |it: &Diagnosis, by: &Diagnosis| {
+        it.known_cause()
+            .zip(by.known_cause())
+            .is_some_and(|(own, by)| own.is_rule() && by.is_within(own))
+    };
+    for at in (0..found.len()).rev() {
+        let own = found.remove(at);
+        let mut others = losses.iter_mut().chain(&mut found);
+        match others.find(|it| is_refined(&own, it)) {
+            Some(lead) => {
+                lead.consequences.extend(own.consequences);
+                lead.consequences
+                    .insert(own.anomaly.clone(), verdict.anomalies[&own.anomaly].count);
+                lead.consequences.remove(&lead.anomaly);
+            }
+            None => found.insert(at, own),
+        }
+    }
+    // The other violations of safety follow from a broken rule, so that comes first.
+    found.sort_by_key(|it| !it.known_cause().is_some_and(Cause::is_rule));
     found
 }
 

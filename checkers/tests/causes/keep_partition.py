@@ -9,6 +9,7 @@ import sys
 from typing import Any
 
 GENERAL = ("system", "promise", "run-config", "reported-config", "closing", "decision")
+FIRST_PROCESS = 1_000_000
 
 
 def own_steps(steps: list[Any], partition: str) -> list[Any]:
@@ -27,7 +28,9 @@ def reduce(events: list[dict[str, Any]], partition: str) -> list[dict[str, Any]]
             if event["type"] == "invoke":
                 invoked[process] = event
             elif steps := own_steps(value or [], partition):
-                kept += [invoked[process], {**event, "value": steps}]
+                # Without its assignments, the polls of one consumer would seem out of order.
+                own = {"process": FIRST_PROCESS + event["index"]}
+                kept += [{**invoked[process], **own}, {**event, **own, "value": steps}]
         elif process == "nemesis":
             kept += [event] if event["f"] != "step" else []
         elif process == "observer" and isinstance(value, dict):

@@ -95,6 +95,15 @@ impl Incident {
         match (kind, mechanism) {
             (Kind::LostWrite, _) => anomaly == diagnosis.anomaly && (overlaps || offsets.is_none()),
             _ if overlaps && anomaly == diagnosis.anomaly => true,
+            // A dropped record is not lost if a retry has put it at another offset.
+            (Kind::Duplicate | Kind::InconsistentOffsets, Truncated | ElectedOutOfSync)
+                if !overlaps
+                    && offsets.is_some_and(|((low, _), (_, last))| {
+                        Some(low) >= self.first_offset && low <= last
+                    }) =>
+            {
+                self.is_concurrent(example)
+            }
             (Kind::PollSkip | Kind::IntPollSkip, _)
             | (Kind::Duplicate | Kind::TornTxn, Truncated | ElectedOutOfSync)
             | (

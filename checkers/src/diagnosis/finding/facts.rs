@@ -196,6 +196,12 @@ fn lacked(
     }
 }
 
+impl Records {
+    pub(in crate::diagnosis) fn pronoun(&self) -> &'static str {
+        if self.first.is_some() && self.first == self.last { "it" } else { "them" }
+    }
+}
+
 impl Display for Records {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match (self.first, self.last) {

@@ -67,6 +67,13 @@ fn first_diagnosis_names_the_broken_rule_and_its_node() {
     assert_eq!(histories(&directory()).len(), TRUTH.len());
 }
 
+#[test]
+fn every_violation_after_unclean_elections_has_that_cause() {
+    let all = diagnoses(&read(&directory().join("unclean-without-decisions.jsonl.zst")));
+    assert!(all.iter().all(|it| it.cause == "unclean-election"), "{all:#?}");
+    assert!(all.iter().any(|it| it.consequences.contains_key("duplicate")));
+}
+
 fn overlap<T: Ord>(one: Option<(T, T)>, other: Option<(T, T)>) -> bool {
     one.zip(other).is_some_and(|(a, b)| a.0 <= b.1 && b.0 <= a.1)
 }
@@ -88,6 +95,7 @@ fn contradicted<'a>(weak: &Diagnosis, all: &'a [Diagnosis]) -> Option<&'a Diagno
 }
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "the environment only selects the sample")]
 fn less_evidence_gives_the_same_cause_an_ancestor_or_none() {
     let seed = env::var("HIGHWATER_TEST_SEED").map_or(1, |it| it.parse().unwrap());
     let directory = env::var_os("HIGHWATER_RECORDINGS").map_or_else(directory, PathBuf::from);

@@ -369,7 +369,8 @@ mod tests {
             run_dir: None,
             started_ns: None,
         };
-        let terminal = crate::terminal::verdict_report(&verdict, &[], crate::terminal::Shown::All);
+        let terminal =
+            crate::terminal::verdict_report(&verdict, &[], &[], crate::terminal::Shown::All);
         for text in [page(&context, &Header::default()).unwrap(), terminal] {
             let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
             assert!(text.contains("(line 1): end index 70"), "{text}");

@@ -220,7 +220,7 @@ mod tests {
         let sites = [1, 2, 1].map(site);
         let missed = sites.each_ref().map(|it| ("lost-write", it, &[0][..]));
         with_partitions(&history, |all| {
-            assert!(lane_losses(all, &missed).iter().map(|it| it.loss.count).eq([2]))
+            assert!(lane_losses(all, &missed).iter().map(|it| it.loss.count).eq([2]));
         });
     }
 

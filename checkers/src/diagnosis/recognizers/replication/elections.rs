@@ -225,11 +225,12 @@ fn lost_again(case: &Case, dropped: &Dropped<'_>, node: &str) -> Option<Conclusi
     if case.faults_on(Some(node), DISK_DAMAGE).next().is_some() {
         return None;
     }
+    let them = case.records().pronoun();
     let how = match truncation.and_then(|it| it.value.offset) {
         Some(target) => {
-            format!("truncated its log to offset {target}, although no leader had lacked them")
+            format!("truncated its log to offset {target}, although no leader had lacked {them}")
         }
-        None => "lost them, although no fault had damaged its disk".to_owned(),
+        None => format!("lost {them}, although no fault had damaged its disk"),
     };
     let text = format!("{node} had {}, and then {how}.", case.records());
     let conclusion =

@@ -92,10 +92,11 @@ impl Member<'_> {
     /// Names only what the rules below have in common.
     fn lacked(&self, state: &State<'_>) -> Conclusion {
         let (node, Exposure { records, kind, .. }) = (self.node, self.exposure);
+        let them = records.pronoun();
         let set = if state.value.isr.contains(&self.id) { "ISR" } else { "ELR" };
         let text = format!(
             "{node} was in the {set}, but lacked {records}, which had been {}. The evidence does not \
-             show whether it was admitted without them, was not waited for, or dropped them.",
+             show whether {node} joined without {them}, was not waited for, or dropped {them}.",
             kind.verb()
         );
         Conclusion::new(Cause::IsrMemberLackedRecords, Basis::Observed, text)
@@ -210,26 +211,25 @@ impl Member<'_> {
         let throughout =
             |holds: &dyn Fn(&State<'_>) -> bool| confirmed.is_some_and(|it| it.iter().all(holds));
         let (isr, min_isr) = (node_list(&last.value.isr), last.configs.lowest_min_isr);
+        let (them, set) = (records.pronoun(), if is_in_isr(last) { "ISR" } else { "ELR" });
         let (cause, text) = if throughout(&is_in_isr) {
             let text = format!(
-                "advanced its high watermark past {records} before {node}, which was in the ISR {isr}, had them"
+                "advanced its high watermark past {records} while {node} was in the ISR {isr} \
+                 without {them}"
             );
             (Cause::LeaderHwPassedMember, text)
         } else if throughout(&is_below_min_isr) {
             let text = format!(
-                "committed {records} while the ISR {isr} was smaller than min.insync.replicas={min_isr}, and {node} was in the ELR without them"
+                "committed {records} while the ISR {isr} was smaller than \
+                 min.insync.replicas={min_isr}, and {node} was in the ELR without {them}"
             );
             (Cause::LeaderCommittedBelowMinIsr, text)
         } else {
-            let set = if is_in_isr(last) { "ISR" } else { "ELR" };
             let acks = if *kind == Exposed::Acknowledged { " with acks=all" } else { "" };
-            (
-                Cause::LeaderDidNotWait,
-                format!(
-                    "{} {records}{acks} before {node}, which was in the {set}, had them",
-                    kind.verb()
-                ),
-            )
+            let verb = kind.verb();
+            let text =
+                format!("{verb} {records}{acks} while {node} was in the {set} without {them}");
+            (Cause::LeaderDidNotWait, text)
         };
         let conclusion = Conclusion::new(cause, Basis::Observed, format!("{subject} {text}."));
         let events = [Some(last.at.index), lack.index, confirmation.map(|it| it.index)];
