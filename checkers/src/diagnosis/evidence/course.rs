@@ -45,6 +45,9 @@ pub(in crate::diagnosis) struct Dropped<'t> {
 impl<'t> Course<'t> {
     pub(in crate::diagnosis) fn of(timeline: &'t Timeline<'t>, loss: &Loss<'_>) -> Self {
         let Some((offset, _)) = loss.offsets else { return Self::Unknown };
+        if timeline.has_false_offsets && loss.count > 0 {
+            return Self::Unknown;
+        }
         let begun = timeline
             .terms
             .iter()
@@ -132,7 +135,10 @@ fn holds(timeline: &Timeline<'_>, term: &Term<'_>, written: i32, offset: i64) ->
         return Some(false);
     }
     let probed = term.probe.and_then(|it| timeline.epoch_at(it, offset));
-    let epoch = probed.or_else(|| epoch_in(term.epochs, offset)).filter(|_| !timeline.is_compacted);
+    // A cache that has this epoch below its start is wrong.
+    let epoch = probed
+        .or_else(|| epoch_in(term.epochs, offset))
+        .filter(|it| *it < term.epoch && !timeline.is_compacted);
     epoch.map(|it| it == written).or(term.start.map(|_| true))
 }
 

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | lost records to ranges | `losses.rs`, `cuts.rs` |
 //! | the evidence about one range | `case.rs`, `course.rs`, `failover.rs` |
-//! | its sources in a run | `timeline.rs`, `probes.rs`, `faults.rs`, `transaction_log.rs` |
+//! | its sources in a run | `timeline.rs`, `false_offsets.rs`, `probes.rs`, `faults.rs`, `transaction_log.rs` |
 //! | its sources in imported broker logs | `broker_logs.rs`, `incarnations.rs`, `epochs.rs` |
 
 pub(super) mod broker_logs;
@@ -13,6 +13,7 @@ pub(super) mod course;
 pub(super) mod cuts;
 pub(super) mod epochs;
 pub(super) mod failover;
+mod false_offsets;
 pub(super) mod faults;
 pub(super) mod incarnations;
 pub(super) mod losses;

@@ -17,6 +17,8 @@ use std::ops::RangeInclusive;
 
 use history::{At, History, NodeEvent, NodeLogValue, OnDisk, Probe};
 
+use super::false_offsets::has_false_offset;
+use super::faults::DISK_DAMAGE;
 use super::probes::{epoch_at, epoch_in, leaderless_epochs, recreated_name};
 use crate::diagnosis::finding::facts::{Fact, Statement};
 use crate::model::compaction::may_rewrite;
@@ -33,6 +35,7 @@ pub(in crate::diagnosis) struct Partitions<'a> {
     decisions: &'a Decisions<'a>,
     logs: &'a [ReplicatedLog<'a>],
     claims: &'a Timelines<'a>,
+    has_false_offsets: bool,
     built: Vec<OnceCell<Timeline<'a>>>,
 }
 
@@ -44,7 +47,10 @@ pub(in crate::diagnosis) fn with_partitions<T>(
     let decisions = &Decisions::new(history);
     let (logs, claims) = (&replicated_logs(history, decisions), &Timelines::new(history));
     let built = logs.iter().map(|_| OnceCell::new()).collect::<Vec<_>>();
-    read(&Partitions { history, decisions, logs, claims, built })
+    // A disk can make a leader lose records within its epoch.
+    let has_false_offsets = !history.faults().possible().any(|it| it.has_any(DISK_DAMAGE))
+        && logs.iter().any(|it| has_false_offset(history, it));
+    read(&Partitions { history, decisions, logs, claims, has_false_offsets, built })
 }
 
 impl<'a> Partitions<'a> {
@@ -59,12 +65,12 @@ impl<'a> Partitions<'a> {
         positions.filter(is_meant).map(|at| {
             self.built[at].get_or_init(|| {
                 let log = &self.logs[at];
-                Timeline::new(
-                    self.history,
-                    log,
-                    self.decisions.of(log.name, log.topic_id),
-                    self.claims,
-                )
+                let decided = self.decisions.of(log.name, log.topic_id);
+                let has_false_offsets = self.has_false_offsets;
+                Timeline {
+                    has_false_offsets,
+                    ..Timeline::new(self.history, log, decided, self.claims)
+                }
             })
         })
     }
@@ -112,6 +118,8 @@ pub(in crate::diagnosis) struct Timeline<'a> {
     pub(in crate::diagnosis) disks: Vec<&'a OnDisk>,
     /// A leader's probe that its own log or disk contradicts.
     pub(in crate::diagnosis) conflict: Option<Fact>,
+    /// True if a Produce response of the run, for any partition, had a wrong offset.
+    pub(in crate::diagnosis) has_false_offsets: bool,
     /// True if compaction can have moved the start of an epoch in a replica's cache.
     pub(in crate::diagnosis) is_compacted: bool,
 }
@@ -140,6 +148,7 @@ impl<'a> Timeline<'a> {
                 .collect(),
             disks: history.disks.iter().filter(|it| is_last && it.value.key == log.name).collect(),
             conflict: None,
+            has_false_offsets: false,
             is_compacted: may_rewrite(history, log.name),
         };
         timeline.find_terms();
@@ -246,9 +255,11 @@ impl<'a> Timeline<'a> {
 
     /// Completes each term from the caches, of which its leader's own is the best.
     fn add_caches(&mut self) {
+        // An empty follower lists epochs that it never had, also some that had a leader.
+        let echoed = leaderless_epochs(&self.log.probes);
         let mut best: BTreeMap<i32, (bool, Cache<'a>)> = BTreeMap::new();
         for cache in self.caches() {
-            for &(epoch, _) in cache.epochs {
+            for &(epoch, _) in cache.epochs.iter().filter(|it| !echoed.contains(&it.0)) {
                 let leader = self.term(epoch).and_then(|it| it.leader.as_deref());
                 let is_own = leader == Some(self.history.probed.get(cache.node));
                 let known = best.entry(epoch).or_insert((is_own, cache));

@@ -1,7 +1,7 @@
 //! Diagnoses recorded failures whose cause is known, with all of their evidence and with less.
 //!
 //! `tests/causes/` has `NAME.jsonl.zst` for each row of [`TRUTH`]: the scenario of a seeded bug, a
-//! run of Kafka 4.4.0 without one of its safety checks, or a run with unclean elections on a
+//! run of Kafka 4.4.0 with a defect or without a safety check, or a run with unclean elections on a
 //! starved host. `keep_partition.py` there has kept one partition of the long runs.
 //! `HIGHWATER_RECORDINGS` names a directory of other histories, for the second test.
 
@@ -33,6 +33,7 @@ const TRUTH: &[(&str, &str, &str)] = &[
     ("kafka-hw-skips-silent-follower", "leader.hw-passed-member", "n2"),
     ("kafka-hw-trusts-pending-shrink", "leader.hw-passed-member", "n2"),
     ("kafka-joins-isr-before-epoch-start", "isr.joined-without-records", "n2"),
+    ("kafka-moved-away-and-back", "elr.reassigned-replica-elected", ""),
     ("unclean-without-decisions", "unclean-election", ""),
 ];
 

@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use super::start;
-use crate::diagnosis::Cause;
 use crate::diagnosis::evidence::losses::split;
+use crate::diagnosis::{Cause, Diagnosis};
 
 #[test]
 fn split_finds_each_change_of_the_key() {
@@ -50,6 +50,19 @@ fn probe_that_its_leaders_disk_contradicts_is_not_believed() {
         assert_eq!(found.offsets, Some((1, 2)));
         assert!(found.summary.contains("n2 became leader in epoch 1 at offset 1"), "{found:?}");
         assert_eq!(found.summary.contains("The sources disagree"), has_conflict, "{found:?}");
+    }
+}
+
+#[test]
+fn election_is_not_blamed_if_the_leader_reports_wrong_offsets() {
+    for (offset, is_blamed) in [(1, true), (7, false)] {
+        let mut fixture = start("all", false);
+        fixture.send(offset, 11).send(2, 12).leader(1, 0, 3, &[1, 2]);
+        fixture.with("high_watermark", json!(3)).follower(2, 0, 1, &[1, 2]);
+        fixture.leader(2, 1, 1, &[2]).overwrite();
+        let is_rule =
+            |it: &Diagnosis| it.lost_writes > 0 && it.known_cause().is_some_and(Cause::is_rule);
+        assert_eq!(fixture.diagnoses().iter().any(is_rule), is_blamed, "{offset}");
     }
 }
 

@@ -159,6 +159,17 @@ fn read_of_open_transaction_is_diagnosed_from_the_next_sample() {
 }
 
 #[test]
+fn early_abort_marker_is_wrong_only_if_the_commit_was_acknowledged() {
+    for (outcome, is_wrong) in [("ok", true), ("info", false)] {
+        let mut fixture = Fixture::default();
+        fixture.init(1).begin().read(&[10]).last_stable(0, 2, 2);
+        fixture.end(true).complete(outcome, &[(0, 10)]).markers(log(0, 1, "abort"));
+        let found = causes(&fixture, "read-beyond-lso");
+        assert_eq!((found.len(), found[0] == WRONG), (1, is_wrong), "{outcome}");
+    }
+}
+
+#[test]
 fn lso_regression_is_attributed_to_an_election_only_if_the_high_watermark_fell_too() {
     for (high_watermark, expected) in
         [(1, "lso.stale-after-election"), (2, "lso-regression.unexplained")]

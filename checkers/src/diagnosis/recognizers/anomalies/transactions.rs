@@ -240,8 +240,13 @@ impl Symptom<'_> {
                     .any(|other| other.partition == write.partition && other.offset > marker.first);
             if is_early {
                 let text = "The marker was written before the producer requested a commit.";
+                // A timeout or a new producer aborts a transaction at any time.
+                let is_wrong = write.logged.is_committed() == Some(true)
+                    || history.op(write.op).outcome == Outcome::Ok;
                 return delayed_end_txn(history, write).or_else(|| {
-                    Some(write.conclude(Cause::TransactionWrongMarker, Basis::Observed, text))
+                    is_wrong.then(|| {
+                        write.conclude(Cause::TransactionWrongMarker, Basis::Observed, text)
+                    })
                 });
             }
         }

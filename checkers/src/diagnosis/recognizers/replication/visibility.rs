@@ -27,7 +27,7 @@ pub(in crate::diagnosis) fn broken_rule<'t>(
         AckUnderReplicated, HwViolation, IllegalDecision, IsrInvalid, MissingLeaderEpoch,
     };
     match anomaly {
-        AckUnderReplicated | HwViolation | IsrInvalid => {
+        AckUnderReplicated | HwViolation | IsrInvalid if !timeline.has_false_offsets => {
             contradicted_claim(timeline, anomaly, example)
         }
         IllegalDecision => illegal_decision(timeline, example),

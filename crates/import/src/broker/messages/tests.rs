@@ -172,7 +172,7 @@ fn offset_resets_and_truncation_notices_of_both_clients_are_recognized() {
 #[test]
 fn each_event_of_a_run_comes_from_a_rule_for_imports() {
     let cases = "
-        [Broker id=2] Leader t-0 starts at leader epoch 1 from offset 7 => election t-0
+        [Broker id=2] Leader t-0 starts at leader epoch 1 from offset 7 => election t-0 7
         [Broker id=1] Follower t-0 starts at leader epoch 2 from offset 9 and high watermark 5. => following t-0 5
         [Partition t-0 broker=1] Shrinking ISR from 1,3 to 1. Leader: (highWatermark: 4, => isr-shrink t-0 4
         [Partition t-0 broker=1] ISR updated to 1,3 => isr-expansion t-0
