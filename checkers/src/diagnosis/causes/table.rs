@@ -498,7 +498,8 @@ causes! {
     /// `read_committed` consumers skipped records despite a correct commit marker.
     TransactionCommittedRecordsSkipped = "transaction.committed-records-skipped";
     /// The transaction of a fenced producer has a commit marker.
-    TransactionZombieCommitted = "transaction.zombie-committed";
+    TransactionZombieCommitted = "transaction.zombie-committed",
+        parent(Cause::TransactionWrongMarker);
     /// A hanging transaction has no marker.
     TransactionMissingMarker = "transaction.missing-marker",
         bugs(&["KAFKA-14884"]);

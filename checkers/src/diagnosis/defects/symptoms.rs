@@ -86,7 +86,8 @@ const REACH: &[(Kind, &[&[Kind]])] = &[
     (MisnumberedBatch, &[&[G1a, HangingTxn]]),
     (LsoViolation, &[&[ReadBeyondLso, G1a]]),
     (ReadBeyondLso, &[&[G1a]]),
-    (G1a, &[&[TornTxn, HangingTxn]]),
+    // Once one consumer has read an aborted record, the others seem to skip it.
+    (G1a, &[&[TornTxn, HangingTxn, ZombieWrite, PollSkip, IntPollSkip]]),
 ];
 
 fn can_produce(event: Kind, kind: Kind) -> bool {
@@ -329,6 +330,8 @@ mod tests {
                 "missing-leader-epoch",
             ),
             ("missing-leader-epoch t-0 - 1", "duplicate t-0 5 20", ""),
+            ("G1a t-0 5 10 a.b", "poll-skip t-0 5 20", "a.b"),
+            ("G1a t-0 5 10 a.b", "poll-skip t-0 9 20", ""),
             (CUT, "offset-commit-lost t-0 7 11", "a.b"),
             (CUT, "offset-commit-lost t-0 7 20", ""),
             (CUT, "torn-txn t-0 7 11", ""),
