@@ -74,7 +74,8 @@ impl<'t> Course<'t> {
                 writers.iter().filter(|it| it.epoch < by.epoch && it.epoch != written.epoch);
             let begun = timeline.terms.iter().rfind(|it| it.seen_ns <= loss.first_acked_ns);
             dropped.is_placed = if written.seen_ns <= loss.first_acked_ns {
-                has_record(written) || !others.any(|it| has_record(it))
+                !others
+                    .any(|it| it.epoch > written.epoch || (has_record(it) && !has_record(written)))
             } else {
                 others.next().is_none()
                     && timeline.knows(begun.map_or(0, |it| it.epoch)..=written.epoch)

@@ -247,7 +247,8 @@ fn loss_on_the_only_replica_has_one_cause_whatever_the_probes_saw() {
         (&[1], false, None, "isr.member-lost-records"),
         (&[1], false, Some(json!([1])), "isr.member-lost-records"),
         (&[1], false, Some(json!([])), "isr.member-lost-records"),
-        (&[1, 2], false, None, "isr.member-lost-records"),
+        // An unseen leader can have replaced the record, if n1 was not the only replica.
+        (&[1, 2], false, None, "replication.lost-records"),
     ] {
         let mut fixture = Fixture::default();
         let topic = json!({ "replicas": isr.len(), "min_isr": 1, "unclean": false });

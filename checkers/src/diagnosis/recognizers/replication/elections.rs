@@ -13,7 +13,7 @@ use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::case::{Acks, Case};
 use crate::diagnosis::evidence::course::Dropped;
 use crate::diagnosis::evidence::failover::Replication;
-use crate::diagnosis::evidence::faults::{DISK_DAMAGE, broker_on};
+use crate::diagnosis::evidence::faults::{DISK_DAMAGE, broker_on, reassignments};
 use crate::diagnosis::evidence::probes::epoch_in;
 use crate::diagnosis::finding::facts::Standing;
 use crate::diagnosis::finding::{Basis, Conclusion, node_list};
@@ -173,7 +173,11 @@ fn exposure<'t>(case: &Case, dropped: &Dropped<'t>) -> Option<Exposure<'t>> {
         time_ns: loss.first_acked_ns,
     };
     if kind == Exposed::Committed {
-        exposure.time_ns = exposure.confirmation().map_or(by.seen_ns, |it| it.time_ns);
+        exposure = match exposure.confirmation() {
+            Some(claim) => Exposure { time_ns: claim.time_ns, ..exposure },
+            // Only a follower shows the commit, so any earlier leader can have made it.
+            None => Exposure { epochs: 0..by.epoch, since_ns: 0, time_ns: by.seen_ns, ..exposure },
+        };
     }
     exposure.since_ns = exposure.since_ns.max(uncommitted_ns(timeline, offset, exposure.time_ns));
     Some(exposure)
@@ -218,11 +222,22 @@ fn of_member(case: &Case, dropped: &Dropped<'_>, exposure: &Exposure<'_>) -> Opt
     }))
 }
 
-/// Matches unless a fault on its disk can have made the replica drop the record.
+/// Matches unless a reassignment or a fault on its disk can have removed the record.
 fn lost_again(case: &Case, dropped: &Dropped<'_>, node: &str) -> Option<Conclusion> {
     let had = dropped.holders().rfind(|it| case.history.probed.get(it.node) == node);
     let truncation = dropped.truncation(had.map_or(case.loss.first_sent, |it| it.index));
-    if case.faults_on(Some(node), DISK_DAMAGE).next().is_some() {
+    // What it had may be a record of its own that an unseen leader replaced.
+    let is_alone = case
+        .probes
+        .iter()
+        .all(|it| case.history.probed.get(it.node) == node && it.state.isr.len() <= 1);
+    let is_same_record =
+        dropped.is_first() || is_alone || case.failover.replication == Replication::Committed;
+    let moves = reassignments(case.history, case.loss.partition);
+    let was_removed = moves
+        .iter()
+        .any(|it| it.time_ns < case.lost_by_ns() && it.value.iter().all(|it| it != node));
+    if !is_same_record || was_removed || case.faults_on(Some(node), DISK_DAMAGE).next().is_some() {
         return None;
     }
     let them = case.records().pronoun();
