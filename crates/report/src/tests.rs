@@ -16,7 +16,8 @@ fn explain_selector_accepts_offset_record_id_anomaly_or_cause() {
     let diagnoses = [diagnose(&history, &checkers::internal::judge(&history)).remove(0)];
     let select =
         |text| subjects(&history, &checkers::internal::judge(&history), &diagnoses, Some(text));
-    for text in ["t-0@1", " t-0:11 ", "11", "Lost-Write", "acks-1.failover-race"] {
+    let causes = ["acks-1.failover-race", "acks-1.unreplicated-writes"];
+    for text in ["t-0@1", " t-0:11 ", "11", "Lost-Write"].into_iter().chain(causes) {
         let subject = select(text).unwrap().remove(0);
         assert_eq!(
             (subject.record.unwrap().value, &subject.diagnoses[..]),
@@ -27,6 +28,31 @@ fn explain_selector_accepts_offset_record_id_anomaly_or_cause() {
     for text in ["t-0@9", "t-0:99", "t-1", "duplicate"] {
         assert!(select(text).is_err(), "{text}");
     }
+    let error = select("unclean-election").unwrap_err().to_string();
+    assert!(error.ends_with("; causes found: acks-1.failover-race"), "{error}");
+}
+
+#[test]
+fn timeline_shows_a_cited_fetch() {
+    let mut fixture = Fixture::default();
+    let fetch = json!({
+        "node": "n1", "key": "t-0", "asked_ns": 0, "leader_epoch": 0, "from": 0,
+        "high_watermark": 16, "last_stable": 16, "log_start": 0, "batches": [],
+    });
+    fixture.observe("fetch", fetch).leader(1, 0, 1, &[1]);
+    let history = fixture.history();
+    let verdict = checkers::internal::judge(&history);
+    let context = Context {
+        history: &history,
+        verdict: &verdict,
+        history_file: "h",
+        run_dir: None,
+        started_ns: None,
+    };
+    let mut subject = subjects(&history, &verdict, &[], Some("t-0")).unwrap().remove(0);
+    subject.cited = vec![history.fetches[0].index];
+    let text = explanation_report(&[explain(&context, subject)], None);
+    assert!(text.contains("answers a fetch from offset 0 in epoch 0: high watermark 16"), "{text}");
 }
 
 #[test]

@@ -92,6 +92,11 @@ impl Diagnosis {
         self.cause == cause.id()
     }
 
+    /// Returns true if its cause is `general`, or one of that cause's descendants.
+    pub fn is_within(&self, general: Cause) -> bool {
+        Cause::from_id(&self.cause).is_some_and(|it| it.is_within(general))
+    }
+
     pub fn covers(&self, partition: &str, offset: i64) -> bool {
         self.partition.as_deref() == Some(partition)
             && self.offsets.is_some_and(|(first, last)| (first..=last).contains(&offset))

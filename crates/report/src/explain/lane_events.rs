@@ -16,7 +16,9 @@ use crate::timeline_event::OffsetEvent;
 const MAX_JSON_CHARS: usize = 160;
 
 /// Returns the `cited` events of lanes. A cited write brings its other attempts and the other
-/// requests of its transaction, which decide what it means.
+/// requests of its transaction, which decide what it means, and the delayed requests that its lane
+/// sent in between.
+
 pub(super) fn lane_events(history: &History, cited: &BTreeSet<u64>) -> Vec<OffsetEvent> {
     let evidence = history.lanes.iter().filter(|it| cited.contains(&it.index));
     let requests: Vec<(&str, &Request)> =
@@ -28,10 +30,17 @@ pub(super) fn lane_events(history: &History, cited: &BTreeSet<u64>) -> Vec<Offse
                 || number(other).is_some_and(|it| Some(it) == number(request))
         })
     };
-    let shown = history.lanes.iter().filter(|it| {
-        cited.contains(&it.index)
-            || request_of(&it.value.event).is_some_and(|own| is_related(&it.value.lane, own))
+    let related = history.lanes.iter().filter(|it| {
+        request_of(&it.value.event).is_some_and(|own| is_related(&it.value.lane, own))
     });
+    let related: BTreeSet<u64> = related.map(|it| it.index).collect();
+    let shown = history.lanes.iter().filter(|it| {
+        let is_in_between = related.first() < Some(&it.index) && Some(&it.index) < related.last();
+        let is_late = matches!(&it.value.event, LaneEvent::Write(write) if write.late)
+            && requests.iter().any(|(lane, _)| *lane == &*it.value.lane);
+        cited.contains(&it.index) || related.contains(&it.index) || (is_late && is_in_between)
+    });
+
     shown
         .map(|it| OffsetEvent::new(it.index, it.time_ns, "lane", describe(&it.value.event)))
         .collect()
@@ -69,7 +78,7 @@ fn describe(event: &LaneEvent) -> String {
     }
 }
 
-fn describe_write(Write { request, outcome, broker, .. }: &Write) -> String {
+fn describe_write(Write { request, outcome, broker, late, .. }: &Write) -> String {
     let action = match request {
         Request::Produce(batch) => {
             let first = batch.records.first().map_or(0, |it| it.id);
@@ -101,7 +110,8 @@ fn describe_write(Write { request, outcome, broker, .. }: &Write) -> String {
         Outcome::Error(code) => code.escape_debug().to_string(),
         Outcome::NoResponse => "no response".to_owned(),
     };
-    format!("{action}, on broker {broker}: {result}")
+    let delay = if *late { " in a delayed request" } else { "" };
+    format!("{action}{delay}, on broker {broker}: {result}")
 }
 
 fn describe_read(read: &LogRead) -> String {
@@ -133,9 +143,17 @@ mod tests {
         let add = json!({"add-partition": {"txn": txn(1), "partition": 2}});
         let abort = |number| json!({"end": {"txn": txn(number), "commit": false}});
         let mut fixture = Fixture::default();
-        for (lane, request) in [("a", add), ("b", abort(1)), ("a", abort(1)), ("a", abort(2))] {
+        for (lane, request, late) in [
+            ("a", add, false),
+            ("b", abort(1), true),
+            ("a", abort(0), true),
+            ("a", abort(1), false),
+            ("a", abort(2), true),
+        ] {
             let write = json!({
                 "request": {"txn": request}, "outcome": "no-response", "broker": 3, "sent_ns": 0,
+                "late": late,
+
             });
             fixture.observe("lane", json!({"lane": lane, "wall_ms": 0, "event": {"write": write}}));
         }
@@ -144,7 +162,8 @@ mod tests {
             events.iter().map(|it| (it.line, &*it.description)).collect::<Vec<_>>(),
             [
                 (1, "adds partition 2 to transaction 1, on broker 3: no response"),
-                (3, "aborts transaction 1, on broker 3: no response"),
+                (3, "aborts transaction 0 in a delayed request, on broker 3: no response"),
+                (4, "aborts transaction 1, on broker 3: no response"),
             ]
         );
     }

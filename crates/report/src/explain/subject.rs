@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use checkers::Example;
+use checkers::internal::diagnosis::causes::Cause;
 use checkers::internal::diagnosis::transaction_log::samples;
 use checkers::internal::diagnosis::{Diagnosis, probes_of};
 use checkers::internal::{Verdict, is_of_commits};
@@ -120,14 +121,22 @@ impl Resolver<'_> {
         if let Some(subject) = self.of_application_id(text) {
             return Ok(vec![subject]);
         }
-        let causes = self.diagnoses.chunks(1).filter(|one| one[0].cause == text);
+        let general = Cause::from_id(text);
+        let causes = self.diagnoses.chunks(1).filter(|one| {
+            one[0].cause == text || general.is_some_and(|general| one[0].is_within(general))
+        });
+
         let records = history.names.iter().flat_map(|partition| self.of_id(partition, text));
         let subjects: Vec<_> = causes.map(|one| self.of_cause(one)).chain(records).collect();
         if subjects.is_empty() {
             let names: Vec<&str> = self.verdict.anomalies.keys().map(String::as_str).collect();
             let names = if names.is_empty() { "none".to_owned() } else { names.join(", ") };
+            let causes: BTreeSet<_> = self.diagnoses.iter().map(|it| it.cause.as_str()).collect();
+            let causes = Vec::from_iter(causes).join(", ");
+            let label = if causes.is_empty() { "" } else { "; causes found: " };
             bail!(
-                "`{text}` matches no file, anomaly, partition or record; anomalies found: {names}"
+                "`{text}` matches no file, anomaly, partition or record; anomalies found: \
+                 {names}{label}{causes}"
             );
         }
         Ok(subjects)

@@ -9,7 +9,7 @@ use checkers::internal::diagnosis::{Basis, Diagnosis, bears_on, events_of, node_
 use checkers::internal::{Verdict, is_of_commits};
 use checkers::{FaultWindow, times_of};
 use history::source::Origin;
-use history::{CommitPhase, History};
+use history::{CommitPhase, FetchValue, History};
 use rig::internal::run::input::Input;
 use rig::internal::run::store::RunDir;
 use serde::Serialize;
@@ -194,7 +194,8 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     entries
 }
 
-/// Returns an event for each cited `AlterPartition` request and wait, which belong to no record.
+/// Returns an event for each cited `AlterPartition` request, raw fetch and wait, which belong to no
+/// record.
 fn other_evidence(history: &History, cited: &BTreeSet<u64>) -> impl Iterator<Item = OffsetEvent> {
     let changes = history.isr_changes.iter().filter(|it| cited.contains(&it.index)).map(|it| {
         let isr: Vec<_> = it.value.isr.iter().map(|(id, _)| *id).collect();
@@ -206,7 +207,15 @@ fn other_evidence(history: &History, cited: &BTreeSet<u64>) -> impl Iterator<Ite
         let subject = it.value.step.as_ref().unwrap_or(&it.value.check);
         OffsetEvent::new(it.index, it.time_ns, "observer", format!("stops waiting for `{subject}`"))
     });
-    changes.chain(waits)
+    let fetches = history.fetches.iter().filter(|it| cited.contains(&it.index)).map(|it| {
+        let FetchValue { node, leader_epoch, from, high_watermark, .. } = &it.value;
+        let text = format!(
+            "answers a fetch from offset {from} in epoch {leader_epoch}: high watermark \
+             {high_watermark}"
+        );
+        OffsetEvent::new(it.index, it.answered_ns, node, text)
+    });
+    changes.chain(fetches).chain(waits)
 }
 
 /// Returns the cited commits of a group, and the cited fetches of its offsets.

@@ -39,7 +39,8 @@ pub(super) fn select(
     if let [name] = names
         && let Some(cause) = Cause::from_id(name)
     {
-        return match findings.iter().find(|it| it.is(cause)) {
+        let found = findings.iter().find(|it| it.is(cause));
+        return match found.or_else(|| findings.iter().find(|it| it.is_within(cause))) {
             Some(it) if is_loss(&it) || it.outage().is_some() => Ok(logged(it)),
             Some(it) if input.verdict.broken().any(|name| name == it.anomaly) => Ok((
                 Target {
