@@ -18,7 +18,6 @@ const MAX_JSON_CHARS: usize = 160;
 /// Returns the `cited` events of lanes. A cited write brings its other attempts and the other
 /// requests of its transaction, which decide what it means, and the delayed requests that its lane
 /// sent in between.
-
 pub(super) fn lane_events(history: &History, cited: &BTreeSet<u64>) -> Vec<OffsetEvent> {
     let evidence = history.lanes.iter().filter(|it| cited.contains(&it.index));
     let requests: Vec<(&str, &Request)> =
