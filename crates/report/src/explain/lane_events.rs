@@ -152,7 +152,6 @@ mod tests {
             let write = json!({
                 "request": {"txn": request}, "outcome": "no-response", "broker": 3, "sent_ns": 0,
                 "late": late,
-
             });
             fixture.observe("lane", json!({"lane": lane, "wall_ms": 0, "event": {"write": write}}));
         }

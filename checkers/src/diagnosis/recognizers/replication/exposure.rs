@@ -124,7 +124,6 @@ impl<'t> Exposure<'t> {
         let (term, None) = (terms.next()?, terms.next()) else { return None };
         let Timeline { log, downtime, decided, .. } = self.timeline;
         // A leader that no source shows can have acknowledged a retry at the same offset.
-
         let latest = log.leadership.latest_since(downtime, self.since_ns, self.time_ns);
         let is_decided = decided.is_some_and(|it| self.time_ns <= it.known_until_ns);
         if !is_decided && !latest.is_some_and(|it| self.timeline.knows(term.epoch..=it)) {
