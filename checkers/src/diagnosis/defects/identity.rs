@@ -110,7 +110,7 @@ impl DefectId {
         self.covers(found)
             || match (self.cause(), found.cause(), self, found) {
                 (Some(own), Some(its), ..) => {
-                    // `replay` stands in for an election outside the ISR with an unclean one.
+                    // `replay` simulates an election outside the ISR with an unclean one.
                     let is_substitute = (own.spec().replay, its)
                         == (Replay::UncleanElection, Cause::UncleanElection);
                     own.is_related_to(its)

@@ -94,7 +94,7 @@ impl Diagnosis {
 
     /// Returns true if its cause is `general`, or one of that cause's descendants.
     pub fn is_within(&self, general: Cause) -> bool {
-        Cause::from_id(&self.cause).is_some_and(|it| it.is_within(general))
+        self.known_cause().is_some_and(|it| it.is_within(general))
     }
 
     pub fn covers(&self, partition: &str, offset: i64) -> bool {

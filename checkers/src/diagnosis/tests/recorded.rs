@@ -83,7 +83,7 @@ fn overlap<T: Ord>(one: Option<(T, T)>, other: Option<(T, T)>) -> bool {
 /// writes change with the probes, so any diagnosis of the run may stand for those.
 fn contradicted<'a>(weak: &Diagnosis, all: &'a [Diagnosis]) -> Option<&'a Diagnosis> {
     let cause = weak.known_cause().filter(|_| weak.basis != Basis::Unknown)?;
-    let agrees = |it: &Diagnosis| it.known_cause().is_some_and(|it| it.is_within(cause));
+    let agrees = |it: &Diagnosis| it.is_within(cause);
     if weak.lost_writes == 0 {
         return all.first().filter(|_| !all.iter().any(agrees));
     }

@@ -103,7 +103,7 @@ pub(in crate::diagnosis) fn conclude(loss_case: &Case) -> (Conclusion, Mechanism
 
 /// What distinguishes neighboring lost records: the epoch that dropped them, and their cause.
 pub(in crate::diagnosis) fn evidence(loss_case: &Case) -> (Option<i32>, Option<Cause>) {
-    // The logs of an import date its truncations too vaguely to tell records apart.
+    // The truncation times in imported logs are too imprecise to distinguish records.
     if loss_case.dropped().is_none() && !loss_case.logs.of(loss_case.loss.partition).is_empty() {
         return (None, None);
     }
