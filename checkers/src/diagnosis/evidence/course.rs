@@ -10,7 +10,7 @@ use history::broker::Election as Logged;
 use history::{At, NodeEvent, NodeLogValue, Probe};
 
 use super::failover::{Failover, Replication};
-use super::faults::STOPPING;
+use super::faults::{STOPPING, has_restarted};
 use super::losses::Loss;
 use super::probes::epoch_in;
 use super::timeline::{Term, Timeline};
@@ -108,12 +108,19 @@ fn may_have_appended(
             epoch > term.epoch || (epoch == term.epoch && probe.leads && offset < end)
         } else {
             // A truncation to the start of an epoch removes its entry, so this one has never had a
-            // record.
+            // record. A log that is shorter after a restart can keep the entry.
             let is_current =
                 probe.epochs.last().is_some_and(|it| it.0 == term.epoch && it.1 == end);
+            let was_restarted = || {
+                timeline.history.faults().possible().any(|it| {
+                    has_restarted(it)
+                        && it.affects(Some(leader))
+                        && it.overlaps(loss.first_sent_ns, probe.answered_ns)
+                })
+            };
             loss.first_acked_ns <= probe.asked_ns
                 && end <= offset
-                && (is_current || (epoch == term.epoch && probe.leads))
+                && ((is_current && !was_restarted()) || (epoch == term.epoch && probe.leads))
         }
     };
     let last_led =

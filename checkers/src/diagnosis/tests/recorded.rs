@@ -1,8 +1,8 @@
 //! Diagnoses recorded failures whose cause is known, with all of their evidence and with less.
 //!
 //! `tests/causes/` has `NAME.jsonl.zst` for each row of [`TRUTH`]: the scenario of a seeded bug, a
-//! run of Kafka 4.4.0 with a defect or without a safety check, or a run with unclean elections on a
-//! starved host. `keep_partition.py` there has kept one partition of the long runs.
+//! run of Kafka 4.4.0 with a defect or without a safety check, a run with unclean elections on a
+//! starved host, or one whose log is emptied at a restart. `keep_partition.py` there has kept one partition of the long runs.
 //! `HIGHWATER_RECORDINGS` names a directory of other histories, for the second test.
 
 use std::collections::BTreeSet;
@@ -35,6 +35,7 @@ const TRUTH: &[(&str, &str, &str)] = &[
     ("kafka-joins-isr-before-epoch-start", "isr.joined-without-records", "n2"),
     ("kafka-moved-away-and-back", "elr.reassigned-replica-elected", ""),
     ("unclean-without-decisions", "unclean-election", ""),
+    ("emptied-before-any-sample", "isr.member-lost-records", "n1"),
 ];
 
 fn directory() -> PathBuf {
