@@ -1,9 +1,15 @@
 # Nights and pull requests of a fork of Kafka, on one GitHub runner. The fork's repository has the
-# suites in highwater/, with systems = ["kafka@."]. Set HIGHWATER_REPOSITORY to this project's URL.
+# suites in highwater/, with systems = ["kafka@."]. Start with `highwater nightly init highwater/nightly.toml`.
+# Set the variables HIGHWATER_REPOSITORY and HIGHWATER_COMMIT to this project's URL and to a commit of it.
+#
+# After a failed night, run `gh run download RUN --name highwater-1` in your checkout. Each command of the
+# report then works there. `highwater findings accept` changes highwater/known-issues.toml, which you commit.
 name: highwater
 on:
+  # GitHub runs a schedule only on the default branch, and in a public fork only once you enable it.
   schedule:
     - cron: "0 1 * * *"
+  workflow_dispatch:
   pull_request:
 
 permissions:
@@ -15,19 +21,28 @@ jobs:
     timeout-minutes: 360
     concurrency: highwater-${{ github.head_ref || 'nightly' }}
     env:
-      IS_NIGHT: ${{ github.event_name == 'schedule' }}
+      IS_NIGHT: ${{ github.event_name != 'pull_request' }}
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-java@v4
         with: { distribution: temurin, java-version: 17, cache: gradle }
       - run: ./gradlew jar
+      # actions/cache saves only after a successful job, so both caches are saved explicitly.
       - id: rig
-        uses: actions/cache@v4
-        with: { path: ~/.cargo/bin/highwater, key: highwater-1 }
+        uses: actions/cache/restore@v4
+        with:
+          path: ~/.cargo/bin/highwater
+          key: highwater-${{ vars.HIGHWATER_COMMIT }}
       - if: steps.rig.outputs.cache-hit != 'true'
-        run: cargo install --locked --git "$REPOSITORY" highwater
+        run: cargo install --locked --git "${REPOSITORY:?}" --rev "${COMMIT:?}" highwater
         env:
           REPOSITORY: ${{ vars.HIGHWATER_REPOSITORY }}
+          COMMIT: ${{ vars.HIGHWATER_COMMIT }}
+      - if: steps.rig.outputs.cache-hit != 'true'
+        uses: actions/cache/save@v4
+        with:
+          path: ~/.cargo/bin/highwater
+          key: highwater-${{ vars.HIGHWATER_COMMIT }}
       - name: Restore the earlier nights and their builds
         if: env.IS_NIGHT == 'true'
         uses: actions/cache/restore@v4
@@ -35,19 +50,21 @@ jobs:
           path: results/nightly
           key: nights-${{ github.run_id }}-${{ github.run_attempt }}
           restore-keys: nights-
-      # Disk faults need root.
+      # Disk faults need root. Without the link, a night that cannot start shows no earlier report.
       - id: run
         run: |
+          rm -f results/nightly/latest
           flags="highwater/pull-request.toml --budget 20m"
           [ "$IS_NIGHT" = false ] || flags="highwater/nightly.toml --budget 5h --keep 4GiB"
           sudo --preserve-env=HOME,JAVA_HOME,HIGHWATER_NOTIFY_URL ~/.cargo/bin/highwater nightly $flags
         env:
-          HIGHWATER_NOTIFY_URL: ${{ github.event_name == 'schedule' && secrets.HIGHWATER_NOTIFY_URL || '' }}
+          HIGHWATER_NOTIFY_URL: ${{ github.event_name != 'pull_request' && secrets.HIGHWATER_NOTIFY_URL || '' }}
       - if: always() && steps.run.outcome != 'skipped'
         run: |
           sudo chown -R "$USER" results
           cat results/nightly/latest/summary.md >> "$GITHUB_STEP_SUMMARY"
-      # actions/cache saves only after a successful job, but the next night continues a failed one.
+          mkdir -p "$RUNNER_TEMP/artifact/results"
+          tar -C results -c -T results/nightly/latest/files.txt | tar -C "$RUNNER_TEMP/artifact/results" -x
       - if: always() && steps.run.outcome != 'skipped' && env.IS_NIGHT == 'true'
         uses: actions/cache/save@v4
         with:
@@ -57,4 +74,4 @@ jobs:
         uses: actions/upload-artifact@v4
         with:
           name: highwater-${{ github.run_attempt }}
-          path: results/nightly/latest/
+          path: ${{ runner.temp }}/artifact

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use chrono::NaiveDate;
+use chrono::{Days, NaiveDate, Utc};
 use clap::{Args, Subcommand};
 
 use super::Format;
@@ -31,7 +31,8 @@ pub(crate) enum FindingsCommand {
     /// Keep findings from failing the next nights.
     ///
     /// An acceptance covers only occurrences like those seen so far, which it prints. It ends when
-    /// the finding is fixed, or with --until.
+    /// the finding is fixed, or with --until. If the suite names a known-issues file, it is written
+    /// there, so that you can commit it.
     Accept {
         /// Ids or names of the findings.
         #[arg(required = true, value_name = "FINDING")]
@@ -39,8 +40,8 @@ pub(crate) enum FindingsCommand {
         /// Why they are accepted, such as the link to a ticket.
         #[arg(long, value_name = "TEXT")]
         reason: Option<String>,
-        /// Last UTC day of the acceptance (default: in 90 days).
-        #[arg(long, value_name = "YYYY-MM-DD")]
+        /// Last UTC day of the acceptance, or a number of days such as 30d (default: 90d).
+        #[arg(long, value_name = "YYYY-MM-DD", value_parser = last_day)]
         until: Option<NaiveDate>,
         #[command(flatten)]
         store: LedgerArgs,
@@ -77,4 +78,12 @@ pub(crate) struct LedgerArgs {
     /// Results directory of the nights.
     #[arg(long, default_value = "results", value_name = "DIR")]
     pub(crate) results: PathBuf,
+}
+
+fn last_day(text: &str) -> Result<NaiveDate, &'static str> {
+    let days = text.strip_suffix('d').and_then(|it| it.parse::<u16>().ok());
+    let counted = days.map(|it| Utc::now().date_naive() + Days::new(it.into()));
+    counted
+        .or_else(|| text.parse().ok())
+        .ok_or("expected a date such as 2027-06-30, or days such as 30d")
 }

@@ -25,6 +25,8 @@ const COMMAND_LINES: &[Case] = &[
     ("mistyped_fault", "test --nemesis kil", 64, &["did you mean `kill`?"]),
     ("mistyped_system", "test --system kafak", 64, &["did you mean `kafka`?"]),
     ("version_without_a_colon", "test --system kafka-4.1.1", 64, &["did you mean `kafka:4.1.1`?"]),
+    ("build_after_a_colon", "test --system kafka:./kafka", 64, &["did you mean `kafka@./kafka`?"]),
+    ("end_of_an_acceptance_in_words", "findings accept a --until June", 64, &["days such as 30d"]),
     ("existing_suite", "nightly init /dev/null", 64, &["the file exists", "nightly init FILE"]),
     (
         "mistyped_config_in_a_plan",

@@ -11,7 +11,7 @@ use std::{env, fs, thread};
 use crate::driver::{PROGRAM, output_text};
 use crate::evidence::TestDir;
 
-const SCENARIO: &str = r#"
+pub(crate) const SCENARIO: &str = r#"
 title = "A single broker restarts"
 about = "Its records must survive."
 steps = """
@@ -24,7 +24,7 @@ cluster = { brokers = 1, controllers = 0 }
 
 const SUITE: &str = "systems = 'highwater@./build'\nscenarios = 'restart.toml'";
 
-const DAMAGE: &str = r#"for log in t-0/*.log; do [ -f "$log" ] && : > "$log"; done"#;
+pub(crate) const DAMAGE: &str = r#"for log in t-0/*.log; do [ -f "$log" ] && : > "$log"; done"#;
 
 /// Writes a build that runs `damage` in its data directory before each start.
 fn write_build(path: &Path, damage: &str) {

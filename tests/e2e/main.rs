@@ -29,6 +29,7 @@ mod existing_cluster;
 mod failpoints;
 mod features;
 mod findings;
+mod fork_workflow;
 mod gateway;
 mod guide;
 mod harmless;
@@ -360,6 +361,11 @@ fn others() -> Vec<Trial> {
             "findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed",
             &[Namespaces, Chromium, OneCore],
             findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed,
+        ),
+        trial(
+            "fork_workflow::finding_is_explained_bisected_and_accepted_from_its_artifact",
+            &[Namespaces, Need::Git, OneCore],
+            fork_workflow::finding_is_explained_bisected_and_accepted_from_its_artifact,
         ),
         trial(
             "nights::killed_nightly_resumes",

@@ -71,10 +71,10 @@ pub mod internal {
     pub mod night {
         pub use crate::directories::subdirectories;
         pub use crate::night::{
-            Cell, Entry, FollowUpPlan, FollowUps, Frame, GENERATED, Manifest, Night, SUMMARY_FILE,
-            Store, Suite, Summary, built_in, cells_of_shard, conclude, end, entries,
-            explain_findings, fetch, junit, keep, label_builds, merge, night_names, point,
-            prepare_cells, progress, run, stored_report, summary, trend,
+            Cell, Entry, FollowUpPlan, FollowUps, Frame, Manifest, Night, SUMMARY_FILE, Store,
+            Suite, Summary, accept, built_in, cells_of_shard, conclude, describe_builds, entries,
+            explain_findings, fetch, generated, junit, keep, label_builds, merge, night_names,
+            play, point, prepare_cells, progress, reopen, split, stored_report, summary, trend,
         };
     }
     pub mod notify {

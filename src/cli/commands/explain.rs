@@ -161,8 +161,10 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
     {
         let has_cause = |it: &Diagnosis| Some(&it.cause) == cause.as_ref();
         let own = subjects.iter().position(|it| it.diagnoses.first().is_some_and(has_cause));
-        let own =
-            own.or_else(|| subjects.iter().position(|it| it.anomaly.as_ref() == Some(&anomaly)));
+        // The run may have the same anomaly with a cause, which is another finding.
+        let same = subjects.iter().enumerate().filter(|it| it.1.anomaly.as_ref() == Some(&anomaly));
+        let same = same.min_by_key(|it| it.1.diagnoses.iter().any(|it| it.known_cause().is_some()));
+        let own = own.or(same.map(|it| it.0));
         subjects = own.map(|at| vec![subjects.remove(at)]).unwrap_or(subjects);
     }
     // Whoever selects a partition or a record wants its whole timeline.

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use campaign::internal::findings::Ledger;
 use campaign::internal::known::DEFAULT_ACCEPTANCE;
+use campaign::internal::night;
 use chrono::{NaiveDate, Utc};
 use report::internal::table::Format as TableFormat;
 use rig::internal::process::console::print;
@@ -27,13 +28,13 @@ pub(super) fn dispatch(command: &FindingsCommand) -> Result<Exit, Failure> {
             accept(&store.results, findings, reason.as_deref(), *until)
         }
         FindingsCommand::Reopen { finding, store } => {
-            change(&store.results, finding, |it| Ok(it.reopen(finding)?.text(&store.results)))
+            change(&store.results, finding, |it| night::reopen((&store.results, it), finding))
         }
         FindingsCommand::Merge { duplicate, into, store } => {
             change(&store.results, into, |it| Ok(it.merge(duplicate, into)?.text(&store.results)))
         }
         FindingsCommand::Split { name, store } => {
-            change(&store.results, name, |it| Ok(it.split(name)?.text(&store.results)))
+            change(&store.results, name, |it| night::split((&store.results, it), name))
         }
         FindingsCommand::Export(store) => print(&Ledger::read_existing(&store.results)?.export()?),
     }?;
@@ -64,8 +65,10 @@ fn accept(
         return Err(Failure::usage(format!("--until {until} is in the past")));
     }
     change(results, &findings[0], |ledger| {
+        // A misspelled ID must not leave the others in a file.
+        findings.iter().try_for_each(|finding| ledger.find(finding).map(drop))?;
         let texts = findings.iter().map(|finding| {
-            Ok(ledger.accept(finding, reason.map(str::to_owned), &until.to_string())?.text(results))
+            night::accept((results, ledger), finding, reason.map(str::to_owned), &until.to_string())
         });
         Ok(texts.collect::<Result<Vec<_>, Failure>>()?.join("\n"))
     })

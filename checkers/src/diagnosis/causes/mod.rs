@@ -67,6 +67,8 @@ pub struct CauseSpec {
     /// A remedy other than a config, in complete sentences.
     pub remedy: Option<&'static str>,
     pub replay: Replay,
+    /// What broke, if the first sentence of its meaning does not say that briefly.
+    title: Option<&'static str>,
     /// The more general cause, which is diagnosed with less evidence.
     pub parent: Option<Cause>,
     /// True if only the moment of an election distinguishes it from its siblings.
@@ -90,6 +92,10 @@ impl CauseSpec {
 
     fn remedy(self, remedy: &'static str) -> Self {
         Self { remedy: Some(remedy), ..self }
+    }
+
+    fn title(self, title: &'static str) -> Self {
+        Self { title: Some(title), ..self }
     }
 
     fn replay(self, replay: Replay) -> Self {
@@ -143,6 +149,12 @@ impl Cause {
     /// Returns true if one defect can be diagnosed as either cause, depending on the evidence.
     pub fn is_related_to(self, other: Self) -> bool {
         self.is_within(other.defect()) || other.is_within(self.defect())
+    }
+
+    /// Says what broke, in one clause of plain text.
+    pub fn title(self) -> String {
+        let sentence = self.meaning().split(". ").next().unwrap_or_default();
+        self.spec().title.unwrap_or(sentence).trim_end_matches('.').replace('`', "")
     }
 
     pub fn is_rule(self) -> bool {

@@ -56,18 +56,21 @@ causes! {
 
     /// The leader kept acknowledging while its successor could not fetch.
     AcksOneIsolatedLeader = "acks-1.isolated-leader",
+        title("An isolated leader acknowledged writes with acks=1 that were then lost"),
         circumstance_of(Cause::AcksOneUnreplicatedWrites),
         permitted_by(&[LeaderAcks]),
         replay(Replay::IsolatedLeader),
         advice(&[LeaderAcks, SingleCopy]);
     /// The leader was paused and replaced, with unreplicated writes.
     AcksOnePausedLeader = "acks-1.paused-leader",
+        title("A paused leader was replaced, and its writes with acks=1 were lost"),
         circumstance_of(Cause::AcksOneUnreplicatedWrites),
         permitted_by(&[LeaderAcks]),
         replay(Replay::IsolatedLeader),
         advice(&[LeaderAcks, SingleCopy]);
     /// Leadership moved before the last writes, at most one second's worth, were replicated.
     AcksOneFailoverRace = "acks-1.failover-race",
+        title("A failover lost the last writes with acks=1"),
         circumstance_of(Cause::AcksOneUnreplicatedWrites),
         permitted_by(&[LeaderAcks]),
         replay(Replay::IsolatedLeader),
@@ -75,6 +78,7 @@ causes! {
     /// A clean election discarded uncommitted records, which are lost only if a producer did not use
     /// `acks=all`.
     AcksOneUnreplicatedWrites = "acks-1.unreplicated-writes",
+        title("An election discarded writes with acks=1 that were not yet replicated"),
         permitted_by(&[LeaderAcks]),
         replay(Replay::IsolatedLeader),
         advice(&[LeaderAcks, SingleCopy]);
@@ -85,6 +89,7 @@ causes! {
     /// The logs record an unclean election, or the config allowed one and the new leader was out of
     /// sync.
     UncleanElection = "unclean-election",
+        title("An unclean election discarded committed records"),
         parent(Cause::LeaderLackedRecords),
         permitted_by(&[UncleanElections, SingleCopy]),
         replay(Replay::UncleanElection),
@@ -92,11 +97,13 @@ causes! {
     /// A leader lacked committed records, although unclean elections were disabled and no fault damaged
     /// a disk. The evidence does not show which rule was broken.
     ReplicationLostRecords = "replication.lost-records",
+        title("A leader was elected without committed records"),
         parent(Cause::LeaderLackedRecords),
         rule();
     /// The controller elected a leader from outside the ISR and the ELR, and no config is known to have
     /// allowed that.
     ElectionOutsideIsr = "election.outside-isr",
+        title("The controller elected a leader from outside the ISR and the ELR"),
         rule(),
         parent(Cause::ReplicationLostRecords),
         permitted_by(&[UncleanElections]),
@@ -125,6 +132,7 @@ causes! {
     /// The controller had a replica in the ELR although the ISR was large enough to commit without it.
     /// From broker logs alone: an ELR member was elected without committed records.
     ElrMemberLackedRecords = "elr.member-lacked-records",
+        title("A replica stayed in the ELR without committed records"),
         rule(),
         parent(Cause::IsrMemberLackedRecords);
     /// A fault damaged a voter's metadata log, and a replica without the records was then elected.
@@ -140,6 +148,7 @@ causes! {
         bugs(&["KAFKA-14617", "KAFKA-18991"]);
     /// A replica had committed records and then lacked them, without a fault on its disk.
     IsrMemberLostRecords = "isr.member-lost-records",
+        title("A replica lost committed records that it had stored"),
         rule(),
         parent(Cause::IsrMemberLackedRecords);
     /// A replica joined the ISR without committed records.
@@ -148,10 +157,12 @@ causes! {
         rule();
     /// A leader exposed records before every member had them, or with too small an ISR.
     LeaderDidNotWait = "leader.did-not-wait",
+        title("A leader acknowledged or served records before they were replicated"),
         parent(Cause::IsrMemberLackedRecords),
         rule();
     /// A leader's high watermark passed records that a member of the controller's ISR lacked.
     LeaderHwPassedMember = "leader.hw-passed-member",
+        title("The high watermark passed records that an ISR member lacked"),
         parent(Cause::LeaderDidNotWait),
         rule();
     /// A leader's high watermark advanced while the ISR was smaller than `min.insync.replicas`.
@@ -161,10 +172,12 @@ causes! {
     /// Records that were acknowledged with `acks=all` were then not below the high watermark of their
     /// leader, before any election.
     AckNotCommitted = "ack.not-committed",
+        title("acks=all was acknowledged before it was replicated"),
         rule(),
         parent(Cause::LeaderDidNotWait);
     /// A consumer received records that were then not below the high watermark of their leader.
     FetchAboveHighWatermark = "fetch.above-high-watermark",
+        title("A consumer received records above the high watermark"),
         rule(),
         parent(Cause::LeaderDidNotWait);
     /// Forged Fetch requests advanced the high watermark.
@@ -177,13 +190,15 @@ causes! {
         advice(&[DeferredFlush, SingleCopy]),
         replay(Replay::PowerLoss);
     /// A new leader wrote other records at the lost offsets. Only a symptom.
-    FailoverOffsetsReused = "failover.offsets-reused";
+    FailoverOffsetsReused = "failover.offsets-reused",
+        title("Acknowledged writes were lost, and their offsets were reused");
 
     // Disks and log recovery
 
     /// A power loss removed the records from the new leader's disk, or it logged a crash and lacked
     /// them.
     DiskUnsyncedDataLost = "disk.unsynced-data-lost",
+        title("A power loss removed acknowledged records that were not synced"),
         parent(Cause::RecoveryTruncatedLog),
         permitted_by(&[DeferredFlush, SingleCopy]),
         advice(&[DeferredFlush, SingleCopy]),
@@ -191,6 +206,7 @@ causes! {
     /// A fault replaced or corrupted the replica's disk, or a new leader logged an empty replica
     /// and lacked the records.
     DiskReplacedOrCorrupted = "disk.replaced-or-corrupted",
+        title("A replica with a replaced or corrupted disk lacked committed records"),
         parent(Cause::LeaderLackedRecords),
         permitted_by(&[SingleCopy]),
         advice(&[SingleCopy]),
@@ -245,13 +261,16 @@ causes! {
 
     /// The log start offset passed the records, and no `retention.*` or `topic.*` cause explains
     /// it.
-    LogStartOffsetAdvanced = "log.start-offset-advanced";
+    LogStartOffsetAdvanced = "log.start-offset-advanced",
+        title("The log start offset passed records that should have been kept");
     /// Only the compacted logs of lanes lack committed records, which no later one of their key
     /// supersedes, and the probes show no election that dropped them.
-    CleanerRemovedLiveRecord = "cleaner.removed-live-record";
+    CleanerRemovedLiveRecord = "cleaner.removed-live-record",
+        title("Compaction removed the latest record of a key");
     /// A lane's read goes past a committed record and returns nothing at its offset, and the probes
     /// show no election that dropped every such record.
-    LogRecordSkipped = "log.record-skipped";
+    LogRecordSkipped = "log.record-skipped",
+        title("A read skipped a committed record");
     /// Imported segments lack offsets although the topic is not known to be compacted.
     LogHole = "log.hole";
     /// A batch in the imported segments has a bad CRC.
@@ -313,6 +332,7 @@ causes! {
     /// A follower kept records that differ from its leader's, because the leader did not report the
     /// divergence or the follower did not truncate.
     FollowerNotTruncated = "follower.not-truncated",
+        title("A follower kept records that differ from its leader's"),
         rule(),
         parent(Cause::IsrMemberLackedRecords);
     /// A follower truncated below a high watermark that it had just taken from a new leader.
@@ -377,7 +397,8 @@ causes! {
     ProducerRetryRejectedAfterRestart = "producer.retry-rejected-after-restart";
     /// A lane's idempotent retry was acknowledged at the offset of other records, and the probes
     /// show no election that dropped them.
-    ProducerRetryMisplaced = "producer.retry-misplaced";
+    ProducerRetryMisplaced = "producer.retry-misplaced",
+        title("An idempotent retry was acknowledged at the offset of other records");
     /// A client driver acknowledged records that no broker appears to have received.
     ClientEarlyAck = "client.early-ack";
     /// librdkafka processed a partition of its first KIP-848 assignment that another member already
@@ -492,7 +513,8 @@ causes! {
         ]);
     /// A marker contradicts the transaction's outcome or its other markers, or precedes the commit
     /// request, and neither a delayed EndTxn nor a skipped marker explains it.
-    TransactionWrongMarker = "transaction.wrong-marker";
+    TransactionWrongMarker = "transaction.wrong-marker",
+        title("A marker contradicts its transaction's outcome");
     /// `read_committed` consumers received records despite a correct abort marker.
     TransactionAbortedRecordsServed = "transaction.aborted-records-served";
     /// `read_committed` consumers skipped records despite a correct commit marker.

@@ -7,7 +7,9 @@
 //! | the symptoms of each defect | `symptoms.rs`, `outages.rs` |
 //! | violations for campaigns and scenarios | `signatures.rs`, `violation.rs` |
 //! | the names of defects, and when two are the same | `identity.rs` |
+//! | the violations that an excused event excuses | `excuse.rs` |
 
+pub(super) mod excuse;
 pub(super) mod identity;
 pub(super) mod incident;
 pub(super) mod occurrences;

@@ -5,8 +5,8 @@
 //! event accepts that occurrence too.
 //!
 //! Sampling misses many events, or sees them late. Two defects are therefore *listed* together if one
-//! can produce the other on a partition that has both, or has reached it anywhere in the run. Each
-//! still needs its own acceptance.
+//! can produce the other on a partition that has both. Each still needs its own acceptance. Only a
+//! cause shows that the occurrences on two partitions are one defect.
 //!
 //! Invariant: nothing reaches a lost write, or an occurrence with a cause.
 
@@ -103,21 +103,6 @@ pub fn are_related(one: &str, other: &str) -> bool {
             || leads_to(one, other)
             || leads_to(other, one)
     })
-}
-
-/// Returns true if `anomaly` shows only that the offsets of replicas disagree. Whether records are
-/// harmed then depends on the next election.
-pub fn is_precursor(anomaly: &str) -> bool {
-    const ALL: &[Kind] = &[
-        AckUnderReplicated,
-        HwRegression,
-        HwViolation,
-        IllegalDecision,
-        IsrInvalid,
-        ReplicaBounds,
-        TruncationBelowHw,
-    ];
-    Kind::named(anomaly).is_some_and(|it| ALL.contains(&it))
 }
 
 /// One occurrence of an anomaly.
@@ -233,12 +218,15 @@ pub(in crate::diagnosis) fn attribute(all: &[Seen<'_>]) -> Vec<Attribution> {
         events.add(root(seen, &found[at]), seen);
     }
     let leads = leads(all, &found, &events);
-    for (seen, it) in all.iter().zip(&mut found) {
-        let lead = leads[root(seen, it)].as_str();
+    let causes: BTreeSet<&str> = all.iter().filter_map(|it| it.cause.as_deref()).collect();
+    let listed = all.iter().zip(&found).map(|(seen, it)| {
+        let root = root(seen, it);
+        let lead = leads.get(&(root, seen.place.filter(|_| !causes.contains(root))));
+        let lead = lead.copied().unwrap_or(root);
         let own = seen.cause.as_ref().unwrap_or(&seen.name);
-        it.symptom_of = (lead != own).then(|| lead.to_owned());
-    }
-    found
+        Attribution { symptom_of: (lead != own).then(|| lead.to_owned()), ..it.clone() }
+    });
+    listed.collect()
 }
 
 /// Returns the name of the defect that `seen` is evidence of.
@@ -246,42 +234,51 @@ fn root<'a>(seen: &'a Seen<'_>, attribution: &'a Attribution) -> &'a str {
     attribution.reached_by.as_ref().or(seen.cause.as_ref()).unwrap_or(&seen.name)
 }
 
+/// The name of a defect, and its place unless it has a cause.
+type Defect<'a> = (&'a str, Option<&'a str>);
+
 /// Returns the name under which each defect is listed: the most severe one that it is linked to.
-fn leads(all: &[Seen<'_>], found: &[Attribution], events: &Events<'_>) -> BTreeMap<String, String> {
+fn leads<'a>(
+    all: &'a [Seen<'_>],
+    found: &'a [Attribution],
+    events: &'a Events<'_>,
+) -> BTreeMap<Defect<'a>, &'a str> {
     let (mut severities, mut links) = (BTreeMap::new(), BTreeSet::new());
-    for (seen, attribution) in all.iter().zip(found) {
+    for (seen, attribution) in all.iter().zip(found).filter(|it| it.1.reached_by.is_none()) {
         let (root, is_loss) = (root(seen, attribution), seen.kind == Some(LostWrite));
-        if attribution.reached_by.is_none() {
-            let position = REACH.iter().position(|(kind, _)| Some(*kind) == seen.kind);
-            let own =
-                (seen.cause.is_none(), seen.class, !is_loss, position.unwrap_or(usize::MAX), root);
-            let worst = severities.entry(root).or_insert(own);
-            *worst = own.min(*worst);
-        }
-        if !is_loss && (seen.class == Class::Safety || attribution.reached_by.is_some()) {
-            links.insert((root, seen.name.as_str()));
-        }
+        let position = REACH.iter().position(|(kind, _)| Some(*kind) == seen.kind);
+        let own =
+            (seen.cause.is_none(), seen.class, !is_loss, position.unwrap_or(usize::MAX), root);
+        let defect = (root, seen.place.filter(|_| seen.cause.is_none()));
+        let worst = severities.entry(defect).or_insert(own);
+        *worst = own.min(*worst);
     }
-    for own in events.0.values() {
+    for (place, own) in &events.0 {
+        let defect = |it: &'a Event| {
+            let defects = [Some(*place), None].map(|place| (it.defect.as_str(), place));
+            Some((defects.into_iter().find(|it| severities.contains_key(it))?, it.kind))
+        };
         let distinct: BTreeMap<_, _> =
-            own.iter().map(|it| ((&it.defect, it.kind.name()), it)).collect();
-        for event in distinct.values() {
-            let produced = distinct.values().filter(|it| can_produce(event.kind, it.kind));
-            links.extend(produced.map(|it| (event.defect.as_str(), it.defect.as_str())));
+            own.iter().filter_map(defect).map(|it| ((it.0, it.1.name()), it)).collect();
+        for (event, kind) in distinct.values() {
+            // A cause can be missing for only some occurrences of an anomaly.
+            let is_linked = |(other, its): &&(Defect<'_>, Kind)| {
+                can_produce(*kind, *its) || (kind == its && *its != LostWrite && other.1.is_some())
+            };
+            links.extend(distinct.values().filter(is_linked).map(|it| (*event, it.0)));
         }
     }
-    links.retain(|(one, other)| severities.contains_key(one) && severities.contains_key(other));
     // Each link passes on the more severe lead, until none changes.
     let mut is_changing = true;
     while std::mem::take(&mut is_changing) {
         for (one, other) in &links {
             let worst = severities[one].min(severities[other]);
-            for name in [*one, *other] {
-                is_changing |= severities.insert(name, worst) != Some(worst);
+            for defect in [*one, *other] {
+                is_changing |= severities.insert(defect, worst) != Some(worst);
             }
         }
     }
-    severities.into_iter().map(|(name, worst)| (name.to_owned(), worst.4.to_owned())).collect()
+    severities.into_iter().map(|(defect, worst)| (defect, worst.4)).collect()
 }
 
 #[cfg(test)]
@@ -341,9 +338,11 @@ mod tests {
     }
 
     #[test]
-    fn failure_that_was_reached_elsewhere_is_only_listed_with_that_event() {
+    fn failure_that_was_not_reached_is_listed_only_with_an_event_on_its_partition() {
         let listed = |name: &str| (String::new(), name.to_owned());
-        assert_eq!(last(&[LOSS, "duplicate t-0 5 20", "duplicate t-1 9 30"]), listed("a.b"));
+        assert_eq!(last(&[LOSS, "duplicate t-0 5 20", "duplicate t-1 9 30"]), listed(""));
+        assert_eq!(last(&[LOSS, "isr-invalid t-0 - 1", "isr-invalid t-1 - 1"]), listed(""));
+        assert_eq!(last(&["isr-invalid t-0 - 9 a.b", "isr-invalid t-0 - 1"]), listed("a.b"));
         assert_eq!(last(&[LOSS, "isr-invalid t-0 - 1"]), listed("a.b"));
         assert_eq!(last(&[LOSS, "duplicate t-0 9 30"]), listed("a.b"));
         assert_eq!(last(&[LOSS, "duplicate t-1 5 10"]), listed(""));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use history::internal::PartitionName;
 
+use super::excuse::Attributed;
 use super::identity::{DefectId, Identified};
 use crate::Class;
 
@@ -65,5 +66,19 @@ impl Identified for Violation {
 
     fn signature_id(&self) -> Option<&DefectId> {
         self.signature.as_ref()
+    }
+}
+
+impl Attributed for Violation {
+    fn class(&self) -> Class {
+        self.class
+    }
+
+    fn symptom_of(&self) -> Option<&str> {
+        self.symptom_of.as_deref()
+    }
+
+    fn reached_by(&self) -> Option<&str> {
+        self.reached_by.as_deref()
     }
 }

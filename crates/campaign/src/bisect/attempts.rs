@@ -15,7 +15,7 @@ use crate::directories::subdirectories;
 use crate::known::KnownIssues;
 use crate::result::bisection::{Search, Step, Trial};
 use crate::result::{Attempt, Finding, Rate, RunRecord, Target};
-use crate::runner::{Runner, cpus, default_jobs, plan_job, repeat_on, strip};
+use crate::runner::{Runner, cpus, default_jobs, expecting_job, repeat_on, strip};
 use checkers::internal::diagnosis::DefectId;
 
 const FILE: &str = "bisect.json";
@@ -62,9 +62,13 @@ pub async fn bisect(
             Step::Try(position) if !interrupts.is_stopped() => {
                 let dir = dir.join(format!("build-{}", position + 1));
                 let (max_attempts, jobs) = (options.max_attempts, options.jobs);
-                let batch = Batch { subject, max_attempts, jobs, deadline: None, interrupts };
+                let known = KnownIssues::default();
+                let batch =
+                    Batch { subject, max_attempts, jobs, known, deadline: None, interrupts };
                 let system = options.systems[position].as_str();
-                batch.run((system, system), &mut search.builds[position], &dir).await?;
+                let attempts =
+                    batch.run((system, system), &mut search.builds[position], &dir).await?;
+                attempts.iter().filter(|it| !it.is_first).for_each(|it| strip(&it.record.dir));
             }
             _ => return Ok(result),
         }
@@ -85,9 +89,18 @@ pub(crate) struct Batch<'a> {
     pub(crate) max_attempts: u32,
     /// By default it depends on the system.
     pub(crate) jobs: Option<usize>,
+    /// The runner diagnoses findings only if it has known issues, of which there may be none.
+    pub(crate) known: KnownIssues,
     /// The attempts that it stops do not count.
     pub(crate) deadline: Option<Instant>,
     pub(crate) interrupts: &'a Interrupts,
+}
+
+/// A finished attempt.
+pub(crate) struct Attempted {
+    pub(crate) record: RunRecord,
+    /// True for a build's first reproduction or first inconclusive attempt, whose files explain the result.
+    pub(crate) is_first: bool,
 }
 
 impl Batch<'_> {
@@ -97,38 +110,35 @@ impl Batch<'_> {
         (system, name): (&str, &str),
         trial: &mut Trial,
         dir: &Path,
-    ) -> Result<(), Failure> {
+    ) -> Result<Vec<Attempted>, Failure> {
         let plan = match self.subject.plan(system) {
             Ok(plan) => plan,
             Err(failure) => {
                 (trial.is_unusable, trial.problem) = (true, Some(failure.message));
-                return Ok(());
+                return Ok(Vec::new());
             }
         };
         let jobs = self.jobs.unwrap_or_else(|| default_jobs(plan.cluster.system).min(cpus()));
         let numbers = (trial.attempts() + 1..=self.max_attempts).take(jobs);
         let batch =
-            numbers.map(|number| Ok((number, plan_job(&plan, dir.join(number.to_string()))?)));
-        // The runner diagnoses findings only if it has known issues, of which there may be none.
-        let mut runner =
-            Runner::fixed(jobs, self.interrupts).with_known_issues(KnownIssues::default());
+            numbers.map(|number| Ok((number, expecting_job(&plan, dir.join(number.to_string()))?)));
+        let mut runner = Runner::fixed(jobs, self.interrupts).with_known_issues(self.known.clone());
         if let Some(deadline) = self.deadline {
             runner = runner.with_budget(deadline.saturating_duration_since(Instant::now()));
         }
+        let mut attempts = Vec::new();
         repeat_on(runner, batch, |number, record| {
             info!("{name}, attempt {number}: {record}");
-            let is_evidence = count(trial, &self.subject.target, &record);
-            if !is_evidence {
-                strip(&record.dir);
-            }
+            let is_first = count(trial, &self.subject.target, &record);
+            attempts.push(Attempted { record, is_first });
             Ok(Continue(()))
         })
-        .await
+        .await?;
+        Ok(attempts)
     }
 }
 
-/// Adds an attempt to `trial`. Returns true if it is the build's first reproduction or its first
-/// inconclusive attempt, whose files explain the result.
+/// Adds an attempt to `trial`, and returns [`Attempted::is_first`].
 fn count(trial: &mut Trial, target: &Target, record: &RunRecord) -> bool {
     let mut matches =
         record.assessment.findings.iter().filter(|it| target.is_shown_by(it)).peekable();

@@ -12,7 +12,8 @@ mod releases;
 mod result;
 mod subject;
 
-pub(crate) use attempts::Batch;
+pub(crate) use attempts::{Attempted, Batch};
 pub use attempts::{Options, bisect};
+pub(crate) use releases::is_release;
 pub use result::Bisection;
 pub use subject::Subject;

@@ -9,6 +9,10 @@ const RELEASES: [&str; 29] = [
     "4.0.2", "4.1.0", "4.1.1", "4.1.2", "4.2.0", "4.2.1", "4.3.0", "4.3.1", "4.4.0",
 ];
 
+pub(crate) fn is_release(version: &str) -> bool {
+    RELEASES.contains(&version)
+}
+
 /// Returns the releases up to `affected`, or from it on if the search is for the fix.
 pub(super) fn around(affected: &str, seeks_fix: bool) -> Vec<String> {
     let affected = numeric_version(affected);

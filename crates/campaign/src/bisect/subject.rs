@@ -29,7 +29,9 @@ enum Source {
 #[derive(Debug)]
 pub struct Subject {
     source: Source,
-    pub(super) target: Target,
+    pub(crate) target: Target,
+    /// True if the target is a violation that the scenario, if there is one, does not expect.
+    is_unexpected: bool,
     /// The rate that a night has measured on a build with the defect.
     pub(super) measured: Rate,
     /// The options for the builds that run in a JVM.
@@ -76,24 +78,30 @@ impl Subject {
             )));
         }
         if let Some(follow_up) = finding.follow_up.as_ref().filter(|it| it.own.trial.is_bad()) {
-            let subject = Self::of_follow_up(results, &finding.id, follow_up)?;
-            return Ok(Self { measured: follow_up.own.trial.rate(), ..subject });
+            let test = follow_up.test.filter(|it| !it.is_whole && !follow_up.runs_test);
+            let runs_test = test.is_some() || follow_up.runs_test;
+            let subject = Self::of_follow_up(results, &finding.id, follow_up, runs_test)?;
+            let measured = test.map_or_else(|| follow_up.own.trial.rate(), |it| it.rate);
+            return Ok(Self { measured, ..subject });
         }
         let names = finding.merged.iter().chain([&finding.name]);
         let defects = names.map(|it| DefectId::parse(it)).collect();
-        Self::of_run(&finding.stored_run(results)?, Some(Target { defects, ..Target::default() }))
+        let target = Some(Target { defects, ..Target::default() });
+        Ok(Self { is_unexpected: true, ..Self::of_run(&finding.stored_run(results)?, target)? })
     }
 
-    /// Returns what the follow-up of the finding `id` runs.
+    /// Returns the followed run of the finding `id`, or with `runs_test` its regression test.
     pub(crate) fn of_follow_up(
         results: &Path,
         id: &str,
         follow_up: &FollowUp,
+        runs_test: bool,
     ) -> Result<Self, Failure> {
         let defects = follow_up.defects.iter().map(|it| DefectId::parse(it)).collect();
         let target = Target { defects, ..Target::default() };
-        if !follow_up.runs_test {
-            return Self::of_run(&follow_up.stored_run(results)?, Some(target));
+        if !runs_test {
+            let subject = Self::of_run(&follow_up.stored_run(results)?, Some(target))?;
+            return Ok(Self { is_unexpected: true, ..subject });
         }
         let file = results.join(FollowUp::test_file(id));
         let scenario = scenario::find(&[file.to_string_lossy().into_owned()])?.into_iter().next();
@@ -103,7 +111,7 @@ impl Subject {
     }
 
     fn new(source: Source, target: Target) -> Self {
-        Self { source, target, measured: Rate::default(), jvm_options: None }
+        Self { source, target, is_unexpected: false, measured: Rate::default(), jvm_options: None }
     }
 
     /// Sets the options of Kafka's JVMs.
@@ -193,7 +201,7 @@ impl Subject {
         Ok(digest(&format!("{}\n{text}", self.name())))
     }
 
-    /// Returns the plan for `system`, which expects no anomaly, so that each one is reported.
+    /// Returns the plan for `system`. If that could expect the target, it expects nothing instead.
     pub(super) fn plan(&self, system: &str) -> Result<Plan, Failure> {
         let mut flags = PlanPatch::default();
         flags.cluster.system = Some(system.to_owned());
@@ -219,7 +227,7 @@ impl Subject {
             plan.client =
                 ClientChoice::Java(JavaVersion(cluster::kafka::DEFAULT_VERSION.to_owned()));
         }
-        if let Some(scenario) = &mut plan.scenario
+        if let Some(scenario) = plan.scenario.as_mut().filter(|_| !self.is_unexpected)
             && let Expectation::Unsupported(reason) =
                 std::mem::replace(&mut scenario.expected, Expectation::Valid)
         {

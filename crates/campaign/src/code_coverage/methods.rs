@@ -53,6 +53,7 @@ pub(super) struct Changes {
     /// The number of measured methods that are new or have changed.
     pub(super) methods: u64,
     pub(super) not_executed: Vec<String>,
+    pub(super) executed: Vec<String>,
     /// The changed classes that are not measured.
     pub(super) other_classes: Vec<String>,
 }
@@ -118,10 +119,10 @@ impl Methods {
             };
             changes.methods += 1;
             let place = if *line > 0 { format!(", line {line}") } else { String::new() };
-            changes
-                .not_executed
-                .extend((!is_executed).then(|| format!("{class}.{signature}{place}")));
+            let list = if *is_executed { &mut changes.executed } else { &mut changes.not_executed };
+            list.push(format!("{class}.{signature}{place}"));
         }
+        changes.executed.sort();
         changes.not_executed.sort();
         changes.other_classes.sort();
         (changes.methods > 0 || !changes.other_classes.is_empty()).then_some(changes)

@@ -33,6 +33,12 @@ impl fmt::Display for Executed {
 }
 
 impl Executed {
+    /// Names the changed methods that runs have executed, where a new defect is most likely to be.
+    pub(crate) fn suspects(&self) -> Option<String> {
+        let names = &self.changes.as_ref().filter(|it| !it.executed.is_empty())?.executed;
+        Some(format!("the runs executed {}", first_of(names, MAX_NAMED).join("; ")))
+    }
+
     /// Lists the changes of `build` that no run is known to have executed.
     pub(crate) fn untested(&self, build: &str) -> Vec<Item> {
         let Some(changes) = &self.changes else { return Vec::new() };

@@ -14,22 +14,14 @@ use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
 use tracing::warn;
 
-use crate::result::{Finding, Release};
+use crate::result::Finding;
 pub(crate) use crash::{Crashes, first_root_exception};
 
 /// Returns the diagnosed findings of `run`, whatever its scenario expects. Blocks the thread.
 pub(crate) fn all_findings(run: &RunDir) -> Result<Vec<Finding>, Failure> {
-    let (release, verdict) = (Release::of(&run.read_test()?.plan.cluster), run.read_verdict()?);
+    let (plan, verdict) = (run.read_test()?.plan, run.read_verdict()?);
     let verdict = verdict.filter(|it| it.valid == Validity::False);
-    Ok(verdict.map(|it| diagnosed_findings(run, &it, &release)).unwrap_or_default())
-}
-
-pub(crate) fn diagnosed_findings(
-    run: &RunDir,
-    verdict: &Verdict,
-    release: &Release,
-) -> Vec<Finding> {
-    diagnose(run, verdict).iter().map(|it| Finding::of(it, release)).collect()
+    Ok(verdict.map(|it| Finding::all(&diagnose(run, &it), &plan, &it)).unwrap_or_default())
 }
 
 /// Returns an empty history if the file is unreadable, so that nothing is explained.

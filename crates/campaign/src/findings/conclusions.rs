@@ -1,6 +1,6 @@
 //! Describes what the follow-up of a finding has shown.
 
-use std::path::Path;
+use std::path::{Component, Path};
 
 use checkers::internal::counted;
 use report::internal::plain_text::shell_path;
@@ -8,7 +8,7 @@ use report::internal::table::Table;
 use rig::internal::plan::system::SystemKind;
 use serde::{Deserialize, Serialize};
 
-use super::follow_up::{FollowUp, Ownership, Tried};
+use super::follow_up::{FollowUp, Ownership, RegressionTest, Tried};
 use crate::result::bisection::{Conclusion, Standing, Step};
 use crate::result::{Rate, command_line};
 
@@ -42,6 +42,8 @@ pub(crate) struct Conclusions {
 }
 
 impl Conclusions {
+    pub(crate) const UNDECIDED: &str = Ownership::Undecided.words();
+
     /// Returns the conclusions as sentences, with their labels.
     pub(crate) fn facts(&self) -> Vec<(&'static str, String)> {
         let baseline = self.ownership.as_ref().zip(self.baseline.as_ref());
@@ -52,6 +54,12 @@ impl Conclusions {
             ("no test", self.without_test.clone()),
         ];
         facts.into_iter().filter_map(|(label, text)| Some((label, text?))).collect()
+    }
+
+    /// Iterates over whose defect it is, and when it appeared.
+    pub(crate) fn summary(&self) -> impl Iterator<Item = String> {
+        let introduced = self.introduced.iter().filter(|_| self.commits.is_some());
+        self.ownership.iter().cloned().chain(introduced.map(|it| format!("introduced {it}")))
     }
 
     /// Returns the commands that run the test of finding `id` on `system`, and that search its commits.
@@ -65,7 +73,7 @@ impl Conclusions {
         let words = ["scenario", "run", &file, "--system", system].map(str::to_owned);
         let test = self.test_steps.map(|_| ("test", command_line(&words)));
         test.into_iter()
-            .chain(self.commits.iter().map(|it| ("bisect", it.command(id, results))))
+            .chain(self.commits.iter().map(|it| ("bisect", it.command(id, system, results))))
             .collect()
     }
 }
@@ -80,19 +88,33 @@ pub(crate) fn results_flag(results: &Path) -> String {
 }
 
 impl CommitRange {
-    /// Returns the command for a checkout, which is why it names `results` by its absolute path.
-    fn command(&self, id: &str, results: &Path) -> String {
-        let (build, system) = if self.system == SystemKind::Kafka.name() {
+    /// Returns the command that searches the checkout of `tested`, which is a value of `--system`.
+    fn command(&self, id: &str, tested: &str, results: &Path) -> String {
+        let is_kafka = self.system == SystemKind::Kafka.name();
+        let (build, system) = if is_kafka {
             ("./gradlew clean jar", "kafka@.")
         } else {
             ("cargo build --release", "highwater@./target/release/highwater")
         };
-        let results = std::path::absolute(results.join(".")).unwrap_or_else(|_| results.to_owned());
-        let flag = results_flag(results.components().as_path());
+        let checkout = tested.split_once('@').filter(|_| is_kafka).map(|it| Path::new(it.1));
+        let checkout = checkout.filter(|it| it.components().any(|it| it != Component::CurDir));
+        let git =
+            checkout.map_or_else(|| "git".to_owned(), |it| format!("git -C {}", shell_path(it)));
+        // Git runs each step in the checkout, and the command must work on any machine.
+        let (flag, argument) = match checkout {
+            Some(_) if results.is_relative() => {
+                let path = shell_path(Path::new(".").join(results).components().as_path());
+                (
+                    r#" --results "$0""#.to_owned(),
+                    format!(r#" "$PWD"/{}"#, path.trim_start_matches("./")),
+                )
+            }
+            _ => (results_flag(results), String::new()),
+        };
         let step =
             format!("{build} || exit 125; highwater bisect {id} --git --systems {system}{flag}");
         let [bad, good, step] = [&self.bad, &self.good, &step].map(|it| shell_path(Path::new(it)));
-        format!("git bisect start {bad} {good} && git bisect run sh -c {step}")
+        format!("{git} bisect start {bad} {good} && {git} bisect run sh -c {step}{argument}")
     }
 }
 
@@ -137,18 +159,17 @@ impl FollowUp {
                 bad,
                 system: system.to_owned(),
             }),
-            test_steps: self.test.map(|it| it.steps),
+            test_steps: self.test.filter(|_| self.own.trial.is_bad()).map(|it| it.steps),
             without_test: is_abandoned.then(|| format!("shrink has found none: {reason}")),
         }
     }
 
     fn describe_rate(&self) -> String {
-        let test =
-            self.test.map(|it| (format!("a test of {}", counted(it.steps, "step")), it.rate));
+        let test = self.test.map(|it| (format!("a test of {}", counted(it.steps, "step")), it));
         let (counts, plan) = (self.own.counts(), "the run's plan");
         let counts = match test {
-            Some((test, _)) if self.runs_test => format!("in {counts} of {test}"),
-            Some((test, Rate { hits, runs })) => {
+            Some((test, it)) if self.runs_test || it.is_whole => format!("in {counts} of {test}"),
+            Some((test, RegressionTest { rate: Rate { hits, runs }, .. })) => {
                 format!("in {counts} of {plan}, and in {hits} of {runs} of {test}")
             }
             None => format!("in {counts} of {plan}"),
@@ -173,8 +194,8 @@ impl FollowUp {
             (Some(Ownership::OnlyThisBuild | Ownership::AlsoBaseline), _) => counts,
             _ if baseline.trial.is_bad() => {
                 format!(
-                    "{counts}, but without {}",
-                    Vec::from_iter(self.missing_in_baseline()).join(" and ")
+                    "{counts}, but no attempt on the baseline had {}",
+                    Vec::from_iter(self.missing_in_baseline()).join(" or ")
                 )
             }
             _ if has_ended && !self.own.trial.is_bad() => {
@@ -196,14 +217,15 @@ impl FollowUp {
                     format!("; {} between them could not be judged", counted(count as u64, "build"))
                 }
             };
-            return Some(format!("first bad {}, last good {}{skipped}", bad.name(), good.name()));
+            // Commits that no night has kept may lie between the two.
+            return Some(format!("after {}, at or before {}{skipped}", good.name(), bad.name()));
         }
         let builds = counted(self.earlier.len() as u64, "earlier build");
         Some(match self.bisection()? {
             Step::Try(_) => format!("the bisection of {builds} is unfinished; {CONTINUED}"),
             Step::Done(Conclusion::Bad) => {
                 let oldest = self.earlier.iter().find(|it| it.trial.is_bad()).unwrap_or(&self.own);
-                format!("no later than {}, the oldest build that could be tried", oldest.name())
+                format!("at or before {}, the oldest build that could be tried", oldest.name())
             }
             Step::Done(_) => format!("undecided: none of {builds} could be judged"),
         })

@@ -11,10 +11,13 @@ use rig::internal::run::store::{read_json, write_json};
 use super::ledger::Ledger;
 
 fn path(results: &Path) -> PathBuf {
-    results.join("nightly/findings.json")
+    results.join(Ledger::FILE)
 }
 
 impl Ledger {
+    /// The file, relative to the results directory.
+    pub(crate) const FILE: &str = "nightly/findings.json";
+
     /// Reads the ledger of `results`, which is empty before the first night.
     ///
     /// # Errors

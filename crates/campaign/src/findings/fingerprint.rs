@@ -5,13 +5,14 @@
 //! |---|---|
 //! | a crash id, or a cause or a lane's context that [names a mechanism](names_mechanism) | that defect |
 //! | a lost write without a cause | the same scenario, or the same cell and seed; with a lane's context, the same cell |
+//! | another violation of safety without a cause, on the partition of a defect | that anomaly on a partition of that defect, in the same cell |
 //! | another failed lane that does not violate safety, or a check of conformance | that defect |
 //! | another liveness anomaly, or missing evidence | that anomaly and check, in a run with all the same kinds of fault and the same first root exception |
 //! | anything else | that defect in the same cell, also with [a more or less specific cause](is_same_defect) |
 //!
-//! Whatever a defect has reached needs no fingerprint, because [`decide`](crate::result::decide) sets
-//! it aside with that defect. A defect can also occur without the election that makes it lose records, so
-//! it covers the [precursors](is_precursor) that it has had, in the same cell, unless they reach a record.
+//! A finding without a cause covers none with a cause. If it violates safety in a scenario without load, it
+//! covers only [the same records](Harm). Whatever a defect has reached needs no fingerprint, because it is
+//! [excused](checkers::internal::diagnosis::excused) with that defect.
 //!
 //! A cell is the same only with the same broker configs.
 
@@ -20,11 +21,11 @@ use std::fmt;
 use std::path::PathBuf;
 
 use checkers::Class;
-use checkers::internal::diagnosis::{Cause, DefectId, Identified, is_precursor};
-use serde::{Deserialize, Serialize};
+use checkers::internal::diagnosis::{DefectId, Identified};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::known::names_mechanism;
-use crate::result::{Assessment, Finding, LOST_WRITE, Outcome};
+use crate::known::{Accepted, Issue, is_same_defect, names_mechanism};
+use crate::result::{Assessment, Finding, Harm, LOST_WRITE, Outcome};
 
 /// A finished run of a night.
 pub(crate) struct Run<'a> {
@@ -43,6 +44,8 @@ pub(crate) struct Run<'a> {
     pub(crate) passed_before: bool,
     /// True if it has also violated safety in every run since.
     pub(crate) has_regressed: bool,
+    /// The ID of the finding whose follow-up has made the run.
+    pub(crate) attempt_of: Option<&'a str>,
 }
 
 /// A kind of occurrence. A restriction that is `None` does not apply.
@@ -71,27 +74,38 @@ pub(super) struct Fingerprint {
     configs: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     seed: Option<u64>,
-    /// True if `defect` was seen only as a precursor of another one.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub(super) is_precursor: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    harm: Option<Harm>,
+}
+
+/// Reads stored fingerprints. Earlier releases also had ones that accepted an anomaly by its name alone.
+pub(super) fn read_all<'de, D: Deserializer<'de>>(
+    input: D,
+) -> Result<BTreeSet<Fingerprint>, D::Error> {
+    #[derive(Deserialize)]
+    struct Stored {
+        #[serde(default)]
+        is_precursor: bool,
+        #[serde(flatten)]
+        fingerprint: Fingerprint,
+    }
+    let stored = Vec::<Stored>::deserialize(input)?.into_iter();
+    Ok(stored.filter(|it| !it.is_precursor).map(|it| it.fingerprint).collect())
 }
 
 impl Fingerprint {
-    /// Returns what an acceptance of `finding` of `run` covers.
-    pub(super) fn all(finding: &Finding, run: &Run<'_>) -> impl Iterator<Item = Self> + use<> {
-        let is_symptom = finding.reached_by.is_some() || finding.diagnosis().is_some();
-        let precursor = (is_symptom && is_precursor(&finding.anomaly)).then(|| {
-            let defect = finding.anomaly.clone();
-            Self { defect, is_precursor: true, ..Self::default() }.in_cell(run)
-        });
-        finding.reached_by.is_none().then(|| Self::of(finding, run)).into_iter().chain(precursor)
+    /// Returns what an acceptance of `finding` of `run` covers, or `None` if a defect has reached it.
+    pub(super) fn of(finding: &Finding, run: &Run<'_>) -> Option<Self> {
+        let is_bounded = finding.violates_safety() && !finding.is_diagnosed();
+        let harm = finding.harm.clone().filter(|_| is_bounded);
+        finding.reached_by.is_none().then(|| Self { harm, ..Self::of_any_records(finding, run) })
     }
 
     fn in_cell(self, run: &Run<'_>) -> Self {
         Self { cell: Some(run.cell.into()), configs: Some(run.configs.into()), ..self }
     }
 
-    fn of(finding: &Finding, run: &Run<'_>) -> Self {
+    fn of_any_records(finding: &Finding, run: &Run<'_>) -> Self {
         let in_cell = |it: Self| it.in_cell(run);
         let by_name = Self { defect: finding.own_name(), ..Self::default() };
         if let Some(cause) = finding.diagnosis() {
@@ -103,7 +117,10 @@ impl Fingerprint {
         let by_check =
             Self { signature, anomaly: Some(finding.anomaly.clone()), ..by_name.clone() };
         match finding.class {
-            _ if has_mechanism(finding) => by_check,
+            _ if finding.has_mechanism() => by_check,
+            _ if finding.is_dependent() => {
+                in_cell(Self { defect: finding.defect(), label, ..by_name })
+            }
             // A lane's signature is `lane.RULE`, and then its context if it has one.
             _ if finding.anomaly == LOST_WRITE => {
                 if finding.is_of_lane() && check.is_some_and(|it| it.split('.').count() > 2) {
@@ -135,24 +152,19 @@ impl Fingerprint {
     pub(super) fn covers(&self, finding: &Finding, run: &Run<'_>) -> bool {
         let Assessment { fault_kinds, root_exception, .. } = run.assessment;
         let is_same = match &self.label {
-            None if self.is_precursor => {
-                let mut reached = run.assessment.violations();
-                self.defect == finding.own_name()
-                    && !reached.any(|it| {
-                        it.reached_by.as_ref() == Some(&self.defect) && !is_precursor(&it.anomaly)
-                    })
-            }
+            // Earlier releases named a lane's mechanism after its label.
+            None if finding.has_mechanism() && self.defect == finding.label() => true,
             None => {
-                let is_explained = finding.diagnosis().is_some() || has_mechanism(finding);
-                let is_former = has_former_name(finding) && self.defect == finding.label();
-                (is_former || is_same_defect(&self.defect, &finding.own_name()))
-                    && (is_explained || finding.anomaly != LOST_WRITE)
+                is_same_defect(&self.defect, &finding.own_name())
+                    && (finding.is_diagnosed() || finding.anomaly != LOST_WRITE)
             }
             Some(label) => {
                 *label == finding.label()
+                    && finding.diagnosis().is_none()
                     && names_of(finding).iter().any(|it| is_same_defect(it, &self.defect))
             }
         };
+        let has_harm = |own: &Harm| finding.harm.as_ref().is_some_and(|it| own.includes(it));
         let has_faults = |own: &BTreeSet<String>| {
             // The empty set is a subset of all, but says nothing about runs with faults.
             own.is_subset(fault_kinds)
@@ -164,18 +176,55 @@ impl Fingerprint {
             && self.cell.as_ref().is_none_or(|it| it == run.cell)
             && self.configs.as_ref().is_none_or(|it| it == run.configs)
             && self.seed.is_none_or(|it| Some(it) == run.seed)
+            && self.harm.as_ref().is_none_or(has_harm)
     }
-}
 
-pub(super) fn has_mechanism(finding: &Finding) -> bool {
-    finding.ids().any(DefectId::is_lane_mechanism)
-}
+    /// Restricts `issue`, which is an accepted finding, to this fingerprint.
+    pub(super) fn restrict(&self, issue: &Issue) -> Issue {
+        let Self {
+            defect,
+            label,
+            signature,
+            anomaly,
+            faults,
+            exception,
+            cell,
+            configs,
+            seed,
+            harm,
+        } = self.clone();
+        let signature = signature.filter(DefectId::is_specific).unwrap_or_default();
+        let accepted = issue.accepted.clone().map(|finding| Accepted {
+            defect: Some(defect).filter(|it| signature != *it),
+            label,
+            test_case: cell,
+            configs: configs.filter(|it| !it.is_empty()),
+            seed: seed.map(|it| it.to_string()),
+            faults,
+            exception,
+            harm,
+            ..finding
+        });
+        Issue { signature, anomaly, accepted, ..issue.clone() }
+    }
 
-/// Returns true if two names can be diagnoses of one defect. A cause that names a mechanism needs its own
-/// evidence, and so equals only itself.
-pub(super) fn is_same_defect(one: &str, other: &str) -> bool {
-    let general = |name| Cause::from_id(name).filter(|_| !names_mechanism(name));
-    one == other || general(one).zip(general(other)).is_some_and(|(a, b)| a.is_related_to(b))
+    /// Returns what `issue` covers, if it is an accepted finding.
+    pub(super) fn of_issue(issue: &Issue) -> Option<Self> {
+        let Accepted { defect, label, test_case, configs, seed, faults, exception, harm, .. } =
+            issue.accepted.clone()?;
+        Some(Self {
+            defect: defect.unwrap_or_else(|| issue.signature.to_string()),
+            label,
+            signature: Some(issue.signature.clone()).filter(|it| !it.is_empty()),
+            anomaly: issue.anomaly.clone(),
+            faults,
+            exception,
+            configs: test_case.is_some().then(|| configs.unwrap_or_default()),
+            cell: test_case,
+            seed: seed.map(|it| it.parse()).transpose().ok()?,
+            harm,
+        })
+    }
 }
 
 /// Iterates over `all`, without the causes that another one refines in the same cell. The specific cause
@@ -191,12 +240,6 @@ pub(super) fn most_specific(all: &BTreeSet<Fingerprint>) -> impl Iterator<Item =
     })
 }
 
-/// Returns true if earlier releases had no cause for `finding`, and named it after its anomaly or check.
-fn has_former_name(finding: &Finding) -> bool {
-    let is_rule = finding.diagnosis().and_then(DefectId::cause).is_some_and(Cause::is_rule);
-    has_mechanism(finding) || (is_rule && is_precursor(&finding.anomaly))
-}
-
 /// Returns the names under which a ledger may have `finding`, the closest first.
 pub(super) fn names_of(finding: &Finding) -> Vec<String> {
     [own_names(finding), vec![finding.defect()]].concat()
@@ -207,22 +250,20 @@ pub(super) fn names_of(finding: &Finding) -> Vec<String> {
 pub(super) fn own_names(finding: &Finding) -> Vec<String> {
     let is_own = finding.symptom_of.is_none() || finding.is_companion();
     let lead = finding.reached_by.clone().or_else(|| (!is_own).then(|| finding.defect()));
-    let former =
-        (finding.is_of_lane() || finding.cause_or_crash().is_none()).then(|| finding.label());
-    let undiagnosed = has_former_name(finding).then(|| finding.label());
-    lead.into_iter().chain(former).chain([finding.own_name()]).chain(undiagnosed).collect()
+    let has_label = finding.is_of_lane() || finding.cause_or_crash().is_none();
+    lead.into_iter().chain(has_label.then(|| finding.label())).chain([finding.own_name()]).collect()
 }
 
 impl fmt::Display for Fingerprint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.label {
-            None if self.is_precursor => write!(f, "{} that harms no record", self.defect)?,
             None => write!(f, "{} and its effects", self.defect)?,
             Some(label) if label.starts_with(self.defect.trim_end_matches(')')) => {
                 f.write_str(label)?;
             }
             Some(label) => write!(f, "{label} together with {}", self.defect)?,
         }
+        self.harm.iter().try_for_each(|harm| write!(f, "{harm}"))?;
         match self.faults.clone().map(Vec::from_iter) {
             Some(faults) if faults.is_empty() => f.write_str(", in runs without faults")?,
             Some(faults) => write!(f, ", in runs with {}", faults.join(" and "))?,
@@ -264,6 +305,7 @@ mod tests {
                 took_ms: 0,
                 passed_before: false,
                 has_regressed: false,
+                attempt_of: None,
             };
             let finding = &assessment.findings[0];
             assert_eq!(stored.covers(finding, &run), expected);

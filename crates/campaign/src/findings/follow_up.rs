@@ -1,16 +1,16 @@
 //! The work that nights spend on one open finding, and what it has shown.
 //!
-//! 1. `shrink` reduces a run with the finding to a regression test.
-//! 2. That test, or else the run's plan, is repeated on the build that had the finding, to measure its rate.
-//! 3. It runs on the suite's baseline.
-//! 4. Unless the baseline has the defect too, the builds that were kept before are bisected.
+//! 1. The plan of a run with the finding is repeated on its build, to measure its rate.
+//! 2. It runs on the suite's baseline.
+//! 3. Unless the baseline fails too, the builds that were kept before are bisected.
+//! 4. `shrink` reduces the run to a regression test, unless it is a short scenario.
 //!
-//! Steps 2 to 4 are each a [`Search`] that ends with the finding's own build, and share its attempts.
+//! Steps 1 to 3 are each a [`Search`] that ends with the finding's own build, and share its attempts.
 //! Only the attempts are stored. The next task and all conclusions derive from them, so any night can
 //! continue where another has stopped.
 //!
-//! Invariant: all attempts have run the same steps. A test that is confirmed after the first attempt is
-//! offered to the user, but does not replace the plan.
+//! Invariant: all attempts have run the same steps. The test is offered to the user, but does not replace
+//! the plan.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -18,13 +18,16 @@ use std::path::{Path, PathBuf};
 use rig::internal::run::build::Build;
 use serde::{Deserialize, Serialize};
 
-use super::fingerprint::Fingerprint;
-use crate::result::Rate;
+use super::fingerprint::{Fingerprint, names_of, read_all};
+use crate::known::lacking;
 use crate::result::bisection::{Conclusion, Search, Step, Trial};
+use crate::result::{Finding, Rate};
 
 /// The defaults of `bisect`.
 const RISK: f64 = 0.05;
 pub(crate) const MAX_ATTEMPTS: u32 = 100;
+/// The most attempts on a baseline that fails, but has not yet shown all of the finding.
+const MAX_PARTIAL_ATTEMPTS: u32 = 8;
 /// The default budget of `shrink`, which is spread over as many nights as necessary.
 const MAX_SHRINK_MS: u64 = 30 * 60_000;
 
@@ -40,18 +43,17 @@ impl Tried {
     pub(crate) fn new(system: String, build: Build) -> Self {
         Self { build, trial: Trial { system, ..Trial::default() } }
     }
-
-    fn forget_attempts(&mut self) {
-        self.trial = Trial { system: std::mem::take(&mut self.trial.system), ..Trial::default() };
-    }
 }
 
-/// A scenario that `shrink` has confirmed, and that expects a valid verdict.
+/// A scenario that fails while a build has the finding.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) struct RegressionTest {
     pub(crate) steps: u64,
-    /// The attempts of that confirmation.
+    /// The attempts that have confirmed it.
     pub(crate) rate: Rate,
+    /// True if it has all steps of the run, so that the attempts on that are its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_whole: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -59,6 +61,7 @@ pub(crate) struct FollowUp {
     /// The directory of the run with the finding, relative to the results directory.
     pub(crate) run: PathBuf,
     /// What an acceptance of that run would cover.
+    #[serde(deserialize_with = "read_all")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
     /// The names under which an attempt may show the finding.
     pub(crate) defects: Vec<String>,
@@ -66,11 +69,15 @@ pub(crate) struct FollowUp {
     /// Why `shrink` has ended without a test.
     pub(crate) shrink_failure: Option<String>,
     pub(crate) test: Option<RegressionTest>,
-    /// True if the attempts run the test, and false if they run the plan of `run`.
+    /// True if the attempts run the test instead of the plan of `run`, as in earlier releases.
     pub(crate) runs_test: bool,
     /// The build that had the finding.
     pub(crate) own: Tried,
     pub(crate) baseline: Option<Tried>,
+    /// Describes the violations of `run` that no attempt on the baseline has had. `None` before the
+    /// first comparison.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) lacking: Option<BTreeSet<String>>,
     /// The builds that were kept before `own`, oldest first.
     pub(crate) earlier: Vec<Tried>,
     /// Why no attempt can be made.
@@ -89,9 +96,19 @@ pub(crate) enum Which {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Task {
     Shrink,
-    /// The test does not show this finding, so the attempts must start over with the plan.
-    DiscardTest,
     Try(Which),
+}
+
+/// The questions that a follow-up answers, most urgent first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    Ownership,
+    Bisection,
+    Shrinking,
+}
+
+impl Stage {
+    pub(crate) const ALL: [Self; 3] = [Self::Ownership, Self::Bisection, Self::Shrinking];
 }
 
 /// Whose defect a finding is.
@@ -132,42 +149,45 @@ impl FollowUp {
         self.search([]).next()
     }
 
-    /// Returns the next task, or `None` if there is nothing left to do. `may_shrink` is false once
-    /// shrinking has had its turn.
-    pub(crate) fn next(&self, may_shrink: bool) -> Option<Task> {
-        let is_shrinking =
-            self.test.is_none() && self.shrink_failure.is_none() && self.shrink_ms < MAX_SHRINK_MS;
-        let shrink = (may_shrink && is_shrinking).then_some(Task::Shrink);
+    /// Returns the next task of the stages up to `last`.
+    pub(crate) fn next(&self, last: Stage) -> Option<Task> {
         match self.measurement() {
             _ if self.problem.is_some() => return None,
-            _ if shrink.is_some() && self.own.trial.attempts() == 0 => return shrink,
             Step::Try(_) => return Some(Task::Try(Which::Own)),
             Step::Done(Conclusion::Bad) => {}
-            Step::Done(_) => return self.runs_test.then_some(Task::DiscardTest),
+            Step::Done(_) => return None,
         }
         let own_or = |position: usize, count: usize, other| {
             Some(Task::Try(if position == count { Which::Own } else { other }))
         };
-        if let Some(Step::Try(position)) = self.baseline.as_ref().map(|it| self.search([it]).next())
-        {
-            return own_or(position, 1, Which::Baseline);
-        }
-        match self.bisection() {
-            Some(Step::Try(position)) => {
-                own_or(position, self.earlier.len(), Which::Earlier(position))
+        if let Some(baseline @ Tried { trial, .. }) = &self.baseline {
+            let is_partial = trial.is_bad()
+                && !trial.is_unusable
+                && trial.attempts() < MAX_PARTIAL_ATTEMPTS
+                && !self.missing_in_baseline().is_empty();
+            match self.search([baseline]).next() {
+                Step::Try(position) => return own_or(position, 1, Which::Baseline),
+                Step::Done(_) if is_partial => return Some(Task::Try(Which::Baseline)),
+                Step::Done(_) => {}
             }
-            _ => shrink,
         }
+        if let Some(Step::Try(position)) = self.bisection().filter(|_| last >= Stage::Bisection) {
+            return own_or(position, self.earlier.len(), Which::Earlier(position));
+        }
+        let is_shrinking =
+            self.test.is_none() && self.shrink_failure.is_none() && self.shrink_ms < MAX_SHRINK_MS;
+        (last == Stage::Shrinking && is_shrinking).then_some(Task::Shrink)
     }
 
     pub(crate) fn is_finished(&self) -> bool {
-        self.next(true).is_none()
+        self.next(Stage::Shrinking).is_none()
     }
 
-    /// Returns the state of the bisection, or `None` if there is no reason or no build for one.
+    /// Returns the state of the bisection, or `None` if there is no reason or no build for one. If the
+    /// baseline has only a part of the finding, a bisection would find that part in every build.
     pub(super) fn bisection(&self) -> Option<Step> {
         let is_wanted =
-            self.own.trial.is_bad() && self.ownership() != Some(Ownership::AlsoBaseline);
+            self.own.trial.is_bad() && !self.baseline.iter().any(|it| it.trial.is_bad());
         (is_wanted && !self.earlier.is_empty()).then(|| self.search(&self.earlier).next())
     }
 
@@ -178,12 +198,29 @@ impl FollowUp {
         Some((build(good), build(bad), bad.checked_sub(good + 1)?))
     }
 
-    /// Returns the defects of the run that the baseline has not shown.
+    /// Compares the violations of the followed run with those of an `attempt` on the baseline.
+    pub(crate) fn compare_with_baseline(&mut self, run: &[Finding], attempt: &[Finding]) {
+        let is_own = |it: &&Finding| names_of(it).iter().any(|name| self.defects.contains(name));
+        let describe = |it: &Finding| {
+            let harm = it.harm.as_ref().map(ToString::to_string).unwrap_or_default();
+            it.own_name() + &harm
+        };
+        let leads = lacking(run, attempt).filter(|it| it.reached_by.is_none());
+        let now: BTreeSet<_> = if run.iter().any(|it| is_own(&it)) {
+            leads.filter(is_own).map(describe).collect()
+        } else {
+            self.defects.iter().cloned().collect()
+        };
+        self.lacking = Some(self.lacking.as_ref().map_or_else(|| now.clone(), |it| it & &now));
+    }
+
+    /// Returns the violations of the run that the baseline has not shown.
     pub(super) fn missing_in_baseline(&self) -> BTreeSet<&str> {
-        let is_shown =
-            |name: &str| self.baseline.as_ref().is_some_and(|it| it.trial.shown.contains(name));
-        let own = self.fingerprints.iter().filter(|it| !it.is_precursor);
-        own.map(|it| it.defect.as_str()).filter(|name| !is_shown(name)).collect()
+        self.lacking.as_ref().map_or_else(
+            // Earlier releases accepted a run without comparing it.
+            || self.defects.iter().filter(|_| !self.has_accepted).map(String::as_str).collect(),
+            |lacking| lacking.iter().map(String::as_str).collect(),
+        )
     }
 
     /// Returns `None` without a baseline. A run with several defects is the baseline's only if that has
@@ -207,23 +244,15 @@ impl FollowUp {
         }
     }
 
-    pub(crate) fn add_test(&mut self, test: RegressionTest) {
-        (self.test, self.runs_test) = (Some(test), self.own.trial.attempts() == 0);
-    }
-
-    pub(crate) fn discard_test(&mut self) {
-        (self.test, self.runs_test) = (None, false);
-        self.shrink_failure = Some("its scenario does not show this finding".to_owned());
-        let all = self.earlier.iter_mut().chain(&mut self.baseline).chain([&mut self.own]);
-        all.for_each(Tried::forget_attempts);
-    }
-
     /// Sets the baseline. The attempts on another build, or on one that was unusable, are discarded.
     pub(crate) fn set_baseline(&mut self, baseline: Option<&Tried>) {
-        let is_same =
-            |(old, new): (&Tried, &Tried)| old.build.is_same(&new.build) && !old.trial.is_unusable;
+        // Earlier releases compared only the names of the defects.
+        let is_compared = |it: &Tried| self.lacking.is_some() || !it.trial.is_bad();
+        let is_same = |(old, new): (&Tried, &Tried)| {
+            old.build.is_same(&new.build) && !old.trial.is_unusable && is_compared(old)
+        };
         if !self.baseline.as_ref().zip(baseline).is_some_and(is_same) {
-            (self.baseline, self.has_accepted) = (baseline.cloned(), false);
+            (self.baseline, self.lacking, self.has_accepted) = (baseline.cloned(), None, false);
         }
     }
 

@@ -2,8 +2,8 @@
 //!
 //! A cause describes how one run lost its writes, and a broken build loses them in several ways. The
 //! causes in the cells that a build has broken completely are therefore one finding, until somebody
-//! accepts it. So are the defects that one run lists together, and those of one cell that
-//! [resemble](Tracked::resembles) each other. Any other is a finding of its own.
+//! accepts it. So are the defects that one run lists together, and those without a cause that
+//! [resemble](Tracked::resembles) each other in one cell. Any other is a finding of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +16,9 @@ use rig::internal::process::exit::Failure;
 use serde::{Deserialize, Serialize};
 use workloads::rng::stream;
 
-use super::fingerprint::{
-    Fingerprint, Run, has_mechanism, is_same_defect, most_specific, names_of, own_names,
-};
+use super::fingerprint::{Fingerprint, Run, most_specific, names_of, own_names};
 use super::life::{Acceptance, Example, Stamp, State, Tracked};
-use crate::known::{Issue, names_mechanism};
+use crate::known::{Issue, is_same_defect, names_mechanism};
 use crate::result::{Finding, LOST_WRITE, Outcome, Rate, Release};
 
 /// Returns eight hexadecimal digits that are the same on every host and in every release.
@@ -41,6 +39,9 @@ pub(crate) fn is_digest(text: &str) -> bool {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Ledger {
     findings: Vec<Tracked>,
+    /// The accepted findings of tonight's known-issues files, which `findings` may lack.
+    #[serde(skip)]
+    pub(super) filed: Vec<Issue>,
 }
 
 impl Ledger {
@@ -61,9 +62,7 @@ impl Ledger {
             let is_own = |it: &Tracked, name| it.system == system && is_named(it, name);
             names.iter().find_map(|name| self.findings.iter().position(|it| is_own(it, name)))
         };
-        find(Tracked::has_name)
-            .or_else(|| find(Tracked::has_relative))
-            .or_else(|| find(Tracked::has_precursor))
+        find(Tracked::has_name).or_else(|| find(Tracked::has_relative))
     }
 
     /// Returns the name under which `finding` is reported, which differs after a merge.
@@ -75,6 +74,11 @@ impl Ledger {
     /// Returns the finding with this id, or the only one with this name.
     pub fn find(&self, text: &str) -> Result<&Tracked, Failure> {
         Ok(&self.findings[self.position(text)?])
+    }
+
+    pub(super) fn find_mut(&mut self, text: &str) -> Result<&mut Tracked, Failure> {
+        let position = self.position(text)?;
+        Ok(&mut self.findings[position])
     }
 
     fn position(&self, text: &str) -> Result<usize, Failure> {
@@ -111,9 +115,13 @@ impl Ledger {
         let is_regression = run.passed_before && finding.violates_safety();
         let build = run.seed.is_none().then_some(tonight.build.as_str());
         let own = self.findings.iter().filter(|it| it.system == system);
-        let own = own.filter(|it| !is_regression || it.was_accepted_in(run.cell, build));
-        let acceptances = own.filter_map(|it| it.acceptance_on(tonight.day()));
+        let own: Vec<_> =
+            own.filter(|it| !is_regression || it.was_accepted_in(run.cell, build)).collect();
+        let acceptances = own.iter().filter_map(|it| it.acceptance.as_ref());
+        let acceptances = acceptances.filter(|it| !it.until.is_before(tonight.day()));
+        let may_apply = |id: &str| !is_regression || own.iter().any(|it| it.has_id(id));
         acceptances.flat_map(|it| most_specific(&it.fingerprints)).any(|it| it.covers(finding, run))
+            || self.filed_on(system, tonight.day(), may_apply).any(|it| it.covers(finding, run))
     }
 
     /// Returns true if another passing run of `cell` would help to show that a finding is fixed.
@@ -135,7 +143,8 @@ impl Ledger {
             .collect();
         open.sort_by_key(|(run, it)| {
             let stage = (it.symptom_of.is_some() && !it.is_companion(), it.is_companion());
-            (stage, it.anomaly != LOST_WRITE, run.seed.is_some(), run.took_ms)
+            let is_attempt = run.attempt_of.is_some();
+            (stage, it.anomaly != LOST_WRITE, is_attempt, run.seed.is_some(), run.took_ms)
         });
         let positions = open.iter().filter_map(|(_, it)| self.position_of(system, &names_of(it)));
         for position in positions.collect::<BTreeSet<_>>() {
@@ -162,7 +171,8 @@ impl Ledger {
             for run in runs.iter().filter(|run| known_cells.contains(run.cell)) {
                 // Another failure may have kept a run from reaching this defect.
                 let has_passed = matches!(run.outcome, Outcome::Passed | Outcome::Known);
-                if shows(run) || (has_passed && is_finished) {
+                let is_own_test = run.attempt_of.is_none_or(|id| tracked.has_id(id));
+                if shows(run) || (has_passed && is_own_test && is_finished) {
                     *cells.entry(run.cell.to_owned()).or_default() +=
                         Rate { hits: shows(run).into(), runs: 1 };
                 }
@@ -190,7 +200,8 @@ impl Ledger {
             size: (
                 finding.anomaly != LOST_WRITE,
                 run.seed.is_some() && !finding.is_of_reduced_lane(),
-                run.took_ms,
+                // An attempt repeats a run that is already an example.
+                if run.attempt_of.is_some() { u64::MAX - 1 } else { run.took_ms },
             ),
             ..Example::default()
         };
@@ -213,8 +224,7 @@ impl Ledger {
         });
         // It may be there under a related cause, or under the name of an earlier release. Its symptoms
         // name its own cause.
-        if let Some(position) =
-            position.filter(|_| has_mechanism(finding) || finding.diagnosis().is_some())
+        if let Some(position) = position.filter(|_| finding.is_diagnosed())
             && self.of(system, &name).is_none()
         {
             self.findings[position].merged.insert(name.clone());
@@ -233,6 +243,7 @@ impl Ledger {
                 fingerprints: BTreeSet::new(),
                 example: example.clone(),
                 acceptance: None,
+                filed: None,
                 is_announced: false,
                 follow_up: None,
                 nights: Vec::new(),
@@ -243,7 +254,7 @@ impl Ledger {
         tracked.release = release.clone();
         tracked.class = tracked.class.min(finding.class);
         tracked.anomalies.insert(finding.anomaly.clone());
-        tracked.fingerprints.extend(Fingerprint::all(finding, run));
+        tracked.fingerprints.extend(Fingerprint::of(finding, run));
         let is_same_run = example.run == tracked.example.run;
         let is_smaller = example.size < tracked.example.size;
         if is_smaller {
@@ -254,7 +265,7 @@ impl Ledger {
                 .extend(former.fingerprints.into_iter().filter(|_| is_same_run));
         }
         if is_smaller || is_same_run {
-            tracked.example.fingerprints.extend(Fingerprint::all(finding, run));
+            tracked.example.fingerprints.extend(Fingerprint::of(finding, run));
         }
         if finding.is_companion() {
             self.join(system, position, finding.defect());
@@ -285,7 +296,7 @@ impl Ledger {
     }
 
     /// Accepts the occurrences that the finding has had so far, up to the day `until`.
-    pub fn accept(
+    pub(crate) fn accept(
         &mut self,
         finding: &str,
         reason: Option<String>,
@@ -297,18 +308,18 @@ impl Ledger {
         if tracked.state() == State::Fixed {
             return Err(Failure::usage(format!("finding {} is fixed", tracked.id)));
         }
-        let reason = reason.or_else(|| tracked.acceptance.take()?.reason);
+        let reason = reason.or_else(|| tracked.acceptances().find_map(|it| it.reason.clone()));
         let fingerprints = tracked.fingerprints.clone();
         tracked.acceptance = Some(Acceptance { fingerprints, reason, until, baseline: None });
         tracked.set_state(State::Accepted);
         Ok(tracked)
     }
 
-    /// Withdraws the acceptance of a finding.
-    pub fn reopen(&mut self, finding: &str) -> Result<&Tracked, Failure> {
+    /// Withdraws the acceptance of a finding. `was_filed` says that a known-issues file had one.
+    pub(crate) fn reopen(&mut self, finding: &str, was_filed: bool) -> Result<&Tracked, Failure> {
         let position = self.position(finding)?;
         let tracked = &mut self.findings[position];
-        if tracked.acceptance.take().is_none() {
+        if tracked.acceptance.take().or(tracked.filed.take()).is_none() && !was_filed {
             return Err(Failure::usage(format!(
                 "finding {} has no acceptance to withdraw; to reopen a known issue, remove it from \
                  its file",
@@ -332,7 +343,7 @@ impl Ledger {
     }
 
     /// Removes the defect `name` from the finding into which it was merged, and from its acceptance.
-    pub fn split(&mut self, name: &str) -> Result<&Tracked, Failure> {
+    pub(crate) fn split(&mut self, name: &str) -> Result<&Tracked, Failure> {
         let position = self.position(name)?;
         let tracked = &mut self.findings[position];
         if !tracked.merged.remove(name) {
@@ -347,7 +358,8 @@ impl Ledger {
         tracked.follow_up = None;
         // Otherwise the next night would merge them again.
         tracked.separate.insert(name.to_owned());
-        let accepted = tracked.acceptance.iter_mut().map(|it| &mut it.fingerprints);
+        let accepted = tracked.acceptance.iter_mut().chain(&mut tracked.filed);
+        let accepted = accepted.map(|it| &mut it.fingerprints);
         for fingerprints in accepted.chain([&mut tracked.fingerprints]) {
             fingerprints.retain(|it| it.defect != name);
         }
@@ -376,30 +388,29 @@ impl Tracked {
         !self.separate.contains(name) && causes.any(|it| is_same_defect(it, name))
     }
 
-    fn has_precursor(&self, name: &str) -> bool {
-        !self.separate.contains(name)
-            && self.fingerprints.iter().any(|it| it.is_precursor && it.defect == name)
-    }
-
-    /// Returns true if nothing but the samples and the timing of a run in `cell` distinguishes
-    /// `finding` from this one, and at least one of them has no cause. A cause that names a mechanism
-    /// resembles nothing.
+    /// Returns true if neither `finding` nor this one has a cause, and nothing but the samples and the
+    /// timing of a run in `cell` distinguishes them.
     fn resembles(&self, finding: &Finding, cell: &str) -> bool {
         let has_cause = self.fingerprints.iter().any(|it| it.cause().is_some());
-        finding.diagnosis().is_none_or(|own| !has_cause && !names_mechanism(own))
+        !(has_cause || finding.is_diagnosed() || names_mechanism(&self.name))
             && self.anomalies.iter().any(|it| are_related(it, &finding.anomaly))
             && finding.violates_safety()
-            && !(has_mechanism(finding) || names_mechanism(&self.name))
             && self.fingerprints.iter().any(|it| it.cell.as_deref() == Some(cell))
+    }
+
+    /// Returns the `link` of its known issues.
+    pub(super) fn link(&self, reason: Option<&str>) -> String {
+        let reason = reason.filter(|it| !it.trim().is_empty());
+        reason.map_or_else(|| format!("finding {}", self.id), str::to_owned)
     }
 
     /// Returns the known issues that cover the accepted occurrences, as far as any can. With `cell`,
     /// omits those that are accepted only in others.
     pub(super) fn issues(&self, cell: Option<&str>) -> Vec<Issue> {
-        let Some(Acceptance { fingerprints, reason, until, .. }) = &self.acceptance else {
+        let Some(Acceptance { fingerprints, reason, until, .. }) = self.acceptances().next() else {
             return Vec::new();
         };
-        let link = reason.clone().unwrap_or_else(|| format!("finding {}", self.id));
+        let link = self.link(reason.as_deref());
         let issue = |fingerprint: &Fingerprint| {
             let mut issue = Issue::new(&self.release, fingerprint.signature.clone()?, link.clone());
             issue.anomaly.clone_from(&fingerprint.anomaly);

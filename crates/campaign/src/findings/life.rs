@@ -6,9 +6,9 @@
 //!            └──> accepted ──────┘ if it occurs outside of its acceptance
 //! ```
 //!
-//! A finding is fixed once another build or suite has passed so many runs of its cells that a build
-//! with the defect would have done so with at most [`FIXED_RISK`]. Its acceptance ends then, so that
-//! a recurrence fails. Passing runs of the build that showed it only lower its rate.
+//! A finding is fixed once so many runs of its cells have passed that a build with the defect would have
+//! done so with at most [`FIXED_RISK`]. Its acceptance ends then, so that a recurrence fails. The runs
+//! of a build that has shown it only lower its rate, unless their own cell has changed since.
 //!
 //! Invariant: a night that is recorded again, after a resume or a second merge, replaces its own
 //! observation, but cannot erase a sighting.
@@ -20,7 +20,7 @@ use checkers::{ANOMALIES, Class};
 use serde::{Deserialize, Serialize};
 
 use super::conclusions::Conclusions;
-use super::fingerprint::Fingerprint;
+use super::fingerprint::{Fingerprint, read_all};
 use super::follow_up::{FollowUp, Tried};
 use crate::known::LastDay;
 use crate::result::{Rate, Release, is_within};
@@ -65,6 +65,9 @@ pub(crate) struct Stamp {
     pub(crate) shown_build: Option<String>,
     /// A digest of the suite and the broker configs.
     pub(crate) setup: String,
+    /// A digest of what each cell runs. Earlier releases did not store it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) setups: BTreeMap<String, String>,
 }
 
 impl Stamp {
@@ -76,8 +79,9 @@ impl Stamp {
         self.shown_build.as_ref().unwrap_or(&self.build)
     }
 
-    fn tests_the_same_as(&self, other: &Self) -> bool {
-        (&self.build, &self.setup) == (&other.build, &other.setup)
+    fn tests_the_same_as(&self, other: &Self, cell: &str) -> bool {
+        let setups = self.setups.get(cell).zip(other.setups.get(cell));
+        self.build == other.build && setups.is_none_or(|(own, its)| own == its)
     }
 }
 
@@ -109,7 +113,7 @@ pub(super) struct Example {
     /// Whether it lacks a lost write, whether its faults or requests are random, and its duration.
     pub(super) size: (bool, bool, u64),
     /// The occurrences in this run.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty", deserialize_with = "read_all")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
     /// The output of `explain`, which outlasts the run's history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -126,6 +130,7 @@ impl Example {
 /// A team's decision that a finding does not fail the night.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Acceptance {
+    #[serde(deserialize_with = "read_all")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reason: Option<String>,
@@ -139,6 +144,7 @@ pub(super) struct Acceptance {
 pub(super) struct BaselineShare {
     /// The identity of that build.
     pub(super) build: String,
+    #[serde(deserialize_with = "read_all")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
 }
 
@@ -163,10 +169,14 @@ pub struct Tracked {
     pub(crate) class: Class,
     pub(crate) anomalies: BTreeSet<String>,
     /// The occurrences that have failed a night, or left it incomplete.
+    #[serde(deserialize_with = "read_all")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
     pub(super) example: Example,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) acceptance: Option<Acceptance>,
+    /// The acceptance that a known-issues file had when it was last read. It is only for display.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) filed: Option<Acceptance>,
     /// True if a webhook has received it since it appeared or came back, and has not received its fix.
     pub(crate) is_announced: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -217,10 +227,9 @@ impl Tracked {
             self.nights[..fix].iter().any(|night| night.is_sighting() && is_of(&night.stamp, it))
         };
         kept.drain(..kept.iter().rposition(had_it).map_or(0, |last| last + 1));
-        let accepted = self.acceptance.iter().flat_map(|it| &it.fingerprints);
-        let is_accepted = |name: &&String| accepted.clone().any(|it| it.defect == **name);
-        let of_run =
-            self.example.fingerprints.iter().filter(|it| !it.is_precursor).map(|it| &it.defect);
+        let accepted = self.acceptances().flat_map(|it| &it.fingerprints).collect::<Vec<_>>();
+        let is_accepted = |name: &&String| accepted.iter().any(|it| it.defect == **name);
+        let of_run = self.example.fingerprints.iter().map(|it| &it.defect);
         let mut defects: BTreeSet<_> = self
             .merged
             .iter()
@@ -246,9 +255,18 @@ impl Tracked {
     /// an open one is about to be recorded.
     pub(super) fn start_over_if_settled(&mut self) {
         if !self.is_open() || self.follow_up.as_ref().is_some_and(|it| it.has_accepted) {
-            self.follow_up = None;
-            self.example.expire();
+            self.start_over();
         }
+    }
+
+    /// Discards its follow-up, and lets the next sighting replace its example.
+    pub(crate) fn start_over(&mut self) {
+        self.follow_up = None;
+        self.example.expire();
+    }
+
+    pub(crate) fn is_seen_in(&self, night: &str) -> bool {
+        self.sightings().any(|it| it.night == night)
     }
 
     /// Returns the state that `night` gave the finding, if it observed it.
@@ -262,7 +280,7 @@ impl Tracked {
 
     /// Returns true if a night may merge the defect `name` into the finding.
     pub(super) fn may_include(&self, name: &str) -> bool {
-        self.is_open() && self.acceptance.is_none() && !self.separate.contains(name)
+        self.is_open() && self.acceptances().next().is_none() && !self.separate.contains(name)
     }
 
     /// Returns the smallest run that has shown the finding, relative to the results directory.
@@ -274,8 +292,13 @@ impl Tracked {
         self.nights.iter().filter(|night| night.is_sighting()).map(|night| &night.stamp)
     }
 
-    pub(super) fn acceptance_on(&self, day: &str) -> Option<&Acceptance> {
-        self.acceptance.as_ref().filter(|acceptance| !acceptance.until.is_before(day))
+    pub(super) fn acceptances(&self) -> impl Iterator<Item = &Acceptance> {
+        self.filed.iter().chain(&self.acceptance)
+    }
+
+    /// Returns true if a night has had the finding with the build and the `cell` of `stamp`.
+    fn was_seen_with(&self, stamp: &Stamp, cell: &str) -> bool {
+        self.sightings().any(|it| it.tests_the_same_as(stamp, cell))
     }
 
     /// Returns true if an accepted night had the finding in `cell`, on `build` if that is given.
@@ -293,11 +316,9 @@ impl Tracked {
         let last = self.nights.iter().rposition(Observation::is_sighting).unwrap_or(0);
         let mut cells: BTreeMap<&str, (Rate, u32)> = BTreeMap::new();
         for (position, night) in self.nights.iter().enumerate() {
-            let had_defect =
-                position <= last || night.stamp.tests_the_same_as(&self.nights[last].stamp);
             for (cell, rate) in &night.cells {
                 let (own, passed) = cells.entry(cell).or_default();
-                if had_defect {
+                if position <= last || self.was_seen_with(&night.stamp, cell) {
                     *own += *rate;
                 } else {
                     *passed += rate.runs;
@@ -319,13 +340,14 @@ impl Tracked {
     pub(super) fn needs_runs(&self, tonight: &Stamp, cell: &str, passed: u32) -> bool {
         self.state() != State::Fixed
             && self.evidence().contains_key(cell)
-            && self.sightings().next_back().is_some_and(|it| !it.tests_the_same_as(tonight))
+            && !self.was_seen_with(tonight, cell)
             && !self.is_ruled_out(Some((cell, passed)))
     }
 
     /// Records a night. `is_open` says that a run had the finding, and that nothing accepted it.
     pub(super) fn observe(&mut self, stamp: &Stamp, cells: BTreeMap<String, Rate>, is_open: bool) {
         let mut night = Observation { stamp: stamp.clone(), state: State::New, cells };
+        night.stamp.setups.retain(|cell, _| night.cells.contains_key(cell));
         let is_seen = night.is_sighting();
         let replaced = self
             .nights
@@ -338,7 +360,8 @@ impl Tracked {
             self.nights.extend(replaced);
             return;
         }
-        let has_expired = self.acceptance.is_some() && self.acceptance_on(stamp.day()).is_none();
+        let has_expired =
+            self.acceptances().map(|it| it.until).max().is_some_and(|it| it.is_before(stamp.day()));
         night.state = match before {
             _ if is_seen && !is_open => State::Accepted,
             None => State::New,
@@ -366,6 +389,7 @@ impl Tracked {
         let states = [&self.nights, &other.nights].map(|it| Some(it.last()?.state));
         let state = states.into_iter().flatten().min().unwrap_or(State::New);
         self.separate.extend(other.separate);
+        self.filed = self.filed.take().or(other.filed);
         self.merged.extend(other.merged.into_iter().chain([other.name]));
         self.class = self.class.min(other.class);
         self.anomalies.extend(other.anomalies);

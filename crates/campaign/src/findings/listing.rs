@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use checkers::internal::diagnosis::{CRASH_PREFIX, Cause};
 use checkers::internal::{clause_of, counted};
 use report::internal::document::Document;
 use report::internal::plain_text::{sanitized, shell_path};
@@ -11,15 +12,33 @@ use rig::internal::process::exit::Failure;
 use serde_json::{Value, json};
 
 use super::conclusions::{Conclusions, results_flag};
-use super::fingerprint::Fingerprint;
+use super::fingerprint::{Fingerprint, most_specific};
 use super::ledger::Ledger;
 use super::life::{Acceptance, Stamp, State, Tracked};
 use crate::known::to_toml;
-use crate::result::{Rate, plan_command};
+use crate::result::{Rate, on_system, plan_command};
+
+const NOTHING_ACCEPTED: &str =
+    "# No finding is accepted. `highwater findings accept ID` accepts one.";
 
 /// Shortens a time in RFC 3339 format to its date, hour and minute.
 pub(crate) fn minute(time: &str) -> String {
     time.get(..16).unwrap_or(time).replace('T', " ")
+}
+
+/// Says what broke in the defect `name`, which has had `anomalies`.
+pub(crate) fn headline<'a>(name: &str, mut anomalies: impl Iterator<Item = &'a String>) -> String {
+    if let Some(cause) = Cause::from_id(name) {
+        return cause.title();
+    }
+    let clause = match name.split(' ').next().unwrap_or_default() {
+        _ if name.starts_with(CRASH_PREFIX) => Some("a node or one of its threads failed"),
+        "inconclusive" => Some("a run could not collect its evidence"),
+        "not-as-expected" => Some("a scenario did not give its expected result"),
+        "not-caught" => Some("a seeded bug was not caught"),
+        anomaly => clause_of(anomaly).or_else(|| anomalies.find_map(|it| clause_of(it))),
+    };
+    clause.map_or_else(|| name.to_owned(), |it| it[..1].to_uppercase() + &it[1..])
 }
 
 /// Fingerprints that differ only in what they export read the same.
@@ -43,12 +62,13 @@ impl Ledger {
         let mut table = Table::default()
             .columns(["id", "state", "finding", "system", "class", "first seen", "last seen"])
             .numbers(["runs"])
-            .columns(["baseline", "first bad"].into_iter().filter(|_| has_follow_up));
+            .columns(["baseline", "introduced"].into_iter().filter(|_| has_follow_up));
         for it in self.findings() {
             let time = |stamp: Option<&Stamp>| stamp.map(|it| minute(&it.begun_at));
             let Rate { hits, runs } = it.rate();
             let Conclusions { ownership, commits, .. } = it.conclusions().unwrap_or_default();
-            let followed = [ownership, commits.map(|it| format!("{:.12}", it.bad))];
+            let followed =
+                [ownership, commits.map(|it| format!("{:.12}..{:.12}", it.good, it.bad))];
             let followed = followed
                 .map(|it| Text::from(it.unwrap_or_default()))
                 .into_iter()
@@ -76,9 +96,9 @@ impl Ledger {
     pub fn export(&self) -> Result<String, Failure> {
         let mut parts = Vec::new();
         for it in self.findings() {
-            let Some(Acceptance { fingerprints, .. }) = &it.acceptance else { continue };
+            let Some(Acceptance { fingerprints, .. }) = it.acceptances().next() else { continue };
             let mut part = format!("# {}: {}\n", it.id, sanitized(&it.name));
-            if fingerprints.iter().any(|it| it.signature.is_none() && !it.is_precursor) {
+            if fingerprints.iter().any(|it| it.signature.is_none()) {
                 part.push_str("# Its occurrences without a signature cannot be known issues.\n");
             }
             if fingerprints.iter().any(|it| it.signature.is_some() && it.cell.is_some()) {
@@ -88,7 +108,7 @@ impl Ledger {
             }
             parts.push(part + &to_toml(&it.issues(None))?);
         }
-        Ok(parts.join("\n"))
+        Ok(if parts.is_empty() { NOTHING_ACCEPTED.to_owned() } else { parts.join("\n") })
     }
 }
 
@@ -98,9 +118,10 @@ impl Tracked {
         Rate::sum(self.evidence().into_values().map(|(rate, _)| rate))
     }
 
-    /// Iterates over the occurrences that `acceptance` lacks, without the precursors that came with them.
-    fn beyond<'a>(&'a self, acceptance: &'a Acceptance) -> impl Iterator<Item = &'a Fingerprint> {
-        self.fingerprints.difference(&acceptance.fingerprints).filter(|it| !it.is_precursor)
+    /// Describes the occurrences that no acceptance has.
+    fn unaccepted(&self) -> BTreeSet<String> {
+        let accepted = descriptions(self.acceptances().flat_map(|it| &it.fingerprints));
+        &descriptions(most_specific(&self.fingerprints)) - &accepted
     }
 
     /// Describes the finding's past in one sentence. A new finding has none.
@@ -109,12 +130,20 @@ impl Tracked {
         let passed: u32 = self.evidence().values().map(|(_, passed)| passed).sum();
         let (passed, Rate { hits, runs }) = (counted(passed.into(), "run"), self.rate());
         let is_absent = self.nights.last().is_some_and(|night| !night.is_sighting());
-        Some(match (self.state(), &self.acceptance) {
+        Some(match (self.state(), self.acceptances().max_by_key(|it| it.until)) {
             (State::New, _) => return None,
-            (State::Fixed | State::Ongoing, _) if is_absent => format!(
-                "Last seen {}, in {hits} of {runs} runs; {passed} passed on later builds.",
-                minute(&last.begun_at)
-            ),
+            (State::Fixed | State::Ongoing, _) if is_absent => {
+                let is_obsolete = self.filed.is_some() && self.state() == State::Fixed;
+                format!(
+                    "Last seen {}, in {hits} of {runs} runs; {passed} passed after a change.{}",
+                    minute(&last.begun_at),
+                    if is_obsolete {
+                        " Remove its entries from the known-issues file."
+                    } else {
+                        ""
+                    }
+                )
+            }
             (State::Accepted, Some(it)) => {
                 let reason = it.reason.as_ref().map(|it| format!(": {it}")).unwrap_or_default();
                 format!("Accepted until {}{reason}", it.until)
@@ -122,7 +151,7 @@ impl Tracked {
             (_, Some(it)) if it.until.is_before(last.day()) => {
                 format!("Its acceptance ended after {}.", it.until)
             }
-            (_, Some(it)) => match descriptions(self.beyond(it)) {
+            (_, Some(_)) => match self.unaccepted() {
                 new if new.is_empty() => {
                     "It is accepted, but not in a test case that passed on the previous build."
                         .to_owned()
@@ -133,8 +162,13 @@ impl Tracked {
         })
     }
 
+    /// Says what broke.
+    pub(crate) fn headline(&self) -> String {
+        headline(&self.name, self.anomalies.iter())
+    }
+
     pub fn title(&self) -> String {
-        format!("{}: {} on {} [{}]", self.id, self.name, self.system, self.class)
+        format!("{}: {}", self.id, self.headline())
     }
 
     /// Returns what the nights and the follow-up have shown, with labels.
@@ -146,6 +180,7 @@ impl Tracked {
             None => name.clone(),
         };
         let own = [
+            ("name", Some(format!("{} on {} [{}]", self.name, self.system, self.class))),
             ("anomalies", Some(join(&self.anomalies.iter().map(described).collect()))),
             ("merged", (!self.merged.is_empty()).then(|| join(&self.merged))),
             ("first seen", self.sightings().next().map(seen)),
@@ -171,8 +206,9 @@ impl Tracked {
         commands
     }
 
-    fn rerun(&self, results: &Path) -> String {
-        self.example.command.clone().unwrap_or_else(|| plan_command(&results.join(self.run())))
+    pub(crate) fn rerun(&self, results: &Path) -> String {
+        let of_plan = || on_system(plan_command(&results.join(self.run())), &self.system);
+        self.example.command.clone().unwrap_or_else(of_plan)
     }
 
     pub(crate) fn example_text(&self) -> &str {
@@ -199,7 +235,7 @@ impl Tracked {
         }
         document.section("runs that had it");
         for (cell, (Rate { hits, runs }, passed)) in self.evidence() {
-            document.item(&format!("{cell}: {hits} of {runs}; {passed} passed on later builds"));
+            document.item(&format!("{cell}: {hits} of {runs}; {passed} passed after a change"));
         }
         document.section("smallest run");
         document.item(&self.example.text);
@@ -210,7 +246,7 @@ impl Tracked {
         {
             document.field(label, &command);
         }
-        if let Some(acceptance) = &self.acceptance {
+        for acceptance in self.acceptances() {
             let reason =
                 acceptance.reason.as_ref().map(|it| format!(" ({it})")).unwrap_or_default();
             document.heading(&format!("accepted until {}{reason}", acceptance.until));

@@ -33,6 +33,12 @@ impl Tracked {
         stored_run(&results.join(self.run()), &format!("finding {}", self.id))
     }
 
+    /// Iterates over what its commands read, relative to the results directory.
+    pub(crate) fn files(&self) -> impl Iterator<Item = PathBuf> {
+        let followed = self.follow_up.iter().map(|it| it.run.clone());
+        followed.chain([self.run().to_owned(), FollowUp::test_file(&self.id)])
+    }
+
     /// Returns the scenario file that the follow-up has confirmed.
     pub fn regression_test(&self, results: &Path) -> Option<String> {
         self.follow_up.as_ref()?.test?;

@@ -7,6 +7,7 @@
 //! | `follow_up.rs` | the attempts that nights make on a finding, and what they show | yes |
 //! | `conclusions.rs` | describes that for users | yes |
 //! | `baseline.rs` | accepts the findings that the baseline has too | yes |
+//! | `filed.rs` | the acceptances in a known-issues file | except for that file |
 //! | `ledger.rs` | all findings, and the changes that nights and users make | yes |
 //! | `file.rs` | stores the ledger | no |
 //! | `listing.rs` | describes the ledger for users | yes |
@@ -16,6 +17,7 @@
 mod baseline;
 mod conclusions;
 mod file;
+mod filed;
 mod fingerprint;
 mod follow_up;
 mod ledger;
@@ -30,11 +32,11 @@ pub(crate) use conclusions::{Conclusions, results_flag};
 pub(crate) use fingerprint::Run;
 #[cfg(test)]
 pub(crate) use follow_up::tests::{play, tried};
-pub(crate) use follow_up::{FollowUp, MAX_ATTEMPTS, RegressionTest, Task, Tried, Which};
+pub(crate) use follow_up::{FollowUp, MAX_ATTEMPTS, RegressionTest, Stage, Task, Tried, Which};
 pub use ledger::Ledger;
 pub(crate) use ledger::{digest, is_digest};
 pub(crate) use life::Stamp;
 pub use life::{State, Tracked};
-pub(crate) use listing::{NightRow, minute};
+pub(crate) use listing::{NightRow, headline, minute};
 pub use locate::{Located, locate};
 pub(crate) use new_finding::{Defects, NewFinding, NewFindings, Sighting};

@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::conclusions::Conclusions;
 use super::life::State;
 use crate::known::numeric_version;
-use crate::result::{Finding, LOST_WRITE};
+use crate::result::{Finding, LOST_WRITE, on_system};
 
 /// A failed run.
 #[derive(Clone, Copy)]
@@ -63,10 +63,9 @@ pub(crate) struct NewFinding {
 impl NewFinding {
     pub(crate) fn title(&self) -> String {
         let Self { name, system, class, runs, .. } = self;
-        let conclusions =
-            self.conclusions.iter().flat_map(|it| it.ownership.iter().chain(&it.introduced));
+        let conclusions = self.conclusions.iter().flat_map(Conclusions::summary);
         conclusions
-            .fold(format!("{name} on {system} x {runs} [{class}]"), |text, it| text + "; " + it)
+            .fold(format!("{name} on {system} x {runs} [{class}]"), |text, it| text + "; " + &it)
     }
 
     pub(crate) fn explain(&self) -> String {
@@ -98,7 +97,8 @@ impl NewFindings {
             let name = name_of(finding);
             let existing = self.0.iter().position(|it| it.name == name && it.system == run.system);
             let index = existing.unwrap_or_else(|| {
-                let evidence = finding.evidence(run.dir);
+                let (evidence, command) =
+                    (finding.evidence(run.dir), finding.command(run.dir, run.command));
                 self.0.push(NewFinding {
                     id: None,
                     state: None,
@@ -112,7 +112,11 @@ impl NewFindings {
                     runs: 0,
                     runs_with_anomaly: 0,
                     example: finding.example.clone(),
-                    command: finding.command(run.dir, run.command),
+                    command: if finding.lane_run.is_some() {
+                        on_system(command, run.system)
+                    } else {
+                        command
+                    },
                     known_issue_entry: entry(finding, &evidence),
                     run: evidence,
                     similar: BTreeSet::new(),

@@ -9,12 +9,13 @@ fn ledger_of_the_first_format_is_read_completely() {
 }
 
 #[test]
-fn split_names_precursors_and_reached_findings_are_read_completely() {
+fn split_names_and_reached_findings_are_read_completely_and_precursors_are_dropped() {
     let mut stored: serde_json::Value = include_str!("findings-1.json").parse().unwrap();
     stored["findings"][0]["separate"] = serde_json::json!(["duplicate"]);
     stored["findings"][0]["fingerprints"] =
-        serde_json::json!([{"defect": "isr-invalid", "cell": "a", "is_precursor": true}]);
+        serde_json::json!([{"defect": "a.b"}, {"defect": "isr-invalid", "is_precursor": true}]);
     let ledger: Ledger = serde_json::from_value(stored.clone()).unwrap();
+    stored["findings"][0]["fingerprints"] = serde_json::json!([{"defect": "a.b"}]);
     assert_eq!(serde_json::json!(ledger), stored);
     let stored = r#"{"anomaly":"duplicate","class":"safety","example":"","symptom_of":"a.b","reached_by":"c.d"}"#;
     let finding: crate::result::Finding = serde_json::from_str(stored).unwrap();
@@ -29,10 +30,14 @@ fn follow_up_and_acceptance_by_the_baseline_are_read_completely() {
     stored["findings"][0]["acceptance"] =
         serde_json::json!({"fingerprints": [], "until": "2027-04-02", "baseline": baseline});
     let ledger: Ledger = serde_json::from_value(stored.clone()).unwrap();
+    for parent in ["", "/example", "/follow_up"] {
+        let all = stored.pointer_mut(&format!("/findings/0{parent}/fingerprints")).unwrap();
+        all.as_array_mut().unwrap().retain(|it| it["is_precursor"] != true);
+    }
     assert_eq!(serde_json::json!(ledger), stored);
     let conclusions = ledger.findings()[0].conclusions().unwrap();
     assert_eq!(conclusions.ownership.unwrap(), "only in this build");
-    assert_eq!(conclusions.introduced.unwrap(), "first bad c4, last good c3");
+    assert_eq!(conclusions.introduced.unwrap(), "after c3, at or before c4");
 }
 
 #[test]

@@ -290,13 +290,13 @@ seed        0
 evicted     for lack of space (see --keep): seeds 3
 
 findings
-  new: lost-write on kafka [safety]
-    lost-write in 1 run.
+  new: An acknowledged write was lost
+    lost-write on kafka [safety] in 1 run.
     example of lost-write (line 2)
     why    highwater explain hunt/1
     rerun  test 1
-  unconfirmed: stuck-hw on kafka [liveness]
-    stuck-hw in 1 run. No rerun has reproduced it.
+  unconfirmed: A write was not acknowledged after the faults
+    stuck-hw on kafka [liveness] in 1 run. No rerun has reproduced it.
     example of stuck-hw (line 2)
     why    highwater explain hunt/2
     rerun  test 2

@@ -1,7 +1,8 @@
-//! Loads and validates known-issues files.
+//! Loads, validates and edits known-issues files.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt::Write as _;
+use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
 
@@ -94,17 +95,70 @@ pub fn load(sources: &[String], tested: &[Release]) -> Result<Vec<Issue>, Failur
 
 /// Formats `issues` as the tables of a known-issues file.
 pub(crate) fn to_toml(issues: &[Issue]) -> Result<String, Failure> {
-    let table = |issue: &Issue| Ok(format!("[[issue]]\n{}", toml::to_string(issue)?));
-    let tables: anyhow::Result<Vec<String>> = issues.iter().map(table).collect();
-    Ok(tables?.join("\n"))
+    if issues.is_empty() {
+        return Ok(String::new());
+    }
+    let text =
+        toml::to_string(&BTreeMap::from([("issue", issues)])).map_err(anyhow::Error::from)?;
+    // Only different issues are set apart.
+    Ok(text.replace("\n\n[issue.", "\n[issue."))
 }
 
-pub(super) fn parse(text: &str, tested: &[Release]) -> Result<Vec<Issue>, Failure> {
+/// Removes the issues that `is_removed` selects from the file at `path`, and appends `added`. Returns the
+/// number of removed issues.
+pub(crate) fn edit(
+    path: &Path,
+    is_removed: impl Fn(&Issue) -> bool,
+    added: &[Issue],
+) -> Result<usize, Failure> {
+    let in_file = |error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
+    let (text, count) = edited(&written_text(path)?, is_removed, added)
+        .map_err(|failure| Failure::bad_data(in_file(&failure)))?;
+    if count + added.len() > 0 {
+        fs::write(path, text).map_err(|error| Failure::unavailable(in_file(&error)))?;
+    }
+    Ok(count)
+}
+
+/// Keeps all comments but those within a removed issue.
+pub(super) fn edited(
+    text: &str,
+    is_removed: impl Fn(&Issue) -> bool,
+    added: &[Issue],
+) -> Result<(String, usize), Failure> {
+    let issues = tables(text)?;
+    let starts: Vec<usize> = issues.iter().map(|it| it.span().start).chain([text.len()]).collect();
+    let (mut result, mut kept) = (text[..starts[0]].to_owned(), 0);
+    for (issue, range) in issues.iter().zip(starts.windows(2)) {
+        let lines = text[range[0]..range[1]].split_inclusive('\n');
+        if is_removed(issue.get_ref()) {
+            // These belong to the next issue.
+            let comments = lines.rev().take_while(|it| it.trim_start().starts_with('#'));
+            result.extend(comments.collect::<Vec<_>>().into_iter().rev());
+        } else {
+            result.extend(lines);
+            kept += 1;
+        }
+    }
+    let parts = [result.trim_end().to_owned(), to_toml(added)?.trim_end().to_owned()];
+    let parts: Vec<_> = parts.into_iter().filter(|it| !it.is_empty()).collect();
+    let result = parts.join("\n\n") + "\n";
+    match tables(&result) {
+        Ok(all) if all.len() == kept + added.len() => Ok((result, issues.len() - kept)),
+        _ => Err(Failure::bad_data("to be edited, each issue must be an [[issue]] table")),
+    }
+}
+
+fn tables(text: &str) -> Result<Vec<Spanned<Issue>>, Failure> {
     let file: File = toml::from_str(text).map_err(|error| {
         let (line, what) = toml_error::describe(text, &error);
         Failure::bad_data(format!("line {}: {what}", line.unwrap_or(1)))
     })?;
-    let validated = file.issue.into_iter().map(|issue| {
+    Ok(file.issue)
+}
+
+pub(super) fn parse(text: &str, tested: &[Release]) -> Result<Vec<Issue>, Failure> {
+    let validated = tables(text)?.into_iter().map(|issue| {
         let Some(problem) = problem(issue.get_ref(), tested) else { return Ok(issue.into_inner()) };
         // Counting lines for every issue would take quadratic time.
         let line = text.bytes().take(issue.span().start).filter(|byte| *byte == b'\n').count() + 1;
@@ -154,7 +208,11 @@ fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
     if signature.is_empty() && !issue.lanes.is_empty() {
         return Some("an issue with `lanes` also needs a `signature`".to_owned());
     }
-    if signature.is_empty() && (fixed.is_none() || anomaly.is_none()) {
+    if let Some(accepted) = &issue.accepted {
+        if let Some(problem) = accepted.problem(!signature.is_empty(), issue.expires.is_some()) {
+            return Some(problem.to_owned());
+        }
+    } else if signature.is_empty() && (fixed.is_none() || anomaly.is_none()) {
         return Some("an issue needs a `signature`, or else `fixed` and `anomaly`".to_owned());
     }
     if !signature.is_empty() && !signature.is_specific() {

@@ -16,6 +16,7 @@ use checkers::internal::diagnosis::{Cause, DefectId, Identified};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
+use super::accepted::Accepted;
 use super::last_day::LastDay;
 use super::versions::{Versions, lacks_defect, numeric_version};
 use crate::result::{Finding, Rate, Release};
@@ -57,6 +58,9 @@ pub struct Issue {
     /// The last UTC day on which the issue matches.
     #[serde(default, deserialize_with = "date", skip_serializing_if = "Option::is_none")]
     pub(crate) expires: Option<LastDay>,
+    /// Set if the issue is an accepted finding, which a night applies through its ledger.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) accepted: Option<Accepted>,
 }
 
 impl Issue {
@@ -76,6 +80,7 @@ impl Issue {
             avoid: Vec::new(),
             link,
             expires: None,
+            accepted: None,
         }
     }
 
@@ -196,7 +201,12 @@ pub struct KnownIssues {
 
 impl KnownIssues {
     /// `started_at` is the campaign's start time in UTC, in RFC 3339 format.
-    pub fn new(issues: Vec<Issue>, started_at: &str) -> Self {
+    pub fn new(mut issues: Vec<Issue>, started_at: &str) -> Self {
+        issues.retain(|it| {
+            it.accepted
+                .as_ref()
+                .is_none_or(|accepted| !accepted.is_restricted() && !it.signature.is_empty())
+        });
         Self { issues, today: started_at.split('T').next().unwrap_or_default().to_owned() }
     }
 

@@ -3,13 +3,16 @@
 //! | file | purpose | pure |
 //! |---|---|---|
 //! | `issue.rs` | one known issue, and the findings that it matches | yes |
+//! | `accepted.rs` | the scope of an issue that is an accepted finding | yes |
+//! | `sameness.rs` | whether two runs have failed in the same way | yes |
 //! | `versions.rs` | the releases that have a defect | yes |
 //! | `last_day.rs` | the day on which an issue or an acceptance ends | yes |
-//! | `file.rs` | loads and validates known-issues files | reads files |
+//! | `file.rs` | loads, validates and edits known-issues files | no |
 //! | `candidates.rs` | the known bugs that fit imported broker files, or a run | reads the run |
 //! | `notices.rs` | the known issues in the report of a single run | reads the run |
 //! | `status.rs` | which issues reproduced | yes |
 
+mod accepted;
 #[cfg(test)]
 mod alias_tests;
 mod candidates;
@@ -23,19 +26,22 @@ mod notice_tests;
 mod notices;
 #[cfg(test)]
 mod planted_loss_tests;
+mod sameness;
 mod status;
 #[cfg(test)]
 pub(crate) mod tests;
 mod versions;
 
+pub(crate) use accepted::Accepted;
 pub(crate) use candidates::scenario_of;
 pub use candidates::{candidates, defect_of};
-pub(crate) use file::{BUILT_IN_NAME, names_mechanism, to_toml};
+pub(crate) use file::{BUILT_IN_NAME, edit, names_mechanism, to_toml};
 pub use file::{built_in, load};
 pub(crate) use issue::Issue;
 pub use issue::KnownIssues;
 pub use last_day::DEFAULT_ACCEPTANCE;
 pub(crate) use last_day::LastDay;
 pub use notices::{notices, notices_of_run};
+pub(crate) use sameness::{counterparts, is_same_defect, lacking};
 pub(crate) use status::{IssueStatus, statuses};
 pub(crate) use versions::numeric_version;

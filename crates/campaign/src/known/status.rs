@@ -24,9 +24,19 @@ pub struct IssueStatus {
     /// The age of the latest earlier night that matched. The previous night is 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     last_seen_nights_ago: Option<usize>,
+    /// True if it has a scenario, and the campaign has no result of that.
+    #[serde(skip)]
+    lacks_scenario: bool,
 }
 
 impl IssueStatus {
+    /// Returns true if the campaign says nothing about the issue.
+    pub(crate) fn is_untested(&self) -> bool {
+        self.status == Status::NotReproduced
+            && self.lacks_scenario
+            && self.last_seen_nights_ago.is_none()
+    }
+
     pub fn describe(&self) -> String {
         match (self.status, self.last_seen_nights_ago) {
             (Status::Expired, _) => {
@@ -61,6 +71,9 @@ pub(crate) fn statuses(
         };
         let shows =
             |run: &Assessment| run.known.iter().any(|it| issue.describes(it) || by_scenario(it));
+        let mut scenarios = runs.iter().flat_map(|run| run.issue_scenarios.keys());
+        let lacks_scenario =
+            issue.scenario.is_some() && !scenarios.any(|it| issue.has_scenario(it));
         let runs = runs.iter().filter(|run| shows(run)).count();
         let status = match runs {
             0 if !tested.iter().any(|release| issue.applies_to(release)) => return None,
@@ -70,7 +83,13 @@ pub(crate) fn statuses(
         };
         let last_seen = earlier.iter().position(|night| night.iter().any(|run| shows(run)));
         let last_seen_nights_ago = last_seen.map(|position| position + 1);
-        Some(IssueStatus { issue: issue.clone(), status, runs, last_seen_nights_ago })
+        Some(IssueStatus {
+            issue: issue.clone(),
+            status,
+            runs,
+            last_seen_nights_ago,
+            lacks_scenario,
+        })
     };
     let matchable = known.issues.iter().filter(|issue| !issue.signature.is_empty());
     let mut statuses: Vec<_> = matchable.filter_map(status_of).collect();

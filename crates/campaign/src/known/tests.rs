@@ -323,3 +323,27 @@ fn distinct_issues_load_once_and_in_their_order() {
     let issues = load(&[path.display().to_string()], &[]).unwrap();
     assert!(issues.iter().map(|it| &it.link).eq(&links));
 }
+
+#[test]
+fn editing_a_file_keeps_its_other_issues_and_their_comments() {
+    let other = ENTRY.replace("a.b", "c.d");
+    let text = format!("# Ours.\n{ENTRY}\n# Reviewed.\n{other}");
+    let added = known(&ENTRY.replace("a.b", "e.f")).issues;
+    let (text, removed) = file::edited(&text, |it| it.signature == "a.b", &added).unwrap();
+    assert!(removed == 1 && text.starts_with("# Ours.\n# Reviewed.\n[[issue]]"), "{text}");
+    assert_eq!(known(&text).issues, [known(&other).issues, added.clone()].concat());
+    let inline = "issue = [{ system = 'kafka', versions = '*', signature = 'a.b', link = 'a' }]";
+    assert!(file::edited(inline, |_| false, &added).is_err());
+}
+
+#[test]
+fn accepted_finding_is_read_completely_and_applies_outside_of_nights_only_without_a_scope() {
+    let stored = include_str!("accepted-1.toml");
+    let issues = parse(stored, &[]).unwrap();
+    assert_eq!(to_toml(&issues).unwrap(), stored);
+    let unscoped = KnownIssues::new(issues, "2027-01-04").issues;
+    assert_eq!(
+        unscoped.iter().map(|it| &*it.signature).collect::<Vec<_>>(),
+        ["elr.interrupted-start"]
+    );
+}

@@ -8,6 +8,7 @@ use rig::internal::systems::SystemFlag;
 use serde::{Deserialize, Serialize};
 
 use super::software::Software;
+use crate::findings::digest;
 use crate::result::{Release, command_line};
 use crate::runner::{JobTemplate, Shard, Timeout};
 
@@ -79,6 +80,21 @@ impl Cell {
     pub(super) fn scenario(&self) -> Option<&str> {
         // The words are `scenario run NAME`, and then flags.
         self.words.get(2).filter(|_| self.kind == Kind::Scenario).map(String::as_str)
+    }
+
+    /// Returns a digest of what the cell runs. The description of a scenario and its comments are no part
+    /// of that.
+    pub(super) fn setup(&self) -> String {
+        let scenarios = self.flags.iter().flat_map(JobTemplate::scenarios).map(|it| {
+            let steps = it.steps.lines().filter_map(|line| line.split('#').next());
+            let steps = steps.flat_map(str::split_whitespace).collect::<Vec<_>>().join(" ");
+            let mut scenario = it.clone();
+            (scenario.title, scenario.about, scenario.steps) =
+                (String::new(), String::new(), steps);
+            (scenario.source, scenario.rules) = (Vec::new(), Vec::new());
+            scenario
+        });
+        digest(&serde_json::json!([self.words, scenarios.collect::<Vec<_>>()]).to_string())
     }
 
     /// Returns the flags that select the software under test.

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use rig::internal::process::exit::Failure;
 
-use super::entry::Entry;
+use super::entry::{Entry, attempts};
 use super::executed::measure;
 use super::store::Manifest;
 use super::summary::Frame;
@@ -27,7 +27,8 @@ pub fn conclude(
     Ok(measure(results, manifest, settle(results, manifest, tonight, nights, frame)?))
 }
 
-/// Like [`conclude`], without the code coverage. It can be repeated after the ledger has changed.
+/// Like [`conclude`], without the code coverage. It can be repeated after the ledger has changed, or
+/// after a follow-up has made attempts.
 pub(super) fn settle(
     results: &Path,
     manifest: &Manifest,
@@ -46,17 +47,21 @@ pub(super) fn settle(
         }
         Ok(())
     };
+    let mut attempts = attempts(&frame.dir);
     let ledger = if manifest.shard.is_some() {
-        let ledger = Ledger::read(results)?;
+        let ledger = manifest.ledger(results)?;
         decide(&ledger, tonight)?;
         ledger
     } else {
         Ledger::update(results, |ledger| {
+            manifest.apply_to(ledger);
             decide(ledger, tonight)?;
+            decide(ledger, &mut attempts)?;
             let dir = Path::new("nightly").join(frame.dir.file_name().unwrap_or_default());
-            triage.observe(ledger, tonight, &dir, !frame.interrupted);
+            let runs: Vec<_> = tonight.iter().chain(&attempts).collect();
+            triage.observe(ledger, &runs, &dir, !frame.interrupted);
             Ok(ledger.clone())
         })?
     };
-    Ok(Frame { ledger, retired: triage.retired(), ..frame })
+    Ok(Frame { ledger, attempts, retired: triage.retired(), ..frame })
 }

@@ -2,7 +2,6 @@
 //! resume a nightly and to compare it with others.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
@@ -11,6 +10,7 @@ use report::internal::figures::Figures;
 use rig::internal::run::store::{read_json, write_json};
 use serde::{Deserialize, Serialize};
 
+use crate::directories::subdirectories;
 use crate::result::{
     Assessment, Ending, Evidence, Execution, Finding, Outcome, Policy, decide, labels,
 };
@@ -18,6 +18,8 @@ use crate::rounds::Coverage;
 use crate::runner::Priority;
 
 const FILE: &str = "entry.json";
+/// The directory of a night with its attempts, in one subdirectory for each follow-up.
+pub(super) const ATTEMPTS_DIR: &str = "attempts";
 /// The key in [`Assessment::reasons`] of a cell that was not started.
 pub(super) const SKIPPED: &str = "skipped";
 
@@ -93,6 +95,9 @@ pub struct Entry {
     /// The night's `--system-config` values, as a digest. `None` if it had none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) configs: Option<String>,
+    /// The ID of the finding whose follow-up has made this run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) attempt_of: Option<String>,
     /// The results of a session of rounds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) experiments: Option<Coverage>,
@@ -124,6 +129,7 @@ impl Entry {
             build: None,
             shown_build: None,
             configs: None,
+            attempt_of: None,
             experiments: None,
             evidence: None,
             assessment: Assessment::default(),
@@ -248,6 +254,10 @@ impl Entry {
         self.assessment.worst().map_or_else(|| self.run.clone(), |worst| worst.evidence(&self.run))
     }
 
+    pub(super) fn read(folder: &Path) -> Option<Self> {
+        read_json(&folder.join(FILE)).ok()
+    }
+
     /// Writes `entry.json` into the run directory `folder`.
     pub fn write(&self, folder: &Path) -> Result<()> {
         write_json(&folder.join(FILE), self)
@@ -257,9 +267,17 @@ impl Entry {
 /// Reads the entries of `night` in completion order. Interrupted runs have no entry and are
 /// skipped.
 pub fn entries(night: &Path) -> Vec<Entry> {
-    let runs = fs::read_dir(night.join("runs")).into_iter().flatten().flatten();
-    let mut entries: Vec<Entry> =
-        runs.filter_map(|run| read_json(&run.path().join(FILE)).ok()).collect();
+    in_order(subdirectories(&night.join("runs")))
+}
+
+/// Reads the attempts that the follow-ups of `night` have made on its own builds.
+pub(super) fn attempts(night: &Path) -> Vec<Entry> {
+    let follow_ups = subdirectories(&night.join(ATTEMPTS_DIR));
+    in_order(follow_ups.iter().flat_map(|it| subdirectories(it)))
+}
+
+fn in_order(folders: impl IntoIterator<Item = PathBuf>) -> Vec<Entry> {
+    let mut entries: Vec<Entry> = folders.into_iter().filter_map(|it| Entry::read(&it)).collect();
     entries.sort_by_key(|entry| entry.ended_ms);
     entries
 }

@@ -1,8 +1,8 @@
 //! Spends the end of a night on its open findings. `findings/follow_up.rs` decides each step.
 //!
-//! The most harmful finding goes first. Each gets half of the remaining time and the last one all of it,
-//! and the turns repeat while time and work are left. Shrinking may take half of a turn before the first
-//! attempt, so that one slow search cannot withhold the baseline's result.
+//! Each [`Stage`] is finished for all findings before the next one begins, so that no slow search can
+//! withhold the baseline's result. The most harmful finding goes first. Each gets half of the remaining
+//! time and the last one all of it, and the turns repeat while time and work are left.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,32 +15,27 @@ use rig::internal::plan::patch::options::ClusterOptions;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::run::build::Build;
-use tokio::task::spawn_blocking;
 use tracing::info;
 
 use super::cell::Cell;
 use super::conclusion::settle;
 use super::entry::Entry;
 use super::kept::{Current, KeptBuilds};
-use super::reproducer::Shrinking;
+use super::origin::Origin;
 use super::run::Night;
 use super::store::Manifest;
 use super::suite::FollowUpPlan;
 use super::summary::Frame;
-use crate::bisect::{Batch, Subject};
-use crate::findings::{FollowUp, Ledger, MAX_ATTEMPTS, Task, Tracked, Tried, Which, digest};
+use super::turn::Turn;
+use crate::findings::{FollowUp, Ledger, Stage, Tracked, Tried};
 use crate::known::LastDay;
 use crate::result::LOST_WRITE;
-use crate::runner::compress;
-
-/// A shorter turn would not complete one attempt of `shrink`.
-const MIN_SHRINK_TIME: Duration = Duration::from_secs(15);
 
 /// What a night needs to follow up its findings.
 #[derive(Debug)]
 pub struct FollowUps {
-    results: PathBuf,
-    kept: KeptBuilds,
+    pub(super) results: PathBuf,
+    pub(super) kept: KeptBuilds,
     baseline: Option<Tried>,
     accepts_baseline: bool,
 }
@@ -141,15 +136,15 @@ impl FollowUps {
     }
 
     /// Returns the disk space of the kept builds.
-    pub fn bytes(&self) -> u64 {
+    pub(super) fn bytes(&self) -> u64 {
         self.kept.bytes()
     }
 
-    /// Follows up the findings of a concluded night, and decides `tonight` again after an acceptance.
+    /// Follows up the findings of a concluded night, and decides it again after each round of turns.
     ///
     /// # Errors
     /// The rig itself failed.
-    pub async fn run(
+    pub(super) async fn run(
         &self,
         night: &Night,
         tonight: &mut [Entry],
@@ -159,30 +154,35 @@ impl FollowUps {
         let started = Instant::now();
         let left_ms = night.manifest.budget_ms.saturating_sub(frame.spent_ms);
         let deadline = started + Duration::from_millis(left_ms.min(night.follow_up_ms));
-        let (mut accepted, mut has_progressed) = (BTreeSet::new(), true);
+        let mut accepted = BTreeSet::new();
         loop {
             let pending = Ledger::update(&self.results, |ledger| Ok(self.begin(ledger, night)))?;
-            if !std::mem::take(&mut has_progressed) {
-                break;
+            let mut has_progressed = false;
+            for stage in Stage::ALL {
+                let is_due = |it: &&Tracked| it.follow_up.iter().any(|it| it.next(stage).is_some());
+                let due: Vec<_> = pending.iter().filter(is_due).collect();
+                for (position, tracked) in due.iter().enumerate() {
+                    let left = deadline.saturating_duration_since(Instant::now());
+                    let end =
+                        Instant::now() + if position + 1 < due.len() { left / 2 } else { left };
+                    let frame = &frame;
+                    let turn = Turn { all: self, night, frame, tracked, end, deadline, interrupts };
+                    has_progressed |= turn.take(stage).await?;
+                }
+                if has_progressed {
+                    break;
+                }
             }
-            for (position, tracked) in pending.iter().enumerate() {
-                let left = deadline.saturating_duration_since(Instant::now());
-                let end =
-                    Instant::now() + if position + 1 < pending.len() { left / 2 } else { left };
-                let cell = night.cells.iter().find(|it| it.info.system == tracked.system);
-                let jvm_options = cell.map_or(&[][..], |it| &it.cluster.jvm_options);
-                let turn = Turn { all: self, tracked, jvm_options, end, deadline, interrupts };
-                has_progressed |= turn.take().await?;
-            }
+            frame = settle(&self.results, &night.manifest, tonight, &night.nights, frame)?;
             let accept =
                 |ledger: &mut Ledger| Ok(self.accept(ledger, &night.manifest, &mut accepted));
             if Ledger::update(&self.results, accept)? {
                 frame = settle(&self.results, &night.manifest, tonight, &night.nights, frame)?;
-                has_progressed = true;
+            } else if !has_progressed {
+                break;
             }
         }
-        let spent_ms = frame.spent_ms + as_millis(started.elapsed());
-        Ok(Frame { spent_ms, ledger: Ledger::read(&self.results)?, ..frame })
+        Ok(Frame { spent_ms: frame.spent_ms + as_millis(started.elapsed()), ..frame })
     }
 
     /// Starts the missing follow-ups. Returns the findings with work left, most harmful first.
@@ -201,6 +201,17 @@ impl FollowUps {
             tracked
                 .follow_up
                 .take_if(|it| is_gone(it) && (!it.is_finished() || it.own.trial.is_unusable));
+            // The former steps of a cell would fail tonight's build for something that it no longer runs.
+            let is_outdated = |run: &Path| {
+                Origin::of(&self.results, run).is_some_and(|it| it.has_changed(&night.manifest))
+            };
+            tracked.follow_up.take_if(|it| {
+                it.own.build.is_same(build) && !it.is_finished() && is_outdated(&it.run)
+            });
+            if tracked.follow_up.is_none() && is_outdated(tracked.run()) {
+                tracked.start_over();
+                continue;
+            }
             let own = Tried::new(cluster.system_value(), (*build).clone());
             if tracked.follow_up.is_none()
                 && tracked.begin_follow_up(own, self.kept.before(system, build))
@@ -227,7 +238,7 @@ impl FollowUps {
         done: &mut BTreeSet<(String, PathBuf)>,
     ) -> bool {
         let (before, until) = (done.len(), LastDay::of_default_acceptance());
-        let is_own = |it: &Tracked| manifest.cells.iter().any(|cell| cell.system == it.system);
+        let is_own = |it: &Tracked| manifest.has_system(&it.system);
         for tracked in ledger.findings_mut().filter(|it| self.accepts_baseline && is_own(it)) {
             let key = (
                 tracked.id.clone(),
@@ -242,128 +253,5 @@ impl FollowUps {
             }
         }
         done.len() > before
-    }
-}
-
-/// The time of one finding.
-struct Turn<'a> {
-    all: &'a FollowUps,
-    tracked: &'a Tracked,
-    jvm_options: &'a [String],
-    /// No task starts after this.
-    end: Instant,
-    /// An attempt may outlast the turn, but not this.
-    deadline: Instant,
-    interrupts: &'a Interrupts,
-}
-
-impl Turn<'_> {
-    /// Does the finding's tasks until the turn ends. Returns true if any had a result.
-    async fn take(&self) -> Result<bool, Failure> {
-        let Some(mut follow_up) = self.tracked.follow_up.clone() else { return Ok(false) };
-        let (mut has_progressed, mut may_shrink) = (false, true);
-        while let Some(task) = follow_up.next(may_shrink)
-            && Instant::now() < self.end
-            && !self.interrupts.is_stopped()
-        {
-            let Some(system) = self.locate(&mut follow_up, task).await else {
-                if follow_up.own.trial.is_unusable {
-                    follow_up.problem.clone_from(&follow_up.own.trial.problem);
-                }
-                self.store(Some(&follow_up))?;
-                continue;
-            };
-            match task {
-                Task::DiscardTest => follow_up.discard_test(),
-                Task::Shrink => {
-                    may_shrink = false;
-                    let left = self.end.saturating_duration_since(Instant::now());
-                    let budget = if follow_up.own.trial.attempts() == 0 { left / 2 } else { left };
-                    if budget < MIN_SHRINK_TIME {
-                        continue;
-                    }
-                    info!(
-                        "finding {}: looking for a shorter test (limit: {} s)",
-                        self.tracked.id,
-                        budget.as_secs()
-                    );
-                    let (results, id, jvm_options) =
-                        (&self.all.results, &self.tracked.id, self.jvm_options);
-                    Shrinking { results, id, system: &system, jvm_options, budget }
-                        .run(&mut follow_up, self.interrupts)
-                        .await;
-                }
-                Task::Try(which) if self.attempt(&mut follow_up, which, &system).await? => {}
-                Task::Try(_) => break,
-            }
-            has_progressed = true;
-            self.store(Some(&follow_up))?;
-        }
-        Ok(has_progressed)
-    }
-
-    /// Returns the value of `--system` for the build of `task`, or marks that build as unusable.
-    async fn locate(&self, follow_up: &mut FollowUp, task: Task) -> Option<String> {
-        let which = if let Task::Try(which) = task { which } else { Which::Own };
-        let Tried { build, trial } = follow_up.tried_mut(which)?;
-        let kept = self.all.kept.system_of(build).filter(|_| which != Which::Baseline);
-        let system = kept.unwrap_or_else(|| trial.system.clone());
-        let named = system.clone();
-        let found = spawn_blocking(move || identify(&named)).await.ok().and_then(Result::ok);
-        // The rig's own image of a release has no files on the host.
-        if found.is_some_and(|it| {
-            it.is_same(build) || (build.sha256.is_none() && !system.contains('@'))
-        }) {
-            return Some(system);
-        }
-        (trial.is_unusable, trial.problem) =
-            (true, Some("the build has been replaced or removed".to_owned()));
-        None
-    }
-
-    /// Runs one batch of attempts. Returns false if the deadline or a signal left it without a result.
-    async fn attempt(
-        &self,
-        follow_up: &mut FollowUp,
-        which: Which,
-        system: &str,
-    ) -> Result<bool, Failure> {
-        let (results, id) = (&self.all.results, &self.tracked.id);
-        let subject = Subject::of_follow_up(results, id, follow_up)
-            .and_then(|it| it.with_jvm_options(self.jvm_options));
-        let subject = match subject {
-            Ok(subject) => subject,
-            Err(failure) => {
-                follow_up.problem = Some(failure.message);
-                return Ok(true);
-            }
-        };
-        let Some(Tried { build, trial }) = follow_up.tried_mut(which) else { return Ok(false) };
-        let dir = results.join(FollowUp::dir(id)).join(digest(&build.identity()));
-        let (before, deadline) = (trial.attempts(), Some(self.deadline));
-        let batch = Batch {
-            subject: &subject,
-            max_attempts: MAX_ATTEMPTS,
-            jobs: None,
-            deadline,
-            interrupts: self.interrupts,
-        };
-        let role = if which == Which::Baseline { "the baseline, " } else { "" };
-        batch.run((system, &format!("finding {id} on {role}{build}")), trial, &dir).await?;
-        // Ignore the errors, which only cost space. The night has its own evidence of the other builds.
-        let _ = if which == Which::Baseline {
-            compress(&dir, deadline)
-        } else {
-            fs::remove_dir_all(&dir)
-        };
-        Ok(trial.attempts() > before || trial.is_unusable)
-    }
-
-    fn store(&self, follow_up: Option<&FollowUp>) -> Result<(), Failure> {
-        Ledger::update(&self.all.results, |ledger| {
-            let own = ledger.findings_mut().filter(|it| it.id == self.tracked.id);
-            own.for_each(|it| it.follow_up = follow_up.cloned());
-            Ok(())
-        })
     }
 }

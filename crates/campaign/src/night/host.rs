@@ -17,6 +17,7 @@ use super::executed::{cover, is_covered_by_default};
 use super::follow_up::{identify, keep_builds};
 use super::store::Manifest;
 use super::suite::Suite;
+use crate::bisect::is_release;
 use crate::runner::{JobTemplate, OptionalClients};
 
 /// Like `blocked_cells`. Except in a dry run, also records in `manifest` the builds of the other
@@ -47,6 +48,40 @@ pub fn prepare_cells(
         cells.iter_mut().enumerate().filter(|it| !dry_run && !blocked.contains_key(&it.0));
     manifest.omitted.extend(cover(runnable.map(|it| it.1)));
     Ok(blocked)
+}
+
+/// Describes the builds of `cells` that are at hand, and then the baseline. Downloads nothing.
+///
+/// # Errors
+/// The baseline is at hand, but broken.
+pub fn describe_builds(cells: &[Cell], baseline: Option<&str>) -> Result<Vec<String>, Failure> {
+    let mut own: Vec<_> = cells.iter().filter(|it| it.cluster.has_own_build()).collect();
+    own.sort_by_key(|it| it.software.name());
+    own.dedup_by_key(|it| it.software.name());
+    let describe = |cell: &&Cell| {
+        let is_local = cell.cluster.check_download().is_ok_and(|it| !it);
+        let build = is_local.then(|| Build::installed(&cell.cluster).ok())??;
+        Some(format!("build: {build} ({})", cell.info.system))
+    };
+    let mut lines: Vec<_> = own.iter().filter_map(describe).collect();
+    let Some(system) = baseline else { return Ok(lines) };
+    let options = ClusterOptions { system: Some(system.to_owned()), ..ClusterOptions::default() };
+    let cluster = ClusterPlan::from_args(&options)?;
+    let remark = match cluster.check_download() {
+        _ if cells.iter().all(|it| it.info.system == system) => {
+            "is the only system, so nothing is compared; name the release that you forked"
+                .to_owned()
+        }
+        Err(failure) => format!("cannot run on this host: {failure}"),
+        Ok(false) => format!("is {}", Build::installed(&cluster)?),
+        Ok(true) if is_release(&cluster.version) => "will be downloaded".to_owned(),
+        Ok(true) => format!(
+            "is not cached, and is no release that this version of Highwater knows; the latest is {}",
+            cluster::kafka::DEFAULT_VERSION
+        ),
+    };
+    lines.push(format!("baseline: {system} {remark}"));
+    Ok(lines)
 }
 
 /// Gives `label` to the builds of `cells`, but not to the releases that the rig downloads.

@@ -117,7 +117,7 @@ fn finding_case(finding: &Reported, dir: &Path) -> Case {
         Standing::NotSeen | Standing::Accepted | Standing::Known => Some(Element::Skipped),
     };
     let problem = element.map(|element| {
-        let message = format!("{}: {}", finding.standing.name(), finding.subject());
+        let message = format!("{}: {}", finding.standing.name(), finding.title());
         let commands =
             finding.commands(dir).into_iter().map(|(label, it)| format!("{label}: {it}"));
         let lines: Vec<_> = finding.sentences().into_iter().chain(commands).collect();

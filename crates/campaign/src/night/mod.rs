@@ -19,19 +19,21 @@
 //! | `untested.rs` | cells without a verdict | yes |
 //! | `shortfall.rs` | systems whose steered runs reached too few situations | yes |
 //! | `triage.rs` | which findings are known, and which scenarios to repeat | yes |
-//! | `ending.rs` | the steps after the last run, which are the next three files | no |
+//! | `course.rs` | alternates between the runs and the next three rows | no |
 //! | `conclusion.rs` | updates the entries and the ledger of findings | no |
-//! | `follow_up.rs` | spends the end of the budget on the open findings | no |
+//! | `follow_up.rs`, `turn.rs`, `origin.rs` | spend the end of the budget on the open findings | no |
 //! | `reproducer.rs` | runs `shrink` and `explain` for them | no |
+//! | `acceptances.rs` | stores acceptances where the suite keeps them | no |
 //! | `kept.rs` | the copies of earlier builds | no |
 //! | `summary.rs` | the result of a night | yes |
 //! | `outline.rs`, `junit.rs` | describe a summary as a report, and as test cases | yes |
 //! | `stored.rs` | the reports of stored nights, and their trend | no |
 
+mod acceptances;
 mod agenda;
 mod cell;
 mod conclusion;
-mod ending;
+mod course;
 mod entry;
 mod executed;
 mod follow_up;
@@ -40,6 +42,7 @@ mod junit;
 mod kept;
 mod merge;
 mod news;
+mod origin;
 mod outline;
 #[cfg(test)]
 mod recorded_tests;
@@ -59,20 +62,22 @@ mod tests;
 mod triage;
 #[cfg(test)]
 mod triage_tests;
+mod turn;
 mod untested;
 
+pub use acceptances::{accept, reopen, split};
 pub use cell::{Cell, cells_of_shard};
 pub use conclusion::conclude;
-pub use ending::end;
+pub use course::play;
 pub use entry::{Entry, entries};
 pub use follow_up::FollowUps;
-pub use host::{fetch, keep, label_builds, prepare_cells};
+pub use host::{describe_builds, fetch, keep, label_builds, prepare_cells};
 pub use junit::junit;
 pub use merge::merge;
 pub use outline::progress;
 pub use reproducer::explain_findings;
-pub use run::{Night, run};
+pub use run::Night;
 pub use store::{Manifest, SUMMARY_FILE, Store};
 pub use stored::{night_names, point, stored_report, trend};
-pub use suite::{FollowUpPlan, GENERATED, Suite, built_in};
+pub use suite::{FollowUpPlan, Suite, built_in, generated};
 pub use summary::{Frame, Summary, summary};

@@ -33,7 +33,7 @@ impl Summary<'_> {
     pub fn report(&self) -> Report {
         let (builds, has_new_build) = self.builds();
         let mut records = RecordCounts::default();
-        self.tonight.iter().for_each(|entry| records += entry.assessment.record_counts());
+        self.all_runs().for_each(|entry| records += entry.assessment.record_counts());
         Report {
             status: status_of(self.outcome),
             kind: "Night".to_owned(),
@@ -51,8 +51,12 @@ impl Summary<'_> {
         }
     }
 
+    fn all_runs(&self) -> impl Iterator<Item = &Entry> {
+        self.tonight.iter().chain(&self.frame.attempts)
+    }
+
     fn run_counts(&self) -> RunCounts {
-        let count = |outcome| self.tonight.iter().filter(|it| it.outcome == outcome).count() as u64;
+        let count = |outcome| self.all_runs().filter(|it| it.outcome == outcome).count() as u64;
         RunCounts {
             passed: count(Outcome::Passed),
             known: count(Outcome::Known),
@@ -109,13 +113,18 @@ impl Summary<'_> {
     fn notes(&self) -> Vec<(String, String)> {
         let mut notes = Vec::new();
         let mut add = |label: &str, text: String| notes.push((label.to_owned(), text));
+        if let count @ 1.. = self.frame.attempts.len() {
+            add("follow-up", format!("{count} of these runs repeated the run of a finding"));
+        }
         for cell in &self.cells {
             cell.experiments.iter().for_each(|it| add("search", format!("{}: {it}", cell.system)));
         }
-        self.frame
-            .executed
-            .iter()
-            .for_each(|(build, it)| add("coverage", format!("{build}: {it}")));
+        for (build, executed) in &self.frame.executed {
+            add("coverage", format!("{build}: {executed}"));
+            if let Some(methods) = executed.suspects().filter(|_| self.outcome == Outcome::Failed) {
+                add("changed", format!("{build}: {methods}"));
+            }
+        }
         for news in self.new.iter().filter(|news| news.change == Change::Slower) {
             add("slower", format!("{}: {}", news.entry.cell, news.detail));
         }
@@ -153,11 +162,11 @@ impl Summary<'_> {
                 State::Fixed | State::Accepted => continue,
                 State::New | State::Back | State::Ongoing => Standing::NotSeen,
             };
-            let mut systems = self.cells.iter().map(|cell| &cell.system);
+            let mut systems = self.suite.iter().map(|cell| &cell.system);
             if systems.any(|system| *system == tracked.system)
                 && all.iter().all(|it| it.id.as_ref() != Some(&tracked.id))
             {
-                all.push(Reported::absent(tracked, standing));
+                all.push(Reported::absent(tracked, standing, &self.frame.dir, &self.frame.night));
             }
         }
         all.sort_by_key(|finding| finding.standing);
@@ -209,11 +218,10 @@ impl Summary<'_> {
             let details = group.iter().map(Untested::label).collect();
             Item { details, ..Item::new(group[0].describe()) }
         });
-        let unknown =
-            self.tonight.iter().filter(|entry| entry.outcome == Outcome::Unknown).map(|it| {
-                let item = Item::new(format!("{}, seed {}", it.cell, it.seed)).detail(&it.detail);
-                item.field("rerun", &it.command)
-            });
+        let unknown = self.all_runs().filter(|entry| entry.outcome == Outcome::Unknown).map(|it| {
+            let item = Item::new(format!("{}, seed {}", it.cell, it.seed)).detail(&it.detail);
+            item.field("rerun", &it.command)
+        });
         let situations = self.situations.iter().filter_map(|(system, counts)| counts.item(system));
         let mut details = vec![
             cells,

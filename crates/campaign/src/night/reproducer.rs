@@ -1,22 +1,24 @@
-//! Runs `shrink` and `explain` for the findings of a night. Each is a child process, as a user would start it.
+//! Gives the findings of a night their tests and explanations. `shrink` and `explain` are child processes,
+//! as a user would start them.
 
-use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use checkers::internal::diagnosis::Cause;
 use cluster::deadline::hard_limit;
+use nemesis::internal::Program;
 use rig::internal::plan::durations::as_millis;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::interrupt::Interrupts;
+use rig::internal::scenario::Scenario;
 use serde::Deserialize;
 use tracing::warn;
 
 use super::summary::Frame;
-use crate::findings::{FollowUp, Ledger, RegressionTest, locate};
-use crate::replay::Tally;
+use crate::findings::{FollowUp, Ledger, RegressionTest, Tracked, locate};
+use crate::replay::{Tally, to_scenario};
 use crate::result::Rate;
-use crate::runner::output_of;
+use crate::runner::{output_of, write_file};
 
 /// Fewer attempts than the defaults of `shrink`, because the follow-up measures the result again.
 const SHRINK_FLAGS: [&str; 3] = ["--attempts=2", "--confirm=4", "--format=json"];
@@ -24,6 +26,32 @@ const SHRINK_FLAGS: [&str; 3] = ["--attempts=2", "--confirm=4", "--format=json"]
 const SHRINK_MARGIN: Duration = Duration::from_secs(60);
 /// The time for all explanations of a night. The next night makes the rest.
 const EXPLAIN_TIME: Duration = Duration::from_secs(120);
+/// The most steps of a scenario that is its own test.
+const MAX_SHORT_STEPS: usize = 20;
+
+/// Writes the followed run of `tracked`, which is a scenario, as its test, if that is short.
+pub(super) fn write_if_short(
+    results: &Path,
+    tracked: &Tracked,
+    follow_up: &FollowUp,
+) -> Result<Option<RegressionTest>, Failure> {
+    let stored = follow_up.stored_run(results).ok().and_then(|run| run.read_test().ok());
+    let Some(plan) = stored.map(|it| it.plan) else { return Ok(None) };
+    let whole = Scenario::of(&plan);
+    let program = whole.steps.parse::<Program>().ok();
+    let Some(program) = program.filter(|it| (1..=MAX_SHORT_STEPS).contains(&it.steps.len())) else {
+        return Ok(None);
+    };
+    let mut test = to_scenario(&plan, &program);
+    test.title = tracked.headline();
+    test.about = format!("Regression test of finding {}: the scenario {}.", tracked.id, whole.name);
+    (test.steps, test.expect) = (whole.steps, whole.expect);
+    // The version of a build cannot be downloaded.
+    test.options.cluster.system.iter_mut().for_each(|it| *it = plan.cluster.system.portable_name());
+    write_file(&results.join(FollowUp::test_file(&tracked.id)), &test.to_toml()?)?;
+    let (steps, rate) = (program.steps.len() as u64, follow_up.own.trial.rate());
+    Ok(Some(RegressionTest { steps, rate, is_whole: true }))
+}
 
 /// The output of `shrink --format json`.
 #[derive(Deserialize)]
@@ -44,7 +72,7 @@ impl Shrunk {
             }
             Some(Tally { reproduced: hits, conclusive: runs, .. }) => {
                 let steps = self.steps_after.unwrap_or(0) + self.lane_steps.unwrap_or(0);
-                Ok(Some(RegressionTest { steps, rate: Rate { hits, runs } }))
+                Ok(Some(RegressionTest { steps, rate: Rate { hits, runs }, is_whole: false }))
             }
             None if self.ended_by_budget => Ok(None),
             None => Err("no scenario reproduced it in half of its attempts".to_owned()),
@@ -62,9 +90,17 @@ pub(super) struct Shrinking<'a> {
 }
 
 impl Shrinking<'_> {
-    pub(super) async fn run(&self, follow_up: &mut FollowUp, interrupts: &Interrupts) {
-        let (started, dir) =
-            (Instant::now(), self.results.join(FollowUp::dir(self.id)).join("shrinking"));
+    pub(super) fn dir(&self) -> PathBuf {
+        self.results.join(FollowUp::dir(self.id)).join("shrinking")
+    }
+
+    /// Returns the test that `shrink` has confirmed and written.
+    pub(super) async fn run(
+        &self,
+        follow_up: &mut FollowUp,
+        interrupts: &Interrupts,
+    ) -> Option<RegressionTest> {
+        let (started, dir) = (Instant::now(), self.dir());
         let shrink = async {
             let args = self.arguments(follow_up, &dir).map_err(|failure| failure.message)?;
             let output =
@@ -73,13 +109,9 @@ impl Shrinking<'_> {
         };
         let result = shrink.await;
         follow_up.shrink_ms += as_millis(started.elapsed());
-        match result {
-            Ok(Some(test)) => follow_up.add_test(test),
-            Err(reason) if !interrupts.is_stopped() => follow_up.shrink_failure = Some(reason),
-            Ok(None) | Err(_) => return,
-        }
-        // Ignore the error: the attempts only take space now.
-        let _ = fs::remove_dir_all(dir);
+        let failure = result.as_ref().err().filter(|_| !interrupts.is_stopped());
+        follow_up.shrink_failure = failure.cloned();
+        result.ok()?
     }
 
     fn arguments(&self, follow_up: &FollowUp, dir: &Path) -> Result<Vec<String>, Failure> {

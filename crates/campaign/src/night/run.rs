@@ -56,6 +56,8 @@ pub struct Night {
     pub scratch: Option<PathBuf>,
     /// The part of the budget that the follow-up of findings may take.
     pub follow_up_ms: u64,
+    /// The elapsed time at which a follow-up has last ended.
+    pub followed_up_at_ms: Option<u64>,
 }
 
 impl Night {
@@ -87,36 +89,45 @@ impl Night {
                 && it.follow_up.as_ref().is_some_and(|it| !it.is_finished())
                 && self.cells.iter().any(|cell| cell.info.system == it.system)
         };
-        let has_work =
-            || self.ledger.findings().iter().any(is_unfinished) || done.iter().any(is_news);
+        let has_work = || match self.followed_up_at_ms {
+            Some(ms) => done.iter().filter(|it| it.ended_ms > ms).any(is_news),
+            None => self.ledger.findings().iter().any(is_unfinished) || done.iter().any(is_news),
+        };
         if self.follow_up_ms > 0 && has_work() { self.follow_up_ms } else { 0 }
     }
 
     fn resumed_at_ms(&self) -> u64 {
-        self.done.last().map_or(0, |entry| entry.ended_ms)
+        self.done
+            .iter()
+            .map(|entry| entry.ended_ms)
+            .chain(self.followed_up_at_ms)
+            .max()
+            .unwrap_or(0)
     }
 }
 
 /// The result of a nightly.
 #[derive(Debug)]
-pub struct Over {
+pub(super) struct Over {
     /// The finished runs, in completion order.
-    pub done: Vec<Entry>,
+    pub(super) done: Vec<Entry>,
     /// Time budget used, including the time before a resume.
-    pub spent_ms: u64,
+    pub(super) spent_ms: u64,
     /// The reason why the nightly ended before its budget was spent.
-    pub ended_early: Option<String>,
+    pub(super) ended_early: Option<String>,
     /// The runs whose history, logs and data were deleted for lack of space.
-    pub evicted: Vec<PathBuf>,
+    pub(super) evicted: Vec<PathBuf>,
     /// True if a signal stopped the nightly, which can then be resumed.
-    pub interrupted: bool,
+    pub(super) interrupted: bool,
+    /// True if the runs have left time for a follow-up.
+    pub(super) has_left_time: bool,
 }
 
 /// Runs the rest of `night` in `night_dir`. After each run, calls `on_entry` with all results.
 ///
 /// # Errors
 /// The rig itself failed.
-pub async fn run(
+pub(super) async fn run(
     night: &Night,
     night_dir: &Path,
     archive: Archive,
@@ -219,7 +230,8 @@ pub async fn run(
         }
     }
     let (evicted, interrupted) = (archive.into_evicted(), interrupts.is_stopped());
-    Ok(Over { done, spent_ms: spent_ms(), ended_early, evicted, interrupted })
+    let has_left_time = night.reserved_ms(&done) > 0;
+    Ok(Over { done, spent_ms: spent_ms(), ended_early, evicted, interrupted, has_left_time })
 }
 
 /// Schedules the scenarios that can settle what the last run of `done`, of `cell`, has left open.
@@ -302,7 +314,7 @@ fn prepare_job(
 }
 
 /// Converts a record to its stored form, without end time and metrics.
-fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
+pub(super) fn entry(cell: &Cell, planned: Planned, record: RunRecord) -> Entry {
     let assessment = &record.assessment;
     // Otherwise the last line of the run is not its result.
     let is_decided = !record.interrupted && !assessment.worst().is_some_and(Finding::is_gap);

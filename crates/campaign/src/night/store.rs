@@ -1,6 +1,6 @@
 //! The stored nights: `results/nightly/TIMESTAMP`, or `results/nightly-shard-I-of-N/TIMESTAMP`.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
@@ -12,9 +12,10 @@ use rig::internal::run::store::{RunDir, read_json, write_json};
 use serde::{Deserialize, Serialize};
 
 use super::cell::CellInfo;
-use super::entry::{Entry, entries};
+use super::entry::{Entry, attempts, entries};
 use super::software::Builds;
 use crate::directories::subdirectories;
+use crate::findings::Ledger;
 use crate::known::{Issue, KnownIssues};
 use crate::result::Outcome;
 use crate::runner::{Archive, Shard};
@@ -42,6 +43,13 @@ pub struct Manifest {
     pub merged: bool,
     #[serde(default)]
     pub known_issues: Vec<Issue>,
+    /// The first known-issues file of the suite, which takes the acceptances: as the suite names it, and
+    /// its absolute path.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acceptances: Option<[PathBuf; 2]>,
+    /// A digest of what each cell runs. Empty in nights of earlier releases.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub setups: BTreeMap<String, String>,
     /// The cells of all shards. Empty in nights of earlier releases.
     #[serde(default)]
     pub cells: Vec<CellInfo>,
@@ -87,8 +95,26 @@ impl Manifest {
             .then(|| crate::findings::digest(&self.system_config.join("\n")))
     }
 
+    /// Returns the known issues, without the accepted findings among them.
     pub fn known(&self) -> KnownIssues {
-        KnownIssues::new(self.known_issues.clone(), &self.begun_at)
+        let issues = self.known_issues.iter().filter(|it| it.accepted.is_none());
+        KnownIssues::new(issues.cloned().collect(), &self.begun_at)
+    }
+
+    /// Gives `ledger` the accepted findings among the known issues.
+    pub(super) fn apply_to(&self, ledger: &mut Ledger) {
+        ledger.adopt(&self.known_issues, |system| self.has_system(system));
+    }
+
+    /// Reads the ledger of `results`, as this night sees it.
+    pub fn ledger(&self, results: &Path) -> Result<Ledger, Failure> {
+        let mut ledger = Ledger::read(results)?;
+        self.apply_to(&mut ledger);
+        Ok(ledger)
+    }
+
+    pub(super) fn has_system(&self, system: &str) -> bool {
+        self.cells.iter().any(|cell| cell.system == system)
     }
 
     /// Returns the first parameter that keeps `other` from being part of the same night.
@@ -180,7 +206,8 @@ impl<'a> Store<'a> {
     pub fn archive(&self, quota_bytes: u64) -> Archive {
         let mut archive = Archive::new(quota_bytes);
         for night in subdirectories(&self.results.join(self.name())) {
-            for entry in entries(&night).iter().filter(|entry| entry.outcome != Outcome::Passed) {
+            let all = [entries(&night), attempts(&night)];
+            for entry in all.iter().flatten().filter(|entry| entry.outcome != Outcome::Passed) {
                 archive.track(&night.join(&entry.run), entry.priority());
             }
         }

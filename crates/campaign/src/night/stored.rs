@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use rig::internal::run::store::read_json;
 use serde::Deserialize;
 
-use super::entry::entries;
+use super::entry::{attempts, entries};
 use super::store::{Manifest, SUMMARY_FILE, Store};
 use super::summary::{Frame, status_of, summary};
 use crate::directories::subdirectories;
@@ -36,7 +36,12 @@ fn unlocated(dir: &Path) -> Option<Report> {
         let last_ms = runs.last().map_or(0, |entry| entry.ended_ms);
         let spent_ms = ending.as_ref().map_or(last_ms, |it| it.spent_ms);
         let frame = Frame::of(dir, &manifest, spent_ms);
-        let frame = Frame { dir: dir.to_owned(), interrupted: ending.is_none(), ..frame };
+        let frame = Frame {
+            dir: dir.to_owned(),
+            interrupted: ending.is_none(),
+            attempts: attempts(dir),
+            ..frame
+        };
         let mut report = summary(&manifest.cells, &runs, &[], frame).report();
         report.status = ending.map_or(report.status, |it| status_of(it.outcome));
         Some(report)

@@ -1,9 +1,10 @@
 //! Parses a nightly suite file and expands it into runnable cells.
 
 mod follow_up_plan;
+mod misplaced;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use cluster::no_such;
 use cluster::security::hide_secret;
@@ -23,12 +24,14 @@ pub use self::follow_up_plan::FollowUpPlan;
 use super::cell::{Cell, CellInfo, Kind};
 use super::selector::{Axis, Labelled, Selector};
 use super::software::{self, Software};
+use super::store::Manifest;
+use crate::known::BUILT_IN_NAME;
 use crate::prove::catalog;
 use crate::result::Release;
 use crate::runner::{JobTemplate, Timeout, run_flags};
 
-/// The commented suite that `nightly init` writes.
-pub const GENERATED: &str = include_str!("suite.toml");
+/// The commented suite from which `nightly init` starts.
+const GENERATED: &str = include_str!("suite.toml");
 
 /// The keys of [`GENERATED`] that have another name in the built-in suite.
 const FORMER_NAMES: [(&str, &str); 3] =
@@ -41,6 +44,13 @@ pub fn built_in() -> String {
         text.replace(&format!("\n{name} ="), &format!("\n{former} ="))
     })
 }
+
+/// Returns the suite that `nightly init` writes, whose acceptances go to the file `known_issues`.
+pub fn generated(known_issues: &Path) -> String {
+    let files = toml::Value::from(vec![BUILT_IN_NAME, &known_issues.to_string_lossy()]);
+    GENERATED.replace("\nknown-issues = [\"builtin\"]", &format!("\nknown-issues = {files}"))
+}
+
 /// Name of a matrix entry that is omitted from cell names.
 const UNNAMED: &str = "default";
 const NO_MATRIX: &str = "random runs: the suite lists only scenarios, and nothing in [faults]";
@@ -174,6 +184,7 @@ impl Suite {
     /// Returns a bad-data failure for a malformed or empty suite, and a usage failure for invalid
     /// flags.
     pub fn parse(text: &str, system_config: &[String]) -> Result<Self, Failure> {
+        misplaced::reject_misplaced_keys(text)?;
         let file: File = toml::from_str(text).map_err(|error| {
             let (line, mut what) = toml_error::describe(text, &error);
             let key = error.span().and_then(|span| text.get(span));
@@ -228,6 +239,19 @@ impl Suite {
             file.omitted_flags(&cells).or_else(|| (!has_matrix).then(|| NO_MATRIX.to_owned()));
         let follow_up = FollowUpPlan::new(file.follow_up, file.baseline, file.accept_baseline)?;
         Ok(Self { omitted, cells, known_issues: file.known_issues, follow_up })
+    }
+
+    /// Returns what the manifest of a night takes from the suite, whose source is `text`.
+    pub fn manifest(&self, text: String) -> Manifest {
+        let file = self.known_issues.iter().find(|it| *it != BUILT_IN_NAME).map(PathBuf::from);
+        Manifest {
+            suite: text,
+            acceptances: file.map(|it| [it.clone(), std::path::absolute(&it).unwrap_or(it)]),
+            setups: self.cells.iter().map(|it| (it.name().to_owned(), it.setup())).collect(),
+            cells: self.cells.iter().map(|cell| cell.info.clone()).collect(),
+            omitted: self.omitted.iter().cloned().collect(),
+            ..Manifest::default()
+        }
     }
 }
 

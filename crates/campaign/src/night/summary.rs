@@ -40,6 +40,8 @@ pub struct Summary<'a> {
     pub(super) tonight: &'a [Entry],
     #[serde(skip)]
     pub(super) nights: &'a [Vec<Entry>],
+    #[serde(skip)]
+    pub(super) suite: &'a [CellInfo],
     pub(super) known_issues: Vec<IssueStatus>,
     pub(super) untested: Vec<Untested<'a>>,
     /// The result per class, over all runs.
@@ -132,6 +134,9 @@ pub struct Frame {
     pub night: String,
     #[serde(skip)]
     pub ledger: Ledger,
+    /// The runs that follow-ups have made on tonight's builds. They give no cell its verdict.
+    #[serde(skip)]
+    pub attempts: Vec<Entry>,
     /// The known issues that their scenarios have ruled out.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub retired: Vec<String>,
@@ -191,7 +196,7 @@ pub fn summary<'a>(
         && too_few_situations.is_empty();
     let group = |select: fn(&Entry) -> Vec<Finding>| defects(cells, tonight, &frame, select);
     Summary {
-        outcome: outcome(tonight, is_complete),
+        outcome: outcome(tonight, &frame.attempts, is_complete),
         defects: Defects {
             failing: group(Entry::failures),
             unconfirmed: group(|entry| entry.assessment.unconfirmed.clone()),
@@ -199,10 +204,11 @@ pub fn summary<'a>(
         },
         tonight,
         nights,
+        suite: cells,
         known_issues: statuses(&frame.known, &tested, &assessments(tonight), &earlier),
         untested,
         entries: tonight.len(),
-        classes: classes(&Vec::from_iter(tonight)),
+        classes: classes(&tonight.iter().chain(&frame.attempts).collect::<Vec<_>>()),
         situations: situations(cells, tonight),
         pairs: pairs(cells, tonight),
         too_few_situations,
@@ -216,11 +222,17 @@ pub fn summary<'a>(
 
 /// Returns the worst outcome of any run. A night that was interrupted, or that lacks a shard, the
 /// verdict of a required cell or most situations, is unknown at best.
-fn outcome(tonight: &[Entry], is_complete: bool) -> Outcome {
-    if !tonight.is_empty() && tonight.iter().all(Entry::lacks_cluster) {
+fn outcome(tonight: &[Entry], attempts: &[Entry], is_complete: bool) -> Outcome {
+    let failed = attempts.iter().filter(|it| it.outcome == Outcome::Failed || it.is_unconfirmed());
+    if !tonight.is_empty() && tonight.iter().chain(failed.clone()).all(Entry::lacks_cluster) {
         return Outcome::Unavailable;
     }
-    match tonight.iter().min_by_key(|entry| entry.precedence()).map(|entry| entry.outcome) {
+    match tonight
+        .iter()
+        .chain(failed)
+        .min_by_key(|entry| entry.precedence())
+        .map(|entry| entry.outcome)
+    {
         Some(Outcome::Passed | Outcome::Known) if !is_complete => Outcome::Unknown,
         worst => worst.unwrap_or(Outcome::Unknown),
     }
@@ -265,10 +277,12 @@ fn defects(
     frame: &Frame,
     select: fn(&Entry) -> Vec<Finding>,
 ) -> NewFindings {
-    let mut runs = Vec::from_iter(tonight);
+    let mut runs: Vec<_> = tonight.iter().chain(&frame.attempts).collect();
     // The shortest run is often one that the budget stopped before it could prove its loss.
     let has_loss = |entry: &Entry| entry.assessment.violations().any(|it| it.anomaly == LOST_WRITE);
-    runs.sort_by_key(|entry| (!has_loss(entry), !entry.is_scenario, entry.took_ms));
+    runs.sort_by_key(|entry| {
+        (!has_loss(entry), entry.attempt_of.is_some(), !entry.is_scenario, entry.took_ms)
+    });
     let mut found = NewFindings::default();
     for entry in runs {
         let cell = cells.iter().find(|cell| cell.name == entry.cell);

@@ -74,7 +74,7 @@ impl<'a> Triage<'a> {
     pub(super) fn observe(
         &self,
         ledger: &mut Ledger,
-        runs: &[Entry],
+        runs: &[&Entry],
         dir: &Path,
         is_finished: bool,
     ) {
@@ -169,6 +169,7 @@ impl<'a> System<'a> {
             build: Vec::from_iter(builds).join("; "),
             shown_build: cells.iter().find_map(|it| manifest.shown_build_of(it)),
             setup: digest(&format!("{}\n{}", manifest.suite, manifest.system_config.join("\n"))),
+            setups: manifest.setups.clone(),
         };
         Self {
             release,
@@ -192,6 +193,7 @@ impl<'a> System<'a> {
             took_ms: entry.took_ms,
             passed_before: self.passed_before.contains(entry.cell.as_str()),
             has_regressed: self.regressed.contains(entry.cell.as_str()),
+            attempt_of: entry.attempt_of.as_deref(),
         }
     }
 }

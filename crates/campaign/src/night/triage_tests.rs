@@ -12,6 +12,7 @@ use serde_json::json;
 use super::triage::Triage;
 use super::*;
 use crate::findings::Ledger;
+use crate::known::load;
 use crate::known::tests::{ENTRY, known, triaged};
 use crate::reporting::{Extent, Report, Standing, Status};
 use crate::result::fixtures::{
@@ -87,6 +88,14 @@ impl Nights {
 
     fn accept(&self, name: &str, until: &str) {
         self.change(|ledger| assert!(ledger.accept(name, None, until).is_ok()));
+    }
+
+    /// Moves the acceptance of `id` to a known-issues file, which the next nights load.
+    fn file(&mut self, id: &str) {
+        let path = self.results.path().join("known.toml");
+        fs::write(&path, "").unwrap();
+        self.change(|ledger| ledger.file(id, &path).unwrap());
+        self.manifest.known_issues = load(&[path.display().to_string()], &[]).unwrap();
     }
 
     fn needs_repetition(&self, tonight: &[Entry]) -> bool {
@@ -216,10 +225,6 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
     };
     let duplicate = |seed, name: &str| Entry { seed, ..entry("kafka a", record(&[name])) };
     let second_loss = beside_loss(signed("lost-write", None));
-    let reached_by = Some("hw-violation".to_owned());
-    let read = Finding { reached_by, ..signed("read-uncommitted-hw", None) };
-    let harmful_precursor =
-        entry("kafka a", record_of(execution(vec![signed("hw-violation", None), read])));
     for (case, (accepted, later, is_covered)) in vec![
         (loss("kafka a", MECHANISM), loss("kafka b", MECHANISM), true),
         (loss("kafka a", "a.b"), Entry { seed: 8, ..loss("kafka a", "a.b") }, true),
@@ -246,15 +251,13 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
         (outage(&["kill"]), after("A:X.y"), false),
         (with_symptom("duplicate"), with_symptom("duplicate"), true),
         (with_symptom("duplicate"), with_symptom("poll-skip"), false),
-        (with_symptom("duplicate"), duplicate(8, "duplicate"), true),
+        (with_symptom("duplicate"), duplicate(8, "duplicate"), false),
         (reached("duplicate"), reached("poll-skip"), true),
         (reached("duplicate"), with_symptom("duplicate"), false),
         (reached("duplicate"), duplicate(7, "duplicate"), false),
-        (reached("isr-invalid"), duplicate(8, "isr-invalid"), true),
-        (reached("isr-invalid"), duplicate(8, "hw-regression"), false),
-        (reached("isr-invalid"), elsewhere(duplicate(8, "isr-invalid")), false),
-        (loss("kafka a", "a.b"), duplicate(8, "hw-violation"), true),
-        (loss("kafka a", "a.b"), harmful_precursor, false),
+        (reached("isr-invalid"), duplicate(8, "isr-invalid"), false),
+        (loss("kafka a", "a.b"), duplicate(8, "hw-violation"), false),
+        (duplicate(8, "duplicate"), with_symptom("duplicate"), false),
         (loss("kafka a", ISR), loss("kafka a", "elr.member-lacked-records"), true),
         (loss("kafka a", ISR), loss("kafka b", "elr.member-lacked-records"), false),
         (loss("kafka a", ISR), loss("kafka a", "election.outside-isr"), false),
@@ -263,7 +266,7 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
         (loss("kafka a", "ack.not-committed"), loss("kafka a", "leader.hw-passed-member"), false),
         (loss("kafka a", "acks-1.paused-leader"), loss("kafka a", "acks-1.failover-race"), true),
         (loss("kafka a", "isr.delayed-expansion"), loss("kafka a", ISR), false),
-        (duplicate(1, "isr-invalid"), entry("kafka a", caused_by(ISR, &["isr-invalid"])), true),
+        (duplicate(1, "isr-invalid"), entry("kafka a", caused_by(ISR, &["isr-invalid"])), false),
         (duplicate(1, "isr-invalid"), entry("kafka a", caused_by(ISR, &["lost-write"])), false),
         (duplicate(1, "duplicate"), duplicate(2, "duplicate/lane.duplicate-record.moved"), true),
         (duplicate(1, "duplicate"), elsewhere(duplicate(1, "duplicate")), false),
@@ -282,10 +285,15 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
     .enumerate()
     {
         // Earlier releases stored no evidence.
-        for later in [Entry { evidence: None, ..later.clone() }, later] {
+        let legacy = Entry { evidence: None, ..later.clone() };
+        for (later, is_filed) in [(legacy, false), (later.clone(), false), (later, true)] {
             let mut nights = Nights::new("");
             let first = nights.run("1", vec![accepted.clone()]);
-            nights.accept(first.findings[0].id.as_ref().unwrap(), "2026-12-31");
+            let id = first.findings[0].id.as_ref().unwrap();
+            nights.accept(id, "2026-12-31");
+            if is_filed {
+                nights.file(id);
+            }
             let expected = if is_covered { Status::Passed } else { Status::Failed };
             assert_eq!(nights.run("1", vec![later]).status, expected, "case {case}");
             assert_eq!(nights.posted[1], usize::from(!is_covered), "case {case}");
@@ -358,7 +366,7 @@ fn acceptance_ends_with_its_last_day_a_fix_or_a_withdrawal() {
         assert_eq!(result(&report), (Status::Passed, vec![Standing::Accepted]));
         match end {
             "fix" => drop(nights.run("2", passed(3))),
-            "user" => nights.change(|ledger| assert!(ledger.reopen("a.b").is_ok())),
+            "user" => nights.change(|ledger| assert!(ledger.reopen("a.b", false).is_ok())),
             _ => {}
         }
         let report = nights.run("2", vec![loss(SCENARIO, "a.b")]);
@@ -446,7 +454,7 @@ fn defects_of_one_cell_are_one_finding_only_if_samples_or_timing_can_explain_the
     assert_eq!(findings(loss("kafka a", "ack.not-committed"), loss("kafka b", ISR)), 1);
     assert_eq!(findings(loss("kafka a", ISR), loss("kafka a", "election.outside-isr")), 2);
     assert_eq!(findings(loss("kafka a", ISR), loss("kafka a", "disk.unsynced-data-lost")), 2);
-    assert_eq!(findings(loss("kafka a", ISR), alone("kafka a", "isr-invalid")), 1);
+    assert_eq!(findings(loss("kafka a", ISR), alone("kafka a", "isr-invalid")), 2);
     assert_eq!(findings(loss("kafka a", MECHANISM), alone("kafka a", "isr-invalid")), 2);
     assert_eq!(findings(loss("kafka a", ISR), alone("kafka a", "duplicate")), 2);
     assert_eq!(findings(alone("kafka a", "G1a"), alone("kafka a", "lso-violation")), 1);
@@ -455,15 +463,15 @@ fn defects_of_one_cell_are_one_finding_only_if_samples_or_timing_can_explain_the
 
 #[test]
 fn defects_that_a_run_lists_together_are_one_finding_until_they_are_split() {
-    let listed = Finding { symptom_of: Some("a.b".to_owned()), ..signed("duplicate", None) };
+    let listed = Finding { symptom_of: Some("a.b".to_owned()), ..signed("duplicate", Some("c.d")) };
     let both = execution(vec![signed("lost-write", Some("a.b")), listed]);
     let (both, mut nights) = (|| vec![entry("kafka a", record_of(both.clone()))], Nights::new(""));
-    let apart = vec![entry("kafka a", record(&["duplicate"])), loss("kafka a", "a.b")];
+    let apart = vec![entry("kafka a", caused_by("c.d", &["duplicate"])), loss("kafka a", "a.b")];
     let ids: Vec<_> = nights.run("1", apart).findings.into_iter().filter_map(|it| it.id).collect();
     assert_eq!(result(&nights.run("1", both())).1, [Standing::Ongoing]);
     nights.change(|ledger| {
         assert!(ids.len() == 2 && ids.iter().all(|id| ledger.find(id).is_ok()));
-        assert!(ledger.split("duplicate").is_ok());
+        assert!(ledger.split("c.d").is_ok());
     });
     assert_eq!(result(&nights.run("1", both())).1, [Standing::New, Standing::Ongoing]);
 }
@@ -476,8 +484,8 @@ fn finding_that_is_back_says_what_is_new_and_counts_the_runs_of_its_anomaly() {
     let runs = vec![entry("kafka b", caused_by("a.b", &["hw-violation"])), loss("kafka b", "a.b")];
     assert_eq!(
         nights.run("1", runs).findings[0].sentences()[0],
-        "lost-write in 1 run, and only its other anomalies in 1 more. New since its acceptance: a.b \
-         and its effects, only in the test case `kafka b`."
+        "a.b on kafka [safety]: lost-write in 1 run, and only its other anomalies in 1 more. New \
+         since its acceptance: a.b and its effects, only in the test case `kafka b`."
     );
 }
 

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use checkers::internal::diagnosis::excused;
 use checkers::is_gray_box;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::patch::options::Config;
@@ -179,10 +180,12 @@ pub(super) fn accepting_issues(
 }
 
 fn signatures_if_known(findings: &[Finding], known: &KnownIssues) -> BTreeSet<String> {
-    let signature =
-        |it: &Finding| Some(it.signature.as_ref().filter(|_| known.matches(it))?.id.to_string());
-    let leads = findings.iter().filter(|finding| !finding.follows_from(findings));
-    leads.map(signature).collect::<Option<_>>().unwrap_or_default()
+    let matched = findings.iter().filter(|it| known.matches(it));
+    let is_known = !excused(findings, |it| known.matches(it)).contains(&false);
+    matched
+        .filter(|_| is_known)
+        .filter_map(|it| Some(it.signature.as_ref()?.id.to_string()))
+        .collect()
 }
 
 fn slug(course: &TestKind) -> String {

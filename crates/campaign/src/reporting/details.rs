@@ -1,6 +1,6 @@
 //! Describes situations and known issues for the details of a report.
 
-use checkers::internal::Pairs;
+use checkers::internal::{Pairs, counted};
 
 use super::content::{Item, Section};
 use crate::known::{Issue, IssueStatus};
@@ -32,9 +32,17 @@ pub(crate) fn pair_items(pairs: &Pairs) -> impl Iterator<Item = Item> {
 /// Lists `statuses` in the details of a report.
 pub(crate) fn section_of(statuses: &[IssueStatus]) -> Section {
     let item = |status: &IssueStatus| {
-        let Issue { system, signature, link, fixed, .. } = &status.issue;
+        let Issue { system, signature, title, link, fixed, .. } = &status.issue;
         let fixed = fixed.as_ref().map(|it| format!("; fixed in {it}")).unwrap_or_default();
-        Item::new(format!("{system} {signature}: {}{fixed}", status.describe())).detail(link)
+        let source = if link.starts_with("docs/") { " in Highwater's repository" } else { "" };
+        let title = title.as_ref().map(|it| format!("{it}: ")).unwrap_or_default();
+        Item::new(format!("{system} {signature}: {}{fixed}", status.describe()))
+            .detail(format!("{title}{link}{source}"))
     };
-    Section::new("known issues", statuses.iter().map(item))
+    let (untested, tested): (Vec<_>, Vec<_>) = statuses.iter().partition(|it| it.is_untested());
+    let rest = (!untested.is_empty()).then(|| {
+        let count = counted(untested.len() as u64, "known issue");
+        Item::new(format!("{count} without a result, for lack of a run of the scenario"))
+    });
+    Section::new("known issues", tested.into_iter().map(item).chain(rest))
 }

@@ -1,5 +1,6 @@
 //! Stores a report in its campaign's directory.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -13,8 +14,10 @@ use super::content::Report;
 use super::finding_page::{FindingLinks, finding_body};
 use super::page::{FINDINGS_DIR, Point, page, standalone};
 use crate::findings::Ledger;
+use crate::runner::write_file;
 
 const FILE: &str = "report.json";
+const LIST_FILE: &str = "files.txt";
 
 impl Report {
     /// Reads the report of the campaign in `dir`. Earlier releases stored none.
@@ -38,18 +41,22 @@ impl Report {
         Ok(write_json(&dir.join(FILE), self)?)
     }
 
-    /// Writes the page and the regression test of each finding that `ledger` has. They refer only to
-    /// files of the night in `dir`, whose id is `night`, so that its directory can be uploaded alone.
+    /// Writes the page and the regression test of each finding that `ledger` has. They link only to
+    /// files of the night in `dir`, whose id is `night`. Also lists the paths in `results` that the
+    /// commands of the night need, so that those can be uploaded.
     pub fn write_findings(
         &self,
         (dir, night): (&Path, &str),
         results: &Path,
         ledger: &Ledger,
     ) -> Result<(), Failure> {
+        let own: PathBuf = dir.iter().skip(dir.iter().count().saturating_sub(2)).collect();
+        let mut needed = BTreeSet::from([own, Ledger::FILE.into()]);
         for finding in &self.findings {
             let Some(tracked) = finding.id.as_ref().and_then(|id| ledger.find(id).ok()) else {
                 continue;
             };
+            needed.extend(tracked.files());
             let file = dir.join(FINDINGS_DIR).join(&tracked.id);
             let write = |extension: &str, text: &str| {
                 let path = file.with_extension(extension);
@@ -70,7 +77,11 @@ impl Report {
             let body = html! { h1 { "Finding " (tracked.title()) } (finding_body(tracked, results, &links)) };
             write("html", &standalone(&tracked.title(), &body))?;
         }
-        Ok(())
+        let is_listed = |it: &&PathBuf| {
+            results.join(it).exists() && !it.ancestors().skip(1).any(|it| needed.contains(it))
+        };
+        let lines = needed.iter().filter(is_listed).map(|it| it.to_string_lossy() + "\n");
+        write_file(&dir.join(LIST_FILE), &lines.collect::<String>())
     }
 
     /// Points each finding at the files that exist now, so that every command and link works.
@@ -94,7 +105,7 @@ impl Report {
             let shown = if runs.len() > 1 { run.path() } else { &job };
             finding.run = run.history().exists().then(|| relative(shown));
             let page = run.path().join("report.html");
-            finding.page = page.exists().then(|| relative(&page));
+            finding.page = (page.exists() && finding.runs > 0).then(|| relative(&page));
         }
         self
     }

@@ -7,10 +7,16 @@ use checkers::internal::{clause_of, counted, is_zero, listed};
 use report::internal::plain_text::shell_path;
 use serde::{Deserialize, Serialize};
 
-use crate::findings::{Conclusions, Defects, NewFinding, State, Tracked, results_flag};
+use crate::findings::{Conclusions, Defects, NewFinding, State, Tracked, headline, results_flag};
 
 /// The most anomalies that an entry names beside the most severe one.
 const MAX_OTHER_ANOMALIES: usize = 3;
+const NOT_TESTED: &str = "None of its test cases had a result tonight.";
+
+/// Returns the results directory of the campaign in `dir`.
+fn results_of(dir: &Path) -> &Path {
+    dir.ancestors().nth(2).unwrap_or(Path::new(""))
+}
 
 /// What a finding means for one campaign, most urgent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -50,6 +56,11 @@ impl Standing {
     /// Returns true if the finding keeps its campaign from passing.
     pub(crate) fn is_open(self) -> bool {
         self <= Self::Unconfirmed
+    }
+
+    /// Returns true if the finding still needs a fix or an acceptance.
+    fn needs_action(self) -> bool {
+        self.is_open() || self == Self::NotSeen
     }
 
     pub(super) fn counted(self, count: u64) -> String {
@@ -135,8 +146,11 @@ impl Reported {
         }
     }
 
-    /// Returns the entry of a finding that no run of the night has had.
-    pub(crate) fn absent(tracked: &Tracked, standing: Standing) -> Self {
+    /// Returns the entry of a finding that no run has had in the night in `dir`, whose ID is `night`.
+    pub(crate) fn absent(tracked: &Tracked, standing: Standing, dir: &Path, night: &str) -> Self {
+        let is_open = standing == Standing::NotSeen;
+        let untested = tracked.state_in(night).is_none().then(|| NOT_TESTED.to_owned());
+        let past: Vec<_> = tracked.past().into_iter().chain(untested).collect();
         Self {
             standing,
             id: Some(tracked.id.clone()),
@@ -147,13 +161,13 @@ impl Reported {
             merged: Vec::new(),
             runs: 0,
             runs_with_others: 0,
-            example: String::new(),
-            past: tracked.past(),
-            conclusions: None,
+            example: if is_open { tracked.example_text().to_owned() } else { String::new() },
+            past: (!past.is_empty()).then(|| past.join(" ")),
+            conclusions: tracked.conclusions().filter(|_| is_open),
             similar: Vec::new(),
-            run: None,
+            run: is_open.then(|| Path::new("../..").join(tracked.run())),
             page: None,
-            rerun: None,
+            rerun: is_open.then(|| tracked.rerun(results_of(dir))),
             known_issue_entry: None,
         }
     }
@@ -172,30 +186,32 @@ impl Reported {
         };
     }
 
-    pub(crate) fn subject(&self) -> String {
+    /// Returns its ID, and what broke.
+    pub(crate) fn title(&self) -> String {
         let id = self.id.as_ref().map(|id| format!("{id} ")).unwrap_or_default();
-        format!("{id}{} on {} [{}]", self.name, self.system, self.class)
+        format!("{id}{}", headline(&self.name, self.anomalies.iter()))
     }
 
-    /// Returns the sentences below the subject. Only an open finding needs more than one line.
+    /// Returns the sentences below the title. Only an open finding needs more than one.
     pub(crate) fn sentences(&self) -> Vec<String> {
-        let mut first = Vec::new();
-        if let Some(anomaly) = self.anomalies.first() {
-            let runs = counted(self.runs.saturating_sub(self.runs_with_others), "run");
-            first.push(match self.runs_with_others {
-                0 => format!("{anomaly} in {runs}."),
-                more => {
-                    format!("{anomaly} in {runs}, and only its other anomalies in {more} more.")
-                }
-            });
-        }
+        let subject = format!("{} on {} [{}]", self.name, self.system, self.class);
+        let runs = counted(self.runs.saturating_sub(self.runs_with_others), "run");
+        let runs = match self.runs_with_others {
+            0 => runs,
+            more => format!("{runs}, and only its other anomalies in {more} more"),
+        };
+        let mut first = vec![match self.anomalies.first() {
+            None => format!("{subject}."),
+            Some(anomaly) if self.name.starts_with(anomaly) => format!("{subject} in {runs}."),
+            Some(anomaly) => format!("{subject}: {anomaly} in {runs}."),
+        }];
         // A follow-up has made further attempts, and states their result.
         if self.standing == Standing::Unconfirmed && self.conclusions.is_none() {
             first.push("No rerun has reproduced it.".to_owned());
         }
         first.extend(self.past.clone());
         let mut sentences = vec![first.join(" ")];
-        if self.standing.is_open() {
+        if self.standing.needs_action() {
             sentences.push(self.example.clone());
             if let [_, others @ ..] = self.anomalies.as_slice()
                 && !others.is_empty()
@@ -213,7 +229,7 @@ impl Reported {
         }
         // An accepted finding needs only the evidence for that.
         let facts = self.conclusions.iter().flat_map(Conclusions::facts);
-        let facts = facts.take(if self.standing.is_open() {
+        let facts = facts.take(if self.standing.needs_action() {
             usize::MAX
         } else {
             self.conclusions.iter().flat_map(|it| &it.ownership).count()
@@ -229,13 +245,14 @@ impl Reported {
 
     /// Returns the commands for an open finding of the campaign in `dir`, with their labels.
     pub(crate) fn commands(&self, dir: &Path) -> Vec<(&'static str, String)> {
-        if !self.standing.is_open() {
+        if !self.standing.needs_action() {
             return Vec::new();
         }
-        let results_dir = dir.ancestors().nth(2).unwrap_or(Path::new(""));
+        let results_dir = results_of(dir);
         let results = results_flag(results_dir);
         // The ID selects this finding among the others of its run.
         let explain = |run: &PathBuf| match &self.id {
+            Some(id) if self.runs == 0 => format!("highwater explain {id}{results}"),
             Some(id) => format!("highwater explain {} {id}{results}", shell_path(&dir.join(run))),
             None => format!("highwater explain {}", shell_path(&dir.join(run))),
         };

@@ -21,20 +21,21 @@ pub struct FindingLinks<'a> {
 
 /// Renders `finding`, whose commands refer to `results`.
 pub fn finding_body(finding: &Tracked, results: &Path, links: &FindingLinks<'_>) -> Markup {
-    let Conclusions { ownership, introduced, test_steps, .. } =
-        finding.conclusions().unwrap_or_default();
+    let conclusions = finding.conclusions().unwrap_or_default();
     let tone = match finding.state() {
         State::New | State::Back | State::Ongoing => "failed",
         State::Accepted => "known",
         State::Fixed => "passed",
     };
-    let summary: Vec<_> = ownership.into_iter().chain(introduced).collect();
+    // The facts say why a question is still open.
+    let answers = conclusions.summary().filter(|it| it != Conclusions::UNDECIDED);
+    let summary: Vec<_> = [finding.headline()].into_iter().chain(answers).collect();
     html! {
         p.banner.(tone) { span.verdict { (finding.state().name().to_uppercase()) } span { (summary.join("; ")) } }
         @if let Some(past) = finding.past() { p { (past) } }
         dl.facts {
             @for (label, text) in finding.facts() { dt { (label) } dd { (text) } }
-            @if let Some((url, steps)) = links.test.as_ref().zip(test_steps) {
+            @if let Some((url, steps)) = links.test.as_ref().zip(conclusions.test_steps) {
                 dt { "test" }
                 dd {
                     a href=(url) download { (finding.id) ".toml" }
@@ -48,7 +49,11 @@ pub fn finding_body(finding: &Tracked, results: &Path, links: &FindingLinks<'_>)
         @if let Some(text) = finding.explanation() {
             pre.screen { span.faint { "$ highwater explain " (finding.id) "\n" } (text) }
         } @else { p { (finding.example_text()) } }
-        @if let Some(url) = &links.run { p { a href=(url) { "Report of the run" } } }
+        p {
+            "A line number without a file refers to the history of the run in "
+            code { (results.join(finding.run()).display()) } ". "
+            @if let Some(url) = &links.run { a href=(url) { "Report of the run" } }
+        }
         @if let Some(follow_up) = finding.follow_up.as_ref().filter(|it| it.own.trial.attempts() > 0) {
             h2 { "Attempts" }
             (follow_up.attempts_table().html())

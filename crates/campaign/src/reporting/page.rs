@@ -129,7 +129,7 @@ fn finding(finding: &Reported, dir: &Path, links: &Links<'_>) -> Markup {
     };
     html! { article.finding.(tone) id=[&finding.id] {
         h3 {
-            span.badge { (finding.standing.name()) } " " (finding.subject())
+            span.badge { (finding.standing.name()) } " " (finding.title())
             @if let Some(id) = &finding.id { " " a href=((links.finding)(id)) { "Page of the finding" } }
             @if let Some(page) = &finding.page { " " a href=((links.run)(page)) { "Report of the run" } }
         }

@@ -43,7 +43,7 @@ impl Report {
         }
         document.section("findings");
         for finding in self.entries() {
-            document.item(&format!("{}: {}", finding.standing.name(), finding.subject()));
+            document.item(&format!("{}: {}", finding.standing.name(), finding.title()));
             finding.sentences().iter().for_each(|sentence| document.detail(sentence));
             finding.commands(dir).iter().for_each(|(label, it)| document.field(label, it));
             if let Some(entry) = finding.entry_to_paste() {

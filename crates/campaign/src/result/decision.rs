@@ -2,7 +2,7 @@
 //!
 //! 1. The findings of an execution are its violations. Once all of those are known, a missed
 //!    expectation is a finding too, and then so is each unexplained gap.
-//! 2. A finding is *known* if the policy covers it, or a defect that it [follows from](Finding::follows_from).
+//! 2. A finding is *known* if the policy covers it, or if that makes it [excused].
 //! 3. Any other finding is *failing* if it is conclusive, or if it was seen a second time: in both
 //!    executions, in another job or in another round. Otherwise it is *unconfirmed*.
 //! 4. The job fails with a failing finding. It is unknown with an unconfirmed one, or if it is incomplete.
@@ -14,6 +14,7 @@
 
 use std::collections::BTreeMap;
 
+use checkers::internal::diagnosis::excused;
 use checkers::{Class, Validity};
 use serde::{Deserialize, Serialize};
 
@@ -187,9 +188,8 @@ impl Triaged {
         let is_covered = |finding: &Finding| is_issue(finding) || is_accepted(finding);
         let issues =
             findings.iter().filter(|it| is_issue(it)).map(Finding::own_name).collect::<Vec<_>>();
-        let leads = findings.iter().filter(|it| is_covered(it)).cloned().collect::<Vec<_>>();
-        for mut finding in findings.iter().cloned() {
-            let mut is_known = is_covered(&finding) || finding.follows_from(&leads);
+        for (finding, mut is_known) in findings.iter().zip(excused(findings, is_covered)) {
+            let mut finding = finding.clone();
             if is_issue(&finding) {
                 finding = finding.detached();
             } else if !is_known && finding.symptom_of.as_ref().is_some_and(|it| issues.contains(it))

@@ -1,7 +1,7 @@
 //! The defect to which a finding belongs. `checkers` names defects and attributes their symptoms.
 
 use checkers::Class;
-use checkers::internal::diagnosis::Identified;
+use checkers::internal::diagnosis::{Attributed, DefectId, Identified};
 
 use super::finding::Finding;
 
@@ -18,25 +18,51 @@ impl Finding {
         self.name().into()
     }
 
-    /// Returns true if the finding is listed with a defect that is not known to have reached it, and
-    /// can occur without that. A failure to recover has no meaning of its own.
-    pub(crate) fn is_companion(&self) -> bool {
-        let is_recovery = self.is_gap() || (self.class == Class::Liveness && !self.is_of_lane());
-        self.symptom_of.is_some() && self.reached_by.is_none() && !is_recovery
+    /// Returns true if it has a cause or a crash, or a lane's context that stands for a cause.
+    pub(crate) fn is_diagnosed(&self) -> bool {
+        self.diagnosis().is_some() || self.has_mechanism()
     }
 
-    /// Returns true if one of `leads` has reached the finding, or is the crash or blocked thread that
-    /// it failed to recover from.
-    pub(crate) fn follows_from(&self, leads: &[Self]) -> bool {
-        leads.iter().filter(|it| it.reached_by.is_none()).any(|lead| {
-            let is_break = self.class == Class::Liveness && lead.breaks_cluster();
-            let name = Some(lead.own_name());
-            self.reached_by == name || (is_break && self.symptom_of == name)
-        })
+    pub(crate) fn has_mechanism(&self) -> bool {
+        self.ids().any(DefectId::is_lane_mechanism)
+    }
+
+    /// Returns true if the finding is listed with a defect that is not known to have reached it.
+    fn is_only_listed(&self) -> bool {
+        self.symptom_of.is_some() && self.reached_by.is_none()
+    }
+
+    /// Returns true for a violation of safety that nothing identifies but a defect on its partition.
+    pub(crate) fn is_dependent(&self) -> bool {
+        self.is_only_listed()
+            && self.violates_safety()
+            && !self.is_diagnosed()
+            && self.anomaly != LOST_WRITE
+    }
+
+    /// Returns true if the finding is only listed with a defect, and can occur without that. A failure
+    /// to recover has no meaning of its own.
+    pub(crate) fn is_companion(&self) -> bool {
+        let is_recovery = self.is_gap() || (self.class == Class::Liveness && !self.is_of_lane());
+        self.is_only_listed() && !is_recovery && !self.is_dependent()
     }
 
     /// Makes the finding lead a defect of its own.
     pub(crate) fn detached(self) -> Self {
         Self { symptom_of: None, reached_by: None, ..self }
+    }
+}
+
+impl Attributed for Finding {
+    fn class(&self) -> Class {
+        self.class
+    }
+
+    fn symptom_of(&self) -> Option<&str> {
+        self.symptom_of.as_deref()
+    }
+
+    fn reached_by(&self) -> Option<&str> {
+        self.reached_by.as_deref()
     }
 }

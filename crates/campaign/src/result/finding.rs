@@ -7,10 +7,11 @@ use checkers::Class;
 use checkers::internal::Verdict;
 use checkers::internal::diagnosis::history_lines::cited_by_line;
 use checkers::internal::diagnosis::{DefectId, Identified, Violation};
-use rig::internal::plan::ClusterPlan;
+use rig::internal::plan::{ClusterPlan, Plan};
 use serde::{Deserialize, Serialize};
 
 use super::command::plan_command;
+use super::harm::Harm;
 
 /// The name of a finding that consists in missing evidence. Its check is the source of the gap.
 pub(crate) const INCONCLUSIVE: &str = "inconclusive";
@@ -86,6 +87,9 @@ pub(crate) struct Finding {
     /// The partitions to which it is confined. Empty if it can have affected any.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) partitions: BTreeSet<String>,
+    /// `None` unless its run is a scenario without load.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) harm: Option<Harm>,
 }
 
 impl Finding {
@@ -103,6 +107,7 @@ impl Finding {
             symptom_of: None,
             reached_by: None,
             partitions: BTreeSet::new(),
+            harm: None,
         }
     }
 
@@ -119,6 +124,15 @@ impl Finding {
             partitions,
             ..Self::new(&anomaly, None, class, example)
         }
+    }
+
+    /// Converts the `violations` of the run that has `plan` and `verdict`.
+    pub(crate) fn all(violations: &[Violation], plan: &Plan, verdict: &Verdict) -> Vec<Self> {
+        let release = Release::of(&plan.cluster);
+        let is_fixed = plan.scenario.is_some() && plan.program().is_ok_and(|it| !it.has_load());
+        let convert =
+            |it| Self { harm: is_fixed.then(|| Harm::of(it, verdict)), ..Self::of(it, &release) };
+        violations.iter().map(convert).collect()
     }
 
     /// Returns the finding's label: `anomaly`, `anomaly (check)` or `anomaly (crash id)`.

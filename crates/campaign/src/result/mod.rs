@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `finding.rs` | one violation, and its names |
 //! | `defect.rs` | the defect to which a finding belongs |
+//! | `harm.rs` | the records that a finding has harmed |
 //! | `lanes.rs` | which failures and gaps of a run's lanes count |
 //! | `evidence.rs` | what was observed of a job |
 //! | `decision.rs` | derives the outcome from the evidence |
@@ -24,6 +25,7 @@ mod evidence;
 mod finding;
 #[cfg(test)]
 pub(crate) mod fixtures;
+mod harm;
 mod lanes;
 mod rate;
 mod record;
@@ -33,13 +35,14 @@ mod target;
 
 pub(crate) use attempt::Attempt;
 pub use command::command_line;
-pub(crate) use command::plan_command;
+pub(crate) use command::{on_system, plan_command};
 pub use decision::Outcome;
 pub(crate) use decision::{Policy, decide, suspects};
 pub(crate) use defect::LOST_WRITE;
 pub(crate) use evidence::{Ending, Evidence, Execution, Rounds, is_open};
 pub use finding::Release;
 pub(crate) use finding::{ALONE, Finding, LANES, RERUN_DIR, Signature, findings_of, labels};
+pub(crate) use harm::Harm;
 pub(crate) use lanes::JudgedLanes;
 pub(crate) use rate::{Rate, is_within};
 pub(crate) use record::{Assessment, RunRecord, UNAVAILABLE};

@@ -29,12 +29,11 @@ impl Target {
     }
 
     pub(crate) fn is_shown_by(&self, finding: &Finding) -> bool {
-        // Another run may have the evidence to diagnose what the first could only name.
+        // The name of a defect without a cause stands only for findings without one.
         let name = finding.name();
         let is_named = |defect: &DefectId| {
             finding.ids().chain([&name]).any(|it| defect.reproduces(it))
-                || *defect == finding.anomaly
-                || *defect == finding.label()
+                || (finding.diagnosis().is_none() && *defect == finding.label())
         };
         (self.defects.is_empty() || self.defects.iter().any(is_named))
             && (self.anomalies.is_empty() || self.anomalies.contains(&finding.anomaly))
@@ -114,7 +113,8 @@ mod tests {
             ("acks-1.isolated-leader", "lost-write", Some("unclean-election"), false),
             ("acks-1.isolated-leader", "lost-write", None, false),
             ("acks-1.isolated-leader", "duplicate", Some("acks-1.isolated-leader"), false),
-            ("lost-write", "lost-write", Some("unclean-election"), true),
+            ("lost-write", "lost-write", Some("unclean-election"), false),
+            ("lost-write", "lost-write", None, true),
             ("lost-write (lane.lost-record)", "lost-write/lane.lost-record.moved", None, true),
             (
                 "lost-write (lane.lost-record.moved)",

@@ -7,7 +7,7 @@ use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
 use rig::internal::scenario::{self, Expectation};
 
-use crate::diagnosis::{complete_undecided, diagnose, diagnosed_findings, first_root_exception};
+use crate::diagnosis::{complete_undecided, diagnose, first_root_exception};
 use crate::known::KnownIssues;
 use crate::result::{
     Assessment, Execution, Finding, JudgedLanes, LANES, RecordCounts, Release, findings_of, is_open,
@@ -64,7 +64,7 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
         let findings = || match plan.as_ref().zip(known) {
             Some((plan, known)) if verdict.valid == Validity::False => {
                 let release = Release::of(&plan.cluster);
-                let found = diagnosed_findings(run, &verdict, &release).into_iter();
+                let found = Finding::all(&diagnose(run, &verdict), plan, &verdict).into_iter();
                 found.map(|it| with_similar(it, &release, Some(known))).collect()
             }
             _ => findings_of(&verdict),
@@ -84,11 +84,12 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
             scenario::Outcome::AsExpected => {
                 let (all, release) = (diagnose(run, &verdict), Release::of(&plan.cluster));
                 let mut unexpected = Vec::new();
-                for violation in &all {
-                    let finding = with_similar(Finding::of(violation, &release), &release, known);
+                let found = Finding::all(&all, plan, &verdict).into_iter();
+                for (finding, is_accepted) in found.zip(expected.accepts(&all)) {
+                    let finding = with_similar(finding, &release, known);
                     let is_foreign =
                         known.is_some_and(|it| it.is_foreign_to(name, &release, &finding));
-                    if is_foreign || !expected.accepts(violation, &all) {
+                    if is_foreign || !is_accepted {
                         result.run.classes.insert(finding.class, Validity::False);
                         unexpected.push(finding);
                     } else if known.is_some_and(|issues| issues.is_shown(name, &finding)) {
@@ -168,7 +169,8 @@ mod tests {
             labels(&assess_run(expected, &found, &KnownIssues::default()).run.violations)
         };
         assert_eq!(findings("stuck-replica"), "lost-write, realtime-order");
-        assert!(findings("lost-write").is_empty());
+        // Without a history, nothing shows that the loss has reached the other violation of safety.
+        assert_eq!(findings("lost-write"), "realtime-order");
     }
 
     #[test]

@@ -48,7 +48,7 @@ pub use job::{Job, Timeout, cpus, default_jobs, run_flags};
 pub use optional_clients::OptionalClients;
 #[cfg(test)]
 pub(crate) use plan_job::resolve_plans;
-pub(crate) use plan_job::{JobTemplate, store_plan};
+pub(crate) use plan_job::{JobTemplate, expecting_job, store_plan};
 pub use plan_job::{plan_job, write_file};
 pub(crate) use pool::Runner;
 pub use pool::run_one;

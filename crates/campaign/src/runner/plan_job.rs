@@ -10,7 +10,7 @@ use rig::internal::plan::flag::{GivenFlag, flags_of};
 use rig::internal::plan::patch::{PlanPatch, resolve};
 use rig::internal::process::exit::Failure;
 use rig::internal::process::output::{Format, OutputArgs};
-use rig::internal::scenario::{Scenario, plan_all};
+use rig::internal::scenario::{Expectation, PlannedScenario, Scenario, plan_all};
 use serde_json::{Value as Json, json};
 
 use super::job::{Job, Timeout};
@@ -23,6 +23,19 @@ pub fn plan_job(plan: &Plan, dir: PathBuf) -> Result<Job, Failure> {
     let _ = fs::remove_dir_all(&dir);
     let args = vec!["test".to_owned(), store_plan(&json!(plan), &dir)?];
     Ok(Job::new(args, dir, Timeout::of_plan(plan)))
+}
+
+/// Like [`plan_job`], but the job passes with the anomalies that the plan's scenario expects.
+pub(crate) fn expecting_job(plan: &Plan, dir: PathBuf) -> Result<Job, Failure> {
+    let job = plan_job(plan, dir)?;
+    let Some(scenario) = plan.scenario.as_ref().filter(|it| it.expected != Expectation::Valid)
+    else {
+        return Ok(job);
+    };
+    let (name, expected) = (scenario.name.clone(), scenario.expected.clone());
+    let planned = json!([PlannedScenario { name, expected, plan: plan.clone() }]);
+    let args = vec!["scenario".to_owned(), "run".to_owned(), store_plan(&planned, &job.dir)?];
+    Ok(Job { args, ..job })
 }
 
 /// Returns the plans of `scenarios` with `patch`, or without any, the plan of `patch`.
@@ -77,6 +90,10 @@ impl JobTemplate {
             matches.index_of(definition?.get_id().as_str())
         });
         Ok(flags)
+    }
+
+    pub(crate) fn scenarios(&self) -> &[Scenario] {
+        &self.scenarios
     }
 
     /// Returns the plans of the scenarios, if any.

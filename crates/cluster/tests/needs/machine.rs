@@ -42,6 +42,7 @@ pub(crate) enum Need {
     /// kcat, a librdkafka-based client.
     Kcat,
     Chromium,
+    Git,
     /// Python with confluent-kafka and psycopg.
     Python,
     /// The programs `initdb`, `postgres` and `psql`.
@@ -62,7 +63,7 @@ pub(crate) enum Need {
 }
 
 impl Need {
-    const ALL: [Self; 19] = [
+    const ALL: [Self; 20] = [
         Self::Namespaces,
         Self::Root,
         Self::Disks,
@@ -74,6 +75,7 @@ impl Need {
         Self::Maven,
         Self::Kcat,
         Self::Chromium,
+        Self::Git,
         Self::Python,
         Self::Postgres,
         Self::Kubernetes,
@@ -95,6 +97,7 @@ impl Need {
             Self::Faketime => "faketime",
             Self::Kcat => "kcat",
             Self::Chromium => "chromium",
+            Self::Git => "git",
             Self::Python => "python",
             Self::Postgres => "postgres",
             Self::Kubernetes => "kubernetes",
@@ -158,6 +161,7 @@ impl Need {
             Self::Faketime => describe(check_clock_support()),
             Self::Maven => works("mvn", "--version", "maven"),
             Self::Kcat => works("kcat", "-V", "kcat"),
+            Self::Git => works("git", "--version", "git"),
             Self::Chromium => works("chromium", "--version", "chromium"),
             Self::Python => python_dir().map(drop),
             Self::Postgres => postgres_dir().map(drop),

@@ -70,6 +70,16 @@ fn parse_release(text: &str) -> Result<(SystemKind, String), Failure> {
     {
         parse_release(release)?;
     }
+    if let Some((name, build)) = text.split_once(':')
+        && SystemKind::ALL.iter().any(|it| it.name() == name)
+        && (build.contains('/') || build == ".")
+        && !build.contains('@')
+        && !SystemDir::exists(text)
+    {
+        return Err(Failure::usage(format!(
+            "`{name}:` takes a version, and `{name}@` a build; did you mean `{name}@{build}`?"
+        )));
+    }
     let path = Path::new(text);
     let is_kafka = || {
         path.extension().is_some_and(|it| it == "tgz")

@@ -1,26 +1,28 @@
 //! Decides which violations a scenario accepts, so that its expected anomaly hides no other defect.
 //!
-//! A scenario with `causes` accepts exactly the occurrences with one of those causes, as a known
-//! issue does. The diagnosis gives the consequences of a loss the cause of that loss.
+//! The expectation selects the events that are [excused], which then excuse what they have reached.
+//! With `causes`, it selects the occurrences with one of those causes, as a known issue does.
 //!
 //! Without `causes`, each expected anomaly stands for one cause: the first that is diagnosed for
-//! it. An occurrence without any cause is accepted in three cases:
+//! it. An occurrence without any cause is selected in two cases:
 //!
 //! - Its anomaly is expected, and is not a safety anomaly that has a cause elsewhere in the run.
-//! - It is on the partition or node of such an occurrence, and is a safety anomaly only if that one
-//!   is. Nothing then shows whether they are related. That does not cover a safety anomaly of a lane,
-//!   which names its own evidence.
-//! - It is a liveness anomaly, and a node is expected to crash.
+//! - It does not violate safety, and is on the partition or node of such an occurrence. One outage
+//!   fails several checks.
 
 use checkers::Class;
 use checkers::internal::diagnosis::causes::family_of;
-use checkers::internal::diagnosis::{DefectId, Identified, Violation};
+use checkers::internal::diagnosis::{DefectId, Identified, Violation, excused};
 
 use crate::plan::Expectation;
 
 impl Expectation {
-    /// Returns true if the scenario accepts `violation`, which is one of `all` in its run.
-    pub fn accepts(&self, violation: &Violation, all: &[Violation]) -> bool {
+    /// Returns whether the scenario accepts each of `all`, which are the violations of its run.
+    pub fn accepts(&self, all: &[Violation]) -> Vec<bool> {
+        excused(all, |violation| self.selects(violation, all))
+    }
+
+    fn selects(&self, violation: &Violation, all: &[Violation]) -> bool {
         let Self::Invalid { anomalies, causes } = self else { return false };
         if !causes.is_empty() {
             let id = violation
@@ -38,15 +40,9 @@ impl Expectation {
                 && family(it).is_none()
                 && (it.class != Class::Safety || cause_of(&it.anomaly).is_none())
         };
-        let related = all.iter().filter(|it| {
-            is_expected(it) && (it.class == Class::Safety || violation.class != Class::Safety)
-        });
-        let may_be_related = !violation.is_of_lane() || violation.class != Class::Safety;
-        // The occurrences beyond the diagnosis's limit have no key, so the others decide.
+        let has_expected = |key| all.iter().any(|it| is_expected(it) && it.keys.contains(key));
         is_expected(violation)
-            || (may_be_related
-                && violation.keys.iter().all(|key| related.clone().any(|it| it.keys.contains(key))))
-            || (violation.class == Class::Liveness && anomalies.iter().any(|it| it == "node-crash"))
+            || (violation.class != Class::Safety && violation.keys.iter().all(has_expected))
     }
 }
 
@@ -60,13 +56,17 @@ fn family(violation: &Violation) -> Option<&str> {
 mod tests {
     use super::*;
 
-    /// Parses `ANOMALY KEY [CAUSE]`.
+    /// Parses `ANOMALY KEY [CAUSE][ < SOURCE]`, where the defect `SOURCE` has reached it.
     fn violation(text: &str) -> Violation {
+        let (text, source) = text.split_once(" < ").map_or((text, None), |it| (it.0, Some(it.1)));
+        let (symptom_of, reached_by) = (source.map(str::to_owned), source.map(str::to_owned));
         let mut words = text.split(' ').map(str::to_owned);
         let (anomaly, key, cause) =
             (words.next().unwrap(), words.next(), words.next().map(DefectId::from));
         let class = Class::of(&anomaly);
-        Violation { anomaly, class, cause, keys: [key].into(), ..Violation::default() }
+        let (signature, keys) = (cause.clone(), [key].into());
+        let known = Violation { cause, signature, symptom_of, reached_by, ..Violation::default() };
+        Violation { anomaly, class, keys, ..known }
     }
 
     /// Returns whether a scenario that expects the anomaly of `first` also accepts `second`.
@@ -76,7 +76,7 @@ mod tests {
             anomalies: vec![all[0].anomaly.clone()],
             causes: causes.iter().map(ToString::to_string).collect(),
         };
-        expected.accepts(&all[1], &all)
+        expected.accepts(&all)[1]
     }
 
     #[test]
@@ -90,6 +90,7 @@ mod tests {
             ("lost-write u-0 isr.spoofed-fetch", false),
             ("lost-write t-0", false),
             ("hw-violation t-0", false),
+            ("duplicate t-0 < acks-1.isolated-leader", true),
             ("stuck-replica t-0", false),
         ] {
             assert_eq!(accepts(&[], loss, other), is_accepted, "{other}");
@@ -106,21 +107,23 @@ mod tests {
                 check: Some(DefectId::parse("lane.rule")),
                 ..violation(&format!("{anomaly} a"))
             });
-            assert_eq!(expected.accepts(&all[1], &all), is_accepted, "{other}");
+            assert_eq!(expected.accepts(&all)[1], is_accepted, "{other}");
         }
     }
 
     #[test]
-    fn anomaly_without_a_cause_accepts_only_what_may_be_related() {
+    fn anomaly_without_a_cause_accepts_only_what_it_has_reached_and_the_rest_of_its_outage() {
         for (expected, other, is_accepted) in [
             ("duplicate t-0", "duplicate t-1", true),
-            ("duplicate t-0", "misnumbered-batch t-0", true),
+            ("duplicate t-0", "misnumbered-batch t-0 < duplicate", true),
+            ("duplicate t-0", "hw-violation t-0", false),
             ("duplicate t-0", "misnumbered-batch t-1", false),
             ("duplicate t-0", "lost-write t-0 unclean-election", false),
             ("stuck-replica t-0", "stuck-hw t-0", true),
             ("stuck-replica t-0", "lost-write t-0", false),
             ("stuck-replica t-0", "node-crash n1", false),
-            ("node-crash n1", "unavailable t-0", true),
+            ("node-crash n1", "unavailable t-0 < node-crash", true),
+            ("node-crash n1", "unavailable t-0", false),
             ("node-crash n1", "lost-write t-0", false),
         ] {
             assert_eq!(accepts(&[], expected, other), is_accepted, "{expected}, {other}");

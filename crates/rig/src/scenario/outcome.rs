@@ -41,8 +41,9 @@ pub fn compare_run(expected: &Expectation, verdict: &Verdict, path: &Path) -> Ou
 }
 
 fn compare_causes(expected: &Expectation, found: &[Violation]) -> Outcome {
+    let mut is_accepted = expected.accepts(found).into_iter();
     let (accepted, others): (Vec<_>, Vec<_>) =
-        found.iter().partition(|violation| expected.accepts(violation, found));
+        found.iter().partition(|_| is_accepted.next() == Some(true));
     if others.is_empty() {
         return Outcome::AsExpected;
     }

@@ -17,6 +17,8 @@ use crate::cli::commands::stored::print_json;
 struct Preview<'a> {
     runs: Vec<Run<'a>>,
     not_run: Vec<NotRun<'a>>,
+    /// Describes the builds that are at hand, and the baseline.
+    builds: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -39,8 +41,13 @@ struct NotRun<'a> {
     is_unsupported: bool,
 }
 
-pub(super) fn print_plan(night: &Night, format: Format, is_verbose: bool) -> Result<(), Failure> {
-    let preview = preview(night);
+pub(super) fn print_plan(
+    night: &Night,
+    builds: Vec<String>,
+    format: Format,
+    is_verbose: bool,
+) -> Result<(), Failure> {
+    let preview = Preview { builds, ..preview(night) };
     match format {
         Format::Json => print_json(&preview),
         Format::Human => print(&text(&preview, is_verbose)),
@@ -91,6 +98,9 @@ fn text(preview: &Preview<'_>, is_verbose: bool) -> String {
     for flags in software {
         let _ = writeln!(text, "under test: {}", sanitized(flags));
     }
+    for build in &preview.builds {
+        let _ = writeln!(text, "{}", wrapped(build, 0));
+    }
     let (hidden, listed): (Vec<_>, Vec<_>) =
         preview.not_run.iter().partition(|it| it.is_unsupported && it.optional && !is_verbose);
     if !hidden.is_empty() {
@@ -136,7 +146,7 @@ mod tests {
         let flags = "--system highwater --program=./patched";
         let run =
             |seed| Run { cell: "a", seed, why: "new", expected_ms: 0, software: flags.into() };
-        let text = text(&Preview { runs: vec![run(1), run(2)], not_run: Vec::new() }, false);
+        let text = text(&Preview { runs: vec![run(1), run(2)], ..Preview::default() }, false);
         assert_eq!(text.matches(&format!("under test: {flags}\n")).count(), 1, "{text}");
     }
 
@@ -153,6 +163,7 @@ mod tests {
         let preview = Preview {
             runs: vec![run("a"), run("b"), run("a")],
             not_run: vec![absent("tiered", true), absent("long", false)],
+            builds: Vec::new(),
         };
         let brief = text(&preview, false);
         assert!(brief.contains("One run of each test case takes 4s."), "{brief}");

@@ -4,16 +4,14 @@ mod dry_run;
 mod output;
 
 use std::fs::{self, File};
-use std::io::Write as _;
+use std::io::{self, Write as _};
 use std::path::Path;
 
-use campaign::internal::findings::Ledger;
 use campaign::internal::night::{
-    self, Cell, FollowUpPlan, FollowUps, Frame, GENERATED, Manifest, Night, Store, Suite,
-    cells_of_shard, conclude, entries, explain_findings, label_builds, prepare_cells, progress,
-    summary,
+    self, Cell, FollowUpPlan, FollowUps, Frame, Manifest, Night, Store, Suite, cells_of_shard,
+    conclude, entries, explain_findings, label_builds, prepare_cells, progress, summary,
 };
-use campaign::internal::{Archive, Outcome, Shard, default_jobs, known};
+use campaign::internal::{Outcome, Shard, default_jobs, known};
 use chrono::{Datelike as _, Utc};
 use rig::internal::plan::durations::{as_millis, millis};
 use rig::internal::plan::fresh_seed;
@@ -33,6 +31,10 @@ use crate::cli::{FetchArgs, MergeArgs, NightlyArgs, NightlyCommand};
 
 /// The file that `nightly init` writes by default.
 const USUAL_SUITE: &str = "nightly.toml";
+/// The file that it writes beside the suite.
+const KNOWN_ISSUES: &str = "known-issues.toml";
+const KNOWN_ISSUES_HEADER: &str =
+    "# Findings that do not fail a night. `highwater findings accept ID` adds one.\n";
 
 pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
     match &args.command {
@@ -89,28 +91,28 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
     let mut done = dir.as_deref().map(entries).unwrap_or_default();
     // The host may have gained the missing prerequisites since.
     done.retain(|entry| !entry.is_skipped());
-    let night = Night {
+    let mut night = Night {
+        ledger: manifest.ledger(&args.results)?,
         manifest: resumed.unwrap_or(manifest),
         blocked,
         cells,
         nights: store.history(dir.as_deref()),
-        ledger: Ledger::read(&args.results)?,
         done,
         jobs: args.jobs.map_or(default_jobs(SystemKind::Highwater), usize::from),
         scratch: args.scratch.clone(),
         follow_up_ms: follow_ups.as_ref().map_or(0, |_| as_millis(plan.share_of(args.budget))),
+        followed_up_at_ms: None,
     };
     if args.dry_run {
         let (format, is_verbose) = (args.output.format, args.output.verbose > 0);
-        return dry_run::print_plan(&night, format, is_verbose).map(|()| Exit::Valid);
+        let builds = night::describe_builds(&night.cells, plan.baseline())?;
+        return dry_run::print_plan(&night, builds, format, is_verbose).map(|()| Exit::Valid);
     }
     let dir = dir.map_or_else(|| store.create_night(), Ok)?;
     night.manifest.write(&dir)?;
     let output = Output::begin(&args.output, &dir, webhook)?;
     log_start(&night, &dir);
-    let archive =
-        store.archive(args.keep.saturating_sub(follow_ups.as_ref().map_or(0, FollowUps::bytes)));
-    execute((&night, follow_ups.as_ref()), &args.results, &dir, archive, &output)
+    execute((&mut night, follow_ups.as_ref()), (&args.results, &dir), args.keep, &output)
 }
 
 /// Returns a seed that shards agree on without communicating: the UTC date, then six zeros.
@@ -134,8 +136,9 @@ fn read_suite(file: Option<&Path>, system_config: &[String]) -> Result<(String, 
 
 /// Validates the suite and the known issues. Returns the manifest, this shard's cells and the follow-up.
 fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>, FollowUpPlan), Failure> {
-    let (text, Suite { mut cells, mut known_issues, omitted, follow_up }) =
-        read_suite(args.suite.as_deref(), &args.system_config)?;
+    let (text, suite) = read_suite(args.suite.as_deref(), &args.system_config)?;
+    let of_suite = suite.manifest(text);
+    let Suite { mut cells, mut known_issues, follow_up, .. } = suite;
     args.build_label.iter().try_for_each(|label| label_builds(&mut cells, label))?;
     known_issues.extend_from_slice(&args.findings.known_issues);
     let releases: Vec<_> = cells.iter().map(|cell| cell.info.release.clone()).collect();
@@ -148,16 +151,13 @@ fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>, FollowUpP
     }
     let manifest = Manifest {
         begun_at: now_text(),
-        suite: text,
         system_config: args.system_config.clone(),
         seed,
         budget_ms: millis("--budget", args.budget)?,
         shard: args.shard,
         merged: false,
         known_issues: known::load(&known_issues, &releases)?,
-        cells: cells.iter().map(|cell| cell.info.clone()).collect(),
-        omitted: omitted.into_iter().collect(),
-        ..Manifest::default()
+        ..of_suite
     };
     Ok((manifest, cells_of_shard(&cells, shard), follow_up))
 }
@@ -175,19 +175,18 @@ fn log_start(night: &Night, dir: &Path) {
 }
 
 fn execute(
-    (night, follow_ups): (&Night, Option<&FollowUps>),
-    results: &Path,
-    dir: &Path,
-    archive: Archive,
+    (night, follow_ups): (&mut Night, Option<&FollowUps>),
+    (results, dir): (&Path, &Path),
+    quota_bytes: u64,
     output: &Output,
 ) -> Result<Exit, Failure> {
     let cells: Vec<_> = night.cells.iter().map(|cell| cell.info.clone()).collect();
-    let runtime = runtime()?;
+    let (runtime, manifest) = (runtime()?, night.manifest.clone());
     let interrupts = runtime.block_on(async { Interrupts::watch() })?;
-    let mut over = runtime.block_on(async {
+    let frame = runtime.block_on(async {
         let (table, shown) = watch::channel(String::new());
         let _progress = output.console.show(shown);
-        night::run(night, dir, archive, &interrupts, |done| {
+        night::play((night, follow_ups), (results, dir), quota_bytes, &interrupts, |done| {
             let Some(entry) = done.last() else { return };
             if entry.outcome == Outcome::Passed {
                 info!("{}, seed {}: passed", entry.cell, entry.seed);
@@ -195,14 +194,12 @@ fn execute(
                 let (outcome, detail) = (entry.outcome.name(), &entry.detail);
                 info!("{}, seed {}: {outcome}: {detail}", entry.cell, entry.seed);
             }
-            let frame = Frame::of(dir, &night.manifest, entry.ended_ms);
+            let frame = Frame::of(dir, &manifest, entry.ended_ms);
             table.send_replace(progress(&summary(&cells, done, &[], frame)));
         })
         .await
     })?;
-    let ending = night::end((night, follow_ups), results, dir, &mut over, &interrupts);
-    let frame = runtime.block_on(ending)?;
-    output.finish(results, &summary(&cells, &over.done, &night.nights, frame))
+    output.finish(results, &summary(&cells, &night.done, &night.nights, frame))
 }
 
 fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
@@ -226,20 +223,31 @@ fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
 }
 
 fn init(file: &Path) -> Result<Exit, Failure> {
-    let wrong = |error: std::io::Error| {
+    let create = |path: &Path, text: &str| File::create_new(path)?.write_all(text.as_bytes());
+    let wrong = |path: &Path, error: io::Error| {
         let reason = match error.kind() {
-            std::io::ErrorKind::AlreadyExists => {
+            io::ErrorKind::AlreadyExists => {
                 "the file exists; remove it, or use `highwater nightly init FILE`".to_owned()
             }
             _ => error.to_string(),
         };
-        Failure::usage(format!("{}: {reason}", file.display()))
+        Failure::usage(format!("{}: {reason}", path.display()))
     };
-    // Never overwrite an existing suite.
-    File::create_new(file)
-        .and_then(|mut file| file.write_all(GENERATED.as_bytes()))
-        .map_err(wrong)?;
+    let known = file.with_file_name(if file.ends_with(KNOWN_ISSUES) {
+        "accepted.toml"
+    } else {
+        KNOWN_ISSUES
+    });
+    create(file, &night::generated(&known)).map_err(|error| wrong(file, error))?;
+    // Several suites can share their known issues.
+    let also = match create(&known, KNOWN_ISSUES_HEADER) {
+        Ok(()) => format!(" and {}", known.display()),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => String::new(),
+        Err(error) => return Err(wrong(&known, error)),
+    };
     let file = file.display();
-    print(&format!("wrote {file}; `highwater nightly {file} --dry-run` shows what it would run"))?;
+    print(&format!(
+        "wrote {file}{also}; `highwater nightly {file} --dry-run` shows what it would run"
+    ))?;
     Ok(Exit::Valid)
 }

@@ -6,9 +6,10 @@
 use std::collections::BTreeSet;
 
 use checkers::internal::diagnosis::causes::family_of;
-use checkers::internal::diagnosis::{Cause, Identified};
+use checkers::internal::diagnosis::{DefectId, Identified};
 
 use super::cell::{Cell, Field};
+use crate::known::{counterparts, lacking};
 use crate::result::{Finding, LOST_WRITE, RecordCounts};
 
 /// How one run failed.
@@ -19,21 +20,23 @@ pub(super) struct Failed {
 }
 
 impl Failed {
-    fn diagnosed(&self) -> impl Iterator<Item = Cause> {
-        self.findings.iter().filter_map(|it| it.diagnosis()?.cause())
-    }
-
-    /// Lists its causes. One that the `other` run has only in a more general form gets that name.
+    /// Lists its causes. One that the `other` run has in a more general form gets that name, and one
+    /// that is [`lacking`] there has its records.
     fn causes(&self, other: &Self) -> String {
-        let generalized = |own: Cause| {
-            let named =
-                |it: &Cause| self.diagnosed().chain(other.diagnosed()).any(|other| other == *it);
-            family_of(own.lineage().filter(named).last().unwrap_or(own).id())
+        let lacking: Vec<_> = lacking(&self.findings, &other.findings).collect();
+        let name = |own: &Finding| {
+            let same = counterparts(own, &other.findings).chain([own]);
+            let general =
+                same.filter_map(|it| it.diagnosis()?.cause()).min_by_key(|it| it.lineage().count());
+            let name =
+                general.map(|it| family_of(it.id())).or(own.diagnosis().map(DefectId::as_str));
+            let harm = own.harm.as_ref().filter(|it| it.records > 0 && lacking.contains(&own));
+            let harm = harm.map(ToString::to_string).unwrap_or_default();
+            format!("{}{harm}", name.unwrap_or("unknown"))
         };
-        let causes = self.findings.iter().filter_map(|it| match it.diagnosis() {
-            Some(id) => Some(id.cause().map_or(id.as_str(), generalized)),
-            None => (it.anomaly == LOST_WRITE).then_some("unknown"),
-        });
+        let own = self.findings.iter();
+        let causes =
+            own.filter(|it| it.diagnosis().is_some() || it.anomaly == LOST_WRITE).map(name);
         let causes = Vec::from_iter(causes.collect::<BTreeSet<_>>());
         if causes.is_empty() { "unknown".to_owned() } else { causes.join(", ") }
     }

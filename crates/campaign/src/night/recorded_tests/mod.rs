@@ -1,12 +1,12 @@
 //! The decisions of consecutive nights and their follow-ups, on [recorded builds](crate::runner::recorded).
 //!
 //! A build is written `LABEL: RUN...`, where a run is `killed` or a history that `record.sh` has stored
-//! in this directory. The last run repeats. `shrink` and `explain` do not run, so each follow-up repeats
-//! the whole scenario. `guide::test_your_fork` covers both with real clusters.
+//! in this directory. The last run repeats. `shrink` and `explain` do not run.
 
+mod every_record;
 mod team;
 
-use self::team::Team;
+use self::team::{BUDGET_MS, SCENARIO, Team};
 
 /// Something that a team does.
 #[derive(Clone, Copy)]
@@ -19,11 +19,14 @@ enum Step {
     Baseline(&'static str),
     /// Adds a line to the suite.
     Configure(&'static str),
-    /// Accepts the only finding.
+    /// Accepts the finding.
     Accept,
+    /// Does anything else.
+    Do(fn(&mut Team)),
 }
-use Step::{Accept, Baseline, Configure, Keep, Night};
+use Step::{Accept, Baseline, Configure, Do, Keep, Night};
 
+const RESTART: &str = include_str!("restart.toml");
 const PASSED: &str = "PASSED: no findings";
 const NEW: &str = "FAILED: 1 new finding";
 const ONGOING: &str = "FAILED: 1 ongoing finding";
@@ -45,6 +48,7 @@ fn play(steps: &[Step]) {
             Baseline(build) => team.set_baseline(build),
             Configure(line) => team.configure(line),
             Accept => team.accept(),
+            Do(action) => action(&mut team),
         }
     }
 }
@@ -66,12 +70,12 @@ cases! {
         Night("v3: valid", &[FIXED]),
         Night("v4: loss", &["FAILED: 1 ", "back"]),
     ],
-    bisection_names_the_first_bad_kept_build: [
+    bisection_names_the_kept_builds_between_which_the_defect_appeared: [
         Configure("follow-up = 0.5"),
         Night("v1: valid", &[PASSED]),
         Keep("v2: valid"),
         Keep("v3: loss"),
-        Night("v4: loss", &[NEW, "first bad v3, last good v2"]),
+        Night("v4: loss", &[NEW, "after v2, at or before v3", "attempts of a test of 3 steps"]),
     ],
     defect_that_the_baseline_lacks_is_only_in_this_build: [
         Baseline("release: valid"),
@@ -102,6 +106,58 @@ cases! {
         Night("v1: loss", &[NEW]),
         Accept,
         Night("v1: loss", &["PASSED", "accepted"]),
+    ],
+    reproduction_by_the_follow_up_fails_a_night_whose_own_run_has_passed: [
+        Night("v1: loss valid loss", &[NEW]),
+        Baseline("release: valid"),
+        Night("v1: loss valid loss", &[ONGOING, " 20 lost", "4 failed, 1 passed", "only in this build"]),
+    ],
+    open_finding_is_listed_with_its_conclusions_although_nothing_has_run: [
+        Baseline("release: valid"),
+        Night("v1: loss", &[NEW]),
+        Do(|team| {
+            let report = team.night_within("v2: valid", 0, 0);
+            for part in ["INCOMPLETE", "did not recur", "only in this build", "highwater explain"] {
+                assert!(report.contains(part), "{part}: {report}");
+            }
+        }),
+    ],
+    time_that_the_follow_up_has_not_used_goes_to_the_test_cases: [
+        Night("v1: loss", &[NEW]),
+        Baseline("release: valid"),
+        Do(|team| drop(team.night_within("v1: loss", BUDGET_MS, 1))),
+        Do(|team| {
+            let report = team.night_within("v2: valid", BUDGET_MS, BUDGET_MS);
+            assert!(report.starts_with(FIXED), "{report}");
+        }),
+    ],
+    only_a_change_of_the_build_or_of_the_test_case_fixes_a_finding: [
+        Night("v1: loss valid", &[NEW]),
+        Configure("rounds = false"),
+        Do(|team| drop(team.write(SCENARIO, &RESTART.replace("must survive", "survive")))),
+        Night("v1: loss valid", &["PASSED: 1 open finding that did not recur; 1 run", "0 runs passed after"]),
+        Do(|team| drop(team.write(SCENARIO, &RESTART.replace("stop n1", "kill n1")))),
+        Night("v1: loss valid", &["PASSED", "5 runs passed after a change"]),
+    ],
+    acceptance_in_a_file_needs_no_ledger_and_ends_with_its_entry: [
+        Do(|team| team.know("")),
+        Night("v1: valid", &[PASSED]),
+        Night("v2: loss", &[NEW]),
+        Do(|team| team.accept_elsewhere()),
+        Night("v2: loss", &["PASSED: 1 accepted finding", "Accepted until 2999-01-01"]),
+        Do(|team| team.lose_results()),
+        Night("v2: loss", &["PASSED: 1 known issue"]),
+        Do(|team| team.know("")),
+        Night("v2: loss", &[NEW]),
+    ],
+    acceptance_in_a_file_ends_with_the_fix: [
+        Do(|team| team.know("")),
+        Night("v1: loss", &[NEW]),
+        Accept,
+        Night("v2: valid", &[FIXED, "Remove its entries"]),
+        Night("v1: loss", &["FAILED: 1 finding back"]),
+        Accept,
+        Night("v1: loss", &["PASSED: 1 accepted finding"]),
     ],
     night_whose_runs_are_killed_fixes_nothing: [
         Night("v1: loss", &[NEW]),

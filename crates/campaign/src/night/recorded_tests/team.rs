@@ -1,6 +1,7 @@
 //! A results directory with its suite, in which nights run as `highwater nightly` runs them.
 
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use rig::internal::process::interrupt::Interrupts;
@@ -9,14 +10,17 @@ use rig::internal::run::store::{now_text, write_json};
 use tempfile::TempDir;
 
 use crate::findings::Ledger;
+use crate::known;
 use crate::night::{self, FollowUps, Manifest, Night, SUMMARY_FILE, Store, Suite};
 use crate::reporting::Extent;
 use crate::runner::recorded::{Replay, write_build};
 
-const RECORDINGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/src/night/recorded_tests");
+pub(super) const RECORDINGS: &str =
+    concat!(env!("CARGO_MANIFEST_DIR"), "/src/night/recorded_tests");
+pub(super) const SCENARIO: &str = "restart.toml";
 const QUOTA_BYTES: u64 = 1 << 30;
 /// No night comes near this, so no decision depends on the host's speed.
-const BUDGET_MS: u64 = 3_600_000;
+pub(super) const BUDGET_MS: u64 = 3_600_000;
 
 pub(super) struct Team {
     dir: TempDir,
@@ -26,10 +30,30 @@ pub(super) struct Team {
 
 impl Team {
     pub(super) fn new() -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let systems = format!("systems = 'highwater@{}/build'", dir.path().display());
-        let suite = vec![systems, format!("scenarios = '{RECORDINGS}/restart.toml'")];
-        Self { dir, suite, nights: 0 }
+        Self::with_scenario(include_str!("restart.toml"))
+    }
+
+    pub(super) fn with_scenario(text: &str) -> Self {
+        let mut team = Self { dir: tempfile::tempdir().unwrap(), suite: Vec::new(), nights: 0 };
+        team.configure(&format!("systems = 'highwater@{}/build'", team.dir.path().display()));
+        team.configure(&format!("scenarios = '{}'", team.write(SCENARIO, text).display()));
+        team
+    }
+
+    /// Writes a file of the team, and returns its path.
+    pub(super) fn write(&self, name: &str, text: &str) -> PathBuf {
+        let path = self.dir.path().join(name);
+        fs::write(&path, text).unwrap();
+        path
+    }
+
+    /// Gives the suite a known-issues file with `text`.
+    pub(super) fn know(&mut self, text: &str) {
+        self.configure(&format!("known-issues = '{}'", self.write("known.toml", text).display()));
+    }
+
+    pub(super) fn lose_results(&self) {
+        fs::remove_dir_all(self.results()).unwrap();
     }
 
     fn results(&self) -> PathBuf {
@@ -47,6 +71,7 @@ impl Team {
         let (label, runs) = build.split_once(": ").unwrap();
         let runs = runs.split(' ').map(|run| match run {
             "killed" => Replay::Killed,
+            _ if run.starts_with('/') => Replay::History(run.into()),
             _ => Replay::History(Path::new(RECORDINGS).join(format!("{run}.jsonl.zst"))),
         });
         write_build(&self.dir.path().join(file), label, runs.collect());
@@ -69,26 +94,50 @@ impl Team {
         night::keep(&self.suite_on(build).cells, &self.results(), QUOTA_BYTES).unwrap();
     }
 
+    /// Accepts all open findings.
     pub(super) fn accept(&self) {
         let accept = |ledger: &mut Ledger| {
-            let [finding] = ledger.findings()[..] else { panic!("expected one finding") };
-            ledger.accept(&finding.id.clone(), None, "2999-01-01").map(drop)
+            let open = ledger.findings().into_iter().filter(|it| it.is_open());
+            let ids: Vec<_> = open.map(|it| it.id.clone()).collect();
+            assert!(!ids.is_empty());
+            let results = self.results();
+            ids.iter().try_for_each(|id| {
+                night::accept((&results, ledger), id, None, "2999-01-01").map(drop)
+            })
         };
         Ledger::update(&self.results(), accept).unwrap();
     }
 
+    /// Accepts them in a copy of the ledger, as in a night's artifact.
+    pub(super) fn accept_elsewhere(&self) {
+        let file = self.results().join(Ledger::FILE);
+        let before = fs::read(&file).unwrap();
+        self.accept();
+        fs::write(file, before).unwrap();
+    }
+
     /// Runs a night on `build`, and returns its report.
     pub(super) fn night(&mut self, build: &str) -> String {
-        let Suite { cells, follow_up, .. } = self.suite_on(build);
+        self.night_within(build, BUDGET_MS, BUDGET_MS / 2)
+    }
+
+    pub(super) fn night_within(
+        &mut self,
+        build: &str,
+        budget_ms: u64,
+        follow_up_ms: u64,
+    ) -> String {
+        let suite = self.suite_on(build);
+        let of_suite = suite.manifest(self.suite.join("\n"));
+        let Suite { cells, follow_up, known_issues, .. } = suite;
         let results = self.results();
         self.nights += 1;
         let mut manifest = Manifest {
             begun_at: now_text(),
-            suite: self.suite.join("\n"),
+            known_issues: known::load(&known_issues, &[]).unwrap(),
             seed: self.nights * 1_000,
-            budget_ms: BUDGET_MS,
-            cells: cells.iter().map(|cell| cell.info.clone()).collect(),
-            ..Manifest::default()
+            budget_ms,
+            ..of_suite
         };
         for cell in &cells {
             let identify = || Build::installed(&cell.cluster);
@@ -98,16 +147,17 @@ impl Team {
         let _lock = store.lock().unwrap();
         let follow_ups =
             FollowUps::prepare(&follow_up, &results, (&cells, &mut manifest), QUOTA_BYTES).unwrap();
-        let night = Night {
+        let mut night = Night {
+            ledger: manifest.ledger(&results).unwrap(),
             manifest,
             cells,
             blocked: BTreeMap::new(),
             nights: store.history(None),
-            ledger: Ledger::read(&results).unwrap(),
+            followed_up_at_ms: None,
             done: Vec::new(),
             jobs: 1,
             scratch: None,
-            follow_up_ms: BUDGET_MS / 2,
+            follow_up_ms: follow_ups.as_ref().map_or(0, |_| follow_up_ms),
         };
         let dir = store.create_night().unwrap();
         night.manifest.write(&dir).unwrap();
@@ -115,11 +165,10 @@ impl Team {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let interrupts = Interrupts::watch().unwrap();
-            let archive = store.archive(QUOTA_BYTES);
-            let mut over = night::run(&night, &dir, archive, &interrupts, |_| {}).await.unwrap();
-            let parts = (&night, follow_ups.as_ref());
-            let frame = night::end(parts, &results, &dir, &mut over, &interrupts).await.unwrap();
-            let summary = night::summary(&night.manifest.cells, &over.done, &night.nights, frame);
+            let parts = (&mut night, follow_ups.as_ref());
+            let played = night::play(parts, (&results, &dir), QUOTA_BYTES, &interrupts, |_| {});
+            let frame = played.await.unwrap();
+            let summary = night::summary(&night.manifest.cells, &night.done, &night.nights, frame);
             write_json(&dir.join(SUMMARY_FILE), &summary).unwrap();
             summary.report().located_in(&dir).text(&dir, Extent::Brief)
         })

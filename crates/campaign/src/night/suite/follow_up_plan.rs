@@ -45,6 +45,10 @@ impl FollowUpPlan {
         Err(Failure::bad_data(problem))
     }
 
+    pub fn baseline(&self) -> Option<&str> {
+        self.baseline.as_deref()
+    }
+
     pub(in crate::night) fn is_wanted(&self) -> bool {
         self.share > 0.0
     }

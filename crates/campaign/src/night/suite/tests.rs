@@ -234,7 +234,7 @@ fn generated_suite_requires_the_cells_of_an_own_build_of_kafka() {
     std::fs::create_dir(home.path().join("libs")).unwrap();
     std::fs::write(home.path().join("libs/kafka_2.13-4.5.0-SNAPSHOT.jar"), "").unwrap();
     let systems = format!("systems = ['kafka', 'kafka@{}']", home.path().display());
-    let suite = GENERATED
+    let suite = generated(Path::new("known-issues.toml"))
         .replace(r#"systems = ["highwater", "kafka"]"#, &systems)
         .replace(r#"["all"]"#, "'calm'");
     let cells = cells(&suite, &[]).unwrap();

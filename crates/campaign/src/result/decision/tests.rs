@@ -225,7 +225,7 @@ fn accepting_a_violation_changes_only_it_and_its_failed_recoveries() {
         let (before, accepted) = (case.statuses(), all.choose(rng).unwrap());
         case.accepted.push(accepted.clone());
         let is_other =
-            |it: &&Finding| *it != accepted && !it.follows_from(std::slice::from_ref(accepted));
+            |it: &&Finding| !excused(&[accepted.clone(), (*it).clone()], |it| it == accepted)[1];
         let others = all.iter().filter(is_other).map(key).collect::<Vec<_>>();
         let changed = &before ^ &case.statuses();
         assert!(

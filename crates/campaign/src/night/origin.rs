@@ -1,0 +1,29 @@
+//! The run of a night that a follow-up repeats.
+
+use std::path::Path;
+
+use super::entry::Entry;
+use super::store::Manifest;
+
+pub(super) struct Origin {
+    pub(super) entry: Entry,
+    /// The digest of its cell in that night. Earlier releases did not store it.
+    setup: Option<String>,
+}
+
+impl Origin {
+    /// Reads the origin of the evidence in `run`, which is relative to `results`.
+    pub(super) fn of(results: &Path, run: &Path) -> Option<Self> {
+        let dirs = || run.ancestors().map(|it| results.join(it));
+        let entry = dirs().find_map(|it| Entry::read(&it))?;
+        let night = dirs().find_map(|it| Manifest::read(&it).ok());
+        Some(Self { setup: night.and_then(|mut it| it.setups.remove(&entry.cell)), entry })
+    }
+
+    /// Returns true if the cell runs something else `tonight`. Another suite may have a cell that
+    /// tonight's lacks.
+    pub(super) fn has_changed(&self, tonight: &Manifest) -> bool {
+        let setups = self.setup.as_ref().zip(tonight.setups.get(&self.entry.cell));
+        setups.is_some_and(|(then, now)| then != now)
+    }
+}
