@@ -108,6 +108,7 @@ pub mod internal {
     pub use crate::operations::operator::handle::Operator;
     pub use crate::shared::host::proc_stat::{cpu_time, pids_in_namespace_of};
     pub use crate::shared::text::placeholders::{Part, Syntax};
+    pub use crate::shared::text::suggestions::misspelled;
 
     /// The pods of an existing cluster.
     pub mod kubernetes {

@@ -14,6 +14,9 @@ pub mod internal {
             ClusterPlan, Expectation, Plan, ScenarioPlan, fresh_seed, is_portable_config,
         };
 
+        pub mod cause_ids {
+            pub use crate::plan::cause_ids::{meant_cause, misspelled_cause};
+        }
         pub mod client {
             pub use crate::plan::client::{ClientChoice, JavaVersion};
         }

@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 use checkers::ANOMALIES;
 use checkers::internal::diagnosis::{CRASH_PREFIX, DefectId};
 use cluster::{nearest, no_such};
+use rig::internal::plan::cause_ids::{meant_cause, misspelled_cause};
 use rig::internal::plan::system::SystemKind;
 use rig::internal::process::exit::Failure;
 use rig::internal::process::text_file::written_text;
@@ -221,8 +222,17 @@ fn problem(issue: &Issue, tested: &[Release]) -> Option<String> {
              that is printed with the finding"
         ));
     }
+    // It can also be the ID of a check or a cause of another release, so reject only typos.
+    if let (DefectId::Other(_), Some(cause)) = (signature, misspelled_cause(signature)) {
+        return Some(format!("unknown signature `{signature}`; did you mean `{cause}`?"));
+    }
     if let Some(anomaly) = anomaly.as_deref().filter(|name| !ANOMALIES.contains(name)) {
-        return Some(no_such("anomaly", anomaly, ANOMALIES.iter().copied()));
+        return Some(match meant_cause(anomaly) {
+            Some(cause) => format!(
+                "unknown anomaly `{anomaly}`; `{cause}` is a cause, and belongs in `signature`"
+            ),
+            None => no_such("anomaly", anomaly, ANOMALIES.iter().copied()),
+        });
     }
     link.trim().is_empty().then(|| "`link` is empty; say where the issue is tracked".to_owned())
 }

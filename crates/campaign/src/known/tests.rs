@@ -152,9 +152,21 @@ fn invalid_entry_is_rejected_with_its_line() {
         ("link", "expiry = 2026-01-01\nlink", "did you mean `expires`"),
         ("link", "expires = '01/02/2026'\nlink", "YYYY-MM-DD"),
         ("link", "anomaly = 'lost-writes'\nlink", "did you mean `lost-write`"),
+        ("link", "anomaly = 'unclean-election'\nlink", "belongs in `signature`"),
+        ("a.b", "isr.delayed-expanson", "did you mean `isr.delayed-expansion`"),
+        ("a.b", "hw-passed-member", "did you mean `leader.hw-passed-member`"),
     ] {
         let error = parse(&format!("{ENTRY}{}", ENTRY.replace(from, to)), &[]).unwrap_err();
         assert!(error.message.contains(expected), "{to}: {error}");
+    }
+}
+
+#[test]
+fn signature_may_be_a_check_id_or_a_cause_of_another_release() {
+    let later_causes = ["elr.member-lost-records", "leader.hw-passed-observer"];
+    let checks = ["application.exposure", "lane.unreadable", "log.lookup", "raw-fetch", "acks-1"];
+    for signature in later_causes.into_iter().chain(checks) {
+        assert!(parse(&ENTRY.replace("a.b", signature), &[]).is_ok(), "{signature}");
     }
 }
 

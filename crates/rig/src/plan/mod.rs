@@ -3,6 +3,7 @@
 pub(crate) mod app;
 mod backend;
 mod black_box;
+pub(crate) mod cause_ids;
 pub(crate) mod client;
 pub(crate) mod config_file;
 pub(crate) mod config_validation;

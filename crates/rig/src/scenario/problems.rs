@@ -174,6 +174,10 @@ mod tests {
             ("anomalies = ['lost-writes']", 5, "unknown anomaly"),
             ("anomalies = [ # not 'x'\n  'x',\n]", 6, "unknown anomaly"),
             ("causes = ['acks-1']\nanomalies = [\n  'acks-1',\n]", 7, "unknown anomaly"),
+            ("anomalies = ['unclean-election']", 5, "is a cause, and belongs in `causes`"),
+            ("causes = ['hw-passed-member']\nanomalies = []", 5, "mean `leader.hw-passed-member`?"),
+            ("causes = ['duplicate']\nanomalies = []", 5, "belongs in `anomalies`"),
+            ("causes = ['xyz']\nanomalies = []", 5, "`xyz`; docs/reference/causes.md lists"),
         ] {
             let text = format!("title='x'\nabout='y'\nsteps='heal'\n[expect.kafka]\n{expectation}");
             let errors = errors(&text);

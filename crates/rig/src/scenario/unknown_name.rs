@@ -4,12 +4,12 @@ use std::fmt;
 use std::ops::Range;
 
 use checkers::ANOMALIES;
-use checkers::internal::diagnosis::causes::{Cause, FAMILIES};
 use cluster::no_such;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
 use crate::plan::Expectation;
+use crate::plan::cause_ids::{cause_ids, meant_cause};
 
 #[derive(Clone, Copy, Debug)]
 enum Kind {
@@ -20,7 +20,7 @@ enum Kind {
 impl Kind {
     fn known(self) -> Vec<&'static str> {
         match self {
-            Self::Cause => Cause::ALL.iter().map(|cause| cause.id()).chain(FAMILIES).collect(),
+            Self::Cause => cause_ids().collect(),
             Self::Anomaly => ANOMALIES.to_vec(),
         }
     }
@@ -83,10 +83,22 @@ impl UnknownName {
 
 impl fmt::Display for UnknownName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let what = match self.kind {
-            Kind::Cause => "cause",
-            Kind::Anomaly => "anomaly",
-        };
-        f.write_str(&no_such(what, &self.name, self.kind.known()))
+        let name = self.name.as_str();
+        match (self.kind, meant_cause(name)) {
+            (Kind::Cause, Some(cause)) => {
+                write!(f, "unknown cause `{name}`; did you mean `{cause}`?")
+            }
+            (Kind::Cause, None) if ANOMALIES.contains(&name) => {
+                write!(f, "unknown cause `{name}`; that is an anomaly, and belongs in `anomalies`")
+            }
+            // There are too many to list.
+            (Kind::Cause, None) => {
+                write!(f, "unknown cause `{name}`; docs/reference/causes.md lists the causes")
+            }
+            (Kind::Anomaly, Some(cause)) => {
+                write!(f, "unknown anomaly `{name}`; `{cause}` is a cause, and belongs in `causes`")
+            }
+            (Kind::Anomaly, None) => f.write_str(&no_such("anomaly", name, self.kind.known())),
+        }
     }
 }

@@ -4,8 +4,9 @@ use campaign::internal::replay::Target;
 use checkers::ANOMALIES;
 use checkers::internal::diagnosis::DefectId;
 use checkers::internal::diagnosis::Diagnosis;
-use checkers::internal::diagnosis::causes::{Cause, Outage};
+use checkers::internal::diagnosis::causes::{Cause, FAMILIES, Outage, family_of};
 use cluster::no_such;
+use rig::internal::plan::cause_ids::meant_cause;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::input::Input;
 
@@ -85,8 +86,34 @@ pub(super) fn no_hypothesis(input: &Input, diagnosis: Option<&Diagnosis>) -> Fai
 /// Returns the canonical name of an anomaly, matching case-insensitively.
 fn parse_anomaly(text: &str) -> Result<String, Failure> {
     let found = ANOMALIES.iter().find(|name| name.eq_ignore_ascii_case(text.trim()));
-    let known = || ANOMALIES.iter().copied();
+    let problem = || match meant_cause(text).and_then(Cause::from_id) {
+        Some(cause) if cause.id() == text => format!("the cause `{cause}` must be the only value"),
+        Some(cause) => format!("unknown anomaly or cause `{text}`; did you mean `{cause}`?"),
+        None if FAMILIES.contains(&text) => {
+            let members = Cause::ALL.iter().map(|it| it.id()).filter(|id| family_of(id) == text);
+            format!("`{text}` is a family; name one of {}", members.collect::<Vec<_>>().join(", "))
+        }
+        None => no_such("anomaly", text, ANOMALIES.iter().copied()),
+    };
     found
         .map(|name| (*name).to_owned())
-        .ok_or_else(|| Failure::usage(format!("--anomaly: {}", no_such("anomaly", text, known()))))
+        .ok_or_else(|| Failure::usage(format!("--anomaly: {}", problem())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unknown_value_gets_the_anomaly_or_cause_that_it_resembles() {
+        for (text, expected) in [
+            ("lost-writes", "did you mean `lost-write`?"),
+            ("leader.hw-pased-member", "did you mean `leader.hw-passed-member`?"),
+            ("unclean-election", "the cause `unclean-election` must be the only value"),
+            ("acks-1", "name one of acks-1.isolated-leader, "),
+        ] {
+            let error = parse_anomaly(text).unwrap_err();
+            assert!(error.message.contains(expected), "{text}: {error}");
+        }
+    }
 }

@@ -2,6 +2,8 @@
 
 /// Minimum Jaro-Winkler similarity for a suggestion.
 const NEAR: f64 = 0.8;
+/// The length from which two edits still make a misspelling.
+const LONG_NAME: usize = 12;
 
 /// Formats the error for an unknown name. Suggests the closest match, or lists all names if none is
 /// similar.
@@ -23,6 +25,15 @@ pub fn nearest<'a>(text: &str, names: &[&'a str]) -> Option<&'a str> {
         names.iter().map(|name| (strsim::jaro_winkler(&text, &name.to_lowercase()), *name));
     let best = scored.max_by(|one, other| one.0.total_cmp(&other.0));
     best.filter(|(score, _)| *score >= NEAR).map(|(_, name)| name)
+}
+
+/// Returns the name that `text` misspells: by its case, by `_` for `-`, and by one edit, or two in a
+/// long name. Unlike [`nearest`], it is strict enough to reject a name that may be unknown.
+pub fn misspelled<'a>(text: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+    let text = text.trim().to_lowercase().replace('_', "-");
+    let scored = names.map(|name| (strsim::damerau_levenshtein(&text, &name.to_lowercase()), name));
+    let near = scored.filter(|(edits, name)| *edits <= 1 + usize::from(name.len() >= LONG_NAME));
+    near.min().map(|(_, name)| name)
 }
 
 /// Returns the `count` names with the smallest edit distance to `text`, relative to their length.

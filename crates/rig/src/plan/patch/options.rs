@@ -16,6 +16,7 @@ use workloads::{Acks, ConsumerMode};
 
 pub use super::value::Config;
 use super::value::{Slot, acks, merge, named, options};
+use crate::plan::cause_ids::meant_cause;
 use crate::plan::client::ClientChoice;
 use crate::plan::durations::duration;
 use crate::plan::fault_schedule::TRIGGERS;
@@ -468,7 +469,13 @@ fn acks_parser() -> impl TypedValueParser<Value = Acks> {
 pub(super) fn allowed(text: &str) -> Result<String, String> {
     let names = || Class::ALL.map(Class::name).into_iter().chain(ANOMALIES.iter().copied());
     let name = names().find(|name| name.eq_ignore_ascii_case(text.trim()));
-    name.map(str::to_owned).ok_or_else(|| no_such("anomaly or class", text, names()))
+    name.map(str::to_owned).ok_or_else(|| match meant_cause(text) {
+        Some(cause) => format!(
+            "unknown anomaly or class `{text}`; `{cause}` is a cause. Allow the anomalies that \
+             `highwater check` lists for it, or accept the cause with a known issue"
+        ),
+        None => no_such("anomaly or class", text, names()),
+    })
 }
 
 #[cfg(test)]
@@ -480,5 +487,6 @@ mod tests {
         assert_eq!(allowed(" Liveness").as_deref(), Ok("liveness"));
         assert_eq!(allowed("g1a").as_deref(), Ok("G1a"));
         assert!(allowed("lost-writes").unwrap_err().contains("`lost-write`"));
+        assert!(allowed("unclean-election").unwrap_err().contains("`unclean-election` is a cause"));
     }
 }
