@@ -112,8 +112,10 @@ impl Verdict {
                 .is_some_and(|found| is_accepted || found.valid == Validity::False)
         };
         let others = [
+            Kind::G1a,
             Kind::HwRegression,
             Kind::HwViolation,
+            Kind::ReadBeyondLso,
             Kind::ReadUncommittedHw,
             Kind::TruncationBelowHw,
         ];
@@ -159,6 +161,15 @@ mod tests {
         });
         let read: super::VisibilityEvidence = serde_json::from_value(stored.clone()).unwrap();
         assert_eq!(json!(read), stored);
+    }
+
+    #[test]
+    fn read_of_an_aborted_record_violates_visibility() {
+        let mut fixture = Fixture::default();
+        fixture.init(1).begin().end(false).complete("fail", &[(0, 7)]).read(&[7]);
+        let visibility = crate::internal::judge(&fixture.history()).visibility.unwrap();
+        assert_eq!(visibility.valid, crate::Validity::False);
+        assert_eq!(visibility.anomalies, ["G1a"]);
     }
 
     #[test]
