@@ -23,6 +23,7 @@ OPENED = {
     "crates/seeded-bugs/src/generate.rs": SEEDED_DIRECTORIES,
     "src/cli/reference/mod.rs": ("docs/reference",),
     "tests/e2e/librdkafka/stored.rs": ("crates/broker/tests/stored",),
+    "tests/offline/stored_runs/explanations.rs": ("checkers/tests/causes", "crates/campaign/src/known/recorded"),
     "workloads/src/lanes/share/generator.rs": ("docs/share-groups.md",),
     "workloads/src/lanes/tests.rs": ("crates/replication/src/metadata/settings.rs", "docs/reference/lanes.md"),
 }

@@ -121,10 +121,12 @@ fn diagnose_others(
         let partition = example.key.as_deref().filter(|name| !name.is_empty());
         let mut diagnosis =
             conclusion.citing(example.ops.iter().copied()).into_diagnosis(anomaly, partition);
-        diagnosis.summary =
-            format!("{} {}", cited_by_line(&example.text, &example.ops), diagnosis.summary)
-                .trim_end()
-                .into();
+        // The sentence about a broken rule stands alone. Others continue the example, and only that
+        // says what a lane saw.
+        if lane.is_some() || !diagnosis.known_cause().is_some_and(Cause::is_rule) {
+            let example = cited_by_line(&example.text, &example.ops);
+            diagnosis.summary = format!("{example} {}", diagnosis.summary).trim_end().into();
+        }
         diagnosis.lane = lane;
         if let (None, Some(check)) = (diagnosis.known_cause(), &example.check) {
             diagnosis.cause.clone_from(check);

@@ -139,7 +139,7 @@ pub(crate) fn fault_event(history: &History, event: &Note) -> Option<OffsetEvent
                 let mut value = *value;
                 // The heal's own description repeats the nodes, or has a step's names for them.
                 let has_nodes =
-                    |it: &&Fault| !it.nodes().is_empty() || it.targets.messages.is_some();
+                    |it: &&Fault| it.targets.listed().is_some() || it.targets.messages.is_some();
                 if let Some(fault) = healed.filter(has_nodes) {
                     value.of = Some(label(fault));
                 }
@@ -166,7 +166,7 @@ fn describe_result(name: &str, value: FaultValue) -> String {
 }
 
 /// Names the client of `op`. The process numbers of imported logs mean nothing to the user.
-fn client(history: &History, op: OpId, role: &str) -> Actor {
+pub(crate) fn client(history: &History, op: OpId, role: &str) -> Actor {
     match history.source.info.client_logs {
         Some(_) => role.into(),
         None => Actor::Process(history.processes[history.op(op).process as usize]),

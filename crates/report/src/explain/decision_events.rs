@@ -1,6 +1,6 @@
 //! Describes the decisions of the controller that a finding cites.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::internal::describe_decision;
 use history::History;
@@ -8,27 +8,41 @@ use history::internal::decision::{DecisionValue, MetadataChange};
 
 use crate::timeline_event::OffsetEvent;
 
+/// Returns the cited decisions, and the one before each cited change of the leader. That has the ISR
+/// and the ELR from which the controller chose.
 pub(super) fn decision_events(
     history: &History,
     partition: &str,
     cited: &BTreeSet<u64>,
 ) -> Vec<OffsetEvent> {
-    let events = history.decisions.iter().filter(|it| cited.contains(&it.index));
-    let described = events.filter_map(|event| {
+    let (mut shown, mut previous) = (BTreeMap::new(), None);
+    for event in &history.decisions {
         let (DecisionValue::Start { changes, .. } | DecisionValue::Batch { changes, .. }) =
             &event.value
         else {
-            return None;
+            continue;
         };
         let state = changes.iter().rev().find_map(|change| match change {
             MetadataChange::Partition(state) if state.key == partition => Some(state),
             _ => None,
         });
+        let before = state.and_then(|it| previous.replace((event, it)));
+        if cited.contains(&event.index) {
+            shown.insert(event.index, (event.time_ns, state));
+            if let Some(((earlier, old), new)) = before.zip(state)
+                && old.topic_id == new.topic_id
+                && old.leader != new.leader
+            {
+                shown.insert(earlier.index, (earlier.time_ns, Some(old)));
+            }
+        }
+    }
+    let described = shown.into_iter().map(|(index, (time_ns, state))| {
         let text = state.map_or_else(
             || format!("commits no change of {partition}"),
             |it| format!("commits {}", describe_decision(it)),
         );
-        Some(OffsetEvent::new(event.index, event.time_ns, "controller", text))
+        OffsetEvent::new(index, time_ns, "controller", text)
     });
     described.collect()
 }

@@ -7,6 +7,7 @@
 //! | `broker_events.rs` | describes imported broker events | yes |
 //! | `decision_events.rs` | describes the cited decisions of the controller | yes |
 //! | `lane_events.rs` | describes the cited events of a lane | yes |
+//! | `other_evidence.rs` | describes the cited events that belong to no record | yes |
 //! | `node_logs.rs` | relevant lines of a run's node logs | reads files |
 //! | `overview.rs` | words the overview of broker files | yes |
 //! | `health.rs` | words its unhealthy periods and unexplained errors | yes |
@@ -14,10 +15,12 @@
 //! | `citation.rs` | cites times and lines | yes |
 //! | `headline.rs` | decides and words its first sentences | yes |
 //! | `limits.rs` | states what its files cannot show | yes |
+//! | `cause_groups.rs` | groups the diagnoses that are listed under one cause | yes |
 //! | `text.rs` | formats explanations for the terminal | yes |
 //! | `screen.rs` | fits the main finding and its symptoms on one screen | yes |
 
 mod broker_events;
+mod cause_groups;
 mod citation;
 mod clients;
 mod decision_events;
@@ -28,6 +31,7 @@ mod limits;
 #[cfg(test)]
 mod log_tests;
 mod node_logs;
+mod other_evidence;
 mod overview;
 mod screen;
 mod subject;
@@ -36,6 +40,7 @@ mod timeline;
 
 use std::fs::File;
 
+pub(crate) use cause_groups::cause_groups;
 use checkers::Validity;
 use checkers::internal::Verdict;
 pub use checkers::internal::diagnosis::{Basis, Diagnosis, diagnose};
@@ -48,8 +53,8 @@ pub use screen::Screenful;
 use serde::Serialize;
 pub(crate) use subject::Subject;
 pub use subject::subjects;
-pub(crate) use text::diagnosis_report;
 pub use text::explanation_report;
+pub(crate) use text::{brief_report, diagnosis_report};
 pub use timeline::Context;
 use timeline::{Entry, timeline};
 use tracing::warn;

@@ -1,18 +1,19 @@
 //! Fits one finding on a screen: its cause, what it lost, and the events that led to it. Every other
 //! cause and anomaly gets a line, or at least its name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use checkers::Validity;
 use checkers::internal::diagnosis::Diagnosis;
 use checkers::internal::diagnosis::anomaly_order::rank;
 use checkers::internal::diagnosis::history_lines::cited_by_line;
-use checkers::internal::{Verdict, clause_of, counted};
+use checkers::internal::{Verdict, clause_of};
 use history::internal::head_if_longer;
 
 use super::Explanation;
-use super::text::{clock, diagnosis_report, statement, timeline_table};
+use super::cause_groups::{CauseGroup, cause_groups};
+use super::text::{brief_report, clock, statement, timeline_table};
 use super::timeline::{Entry, Role};
 use crate::plain_text::{sanitized, wrapped};
 
@@ -42,21 +43,28 @@ impl Screenful<'_> {
     pub fn text(&self, other_lines: usize) -> String {
         let Explanation { subject, timeline, .. } = self.main;
         let events = key_events(timeline, self.started_ns);
-        let text = statement(self.main, &cause_block(&subject.diagnoses))
+        let group = self.main_group();
+        let text = statement(self.main, &group.as_ref().map(brief_report).unwrap_or_default())
             + &timeline_table(subject, &events, timeline.len(), self.started_ns);
         let room = MAX_LINES.saturating_sub(other_lines + text.lines().count());
-        text + &symptom_lines(&self.symptoms(), room)
+        text + &symptom_lines(&self.symptoms(group.as_ref()), room)
     }
 
-    fn symptoms(&self) -> Vec<Symptom> {
+    /// Returns the subject's cause, with the ranges of its ancestors if the screen covers the run.
+    fn main_group(&self) -> Option<CauseGroup<'_>> {
+        let own = cause_groups(&self.main.subject.diagnoses).into_iter().next()?;
+        let all = self.others.map(|(_, diagnoses)| cause_groups(diagnoses)).unwrap_or_default();
+        all.into_iter().find(|it| it.lead == own.lead).or(Some(own))
+    }
+
+    fn symptoms(&self, main: Option<&CauseGroup<'_>>) -> Vec<Symptom> {
         let Some((verdict, diagnoses)) = self.others else { return Vec::new() };
         let subject = &self.main.subject;
-        let is_main =
-            |it: &Diagnosis| subject.diagnoses.first().is_some_and(|main| main.cause == it.cause);
-        let groups = diagnoses.chunk_by(|a, b| a.cause == b.cause);
-        let causes = groups.filter(|it| it[0].is_informative() && !is_main(&it[0])).map(|group| {
-            let more = further_ranges(group).map(|it| format!(", {it}")).unwrap_or_default();
-            Symptom { name: format!("cause {}", group[0].cause), detail: group[0].extent() + &more }
+        let is_main = |it: &Diagnosis| main.is_some_and(|main| main.lead.cause == it.cause);
+        let groups = cause_groups(diagnoses).into_iter();
+        let causes = groups.filter(|it| it.lead.is_informative() && !is_main(it.lead)).map(|it| {
+            let more = it.further_ranges().map(|it| format!(", {it}")).unwrap_or_default();
+            Symptom { name: format!("cause {}", it.lead.cause), detail: it.lead.extent() + &more }
         });
         // The main anomaly gets no line of its own, but other rules may have reported it too.
         let is_other_rule = |it: &&Diagnosis| {
@@ -72,8 +80,9 @@ impl Screenful<'_> {
         let anomalies = anomalies.into_iter().map(|(name, anomaly)| {
             let example = anomaly.examples.first().map(|it| cited_by_line(&it.text, &it.ops));
             // The example of a consequence would only repeat the timeline.
-            let is_consequence =
-                subject.diagnoses.iter().any(|it| it.consequences.contains_key(name));
+            let is_consequence = main.into_iter().flat_map(CauseGroup::members).any(|it| {
+                it.consequences.contains_key(name) || (it.is_informative() && it.anomaly == *name)
+            });
             let clause = clause_of(name).filter(|_| is_consequence).map(str::to_owned);
             Symptom {
                 name: format!("{name} x {}", anomaly.count),
@@ -82,23 +91,6 @@ impl Screenful<'_> {
         });
         causes.chain(rules).chain(anomalies).collect()
     }
-}
-
-/// Formats the first range of a cause, and counts the others.
-fn cause_block(diagnoses: &[Diagnosis]) -> String {
-    let Some(group) = diagnoses.chunk_by(|a, b| a.cause == b.cause).next() else {
-        return String::new();
-    };
-    let first = Diagnosis { consequences: BTreeMap::new(), ..group[0].clone() };
-    let mut text = diagnosis_report(&[first], false);
-    if let Some(more) = further_ranges(group).filter(|_| !text.is_empty()) {
-        let _ = writeln!(text, "    {more}");
-    }
-    text
-}
-
-fn further_ranges(group: &[Diagnosis]) -> Option<String> {
-    (group.len() > 1).then(|| format!("and {}", counted(group.len() as u64 - 1, "more range")))
 }
 
 /// Selects the evidence, and then the faults and changes that are closest to it. A fault's line says
@@ -120,7 +112,7 @@ fn key_events(timeline: &[Entry], started_ns: Option<i64>) -> Vec<Entry> {
             _ if entry.cited => (0, position.min(timeline.len() - position) as u64),
             // A retry with the same response adds nothing.
             Role::Request if !requests.insert(&entry.description) => return None,
-            Role::Request => (1, distance(entry.time_ns)),
+            Role::Request | Role::Replaced => (1, distance(entry.time_ns)),
             Role::Fault { .. } | Role::Change => (2, distance(entry.time_ns)),
             Role::Context => (3, distance(entry.time_ns)),
             Role::Detail => return None,

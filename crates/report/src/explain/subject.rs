@@ -11,6 +11,7 @@ use checkers::internal::{Verdict, is_of_commits};
 use history::{History, Sent};
 use serde::Serialize;
 
+use super::cause_groups::refines;
 use crate::application_events::{id_at, position_of};
 use crate::offset_events::{has_partition, log};
 
@@ -194,7 +195,15 @@ impl Resolver<'_> {
         if let Some(group) = causes.find(|group| group[0].anomaly == *name) {
             return Some(self.of_cause(group));
         }
-        let diagnoses = self.matching(|it| it.consequences.contains_key(name));
+        // One cause can have a diagnosis for each of several anomalies.
+        let own = self.matching(|it| it.anomaly == *name && it.is_informative());
+        if let Some(group) = own.chunk_by(|a, b| a.cause == b.cause).next() {
+            return Some(self.of_cause(group));
+        }
+        let direct = self.matching(|it| it.consequences.contains_key(name));
+        let diagnoses = self.matching(|it| {
+            it.consequences.contains_key(name) || direct.iter().any(|general| refines(it, general))
+        });
         Some(Subject {
             diagnoses,
             anomaly: Some(name.clone()),
@@ -211,7 +220,13 @@ impl Resolver<'_> {
             });
             let named = named.map(|(offset, value)| self.of_record(partition, offset, Some(value)));
             let by_value = || example.values.iter().find_map(|it| self.of_value(partition, *it));
-            let by_offset = || Some(self.of_offset(partition, *example.offsets.first()?));
+            let by_offset = || {
+                let offset = *example.offsets.first()?;
+                let since = example.ops.iter().min();
+                let held = since.and_then(|it| value_by(self.history, partition, offset, *it));
+                let held = held.map(|value| self.of_record(partition, offset, Some(value)));
+                held.or_else(|| Some(self.of_offset(partition, offset)))
+            };
             named.or_else(by_value).or_else(by_offset)
         });
         Subject {
@@ -291,6 +306,16 @@ fn records<'a>(
         let sent = log.sends.iter().filter_map(|sent: &Sent| Some((sent.offset()?, sent.value)));
         sent.chain(log.records.iter().copied())
     })
+}
+
+/// Returns the last record at a reused `offset` that was sent before the event at `index`.
+fn value_by(history: &History, partition: &str, offset: i64, index: u64) -> Option<i64> {
+    let at_offset = records(history, partition).filter(|(other, _)| *other == offset);
+    let values: BTreeSet<i64> = at_offset.map(|(_, value)| value).collect();
+    let sends = log(history, partition).filter(|_| values.len() > 1)?.sends.iter();
+    let sends = sends.filter(|it| values.contains(&it.value));
+    let invoked = sends.map(|it| (u64::from(history.op(it.op).invoked), it.value));
+    invoked.filter(|(invoked, _)| *invoked < index).max().map(|(_, value)| value)
 }
 
 /// Returns the highest offset that clients or samples saw, plus one.

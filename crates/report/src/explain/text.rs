@@ -8,6 +8,7 @@ use checkers::internal::diagnosis::{Basis, Diagnosis};
 use chrono::DateTime;
 
 use super::Explanation;
+use super::cause_groups::{CauseGroup, cause_groups};
 use super::subject::Subject;
 use super::timeline::Entry;
 use crate::plain_text::{sanitized, wrapped};
@@ -18,11 +19,8 @@ const MAX_RANGES: usize = 8;
 /// Formats one block for each cause, with the anomalies that follow from it underneath.
 pub(crate) fn diagnosis_report(diagnoses: &[Diagnosis], all: bool) -> String {
     let mut text = String::new();
-    for group in diagnoses.chunk_by(|a, b| a.cause == b.cause) {
-        let Some((first, others)) = group.split_first().filter(|(it, _)| it.is_informative())
-        else {
-            continue;
-        };
+    for group in cause_groups(diagnoses).iter().filter(|it| it.lead.is_informative()) {
+        let CauseGroup { lead: first, others } = group;
         let basis = if first.basis == Basis::Inferred { " (inferred)" } else { "" };
         let _ = writeln!(text, "\n  cause: {}{basis}", first.cause);
         let mut lines = vec![
@@ -31,13 +29,13 @@ pub(crate) fn diagnosis_report(diagnoses: &[Diagnosis], all: bool) -> String {
             format!("evidence: {}", distinct(&first.sources)),
         ];
         let shown = if all { others.len() } else { others.len().min(MAX_RANGES) };
-        lines.extend(others[..shown].iter().map(|other| format!("also {}", other.extent())));
+        lines.extend(others[..shown].iter().map(|other| group.line_of(other)));
         if shown < others.len() {
             lines.push(format!("and {} more ranges", others.len() - shown));
         }
         // The counts are those of the whole history, to which other causes may have contributed.
         let consequences: BTreeSet<_> =
-            group.iter().flat_map(|it| it.consequences.keys()).collect();
+            group.members().flat_map(|it| it.consequences.keys()).collect();
         if !consequences.is_empty() {
             let names: Vec<_> = consequences.into_iter().map(String::as_str).collect();
             lines.push(format!("consequences: {}", names.join(", ")));
@@ -45,6 +43,16 @@ pub(crate) fn diagnosis_report(diagnoses: &[Diagnosis], all: bool) -> String {
         for line in lines {
             let _ = writeln!(text, "{}", wrapped(&line, 4));
         }
+    }
+    text
+}
+
+/// Formats the first range of a cause, and counts the others.
+pub(crate) fn brief_report(group: &CauseGroup<'_>) -> String {
+    let (lead, lines) = group.abridged();
+    let mut text = diagnosis_report(&[lead], false);
+    for line in lines.iter().filter(|_| group.lead.is_informative()) {
+        let _ = writeln!(text, "{}", wrapped(line, 4));
     }
     text
 }

@@ -5,17 +5,18 @@ use std::ops::RangeInclusive;
 use std::path::Path;
 
 use checkers::internal::diagnosis::history_lines::source_of;
-use checkers::internal::diagnosis::{Basis, Diagnosis, bears_on, events_of, node_list, probes_of};
+use checkers::internal::diagnosis::{Basis, Diagnosis, bears_on, events_of, probes_of};
 use checkers::internal::{Verdict, is_of_commits};
 use checkers::{FaultWindow, times_of};
 use history::source::Origin;
-use history::{CommitPhase, FetchValue, History};
+use history::{CommitPhase, History};
 use rig::internal::run::input::Input;
 use rig::internal::run::store::RunDir;
 use serde::Serialize;
 
 use super::decision_events::decision_events;
 use super::lane_events::lane_events;
+use super::other_evidence::other_evidence;
 use super::subject::Subject;
 use super::{broker_events, node_logs};
 use crate::application_events::{Selection, application_events};
@@ -91,6 +92,8 @@ pub(super) enum Role {
     Change,
     /// It decides what a cited request of a lane means.
     Request,
+    /// It is the controller's state that a cited election replaced.
+    Replaced,
     /// It is a later change, or concerns the subject's record.
     Context,
     Detail,
@@ -170,7 +173,7 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
         }
     }
 
-    let all = other_evidence(history, &cited).chain(events);
+    let all = other_evidence(history, partition, diagnosis, &cited).into_iter().chain(events);
     let by_index: BTreeMap<u64, OffsetEvent> = all.map(|it| (it.line - 1, it)).collect();
     let decisive_event = diagnosis.map(Diagnosis::decisive_event).or(cited.last().copied());
     let causes = Causes { history, decisive_event: decisive_event.unwrap_or(u64::MAX), changes };
@@ -192,30 +195,6 @@ pub(super) fn timeline(context: &Context, subject: &Subject) -> Vec<Entry> {
     }
     entries.sort_by_key(|entry| entry.time_ns);
     entries
-}
-
-/// Returns an event for each cited `AlterPartition` request, raw fetch and wait, which belong to no
-/// record.
-fn other_evidence(history: &History, cited: &BTreeSet<u64>) -> impl Iterator<Item = OffsetEvent> {
-    let changes = history.isr_changes.iter().filter(|it| cited.contains(&it.index)).map(|it| {
-        let isr: Vec<_> = it.value.isr.iter().map(|(id, _)| *id).collect();
-        let (isr, change) = (node_list(&isr), &it.value);
-        let text = format!("asks {} for the ISR {isr}: {}", change.controller, change.answer);
-        OffsetEvent::new(it.index, it.time_ns, &change.by, text)
-    });
-    let waits = history.waits.iter().filter(|it| cited.contains(&it.index)).map(|it| {
-        let subject = it.value.step.as_ref().unwrap_or(&it.value.check);
-        OffsetEvent::new(it.index, it.time_ns, "observer", format!("stops waiting for `{subject}`"))
-    });
-    let fetches = history.fetches.iter().filter(|it| cited.contains(&it.index)).map(|it| {
-        let FetchValue { node, leader_epoch, from, high_watermark, .. } = &it.value;
-        let text = format!(
-            "answers a fetch from offset {from} in epoch {leader_epoch}: high watermark \
-             {high_watermark}"
-        );
-        OffsetEvent::new(it.index, it.answered_ns, node, text)
-    });
-    changes.chain(fetches).chain(waits)
 }
 
 /// Returns the cited commits of a group, and the cited fetches of its offsets.
@@ -263,8 +242,14 @@ impl Causes<'_> {
         let others = events.keys().filter(|index| !of_nemesis.contains(index)).map(|index| {
             let is_cause = changes.contains(index) && index <= decisive_event;
             let is_request = history.lanes.binary_search_by_key(index, |it| it.index).is_ok();
-            let role = if is_cause { Role::Change } else { Role::Context };
-            (*index, if is_request { Role::Request } else { role })
+            let is_decision = history.decisions.binary_search_by_key(index, |it| it.index).is_ok();
+            let role = match (is_request, is_decision, is_cause) {
+                (true, ..) => Role::Request,
+                (_, true, _) => Role::Replaced,
+                (.., true) => Role::Change,
+                _ => Role::Context,
+            };
+            (*index, role)
         });
         let probes = probes_of(history, partition);
         let faults = history.all_faults().possible().filter_map(|fault| {

@@ -1,17 +1,17 @@
 //! Summarizes an invalid verdict in a limited number of lines: its main cause, and that cause's first
 //! consequence. Every other cause and anomaly is still named.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
+use checkers::internal::Verdict;
 use checkers::internal::diagnosis::Cause;
 use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::{Verdict, counted};
 use checkers::{Anomaly, Example, SHORTAGE, Validity};
 
 use super::rows::{list_row, row};
 use super::{example_line, headline, known_issues};
-use crate::explain::{Diagnosis, diagnosis_report};
+use crate::explain::{Diagnosis, brief_report, cause_groups};
 use crate::plain_text::{wrapped, wrapped_with_log};
 use crate::verdict_summary::summary_rows;
 
@@ -30,14 +30,10 @@ pub(super) fn invalid_summary(
         let reason = verdict.with_lines(reason);
         let _ = writeln!(text, "{}", wrapped(&format!("{SHORTAGE}: {reason}"), 2));
     }
-    let causes = diagnoses.chunk_by(|a, b| a.cause == b.cause);
-    let causes: Vec<&[Diagnosis]> = causes.filter(|it| it[0].is_informative()).collect();
-    let (cause, ranges) = causes.first().map(|group| (&group[0], group.len())).unzip();
-    let main = cause.map(|it| Diagnosis { consequences: BTreeMap::new(), ..it.clone() });
-    let mut of_cause = diagnosis_report(main.as_slice(), false);
-    if let Some(ranges @ 2..) = ranges {
-        let _ = writeln!(of_cause, "    and {}", counted(ranges as u64 - 1, "more range"));
-    }
+    let mut causes = cause_groups(diagnoses);
+    causes.retain(|it| it.lead.is_informative());
+    let cause = causes.first().map(|it| it.lead);
+    let of_cause = causes.first().map(brief_report).unwrap_or_default();
     let mut anomalies: Vec<_> = verdict.anomalies.iter().collect();
     anomalies.sort_by_key(|(name, it)| rank(name, it));
     // The headline names the most severe class, so an anomaly of that class comes first.
@@ -52,8 +48,8 @@ pub(super) fn invalid_summary(
     text.extend(if leading.is_some() { [of_cause, other] } else { [other, of_cause] });
     text.push('\n');
     let mut named = BTreeSet::new();
-    let others = causes.iter().filter(|it| named.insert(&it[0].cause)).skip(1);
-    text += &list_row("other causes", others.map(|it| it[0].cause.clone()));
+    let others = causes.iter().filter(|it| named.insert(&it.lead.cause)).skip(1);
+    text += &list_row("other causes", others.map(|it| it.lead.cause.clone()));
     for (label, valid) in [
         ("anomalies", Validity::False),
         ("inconclusive", Validity::Unknown),
