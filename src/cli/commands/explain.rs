@@ -25,22 +25,32 @@ use crate::cli::{ExplainArgs, Format, GivenFlag, campaigns, given_flags};
 
 const NO_VERDICT: &str = "do not show which writes were acknowledged";
 
-/// An element of the JSON output. The first one carries the overview.
+/// An element of the JSON output. The first one carries the overview and the known issues.
 #[derive(Serialize)]
 struct Entry {
     #[serde(skip_serializing_if = "Option::is_none")]
     overview: Option<Overview>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    known_issues: Vec<String>,
     #[serde(flatten)]
     explanation: Explanation,
 }
 
-fn entries(mut explanations: Vec<Explanation>, mut overview: Option<Overview>) -> Vec<Entry> {
+fn entries(
+    mut explanations: Vec<Explanation>,
+    mut overview: Option<Overview>,
+    mut known: Vec<String>,
+) -> Vec<Entry> {
     if overview.is_some() && explanations.is_empty() {
         explanations.push(Explanation::default());
     }
     explanations
         .into_iter()
-        .map(|explanation| Entry { overview: overview.take(), explanation })
+        .map(|explanation| Entry {
+            overview: overview.take(),
+            known_issues: std::mem::take(&mut known),
+            explanation,
+        })
         .collect()
 }
 
@@ -139,7 +149,7 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
         && selector.is_none()
     {
         return match args.format {
-            Format::Json => print_json(&entries(Vec::new(), None)),
+            Format::Json => print_json(&entries(Vec::new(), None, Vec::new())),
             Format::Human => print(&format!("Nothing to explain: {reason}.")),
         }
         .map(|()| Exit::Valid);
@@ -176,7 +186,7 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
         subjects.into_iter().map(|it| explain::explain(&context, it)).collect();
     let overview = if selector.is_none() { overview_of(&input, Some(&diagnoses))? } else { None };
     if args.format == Format::Json {
-        print_json(&entries(explanations, overview))?;
+        print_json(&entries(explanations, overview, notices_of(&input)))?;
     } else {
         let (head, mut tail) = frame(&input, overview.as_ref());
         let started_ns = history.source.info.started_ns;

@@ -33,19 +33,21 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
         let run_dir = input.run_dir.as_ref().map(RunDir::path);
         let diagnoses =
             if is_quiet { Vec::new() } else { diagnose_with_configs(&history, &verdict, run_dir) };
+        let known = if is_quiet { Vec::new() } else { notices(&history, &verdict, run_dir) };
         let name = if inputs.len() > 1 { format!("{}: ", input.name) } else { String::new() };
         if is_quiet {
             print(&format!("{name}{}", verdict.valid))?;
         } else if args.format == Format::Human {
-            let known = notices(&history, &verdict, run_dir);
             let report =
                 verdict_report(&verdict, &diagnoses, &known, Shown::FirstOf("--format json"));
             print(&format!("{name}{}{report}", inputs_report(&history.source.info)))?;
         }
-        verdicts.push((verdict, diagnoses));
+        verdicts.push((verdict, diagnoses, known));
     }
-    let results: Vec<_> =
-        verdicts.iter().map(|(verdict, diagnoses)| Diagnosed { diagnoses, verdict }).collect();
+    let results: Vec<_> = verdicts
+        .iter()
+        .map(|(verdict, diagnoses, known_issues)| Diagnosed { diagnoses, known_issues, verdict })
+        .collect();
     match (args.format, results.as_slice()) {
         (Format::Json, [only]) => print_json(only)?,
         (Format::Json, all) => {
@@ -55,7 +57,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
         }
         (Format::Human, _) => {}
     }
-    let worst = verdicts.iter().map(|(verdict, _)| verdict.valid).max();
+    let worst = verdicts.iter().map(|(verdict, ..)| verdict.valid).max();
     Ok(worst.unwrap_or(Validity::Unknown).into())
 }
 

@@ -152,11 +152,16 @@ pub(super) fn show(args: &ShowArgs) -> Result<Exit, Failure> {
     let Input { path, history, verdict, .. } = &input;
     let diagnoses = diagnose(history, verdict);
     let shown = if args.all { Shown::All } else { Shown::FirstOf("add --all") };
+    let known = notices_of(&input);
     match args.format {
-        Format::Human => print(&verdict_report(verdict, &diagnoses, &notices_of(&input), shown))?,
-        Format::Json => print_json(
-            &json!({ "path": path, "test": null, "verdict": verdict, "diagnoses": diagnoses }),
-        )?,
+        Format::Human => print(&verdict_report(verdict, &diagnoses, &known, shown))?,
+        Format::Json => print_json(&json!({
+            "path": path,
+            "test": null,
+            "verdict": verdict,
+            "diagnoses": diagnoses,
+            "known_issues": known,
+        }))?,
     }
     Ok(Exit::Valid)
 }
@@ -180,17 +185,20 @@ fn show_campaign(campaign: &CampaignDir, args: &ShowArgs) -> Result<Exit, Failur
 fn show_run(run: &RunDir, args: &ShowArgs) -> Result<Exit, Failure> {
     let test = run.read_test().map_err(bad_data)?;
     let verdict = run.read_verdict().map_err(bad_data)?;
+    let known = verdict.as_ref().map(|it| notices_of_run(run, it)).unwrap_or_default();
     if args.format == Format::Json {
         let diagnoses = verdict.as_ref().map(|it| diagnose_run(run, it)).unwrap_or_default();
-        print_json(
-            &json!({ "path": run.path(), "test": test, "verdict": verdict, "diagnoses": diagnoses }),
-        )?;
+        print_json(&json!({
+            "path": run.path(),
+            "test": test,
+            "verdict": verdict,
+            "diagnoses": diagnoses,
+            "known_issues": known,
+        }))?;
         return Ok(Exit::Valid);
     }
     match verdict {
-        Some(verdict) => {
-            print(&run_report(run, &test, &verdict, &notices_of_run(run, &verdict), args.all))?;
-        }
+        Some(verdict) => print(&run_report(run, &test, &verdict, &known, args.all))?,
         None => print(&format!(
             "{}: started {}, seed {}; the run has no verdict\nto check its partial history: highwater check {0}",
             run.path().display(),

@@ -299,6 +299,7 @@ fn conclude(
     match options.output.format {
         Format::Json => super::stored::print_json(&Diagnosed {
             diagnoses: &diagnose_run(run_dir, verdict),
+            known_issues: &known,
             verdict,
         })?,
         Format::Human if options.output.quiet => console.print(&format!("{}", verdict.valid))?,

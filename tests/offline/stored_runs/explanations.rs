@@ -108,3 +108,16 @@ fn summary_of_a_broken_rule_starts_with_that_rule() {
     let summary = verdict["diagnoses"][0]["summary"].as_str().unwrap();
     assert!(summary.starts_with("Leader n2 advanced its high watermark past"), "{summary}");
 }
+
+#[test]
+fn json_names_the_known_issue_and_the_guarantee_that_a_lane_found_broken() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = known_issue("delayed-end-txn-in-a-lane", &directory);
+    let [checked, shown, explained] = ["check", "show", "explain"].map(|it| json_of(it, &path));
+    for output in [&checked, &shown, &explained[0]] {
+        let issues: Vec<_> = items(&output["known_issues"]).filter_map(Value::as_str).collect();
+        assert!(matches!(issues[..], [it] if it.starts_with("transaction.delayed-end-txn also")));
+    }
+    assert_eq!(checked["visibility"]["valid"], false);
+    assert_eq!(checked["visibility"]["anomalies"][0], "G1a");
+}

@@ -66,6 +66,9 @@ pub use crate::unsafe_configs::{config_citation, diagnose_with_configs};
 pub struct Diagnosed<'a> {
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
     pub diagnoses: &'a [Diagnosis],
+    /// A sentence on each finding that also occurs on stock Kafka.
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    pub known_issues: &'a [String],
     #[serde(flatten)]
     pub verdict: &'a Verdict,
 }
