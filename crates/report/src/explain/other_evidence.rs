@@ -50,11 +50,11 @@ fn message(logged: &NodeLogValue) -> String {
 /// Returns the configs that `diagnosis` states. One event has all that the brokers reported.
 fn reported_configs(history: &History, diagnosis: &Diagnosis) -> Option<OffsetEvent> {
     let stated = diagnosis.facts.iter().filter_map(|fact| match &fact.statement {
-        Statement::Config(config) => Some(config.to_string()),
+        Statement::Config(config) => Some(format!("{}={}", config.name, config.value)),
         _ => None,
     });
     let event = history.reported_configs.iter().find(|it| diagnosis.events.contains(&it.index))?;
-    let text = stated.collect::<Vec<_>>().join("; ");
+    let text = format!("brokers report {}", stated.collect::<Vec<_>>().join(", "));
     Some(OffsetEvent::new(event.index, event.time_ns, "observer", text))
 }
 
