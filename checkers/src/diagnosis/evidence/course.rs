@@ -80,8 +80,10 @@ impl<'t> Course<'t> {
                 others.next().is_none()
                     && timeline.knows(begun.map_or(0, |it| it.epoch)..=written.epoch)
             };
-            // The divergence itself is the better diagnosis if no write is lost.
-            let is_reported = loss.anomaly == "lost-write" || dropped.start() <= offset;
+            // The divergence itself is the better diagnosis if no write is lost, unless the leader
+            // never had a chance to truncate.
+            let is_reported =
+                loss.anomaly == "lost-write" || dropped.start() <= offset || by.is_unclean();
             return if is_reported { Self::Dropped(dropped) } else { Self::Unknown };
         }
         let last = timeline.terms.last().and_then(|it| it.leader.as_deref());

@@ -1,16 +1,19 @@
 //! Finds the elections that dropped committed records, whether or not a client missed one.
 //!
-//! A leader epoch *cuts* a partition if it starts below the high watermark of an earlier leader.
+//! A leader epoch *cuts* a partition if it starts below the high watermark of an earlier leader, or
+//! if an unclean election gave it to a replica that has other records below its start.
 //! That needs no client, so it also applies to internal topics and to lanes.
 
 use super::losses::Loss;
-use super::timeline::Timeline;
+use super::timeline::{Term, Timeline};
 use crate::model::timeline::Source;
 
 /// Returns the records that each cut dropped. Clients call the partition of `timeline` `partition`.
 pub(in crate::diagnosis) fn cuts<'a>(partition: &'a str, timeline: &Timeline<'_>) -> Vec<Loss<'a>> {
     let (probes, mut previous, mut cuts) = (&timeline.log.probes, i32::MIN, Vec::new());
-    for (epoch, start) in timeline.terms.iter().filter_map(|it| Some((it.epoch, it.start?))) {
+    for term in &timeline.terms {
+        let (epoch, Some(start)) = (term.epoch, term.start) else { continue };
+        let start = replaced_from(timeline, term, previous).map_or(start, |it| it.min(start));
         let committed = timeline.claims.iter().filter(|it| {
             matches!(it.source, Source::Replica(own) if own.leads && (previous..epoch).contains(&own.epoch) && own.high_watermark > start)
         });
@@ -36,4 +39,21 @@ pub(in crate::diagnosis) fn cuts<'a>(partition: &'a str, timeline: &Timeline<'_>
         previous = epoch;
     }
     cuts
+}
+
+/// Returns the start of the first epoch from `since` on that has committed a record, and that the
+/// uncleanly elected leader of `term` never followed.
+fn replaced_from(timeline: &Timeline<'_>, term: &Term<'_>, since: i32) -> Option<i64> {
+    let followed = term.epochs.iter().rfind(|it| it.0 < term.epoch);
+    let (followed, _) = followed.filter(|_| term.is_unclean() && !timeline.is_compacted)?;
+    let missed = timeline.after(*followed).iter().take_while(|it| it.epoch < term.epoch);
+    missed.filter(|it| it.epoch >= since).find_map(|missed| {
+        let start = missed.start?;
+        let mut claims = timeline.claims.iter();
+        claims
+            .any(|it| {
+                matches!(it.source, Source::Replica(own) if own.leads && own.epoch == missed.epoch && own.high_watermark > start)
+            })
+            .then_some(start)
+    })
 }

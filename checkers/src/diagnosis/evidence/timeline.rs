@@ -24,7 +24,7 @@ use crate::diagnosis::finding::facts::{Fact, Statement};
 use crate::model::compaction::may_rewrite;
 use crate::model::decisions::Decisions;
 use crate::model::decisions::partition::PartitionRecord;
-use crate::model::decisions::state::State;
+use crate::model::decisions::state::{Election, ElectionKind, State};
 use crate::model::downtime::Downtime;
 use crate::model::replicas::{MAX_LOG_DELAY_NS, ReplicatedLog, replicated_logs};
 use crate::model::timeline::{Claim, Timelines};
@@ -101,6 +101,15 @@ pub(in crate::diagnosis) struct Term<'a> {
     pub(in crate::diagnosis) decided: Option<(&'a State<'a>, &'a State<'a>)>,
     /// The event that shows `start`.
     pub(in crate::diagnosis) evidence: Option<u64>,
+}
+
+impl Term<'_> {
+    /// Returns true if the controller's record shows that an unclean election began it.
+    pub(in crate::diagnosis) fn is_unclean(&self) -> bool {
+        let election =
+            self.decided.and_then(|(before, after)| Election::between(before.value, after));
+        election.is_some_and(|it| it.kind == ElectionKind::Unclean)
+    }
 }
 
 pub(in crate::diagnosis) struct Timeline<'a> {

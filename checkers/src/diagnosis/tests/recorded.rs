@@ -35,6 +35,7 @@ const TRUTH: &[(&str, &str, &str)] = &[
     ("kafka-joins-isr-before-epoch-start", "isr.joined-without-records", "n2"),
     ("kafka-moved-away-and-back", "elr.reassigned-replica-elected", ""),
     ("unclean-without-decisions", "unclean-election", ""),
+    ("unclean-with-an-older-copy", "unclean-election", ""),
     ("emptied-before-any-sample", "isr.member-lost-records", "n1"),
 ];
 
