@@ -114,6 +114,7 @@ fn main() {
     .chain(log_phrases::trials())
     .chain(kafka_builds::trials())
     .chain(kafka_findings::trials())
+    .chain(findings_of_nights())
     .chain(kafka_home::trials())
     .chain(ledger::trials())
     .chain(librdkafka::trials())
@@ -317,6 +318,26 @@ fn system_directories() -> Vec<Trial> {
     ]
 }
 
+fn findings_of_nights() -> Vec<Trial> {
+    vec![
+        trial(
+            "findings::defect_is_new_ongoing_bisected_and_fixed",
+            &[Namespaces],
+            findings::defect_is_new_ongoing_bisected_and_fixed,
+        ),
+        trial(
+            "findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed",
+            &[Namespaces, Chromium, OneCore],
+            findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed,
+        ),
+        trial(
+            "fork_workflow::finding_is_explained_bisected_and_accepted_from_its_artifact",
+            &[Namespaces, Need::Git, OneCore],
+            fork_workflow::finding_is_explained_bisected_and_accepted_from_its_artifact,
+        ),
+    ]
+}
+
 fn others() -> Vec<Trial> {
     let here = [Namespaces];
     vec![
@@ -351,21 +372,6 @@ fn others() -> Vec<Trial> {
             "hunt::recurring_finding_is_confirmed_and_kept_compressed",
             &[Namespaces, OneCore],
             hunt::recurring_finding_is_confirmed_and_kept_compressed,
-        ),
-        trial(
-            "findings::defect_is_new_ongoing_bisected_and_fixed",
-            &[Namespaces],
-            findings::defect_is_new_ongoing_bisected_and_fixed,
-        ),
-        trial(
-            "findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed",
-            &[Namespaces, Chromium, OneCore],
-            findings::defect_of_the_baseline_passes_until_the_baseline_is_fixed,
-        ),
-        trial(
-            "fork_workflow::finding_is_explained_bisected_and_accepted_from_its_artifact",
-            &[Namespaces, Need::Git, OneCore],
-            fork_workflow::finding_is_explained_bisected_and_accepted_from_its_artifact,
         ),
         trial(
             "nights::killed_nightly_resumes",

@@ -173,7 +173,8 @@ mod tests {
     use checkers::GapOrigin;
 
     use super::*;
-    use crate::result::fixtures::{record, undecided};
+    use crate::result::Execution;
+    use crate::result::fixtures::{execution, record, record_of, undecided};
 
     #[test]
     fn rate_is_taken_from_stored_bisections_of_the_same_subject() {
@@ -189,9 +190,10 @@ mod tests {
     fn only_a_valid_attempt_counts_as_passed() {
         let subject = Subject::find(Path::new("none"), "flipped-bit", None).unwrap();
         let mut trial = Trial::default();
-        for run in [record(&[]), record(&["stuck-hw"]), undecided(GapOrigin::Host)] {
+        let missed = record_of(Execution { missed_expectation: true, ..execution(Vec::new()) });
+        for run in [record(&[]), record(&["stuck-hw"]), undecided(GapOrigin::Host), missed] {
             count(&mut trial, &subject.target, &run);
         }
-        assert_eq!((trial.reproduced, trial.passed, trial.inconclusive), (0, 1, 2));
+        assert_eq!((trial.reproduced, trial.passed, trial.inconclusive), (0, 1, 3));
     }
 }

@@ -16,11 +16,12 @@ pub(crate) enum Attempt {
 
 impl Attempt {
     /// An invalid verdict does not make an attempt conclusive: a cluster that never came back has not
-    /// shown whether it lost writes.
+    /// shown whether it lost writes. Neither has a scenario that did not provoke what it expects.
     pub(crate) fn of(record: &RunRecord, shows_defect: bool) -> Self {
+        let run = &record.evidence.run;
         if shows_defect {
             Self::Reproduced
-        } else if record.interrupted || record.evidence.run.ending != Ending::Complete {
+        } else if record.interrupted || run.ending != Ending::Complete || run.missed_expectation {
             Self::Inconclusive
         } else if record.has_findings() {
             Self::OtherViolation
