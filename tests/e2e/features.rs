@@ -64,6 +64,11 @@ fn shrink() {
     let small = fs::read_to_string(&file).expect("a scenario");
     assert!(small.contains("replace-disk") && !small.contains("pause"), "{small}");
     assert_eq!(run(&dir, &["scenario", "run", &file], 0)[0]["outcome"], "as-expected");
+
+    let (results, test) = (dir.path().display().to_string(), format!("{file}.test"));
+    let flags = ["--budget=1ms", "--results", &results, "-o", &file, "--regression-test", &test];
+    let text = output_text(&highwater(&[&["shrink", &failed][..], &flags].concat()));
+    assert!(text.contains("small.toml.test was not written"), "{text}");
 }
 
 fn other_default() {

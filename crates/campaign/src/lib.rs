@@ -86,7 +86,7 @@ pub mod internal {
     pub mod replay {
         pub use crate::replay::{
             Attempts, ClusterTrials, Criteria, Hypothesis, Minimized, Parameter, Recording,
-            Summary, Tally, Trials, commented, headline, infer, minimize, override_acks,
+            Summary, Tally, Trials, Undecided, commented, headline, infer, minimize, override_acks,
             recorded_steps, suspected_episodes, title, to_scenario,
         };
         pub use crate::result::Target;

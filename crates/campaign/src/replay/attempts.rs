@@ -7,6 +7,7 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use checkers::GapOrigin;
 use checkers::internal::diagnosis::{DefectId, Identified};
 use history::History;
 use rig::internal::plan::Plan;
@@ -68,13 +69,16 @@ pub struct Results {
     /// The number of attempts with findings other than the target, keyed by those findings.
     pub other_findings: BTreeMap<String, u32>,
     pub(super) runs: Vec<(Attempt, RunDir)>,
+    /// The inconclusive attempts that their own steps explain, such as a wait that cannot succeed.
+    pub(super) untestable: u32,
 }
 
-/// When attempts are killed.
+/// When attempts are killed, besides their own hang timeout.
+///
+/// No limit may derive from the duration of other attempts: that depends on how many run at once,
+/// and on the host's load.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Limits {
-    /// An attempt that takes longer is inconclusive.
-    pub(super) each: Option<Duration>,
     /// An attempt that has not ended by then is not counted.
     pub(super) deadline: Option<Instant>,
 }
@@ -84,7 +88,7 @@ impl Limits {
         self.deadline.map(|it| it.saturating_duration_since(Instant::now()))
     }
 
-    fn has_expired(self) -> bool {
+    pub(super) fn has_expired(self) -> bool {
         self.time_left() == Some(Duration::ZERO)
     }
 }
@@ -133,8 +137,7 @@ impl Attempts<'_> {
         let jobs = attempts.into_iter().filter(|((index, _), ..)| is_due(*index));
         let jobs = jobs.map(|(tag, plan, dir)| {
             let mut job = plan_job(plan, dir.join(tag.1.to_string()))?;
-            let limit = limits.each.into_iter().chain(limits.time_left()).min();
-            let limit = limit.filter(|it| *it < job.timeout.wall_time());
+            let limit = limits.time_left().filter(|it| *it < job.timeout.wall_time());
             job.timeout = limit.map_or(job.timeout, Timeout::Budget);
             Ok((tag, job))
         });
@@ -164,9 +167,11 @@ impl Attempts<'_> {
     /// Adds a run to `results`, and returns how it counted and its cause id.
     fn count(&self, record: &RunRecord, results: &mut Results) -> (Attempt, Option<String>) {
         let (run, mut found) = (store::newest(&record.dir), Reproduction::default());
+        let is_unreadable;
         let is_reproduced = if let Some(outage) = self.target.outage() {
-            let history = run.and_then(|run| History::read(File::open(run.history()).ok()?).ok());
-            let is_shown = history.is_some_and(|it| shows(&it, outage));
+            let history = run.map(|run| History::read(File::open(run.history()).ok()?).ok());
+            is_unreadable = matches!(history, Some(None));
+            let is_shown = history.flatten().is_some_and(|it| shows(&it, outage));
             if is_shown && record.has_findings() {
                 *results.other_findings.entry(labels(&record.assessment.findings)).or_default() +=
                     1;
@@ -174,7 +179,9 @@ impl Attempts<'_> {
             found.causes.extend(self.target.defects.iter().filter(|_| is_shown).cloned());
             is_shown
         } else {
-            let mut findings = run.and_then(|run| all_findings(&run).ok()).unwrap_or_default();
+            let findings = run.map(|run| all_findings(&run).ok());
+            is_unreadable = matches!(findings, Some(None));
+            let mut findings = findings.flatten().unwrap_or_default();
             let is_shown = self.target.is_shown_in(&findings);
             findings.retain(|it| self.target.anomalies.contains(&it.anomaly));
             for finding in &findings {
@@ -186,7 +193,8 @@ impl Attempts<'_> {
         };
         let cause = found.causes.first().map(ToString::to_string);
         let tally = &mut results.tally;
-        let attempt = Attempt::of(record, is_reproduced);
+        let attempt =
+            if is_unreadable { Attempt::Inconclusive } else { Attempt::of(record, is_reproduced) };
         results.runs.extend(store::newest(&record.dir).map(|run| (attempt, run)));
         match attempt {
             Attempt::Reproduced => {
@@ -206,6 +214,7 @@ impl Attempts<'_> {
                 }
                 if attempt == Attempt::Inconclusive {
                     tally.inconclusive += 1;
+                    results.untestable += u32::from(is_untestable(record));
                     return (attempt, cause);
                 }
             }
@@ -215,10 +224,14 @@ impl Attempts<'_> {
     }
 }
 
+/// Returns true if only the run's own steps and configs kept it from a verdict.
+fn is_untestable(record: &RunRecord) -> bool {
+    let gaps = &record.evidence.run.gaps;
+    !record.interrupted && !gaps.is_empty() && gaps.iter().all(|it| it.origin == GapOrigin::Test)
+}
+
 #[cfg(test)]
 mod tests {
-    use checkers::GapOrigin;
-
     use super::*;
     use crate::result::fixtures::{execution, record_of, violations, with_gap};
 
@@ -237,6 +250,29 @@ mod tests {
             );
             assert_eq!(results.other_findings["node-crash"], 1);
         }
+    }
+
+    #[tokio::test]
+    async fn attempt_whose_run_cannot_be_read_has_no_verdict() {
+        let dir = tempfile::tempdir().unwrap();
+        let run = RunDir::create(dir.path(), "run").unwrap();
+        std::fs::write(run.path().join("test.json"), "{").unwrap();
+        let record = RunRecord { dir: dir.path().into(), ..record_of(execution(Vec::new())) };
+        let outage = vec![DefectId::parse("partition.offline")];
+        let of_outage = Target { anomalies: Vec::new(), defects: outage };
+        for target in &[Target::of_anomalies(vec!["lost-write".into()]), of_outage] {
+            let attempts = Attempts { target, jobs: 1, interrupts: &Interrupts::watch().unwrap() };
+            let mut results = Results::default();
+            attempts.count(&record, &mut results);
+            assert_eq!(results.tally, Tally { inconclusive: 1, ..Tally::default() }, "{target}");
+        }
+    }
+
+    #[test]
+    fn gap_that_the_host_may_have_caused_does_not_make_a_candidate_untestable() {
+        let of_test = with_gap(execution(Vec::new()), "steps", GapOrigin::Test);
+        assert!(is_untestable(&record_of(of_test.clone())));
+        assert!(!is_untestable(&record_of(with_gap(of_test, "host", GapOrigin::Host))));
     }
 
     #[test]

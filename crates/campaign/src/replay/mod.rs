@@ -53,7 +53,7 @@ pub use hypothesis::Hypothesis;
 pub use infer::{Parameter, infer};
 pub use recorded::{recorded_steps, suspected_episodes};
 pub use regression::title;
-pub use search::{Criteria, Minimized, minimize};
+pub use search::{Criteria, Minimized, Undecided, minimize};
 pub use shrink::ClusterTrials;
 pub use starts::Recording;
 pub use summary::{Summary, headline};

@@ -34,6 +34,7 @@ pub(super) fn requiring(mut steps: Vec<Step>, satisfied: &Satisfied) -> Vec<Step
 }
 
 /// The steps of a reproduction, with a wait for the effect of each rule for messages.
+#[derive(Clone)]
 pub(super) struct Draft(Vec<(Step, Origin)>);
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -93,6 +94,24 @@ impl Draft {
             (origin == Origin::Reduced || is_reached).then_some(Step { may_fail, ..step })
         });
         folded(&steps.collect::<Vec<_>>())
+    }
+
+    /// Like [`Self::finish`], but omits added waits, last first, while the test exceeds `max_steps`.
+    pub(super) fn finish_within(
+        self,
+        mut satisfied: Option<Satisfied>,
+        max_steps: usize,
+    ) -> Vec<Step> {
+        let mut added = (1..).zip(&self.0).filter(|it| it.1.1 == Origin::Added).collect::<Vec<_>>();
+        loop {
+            let test = self.clone().finish(satisfied.as_ref());
+            match (added.pop(), &mut satisfied) {
+                (Some((number, _)), Some(satisfied)) if test.len() > max_steps => {
+                    satisfied.remove(&number);
+                }
+                _ => return test,
+            }
+        }
     }
 }
 

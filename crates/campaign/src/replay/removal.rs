@@ -4,7 +4,8 @@
 //! (Wang et al., ESEC/FSE 2021). Every step has a probability of being needed. A candidate lacks the
 //! least likely steps, and as many as maximize the expected number of removals. If it does not
 //! reproduce, their probabilities rise by Bayes' rule. A step that failed alone is needed, and no
-//! later candidate contains one that failed.
+//! later candidate contains one that failed. A candidate without a verdict proves nothing, so its
+//! steps are tried one by one.
 //!
 //! Several disjoint candidates can run at once. Only one is adopted, because one step may substitute
 //! for another. The steps of the others that reproduced become the least likely.
@@ -19,12 +20,16 @@ use nemesis::internal::{Action, Condition, Program, Step};
 use nemesis::{HealTarget, Selector};
 use rig::internal::scenario::selectors_of;
 
+use super::trial::Decision;
+
 type Positions = BTreeSet<usize>;
 
 /// Allows for rounding in a probability of one.
 const NEEDED: f64 = 0.999;
 /// The probability of a step that another candidate did without.
 const UNLIKELY: f64 = 0.02;
+/// A probability at which a step is tried alone.
+const DOUBTFUL: f64 = 0.6;
 
 /// Returns true if a step injects a fault or reassigns a partition.
 pub(super) fn is_fault(step: &Step) -> bool {
@@ -124,6 +129,7 @@ pub(super) struct Removal {
     probabilities: Vec<f64>,
     removed: Positions,
     failed: Vec<Positions>,
+    undecided: Vec<Positions>,
 }
 
 /// Steps to remove, besides those that are gone already.
@@ -132,7 +138,13 @@ pub(super) struct Candidate(Positions);
 impl Removal {
     pub(super) fn new(steps: Vec<Step>) -> Self {
         let probabilities = steps.iter().map(prior).collect();
-        Self { steps, probabilities, removed: Positions::new(), failed: Vec::new() }
+        Self {
+            steps,
+            probabilities,
+            removed: Positions::new(),
+            failed: Vec::new(),
+            undecided: Vec::new(),
+        }
     }
 
     /// Keeps the steps at `positions`, without trying them.
@@ -177,7 +189,8 @@ impl Removal {
             let more = self.removed.iter().chain(&chosen).copied().chain([position]).collect();
             let more = &with_dependents(&self.steps, more) - &self.removed;
             let gain = more.len() as f64 * self.chance(&more);
-            if gain > best && more.iter().all(is_open) && !self.has_failed(&more) {
+            let is_new = !self.has_failed(&more) && !self.undecided.contains(&more);
+            if gain > best && more.iter().all(is_open) && is_new {
                 (chosen, best) = (more, gain);
             }
         }
@@ -195,19 +208,42 @@ impl Removal {
         positions.iter().map(|it| 1.0 - self.probabilities[*it]).product()
     }
 
-    /// Takes whether each candidate reproduced, and adopts the first that did.
-    pub(super) fn record(&mut self, candidates: &[Candidate], results: &[bool]) {
-        for (Candidate(positions), has_reproduced) in candidates.iter().zip(results) {
-            self.failed.extend((!has_reproduced).then(|| positions.clone()));
+    /// Takes the decision on each candidate, and adopts the first that was accepted.
+    pub(super) fn record(&mut self, candidates: &[Candidate], results: &[Decision]) {
+        for (Candidate(positions), decision) in candidates.iter().zip(results) {
+            match decision {
+                Decision::Accepted => {}
+                Decision::Rejected => self.failed.push(positions.clone()),
+                Decision::Undecided => self.undecided.push(positions.clone()),
+            }
             let failure = 1.0 - self.chance(positions);
             for position in positions {
                 let probability = &mut self.probabilities[*position];
-                *probability =
-                    if *has_reproduced { UNLIKELY } else { (*probability / failure).min(1.0) };
+                *probability = match decision {
+                    Decision::Accepted => UNLIKELY,
+                    Decision::Rejected => (*probability / failure).min(1.0),
+                    Decision::Undecided => probability.max(DOUBTFUL),
+                };
             }
         }
-        let first = candidates.iter().zip(results).find(|it| *it.1);
+        let first = candidates.iter().zip(results).find(|it| *it.1 == Decision::Accepted);
         self.removed.extend(first.into_iter().flat_map(|it| &it.0.0));
+    }
+
+    /// Updates `names`, the steps that remain only because no attempt without them had a verdict.
+    pub(super) fn update_undecided(&self, names: &mut BTreeSet<String>) {
+        for position in self.removed.iter().chain(self.failed.iter().flatten()) {
+            names.remove(&self.name(*position));
+        }
+        let is_undecided = |position: &usize| {
+            let alone = with_dependents(&self.steps, &self.removed | &[*position].into());
+            self.undecided.contains(&(&alone - &self.removed))
+        };
+        names.extend((0..self.steps.len()).filter(is_undecided).map(|it| self.name(it)));
+    }
+
+    fn name(&self, position: usize) -> String {
+        format!("`{}`", self.steps[position].action)
     }
 
     /// Returns the steps that remain, without the `let` bindings that no later step uses.
@@ -229,10 +265,10 @@ impl Removal {
     }
 
     pub(super) fn describe(&self, Candidate(positions): &Candidate) -> String {
-        let first = positions.first().map(|it| self.steps[*it].action.to_string());
+        let first = positions.first().map(|it| self.name(*it));
         match (first.unwrap_or_default(), positions.len()) {
-            (first, 1) => format!("`{first}`"),
-            (first, count) => format!("`{first}` and {} more", count - 1),
+            (first, 1) => first,
+            (first, count) => format!("{first} and {} more", count - 1),
         }
     }
 }
@@ -251,7 +287,9 @@ mod tests {
         while let candidates @ [_, ..] = &removal.next(width)[..] {
             let steps: Vec<_> =
                 candidates.iter().map(|it| removal.program(it).to_string()).collect();
-            removal.record(candidates, &steps.iter().map(|it| reproduces(it)).collect::<Vec<_>>());
+            let decide =
+                |it: &String| if reproduces(it) { Decision::Accepted } else { Decision::Rejected };
+            removal.record(candidates, &steps.iter().map(decide).collect::<Vec<_>>());
             best = steps.into_iter().find(|it| reproduces(it)).unwrap_or(best);
             count += 1;
         }

@@ -8,15 +8,20 @@
 //! 4. Some candidates pass by luck, so it confirms the smallest with new attempts, as the test that
 //!    will be written. If that fails, it falls back to the next larger one.
 //!
-//! Invariant: no reduction starts unless the budget also has room for the confirmation.
+//! Invariants:
+//! - No reduction starts unless the budget also has room for the confirmation.
+//! - An attempt without a verdict never counts against a candidate. It is repeated once, and a
+//!   candidate that stays undecided is reported.
+//! - The test has no more steps than its start.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use checkers::internal::counted;
 use history::internal::lane::{LanePlan, Step as LaneStep};
 use nemesis::internal::{Action, Program, Step};
 use rig::internal::process::exit::Failure;
 use rig::internal::scenario::Scenario;
+use serde::Serialize;
 use tracing::info;
 
 use super::attempts::Tally;
@@ -26,7 +31,7 @@ use super::regression::{Draft, requiring};
 use super::removal::{Removal, is_fault};
 use super::slice::frame;
 use super::starts::is_constructed;
-use super::trial::{Purpose, Trial, TrialResult, Trials};
+use super::trial::{Decision, Purpose, Trial, TrialResult, Trials};
 use crate::rounds::Shrinker;
 
 /// The fraction of the initial reproduction rate that a reduction must keep.
@@ -68,14 +73,27 @@ pub struct Minimized {
     pub substitute: Option<String>,
 }
 
-/// Minimizes a start of the first of `tiers` that reproduces the incident. Returns `None` if none does.
+/// The candidates that were neither accepted nor rejected, because their attempts had no verdict.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Undecided {
+    /// The titles of the starts that may reproduce the incident.
+    pub starts: Vec<String>,
+    /// The steps and configs that the result has, but may not need.
+    pub kept: BTreeSet<String>,
+    /// The step counts of the scenarios whose confirmation had too few verdicts.
+    pub confirmations: Vec<usize>,
+}
+
+/// Minimizes a start of the first of `tiers` that reproduces the incident. The scenario is `None` if
+/// none does.
 pub async fn minimize(
     tiers: Vec<Vec<Scenario>>,
     criteria: Criteria,
     trials: &mut impl Trials,
-) -> Result<Option<Minimized>, Failure> {
+) -> Result<(Option<Minimized>, Undecided), Failure> {
+    let (accepted, undecided) = (Vec::new(), Undecided::default());
     let mut search =
-        Search { criteria, trials, accepted: Vec::new(), is_complete: true, fallback: None };
+        Search { criteria, trials, accepted, is_complete: true, fallback: None, undecided };
     let (mut tiers, mut substitute) = (VecDeque::from(tiers), None);
     loop {
         let is_long = |tier: &Vec<Scenario>| tier.iter().all(|it| steps_of(it).len() > LONG_STEPS);
@@ -87,17 +105,31 @@ pub async fn minimize(
             substitute = Some(anomaly);
             tiers.push_front(vec![start]);
         }
-        let Some(tier) = tiers.pop_front() else { return Ok(None) };
+        let Some(tier) = tiers.pop_front() else { return Ok((None, search.undecided)) };
         let Some((start, tally)) = search.start(tier).await? else { continue };
-        let initial_rate = f64::from(tally.reproduced) / f64::from(tally.attempts());
+        let initial_rate = f64::from(tally.reproduced) / f64::from(tally.conclusive);
         let has_app = start.options.workload.app.is_some();
         let retained = if has_app { RETAINED_RATE_WITH_APP } else { RETAINED_RATE };
         let rate = criteria.min_rate.max(retained * initial_rate);
         search.accepted = vec![start];
-        search.reduce(Trial::new(Purpose::Screening, criteria.screening_attempts, rate)).await?;
+        let screening = Trial::new(Purpose::Screening, criteria.screening_attempts, rate);
+        search.reduce(Trial { reserved: search.reserved(), ..screening }).await?;
         if let Some(found) = search.confirm(rate).await? {
-            return Ok(Some(Minimized { substitute, ..found }));
+            return Ok((Some(Minimized { substitute, ..found }), search.undecided));
         }
+        search.undecided.kept.clear();
+    }
+}
+
+/// Describes the attempts of a trial. Those without a verdict do not count.
+fn describe(tally: Tally) -> String {
+    let Tally { reproduced, conclusive, inconclusive } = tally;
+    match (conclusive, inconclusive) {
+        (0, _) => "no attempt had a verdict".to_owned(),
+        (_, 0) => format!("{reproduced} of {conclusive} attempts reproduced it"),
+        _ => format!(
+            "{reproduced} of {conclusive} attempts reproduced it, and {inconclusive} more had no verdict"
+        ),
     }
 }
 
@@ -124,6 +156,7 @@ struct Search<'a, T> {
     is_complete: bool,
     /// The first start that reliably had another anomaly of the recording, and that anomaly.
     fallback: Option<(String, Scenario)>,
+    undecided: Undecided,
 }
 
 impl<T: Trials> Search<'_, T> {
@@ -136,15 +169,46 @@ impl<T: Trials> Search<'_, T> {
         self.accepted.last().cloned().unwrap_or_default()
     }
 
+    /// Returns the attempts that take as long as the confirmation and its reference run.
+    fn reserved(&self) -> usize {
+        self.criteria.confirming_attempts as usize + self.trials.jobs()
+    }
+
     /// Returns true if the confirmation and its reference run still fit after `attempts`.
     fn can_afford(&mut self, attempts: usize) -> bool {
-        let reserved = self.criteria.confirming_attempts as usize + self.trials.jobs();
-        self.is_complete &= self.trials.has_time_for(attempts + reserved);
+        self.is_complete &= self.trials.has_time_for(attempts + self.reserved());
         self.is_complete
     }
 
+    /// Runs `trial` on each scenario, and repeats the attempts that lack a verdict if it depends on them.
+    async fn run(
+        &mut self,
+        scenarios: &[Scenario],
+        trial: Trial,
+    ) -> Result<Vec<TrialResult>, Failure> {
+        let mut results = self.trials.run(scenarios, trial).await?;
+        for (scenario, result) in scenarios.iter().zip(&mut results) {
+            let Some(repeat) = trial.repeat(result) else { continue };
+            let has_time =
+                if trial.reserved > 0 { self.can_afford(1) } else { !self.trials.has_ended() };
+            if has_time {
+                info!("repeating the attempts that had no verdict, one at a time");
+                let repeated = self.trials.run(std::slice::from_ref(scenario), repeat).await?;
+                result.merge(repeated.into_iter().next().unwrap_or_default());
+            }
+        }
+        Ok(results)
+    }
+
     async fn run_one(&mut self, scenario: &Scenario, trial: Trial) -> Result<TrialResult, Failure> {
-        Ok(self.trials.run(std::slice::from_ref(scenario), trial).await?.pop().unwrap_or_default())
+        Ok(self.run(std::slice::from_ref(scenario), trial).await?.pop().unwrap_or_default())
+    }
+
+    /// Notes `start` if its attempts ended without deciding whether it reproduces.
+    fn note_start(&mut self, start: &Scenario, trial: Trial, tally: Tally) {
+        if trial.decide(tally) == Decision::Undecided && tally.inconclusive > 0 {
+            self.undecided.starts.push(start.title.clone());
+        }
     }
 
     /// Returns the first scenario of `tier` that always reproduces, or else the one that does most often.
@@ -174,8 +238,9 @@ impl<T: Trials> Search<'_, T> {
                     counted(steps_of(start).len() as u64, "step")
                 );
             }
-            for (start, result) in batch.iter().zip(self.trials.run(batch, baseline).await?) {
+            for (start, result) in batch.iter().zip(self.run(batch, baseline).await?) {
                 let TrialResult { tally, satisfied, substitute, .. } = result;
+                self.note_start(start, baseline, tally);
                 self.fallback = self.fallback.take().or(substitute.map(|it| (it, start.clone())));
                 if baseline.accepts(tally)
                     && best.as_ref().is_none_or(|it| it.1.reproduced < tally.reproduced)
@@ -199,6 +264,7 @@ impl<T: Trials> Search<'_, T> {
         self.fallback = self.fallback.take().or(substitute.map(|it| (it, scenario.clone())));
         let failed = scenario.lane.iter().filter(|it| failed_lanes.contains(&it.name));
         let Some(lane) = failed.min_by_key(|it| it.step_count()).cloned() else {
+            self.note_start(&scenario, trial, tally);
             return Ok(trial.accepts(tally).then_some(scenario).into_iter().collect());
         };
         let (mut shrinker, mut simplifications) =
@@ -211,7 +277,12 @@ impl<T: Trials> Search<'_, T> {
             let before = shrinker.step_count();
             info!("trying variations of a lane of {}", counted(before as u64, "step"));
             scenario.lane = named(&lane.name, shrinker.candidates());
-            let failed = self.run_one(&scenario, trial).await?.failed_lanes;
+            let TrialResult { tally, failed_lanes: failed, .. } =
+                self.run_one(&scenario, trial).await?;
+            if trial.decide(tally) == Decision::Undecided {
+                self.undecided.kept.insert("requests of the lane".to_owned());
+                break;
+            }
             shrinker.advance(
                 &scenario.lane.iter().map(|it| failed.contains(&it.name)).collect::<Vec<_>>(),
             );
@@ -232,7 +303,7 @@ impl<T: Trials> Search<'_, T> {
         for batch in single_application_faults(&self.best()).chunks(width) {
             match self.screen(batch, screening).await? {
                 None => return Ok(()),
-                Some(results) if results.contains(&true) => break,
+                Some(results) if results.contains(&Decision::Accepted) => break,
                 Some(_) => {}
             }
         }
@@ -243,16 +314,22 @@ impl<T: Trials> Search<'_, T> {
         let pauses = removal(&self.best()).keeping(is_fault);
         self.remove(pauses, screening, is_short).await?;
         // A reduction of the settings that failed once rarely succeeds later.
-        let mut rejected = BTreeSet::new();
+        let mut kept = BTreeMap::new();
         loop {
-            let open = reductions(&self.best()).into_iter().filter(|it| !rejected.contains(&it.0));
+            let open = reductions(&self.best()).into_iter().filter(|it| !kept.contains_key(&it.0));
             let batch: Vec<_> = open.take(width).collect();
             if batch.is_empty() {
-                return Ok(());
+                break;
             }
-            let Some(results) = self.screen(&batch, screening).await? else { return Ok(()) };
-            rejected.extend(batch.into_iter().zip(results).filter(|it| !it.1).map(|it| it.0.0));
+            let Some(results) = self.screen(&batch, screening).await? else { break };
+            let results = batch.into_iter().map(|it| it.0).zip(results);
+            kept.extend(results.filter(|it| it.1 != Decision::Accepted));
         }
+        let remaining = reductions(&self.best()).into_iter().map(|it| it.0);
+        self.undecided
+            .kept
+            .extend(remaining.filter(|it| kept.get(it) == Some(&Decision::Undecided)));
+        Ok(())
     }
 
     /// Removes steps until none can go, or until the best scenario `is_done`.
@@ -265,43 +342,46 @@ impl<T: Trials> Search<'_, T> {
         loop {
             let (best, candidates) = (self.best(), removal.next(self.width()));
             if candidates.is_empty() || is_done(&best) {
-                return Ok(());
+                break;
             }
             let batch = candidates
                 .iter()
                 .map(|it| (removal.describe(it), with_steps(&best, removal.program(it).steps)));
             let Some(results) = self.screen(&batch.collect::<Vec<_>>(), screening).await? else {
-                return Ok(());
+                break;
             };
             removal.record(&candidates, &results);
         }
+        removal.update_undecided(&mut self.undecided.kept);
+        Ok(())
     }
 
-    /// Returns whether each candidate passed, and adopts the first that did. Returns `None` if the
-    /// search must end.
+    /// Returns the decision on each candidate, and adopts the first that is accepted. Returns `None`
+    /// if the search must end.
     async fn screen(
         &mut self,
         batch: &[(String, Scenario)],
         screening: Trial,
-    ) -> Result<Option<Vec<bool>>, Failure> {
+    ) -> Result<Option<Vec<Decision>>, Failure> {
         if !self.can_afford(batch.len().max(screening.attempts as usize)) {
             return Ok(None);
         }
         let valid: Vec<_> =
             batch.iter().enumerate().filter(|it| it.1.1.validate().is_ok()).collect();
         let scenarios: Vec<_> = valid.iter().map(|it| it.1.1.clone()).collect();
-        let mut results = vec![false; batch.len()];
+        let mut results = vec![Decision::Rejected; batch.len()];
         for ((index, (removed, _)), it) in
-            valid.into_iter().zip(self.trials.run(&scenarios, screening).await?)
+            valid.into_iter().zip(self.run(&scenarios, screening).await?)
         {
-            info!(
-                "without {removed}: {} of {} attempts reproduced it",
-                it.tally.reproduced,
-                it.tally.attempts()
-            );
-            results[index] = screening.accepts(it.tally);
+            info!("without {removed}: {}", describe(it.tally));
+            results[index] = screening.decide(it.tally);
         }
-        self.accepted.extend(results.iter().position(|it| *it).map(|index| batch[index].1.clone()));
+        let first = results.iter().position(|it| *it == Decision::Accepted);
+        self.accepted.extend(first.map(|index| batch[index].1.clone()));
+        if results.contains(&Decision::Undecided) {
+            // The budget may have ended its attempts, in which case a later search must resume them.
+            self.can_afford(1);
+        }
         Ok(Some(results))
     }
 
@@ -309,15 +389,15 @@ impl<T: Trials> Search<'_, T> {
     /// returns the smallest that had the minimum rate in the attempts that it got.
     async fn confirm(&mut self, rate: f64) -> Result<Option<Minimized>, Failure> {
         let Criteria { confirming_attempts, min_rate, .. } = self.criteria;
+        let max_steps = self.accepted.first().map_or(0, |it| steps_of(it).len());
         let mut passable = None;
-        while let Some(reduced) = self.accepted.pop() {
-            let (scenario, has_reference) = self.as_test(&reduced).await?;
+        while let Some((scenario, has_reference)) = self.next_test(max_steps).await? {
             info!("confirming a scenario of {}", counted(steps_of(&scenario).len() as u64, "step"));
             let rate = if self.accepted.is_empty() { min_rate } else { rate };
             let trial = Trial::new(Purpose::Confirmation, confirming_attempts, rate);
             let tally = self.run_one(&scenario, trial).await?.tally;
             let is_passable = tally.reproduced > 0
-                && Trial::new(trial.purpose, tally.attempts(), min_rate).accepts(tally);
+                && Trial::new(trial.purpose, tally.conclusive, min_rate).accepts(tally);
             let has_ended = self.trials.has_ended();
             let is_complete = self.is_complete && !has_ended;
             let found = Minimized {
@@ -333,26 +413,56 @@ impl<T: Trials> Search<'_, T> {
                 let passable = passable.map(|it| Minimized { is_complete, ..it });
                 return Ok(Some(passable.unwrap_or(found)));
             }
-            info!("not confirmed; falling back");
+            info!("not confirmed: {}; falling back", describe(tally));
+            if trial.decide(tally) == Decision::Undecided && !is_passable {
+                self.undecided.confirmations.push(steps_of(&found.scenario).len());
+            }
             passable = passable.or(is_passable.then_some(found));
         }
         Ok(passable)
     }
 
-    /// Returns `reduced` with the waits that a test can require, and true if a correct broker passed it.
-    async fn as_test(&mut self, reduced: &Scenario) -> Result<(Scenario, bool), Failure> {
+    /// Takes the smallest accepted scenario, and returns its test and true if a correct broker passed it.
+    ///
+    /// A violation needs less evidence than a pass, such as no write before the faults. A reduction
+    /// can therefore leave a test that no broker passes, so the smallest that one does is preferred.
+    async fn next_test(&mut self, max_steps: usize) -> Result<Option<(Scenario, bool)>, Failure> {
+        let Some(smallest) = self.accepted.pop() else { return Ok(None) };
+        let (test, mut reference) = self.as_test(&smallest, max_steps).await?;
+        let has_reference = reference.satisfied.is_some();
+        for (index, larger) in self.accepted.clone().iter().enumerate().rev() {
+            if !reference.is_untestable || !self.can_afford(0) {
+                break;
+            }
+            let test;
+            (test, reference) = self.as_test(larger, max_steps).await?;
+            if reference.satisfied.is_some() {
+                self.accepted.truncate(index);
+                return Ok(Some((test, true)));
+            }
+        }
+        Ok(Some((test, has_reference)))
+    }
+
+    /// Returns `reduced` with the waits that a test can require, and its result on a correct broker.
+    async fn as_test(
+        &mut self,
+        reduced: &Scenario,
+        max_steps: usize,
+    ) -> Result<(Scenario, TrialResult), Failure> {
         let draft = Draft::new(steps_of(reduced));
         let optional = with_steps(reduced, draft.optional());
-        let mut satisfied = None;
+        let mut reference = TrialResult::default();
         if optional.validate().is_ok() && !self.trials.has_ended() {
             info!("running the steps on a correct broker");
-            satisfied = self.run_one(&optional, Trial::once(Purpose::Reference)).await?.satisfied;
+            let results = self.trials.run(&[optional], Trial::once(Purpose::Reference)).await?;
+            reference = results.into_iter().next().unwrap_or_default();
         }
-        let test = with_steps(reduced, draft.finish(satisfied.as_ref()));
+        let test = with_steps(reduced, draft.finish_within(reference.satisfied.clone(), max_steps));
         Ok(if test.validate().is_ok() {
-            (test, satisfied.is_some())
+            (test, reference)
         } else {
-            (reduced.clone(), false)
+            (reduced.clone(), TrialResult::default())
         })
     }
 }

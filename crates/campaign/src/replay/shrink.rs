@@ -94,7 +94,13 @@ impl<'a> ClusterTrials<'a> {
     }
 
     fn time_left(&self) -> Option<Duration> {
-        Limits { each: None, deadline: self.deadline }.time_left()
+        Limits { deadline: self.deadline }.time_left()
+    }
+
+    /// Returns the time that `attempts` should take.
+    fn time_for(&self, attempts: usize) -> Duration {
+        let rounds = u32::try_from(attempts.div_ceil(self.jobs())).unwrap_or(u32::MAX);
+        self.slowest.unwrap_or_default().saturating_mul(rounds)
     }
 
     /// Discards the stored results if they are those of another build.
@@ -153,6 +159,7 @@ impl<'a> ClusterTrials<'a> {
             substitute: self.substitute_in(results, purpose),
             satisfied: satisfied.reduce(|all, next| &all & &next),
             failed_lanes: failed.map(|lane| lane.name).collect::<BTreeSet<_>>(),
+            is_untestable: tally.inconclusive > 0 && tally.inconclusive == results.untestable,
         }
     }
 
@@ -208,7 +215,8 @@ impl Trials for ClusterTrials<'_> {
         let system = self.flags.cluster.system.as_deref().unwrap_or_default();
         let (mut ids, mut new, mut series) = (Vec::new(), Vec::new(), Vec::new());
         for scenario in scenarios {
-            let id = format!("{} on {system}, {trial:?}\n{}", self.target, scenario.to_toml()?);
+            let id =
+                format!("{} on {system}, {}\n{}", self.target, trial.id(), scenario.to_toml()?);
             if !self.state.trials.contains_key(&id) && !ids.contains(&id) {
                 let number = (self.state.trials.len() + new.len()) as u64;
                 let dir = self.dir.join(format!("candidate-{number}"));
@@ -217,10 +225,13 @@ impl Trials for ClusterTrials<'_> {
             }
             ids.push(id);
         }
-        // A candidate that lacks a needed step often waits for a timeout that the others never reach.
-        let each = self.slowest.filter(|_| trial.purpose == Purpose::Screening).map(|it| it * 2);
-        let limits = Limits { each, deadline: self.deadline };
-        let attempts = Attempts { target: &self.target, ..self.attempts };
+        // A candidate that lacks a needed step often waits for a timeout that the others never reach,
+        // which must not use up the time of the confirmation.
+        let reserve = self.time_for(trial.reserved);
+        let deadline = self.deadline.map(|it| it.checked_sub(reserve).unwrap_or(self.started));
+        let limits = Limits { deadline };
+        let jobs = if trial.is_repeat { 1 } else { self.jobs() };
+        let attempts = Attempts { target: &self.target, jobs, ..self.attempts };
         let results = match attempts.run_each(series, limits, |it| trial.is_decided(it)).await {
             Err(failure) if trial.purpose == Purpose::Reference => {
                 info!("the in-repo broker cannot run the scenario: {failure}");
@@ -228,7 +239,10 @@ impl Trials for ClusterTrials<'_> {
             }
             results => results?,
         };
-        self.slowest = results.iter().filter_map(|it| it.slowest).max().or(self.slowest);
+        let slowest = results.iter().filter_map(|it| it.slowest).max();
+        // An attempt that ran alone underestimates those that run concurrently.
+        self.slowest =
+            if trial.is_repeat { slowest.max(self.slowest) } else { slowest.or(self.slowest) };
         let mut found = BTreeMap::new();
         for ((id, dir), results) in new.into_iter().zip(&results) {
             found.insert(id, self.result(results, trial.purpose));
@@ -239,7 +253,7 @@ impl Trials for ClusterTrials<'_> {
             }
         }
         // A trial that was cut short is repeated when the search resumes.
-        if !self.has_ended() {
+        if !self.has_ended() && !limits.has_expired() {
             self.state.trials.append(&mut found);
         }
         write_json(&self.dir.join(STATE_FILE), &self.state)?;
@@ -252,8 +266,7 @@ impl Trials for ClusterTrials<'_> {
     }
 
     fn has_time_for(&self, attempts: usize) -> bool {
-        let rounds = u32::try_from(attempts.div_ceil(self.jobs())).unwrap_or(u32::MAX);
-        let needed = self.slowest.unwrap_or_default().saturating_mul(rounds);
+        let needed = self.time_for(attempts);
         !self.attempts.interrupts.is_stopped() && self.time_left().is_none_or(|left| needed < left)
     }
 

@@ -16,6 +16,21 @@ pub struct Trial {
     pub(super) purpose: Purpose,
     pub(super) attempts: u32,
     pub(super) required: u32,
+    /// True if it replaces attempts that had no verdict. It runs one at a time, because the others
+    /// may have overloaded the host.
+    pub(super) is_repeat: bool,
+    /// The number of later attempts for which the budget must still have room when it ends.
+    pub(super) reserved: usize,
+}
+
+/// What the attempts of a trial show about a candidate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Decision {
+    Accepted,
+    /// Too many attempts had all their evidence, and not the defect.
+    Rejected,
+    /// Too few attempts had a verdict.
+    Undecided,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,13 +49,22 @@ pub(super) enum Purpose {
 impl Trial {
     pub(super) fn new(purpose: Purpose, attempts: u32, rate: f64) -> Self {
         let required = (1..attempts).find(|count| f64::from(*count) / f64::from(attempts) >= rate);
-        Self { purpose, attempts, required: required.unwrap_or(attempts) }
+        let required = required.unwrap_or(attempts);
+        Self { purpose, attempts, required, is_repeat: false, reserved: 0 }
     }
 
     pub(super) fn once(purpose: Purpose) -> Self {
         Self::new(purpose, 1, 1.0)
     }
 
+    /// Returns the text under which `shrink.json` stores the result.
+    pub(super) fn id(self) -> String {
+        let Self { purpose, attempts, required, is_repeat, .. } = self;
+        let kind = if is_repeat { "Repeat" } else { "Trial" };
+        format!("{kind} {{ purpose: {purpose:?}, attempts: {attempts}, required: {required} }}")
+    }
+
+    /// Returns true if the remaining attempts cannot change whether the trial accepts the candidate.
     pub(super) fn is_decided(self, tally: Tally) -> bool {
         tally.conclusive - tally.reproduced + tally.inconclusive > self.attempts - self.required
             || self.purpose == Purpose::Screening && self.accepts(tally)
@@ -48,6 +72,27 @@ impl Trial {
 
     pub(super) const fn accepts(self, tally: Tally) -> bool {
         tally.reproduced >= self.required
+    }
+
+    pub(super) const fn decide(self, tally: Tally) -> Decision {
+        if self.accepts(tally) {
+            Decision::Accepted
+        } else if tally.conclusive - tally.reproduced > self.attempts - self.required {
+            Decision::Rejected
+        } else {
+            Decision::Undecided
+        }
+    }
+
+    /// Returns the trial that makes up for the attempts without a verdict, if it may decide.
+    pub(super) fn repeat(self, result: &TrialResult) -> Option<Self> {
+        let Tally { reproduced, conclusive, .. } = result.tally;
+        (self.decide(result.tally) == Decision::Undecided && !result.is_untestable).then(|| Self {
+            attempts: self.attempts - conclusive,
+            required: self.required - reproduced,
+            is_repeat: true,
+            ..self
+        })
     }
 }
 
@@ -64,6 +109,22 @@ pub struct TrialResult {
     /// An anomaly of the recording that every attempt had, unless all reproduced the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) substitute: Option<String>,
+    /// True if some attempts had no verdict, and all of those because of the candidate's own steps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_untestable: bool,
+}
+
+impl TrialResult {
+    /// Adds the result of the trial's repeat.
+    pub(super) fn merge(&mut self, repeat: Self) {
+        self.tally.reproduced += repeat.tally.reproduced;
+        self.tally.conclusive += repeat.tally.conclusive;
+        self.tally.inconclusive += repeat.tally.inconclusive;
+        let satisfied = self.satisfied.take().into_iter().chain(repeat.satisfied);
+        self.satisfied = satisfied.reduce(|all, next| &all & &next);
+        self.failed_lanes.extend(repeat.failed_lanes);
+        self.substitute = self.substitute.take().or(repeat.substitute);
+    }
 }
 
 /// Runs the candidates of a search.

@@ -248,6 +248,10 @@ impl<'a> Incident<'a> {
         self.lacks_faults() && self.input.history.operations.is_empty()
     }
 
+    pub(super) const fn is_of_scenario(&self) -> bool {
+        self.original.scenario.is_some()
+    }
+
     pub(super) const fn is_inferred(&self) -> bool {
         !self.parameters.is_empty()
     }

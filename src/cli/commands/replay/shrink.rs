@@ -4,13 +4,14 @@ use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use campaign::internal::replay::{
-    Attempts, ClusterTrials, Criteria, Minimized, Recording, Tally, Target, Trials as _, commented,
-    headline, minimize, title,
+    Attempts, ClusterTrials, Criteria, Minimized, Recording, Tally, Target, Trials as _, Undecided,
+    commented, headline, minimize, title,
 };
 use campaign::internal::write_file;
-use checkers::internal::counted;
 use checkers::internal::diagnosis::Diagnosis;
+use checkers::internal::{counted, listed};
 use rig::internal::plan::Plan;
+use rig::internal::process::console::print_notice;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
 use rig::internal::process::quoting::shell_path;
@@ -25,9 +26,13 @@ use crate::cli::commands::runtime;
 use crate::cli::commands::stored::print_json;
 use crate::cli::{By, Format, ShrinkArgs};
 
+/// The most undecided candidates of one kind that the text names.
+const MAX_UNDECIDED: usize = 10;
+
 /// What a search has left.
 struct Searched {
     found: Option<Minimized>,
+    undecided: Undecided,
     /// The reason why it ended early, if it did.
     ended_by: Option<End>,
 }
@@ -51,6 +56,11 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
     let guided = incident.replay(By::Diagnosis).ok().filter(|_| recorded.hypothesis.is_none());
     let (mut tiers, searched) =
         starts(&incident, target, guided.as_ref().and_then(|it| it.scenario.clone()))?;
+    let steps_before = recorded.scenario.as_ref().map(step_count);
+    if let Some(own) = steps_before.filter(|_| incident.is_of_scenario()) {
+        tiers.iter_mut().for_each(|tier| tier.retain(|it| step_count(it) <= own));
+        tiers.retain(|tier| !tier.is_empty());
+    }
     let target = if searched.defects.is_empty() { &searched } else { target };
     let first = guided.as_ref().unwrap_or(&recorded);
     let scenario = tiers.iter().flatten().next().or(first.scenario.as_ref()).cloned();
@@ -65,7 +75,7 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
     let dir = flags.results.join("shrink").join(source.file_name().unwrap_or_default());
     write_file(&dir.join("plan.json"), &json!(recorded.plan).to_string())?;
     let (console, plan) = (console(&incident, &dir)?, &recorded.plan);
-    let Searched { found, ended_by } = runtime()?.block_on(async {
+    let Searched { found, undecided, ended_by } = runtime()?.block_on(async {
         let interrupts = &Interrupts::watch()?;
         let attempts = Attempts { target: &searched, jobs: incident.search_jobs(plan), interrupts };
         let deadline = started.checked_add(args.budget);
@@ -79,25 +89,29 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
             confirming_attempts: args.confirm.into(),
             min_rate: args.min_rate,
         };
-        let found = minimize(tiers, criteria, &mut trials).await?;
+        let (found, undecided) = minimize(tiers, criteria, &mut trials).await?;
         let is_complete = found.as_ref().map_or_else(|| !trials.has_ended(), |it| it.is_complete);
         if is_complete {
             trials.reset()?;
         }
         let end = if interrupts.is_stopped() { End::Interrupt } else { End::Budget };
-        Ok::<_, Failure>(Searched { found, ended_by: (!is_complete).then_some(end) })
+        Ok::<_, Failure>(Searched { found, undecided, ended_by: (!is_complete).then_some(end) })
     })?;
     let substitute = found.as_ref().and_then(|it| it.substitute.clone());
     let substitute = substitute.map(|it| Target::of_anomalies(vec![it]));
     let (replaced, target) =
         (substitute.as_ref().map(|_| target), substitute.as_ref().unwrap_or(target));
-    let steps_before = recorded.scenario.as_ref().map(step_count);
     let tally = found.as_ref().and_then(|it| it.confirmation);
     let files = found.as_ref().map(|it| write_files(args, (target, plan), it, &dir)).transpose()?;
     let (text, regression_test) = files.unzip();
     let (file, regression_test) =
         (text.as_ref().map(|_| args.scenario.display().to_string()), regression_test.flatten());
+    let unwritten =
+        args.regression_test.as_ref().filter(|_| regression_test.is_none()).map(|it| {
+            format!("{} was not written, because no scenario is confirmed.", shell_path(it))
+        });
     if flags.output.format == Format::Json {
+        unwritten.inspect(|it| print_notice(it));
         print_json(&json!({
             "anomalies": target.anomalies,
             "cause": target.defects.first(),
@@ -109,6 +123,7 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
             "steps_after": found.as_ref().map(|it| step_count(&it.scenario)),
             "lane_steps": found.as_ref().map(|it| lane_step_count(&it.scenario)),
             "passes_on_correct_broker": found.as_ref().map(|it| it.has_reference),
+            "undecided": undecided,
             "ended_by_budget": ended_by == Some(End::Budget),
             "recorded_build": builds.recorded,
             "replayed_build": builds.replayed,
@@ -119,8 +134,11 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
         lines.extend(replaced.map(|it| {
             format!("No short scenario reproduced {it}. This one has {target}, as the recording does, but its cause may differ.")
         }));
-        lines.extend(result_lines(args, target, &Searched { found, ended_by }, steps_before));
+        let searched = Searched { found, undecided, ended_by };
+        lines.extend(result_lines(args.min_rate, target, &searched, steps_before));
+        lines.extend(undecided_lines(&searched.undecided));
         lines.extend(builds.lines());
+        lines.extend(unwritten);
         lines.extend(regression_test.iter().map(|path| {
             format!("Regression test, which fails until the bug is fixed: {}", shell_path(path))
         }));
@@ -195,21 +213,30 @@ fn write_files(
 }
 
 fn result_lines(
-    args: &ShrinkArgs,
+    min_rate: f64,
     target: &Target,
     searched: &Searched,
     before: Option<u64>,
 ) -> Vec<String> {
+    let Undecided { starts, kept, confirmations } = &searched.undecided;
     let ending = match searched.ended_by {
+        None if !kept.is_empty() => "The search has ended, but a smaller scenario may exist.",
         None => "The search is complete.",
         Some(End::Budget) => "The budget ended the search; the same command resumes it.",
         Some(End::Interrupt) => "The search was interrupted; the same command resumes it.",
     };
     let Some(found) = &searched.found else {
+        if !starts.is_empty() || !confirmations.is_empty() {
+            let advice = "If the host was busy, lower --jobs.";
+            return vec![format!(
+                "INCONCLUSIVE: too few attempts had a verdict on {target}. {}",
+                if searched.ended_by.is_some() { ending } else { advice }
+            )];
+        }
         let advice = "Lower --min-rate and raise --attempts, or try `highwater replay --by time`.";
         return vec![format!(
             "No scenario reproduced {target} in at least {:.0}% of its attempts. {}",
-            args.min_rate * 100.0,
+            min_rate * 100.0,
             if searched.ended_by.is_some() { ending } else { advice }
         )];
     };
@@ -217,6 +244,8 @@ fn result_lines(
         0 => String::new(),
         count => format!(", and {} in its lane", counted(count, "request")),
     };
+    // A slice of a run without steps has its own.
+    let before = before.filter(|it| *it >= step_count(&found.scenario));
     let before = before.map(|it| format!(" of the {it} that were recorded")).unwrap_or_default();
     let mut lines =
         vec![format!("{}{before}{lane}. {ending}", counted(step_count(&found.scenario), "step"))];
@@ -233,6 +262,22 @@ fn result_lines(
         }));
     }
     lines
+}
+
+/// Says what the search could not decide.
+fn undecided_lines(Undecided { starts, kept, confirmations }: &Undecided) -> Vec<String> {
+    let sizes =
+        confirmations.iter().map(|it| format!("a scenario of {}", counted(*it as u64, "step")));
+    let lists = [
+        ("Not ruled out, because too few attempts had a verdict", listed(starts, MAX_UNDECIDED)),
+        ("Not confirmed, because too few attempts had a verdict", listed(sizes, MAX_UNDECIDED)),
+        (
+            "Kept but not shown to be needed, because too few attempts without them had a verdict",
+            listed(kept, MAX_UNDECIDED),
+        ),
+    ];
+    let lists = lists.into_iter().filter(|it| !it.1.is_empty());
+    lists.map(|(label, list)| format!("{label}: {list}.")).collect()
 }
 
 fn load_for_shrink(args: &ShrinkArgs) -> Result<Incident<'_>, Failure> {
@@ -271,6 +316,22 @@ mod tests {
     use rig::internal::plan::system::SystemKind;
 
     use super::*;
+
+    #[test]
+    fn search_without_verdicts_does_not_say_that_nothing_reproduced() {
+        let target = Target::of_anomalies(vec!["lost-write".to_owned()]);
+        let undecided =
+            Undecided { starts: vec!["Recorded faults".into()], ..Undecided::default() };
+        let searched = Searched { found: None, undecided, ended_by: None };
+        assert_eq!(
+            [result_lines(0.5, &target, &searched, None), undecided_lines(&searched.undecided)]
+                .concat(),
+            [
+                "INCONCLUSIVE: too few attempts had a verdict on lost-write. If the host was busy, lower --jobs.",
+                "Not ruled out, because too few attempts had a verdict: Recorded faults.",
+            ]
+        );
+    }
 
     #[test]
     fn regression_test_expects_a_valid_verdict_and_states_its_rate() {

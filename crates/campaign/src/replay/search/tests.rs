@@ -36,6 +36,7 @@ impl Trials for Model {
             TrialResult {
                 tally: Tally { reproduced, conclusive, inconclusive: 0 },
                 satisfied: None,
+                is_untestable: false,
                 substitute: has_other.then(|| "other".to_owned()),
                 failed_lanes: scenario
                     .lane
@@ -74,6 +75,149 @@ fn run(
         .now_or_never()
         .unwrap()
         .unwrap()
+        .0
+}
+
+/// Gives all attempts of a trial the result of a function. A correct broker satisfies every step.
+struct Scripted<F>(F);
+
+#[derive(Clone, Copy, PartialEq)]
+enum Ended {
+    Reproduced,
+    Passed,
+    Killed,
+    Untestable,
+}
+
+impl<F: Fn(&Scenario, Trial) -> Ended> Trials for Scripted<F> {
+    async fn run(
+        &mut self,
+        scenarios: &[Scenario],
+        trial: Trial,
+    ) -> Result<Vec<TrialResult>, Failure> {
+        let result = |scenario| {
+            let ended = self.0(scenario, trial);
+            let count = |kinds: &[Ended]| trial.attempts * u32::from(kinds.contains(&ended));
+            let tally = Tally {
+                reproduced: count(&[Ended::Reproduced]),
+                conclusive: count(&[Ended::Reproduced, Ended::Passed]),
+                inconclusive: count(&[Ended::Killed, Ended::Untestable]),
+            };
+            let has_passed = trial.purpose == Purpose::Reference && ended == Ended::Passed;
+            let satisfied = has_passed.then(|| (1..99).collect());
+            let is_untestable = ended == Ended::Untestable;
+            TrialResult { tally, satisfied, is_untestable, ..TrialResult::default() }
+        };
+        Ok(scenarios.iter().map(result).collect())
+    }
+
+    fn jobs(&self) -> usize {
+        4
+    }
+
+    fn has_time_for(&self, _: usize) -> bool {
+        true
+    }
+
+    fn has_spent_half(&self) -> bool {
+        false
+    }
+
+    fn substitute(&mut self, _: &str) {}
+}
+
+fn scripted(
+    start: Scenario,
+    ended: impl Fn(&Scenario, Trial) -> Ended,
+) -> (Option<Minimized>, Undecided) {
+    minimize(vec![vec![start]], CRITERIA, &mut Scripted(ended)).now_or_never().unwrap().unwrap()
+}
+
+/// Returns the result on a broker whose defect needs `step`, or on a correct one for a reference.
+fn needing(step: &str, scenario: &Scenario, trial: Trial) -> Ended {
+    let has_defect = trial.purpose != Purpose::Reference && scenario.steps.contains(step);
+    if has_defect { Ended::Reproduced } else { Ended::Passed }
+}
+
+fn with_config() -> Scenario {
+    let mut start = scenario(RECORDED);
+    start.cluster.settings.insert("log.cleaner.backoff.ms".into(), "100".into());
+    start
+}
+
+#[test]
+fn attempts_that_are_killed_beside_others_are_repeated_alone() {
+    let (found, undecided) = scripted(with_config(), |scenario, trial| {
+        if trial.is_repeat { needing("kill", scenario, trial) } else { Ended::Killed }
+    });
+    let Minimized { scenario, confirmation, .. } = found.unwrap();
+    assert_eq!((&*scenario.steps, scenario.cluster.settings.len()), ("load on\nkill n1", 0));
+    assert_eq!(confirmation, Some(Tally { reproduced: 10, conclusive: 10, inconclusive: 10 }));
+    assert_eq!(undecided, Undecided::default());
+}
+
+#[test]
+fn step_or_config_without_which_no_attempt_has_a_verdict_is_reported() {
+    for lack in [Ended::Killed, Ended::Untestable] {
+        let (found, undecided) = scripted(with_config(), |scenario, trial| {
+            assert!(!trial.is_repeat || lack == Ended::Killed);
+            let is_judged =
+                scenario.steps.contains("pause") && !scenario.cluster.settings.is_empty();
+            if is_judged { needing("kill", scenario, trial) } else { lack }
+        });
+        assert_eq!(found.unwrap().scenario.steps, "load on\npause n3\nkill n1");
+        let expected =
+            ["`pause n3`", "the config overrides", "the node config log.cleaner.backoff.ms"];
+        assert_eq!(Vec::from_iter(undecided.kept), expected);
+    }
+}
+
+#[test]
+fn start_or_confirmation_without_a_verdict_is_reported() {
+    let start = Scenario { title: "start".into(), ..scenario("kill n1") };
+    let lacking = |purpose| {
+        let (found, undecided) = scripted(start.clone(), |scenario, trial| {
+            if trial.purpose == purpose { Ended::Killed } else { needing("kill", scenario, trial) }
+        });
+        assert!(found.is_none());
+        undecided
+    };
+    assert_eq!(lacking(Purpose::Baseline).starts, ["start"]);
+    assert_eq!(lacking(Purpose::Confirmation).confirmations, [1]);
+}
+
+#[test]
+fn attempt_without_a_verdict_is_not_described_as_one_that_did_not_reproduce() {
+    let text = |conclusive| describe(Tally { reproduced: 0, conclusive, inconclusive: 1 });
+    assert_eq!(text(0), "no attempt had a verdict");
+    assert_eq!(text(2), "0 of 2 attempts reproduced it, and 1 more had no verdict");
+}
+
+#[test]
+fn test_has_no_more_steps_than_its_start() {
+    let needed = "hold responses Fetch from n1 to n2\nattempt 1 to t-0 within 1s\nsleep 1s";
+    let steps = |start: &str| {
+        let (found, _) = scripted(scenario(start), |it, trial| needing(needed, it, trial));
+        found.unwrap().scenario.steps
+    };
+    assert_eq!(steps(needed), needed);
+    let with_wait = steps(&format!("kill n3\n{needed}"));
+    assert!(with_wait.lines().count() == 4 && with_wait.contains("intercepted"), "{with_wait}");
+}
+
+#[test]
+fn test_keeps_the_step_without_which_a_correct_broker_gets_no_verdict() {
+    let steps = |needed: &str| {
+        let (found, _) = scripted(scenario("send 5 to t-0\npause n2\nkill n1"), |it, trial| {
+            let is_judged = trial.purpose != Purpose::Reference || it.steps.contains(needed);
+            if is_judged { needing("kill", it, trial) } else { Ended::Untestable }
+        });
+        found.map(|it| (it.scenario.steps.contains("send"), it.has_reference)).unwrap()
+    };
+    assert_eq!(
+        [steps("send"), steps("kill"), steps("none")],
+        [(true, true), (false, true), (false, false)]
+    );
 }
 
 fn search(starts: &[&str], percent: fn(&str, Purpose) -> u32) -> Option<String> {

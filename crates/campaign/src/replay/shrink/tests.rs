@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::State;
+use super::{Purpose, State, Trial};
 
 #[test]
 fn state_written_by_8f52f42c_keeps_its_trials() {
@@ -10,6 +10,14 @@ fn state_written_by_8f52f42c_keeps_its_trials() {
     let state: State = serde_json::from_str(text).unwrap();
     assert!(!state.trials.is_empty());
     assert_eq!(json!(state), text.parse::<Value>().unwrap());
+}
+
+#[test]
+fn trial_has_the_id_under_which_8f52f42c_stored_it_and_its_repeat_another() {
+    let text = include_str!("../../../../../tests/stored/shrink-8f52f42c.json");
+    let trial = Trial { reserved: 3, ..Trial::once(Purpose::Baseline) };
+    assert!(text.contains(&format!(" on highwater, {}\\n", trial.id())));
+    assert_ne!(Trial { is_repeat: true, ..trial }.id(), trial.id());
 }
 
 #[test]
