@@ -67,8 +67,8 @@ fn shrink() {
 
     let (results, test) = (dir.path().display().to_string(), format!("{file}.test"));
     let flags = ["--budget=1ms", "--results", &results, "-o", &file, "--regression-test", &test];
-    let text = output_text(&highwater(&[&["shrink", &failed][..], &flags].concat()));
-    assert!(text.contains("small.toml.test was not written"), "{text}");
+    let output = output_text(&highwater(&[&["shrink", &failed][..], &flags].concat()));
+    assert!(output.contains("small.toml.test was not written"), "{output}");
 }
 
 fn other_default() {

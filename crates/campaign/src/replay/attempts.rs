@@ -75,8 +75,8 @@ pub struct Results {
 
 /// When attempts are killed, besides their own hang timeout.
 ///
-/// No limit may derive from the duration of other attempts: that depends on how many run at once,
-/// and on the host's load.
+/// No wall-clock limit may derive from the duration of other attempts: that depends on how many run
+/// at once, and on the host's load.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Limits {
     /// An attempt that has not ended by then is not counted.

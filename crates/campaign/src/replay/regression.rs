@@ -4,7 +4,7 @@
 //! is required if it succeeded in every reproduction, and on a correct broker too. A wait that only
 //! the defect satisfies, such as for the election of a replica outside the ISR, stays optional.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -12,10 +12,8 @@ use nemesis::FaultKind;
 use nemesis::internal::{Action, Condition, Start, Step};
 
 use super::removal::{is_fault, refers_to};
+use super::trial::Satisfied;
 use crate::result::Target;
-
-/// The numbers of the steps that succeeded, starting at 1.
-pub(super) type Satisfied = BTreeSet<u64>;
 
 /// Timeout of the wait for the first message that a rule intercepts.
 const EFFECT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -9,6 +9,7 @@ use checkers::Class;
 use checkers::internal::FailedLaneCheck;
 use checkers::internal::diagnosis::DefectId;
 use history::History;
+use nemesis::internal::{Action, Program, Start};
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::{Expectation, Plan};
 use rig::internal::process::exit::Failure;
@@ -20,8 +21,7 @@ use tracing::info;
 
 use super::attempts::{Attempts, Limits, Results};
 use super::reduce::{HOST_OPTIONS, TIMING_CONFIGS};
-use super::regression::Satisfied;
-use super::trial::{Purpose, Trial, TrialResult, Trials};
+use super::trial::{Purpose, Satisfied, Trial, TrialResult, Trials};
 use crate::result::{Attempt, Target};
 use crate::runner::SEEDED_BUGS;
 
@@ -121,9 +121,13 @@ impl<'a> ClusterTrials<'a> {
 
     /// Returns the plans of a trial. A scenario file stores no seed, so each attempt gets another.
     fn plans(&self, scenario: &Scenario, trial: Trial, number: u64) -> Result<Vec<Plan>, Failure> {
-        let plan = match trial.purpose {
-            Purpose::Reference if self.target.outage().is_some() => None,
-            Purpose::Reference => reference_plan(scenario),
+        let limit = self.slowest.filter(|_| !trial.is_repeat).map(|it| it.saturating_mul(2));
+        let plan = match (trial.purpose, limit) {
+            (Purpose::Screening, Some(limit)) => {
+                Some(with_waits_within(scenario, limit).plan(&self.flags)?)
+            }
+            (Purpose::Reference, _) if self.target.outage().is_some() => None,
+            (Purpose::Reference, _) => reference_plan(scenario),
             _ => Some(scenario.plan(&self.flags)?),
         };
         let seeded = |plan: &Plan, attempt| {
@@ -183,6 +187,22 @@ impl<'a> ClusterTrials<'a> {
     }
 }
 
+/// Shortens the timeouts of the required waits to `limit`, because a candidate that lacks a needed step
+/// often cannot satisfy one. Unlike a limit on the attempt, they extend themselves on a busy host.
+fn with_waits_within(scenario: &Scenario, limit: Duration) -> Scenario {
+    let Ok(mut steps) = scenario.parsed_steps() else { return scenario.clone() };
+    let limit = Duration::from_secs(limit.as_secs().saturating_add(1));
+    for step in steps.iter_mut().filter(|it| !it.may_fail) {
+        if let Start::When(_, timeout) = &mut step.start {
+            *timeout = limit.min(*timeout);
+        }
+        if let Action::Await(_, timeout) = &mut step.action {
+            *timeout = limit.min(*timeout);
+        }
+    }
+    Scenario { steps: Program { steps }.to_string(), ..scenario.clone() }
+}
+
 fn satisfied_steps(run: &RunDir) -> Option<Satisfied> {
     let history = History::read(File::open(run.history()).ok()?).ok()?;
     let steps = history.faults().steps.iter().filter(|it| it.value.is_satisfied());
@@ -225,8 +245,7 @@ impl Trials for ClusterTrials<'_> {
             }
             ids.push(id);
         }
-        // A candidate that lacks a needed step often waits for a timeout that the others never reach,
-        // which must not use up the time of the confirmation.
+        // A slow candidate must not use up the time of the confirmation.
         let reserve = self.time_for(trial.reserved);
         let deadline = self.deadline.map(|it| it.checked_sub(reserve).unwrap_or(self.started));
         let limits = Limits { deadline };

@@ -7,7 +7,9 @@ use rig::internal::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
 use super::attempts::Tally;
-use super::regression::Satisfied;
+
+/// The numbers of the steps that succeeded, starting at 1.
+pub(super) type Satisfied = BTreeSet<u64>;
 
 /// A series of attempts with one candidate. It may end as soon as too few attempts remain to reach
 /// `required` reproductions.

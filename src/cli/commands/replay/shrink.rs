@@ -58,8 +58,7 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
         starts(&incident, target, guided.as_ref().and_then(|it| it.scenario.clone()))?;
     let steps_before = recorded.scenario.as_ref().map(step_count);
     if let Some(own) = steps_before.filter(|_| incident.is_of_scenario()) {
-        tiers.iter_mut().for_each(|tier| tier.retain(|it| step_count(it) <= own));
-        tiers.retain(|tier| !tier.is_empty());
+        drop_longer(&mut tiers, own);
     }
     let target = if searched.defects.is_empty() { &searched } else { target };
     let first = guided.as_ref().unwrap_or(&recorded);
@@ -89,7 +88,7 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
             confirming_attempts: args.confirm.into(),
             min_rate: args.min_rate,
         };
-        let (found, undecided) = minimize(tiers, criteria, &mut trials).await?;
+        let (found, undecided) = Box::pin(minimize(tiers, criteria, &mut trials)).await?;
         let is_complete = found.as_ref().map_or_else(|| !trials.has_ended(), |it| it.is_complete);
         if is_complete {
             trials.reset()?;
@@ -173,6 +172,14 @@ fn starts(
     tiers.splice(..0, guided.map(|it| vec![it]));
     tiers.extend(incident.suspected_episodes(target)?.into_iter().map(|it| vec![it]));
     Ok((tiers, recording.searched(target)))
+}
+
+/// Drops the starts with more than `max_steps`, and the tiers that have no other.
+fn drop_longer(tiers: &mut Vec<Vec<Scenario>>, max_steps: u64) {
+    tiers.retain_mut(|tier| {
+        tier.retain(|it| step_count(it) <= max_steps);
+        !tier.is_empty()
+    });
 }
 
 fn step_count(scenario: &Scenario) -> u64 {
@@ -331,6 +338,14 @@ mod tests {
                 "Not ruled out, because too few attempts had a verdict: Recorded faults.",
             ]
         );
+    }
+
+    #[test]
+    fn start_with_more_steps_than_the_recorded_scenario_is_dropped() {
+        let of = |steps| Scenario { steps: "kill n1\n".repeat(steps), ..Scenario::default() };
+        let mut tiers = vec![vec![of(3)], vec![of(3), of(2)]];
+        drop_longer(&mut tiers, 2);
+        assert_eq!(tiers, [[of(2)]]);
     }
 
     #[test]

@@ -1,8 +1,11 @@
 //! Reads the states that `shrink` of earlier releases wrote for a run of the scenario `acks-1-loss`.
 
+use std::time::Duration;
+
 use serde_json::{Value, json};
 
-use super::{Purpose, State, Trial};
+use super::super::fixtures::scenario;
+use super::{Purpose, State, Trial, with_waits_within};
 
 #[test]
 fn state_written_by_8f52f42c_keeps_its_trials() {
@@ -37,4 +40,16 @@ fn trials_of_another_build_are_not_resumed() {
             .set_build(&serde_json::from_value(json!({ "version": "1", "sha256": hash })).unwrap());
         assert_eq!(!state.trials.is_empty(), is_kept, "{hash}");
     }
+}
+
+#[test]
+fn screening_shortens_only_the_waits_whose_failure_gives_no_verdict() {
+    let steps = |limit: &str| {
+        format!(
+            "await n1 is fenced within {limit}\nwhen n2 is fenced within {limit}: kill n1\n\
+             await n3 is fenced within 2s\ntry await n1 is fenced within 60s"
+        )
+    };
+    let shortened = with_waits_within(&scenario(&steps("60s")), Duration::from_millis(12_500));
+    assert_eq!(shortened.steps, steps("13s"));
 }
