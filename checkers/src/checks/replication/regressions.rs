@@ -62,6 +62,9 @@ impl Replica<'_> {
             LazyCell::new(|| permissions.periods(&[Act::RebuildReplica], self.subject()));
         let deletion = permissions.all(Act::DeleteTopic, self.subject()).next();
         for [earlier, later] in decreases(&self.probes, committed_end, |it| it.state.log_end) {
+            if self.is_logged(history, earlier, later) {
+                continue;
+            }
             let (from_ns, to_ns) = (earlier.asked_ns, later.answered_ns);
             let permission = losses
                 .find(self.node, from_ns, to_ns)
@@ -69,8 +72,7 @@ impl Replica<'_> {
                 .or_else(|| deletion.filter(|_| [earlier, later].into_iter().any(may_mix_topics)));
             if let Some(permission) = permission {
                 findings.waive(permission, TruncationBelowHw);
-            } else if !self.was_deleted(earlier, later) && !self.is_logged(history, earlier, later)
-            {
+            } else if !self.was_deleted(earlier, later) {
                 findings.add(TruncationBelowHw, Validity::False, || {
                     let text = format!(
                         "had high watermark {}, but its log later ended at offset {}",

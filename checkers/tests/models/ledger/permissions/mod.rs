@@ -226,6 +226,14 @@ fn high_watermark_may_fall_within_an_epoch_only_if_its_leader_restarts() {
 }
 
 #[test]
+fn permitted_truncation_that_is_logged_and_probed_counts_once() {
+    let script = native(json!({})).probe("n1", 0, 0..3).on("power-off", "n1").probe("n1", 0, 0..2);
+    let verdict = script.logs(1, "truncation-below-high-watermark").finish();
+    let waived = verdict.permissions.iter().filter_map(|it| it.waived.get("truncation-below-hw"));
+    assert_eq!(waived.sum::<u64>(), 1);
+}
+
+#[test]
 fn node_may_exit_only_soon_after_its_own_disk_failed() {
     let run = || native(json!({}));
     assert_eq!(run().exited(134).finish().headline(), "liveness violation (node-crash)");

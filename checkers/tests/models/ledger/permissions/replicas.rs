@@ -31,7 +31,7 @@ impl Script {
         ALL.iter().fold(script, |it, id| it.replica(*id, (leader, epoch), &ALL, (6, 6))).idle(11)
     }
 
-    fn logs(self, id: i32, event: &str) -> Self {
+    pub(super) fn logs(self, id: i32, event: &str) -> Self {
         let value =
             json!({ "node": format!("n{id}"), "event": event, "line": 1, "partition": "t-0" });
         self.observe("node-log", value)
