@@ -4,6 +4,7 @@
 //! checkers; see `examples/custom_test.rs`.
 
 mod cli;
+mod known_issues;
 mod serve;
 mod watch;
 

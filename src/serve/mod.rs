@@ -39,6 +39,8 @@ use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
 use tokio_util::io::ReaderStream;
 
+use crate::known_issues::with_defects;
+
 /// Content security policy that blocks external resources.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; form-action 'self'; frame-ancestors 'none'; base-uri 'none'";
 
@@ -230,7 +232,7 @@ async fn run(State(site): State<Arc<Site>>, AtPath(name): AtPath<String>) -> Res
         let verdict = verdict.unwrap_or_else(|| checkers::internal::judge(&history));
         let known =
             if goes_on { Vec::new() } else { notices(&history, &verdict, Some(run.path())) };
-        page_of_run(&run, &history, &verdict, &known, goes_on)
+        page_of_run(&run, &history, &verdict, &with_defects(known, &run, &verdict), goes_on)
     })
     .await
 }

@@ -9,7 +9,7 @@ use checkers::internal::{CheckedWindow, Verdict, check_in_windows};
 use checkers::{Validity, Windowing};
 use chrono::SecondsFormat;
 use report::internal::explain::{Diagnosis, diagnose, diagnose_run};
-use report::internal::page::leave_page;
+use report::internal::page::{Known, leave_page};
 use report::internal::plain_text::{sanitized, shell_path};
 use report::internal::terminal::{Shown, verdict_report};
 use rig::internal::process::exit::Failure;
@@ -54,7 +54,7 @@ pub(crate) fn conclude(
     let history_bytes = fs::metadata(run.history()).context("cannot read the history")?.len();
     let (verdict, diagnoses) = if history_bytes <= window_bytes {
         let verdict = judge(&run.history(), &[])?;
-        leave_page(run, &verdict, &[]);
+        leave_page(run, &verdict, &Known::default());
         let diagnoses = diagnose_run(run, &verdict);
         (verdict, diagnoses)
     } else {
@@ -115,7 +115,7 @@ fn check_windows(
             let _ = std::os::unix::fs::symlink(format!("../{node}"), link);
         }
         excerpt.write_verdict(&worst)?;
-        leave_page(&excerpt, &worst, &[]);
+        leave_page(&excerpt, &worst, &Known::default());
     }
     Ok((verdict, diagnoses))
 }

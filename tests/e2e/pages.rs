@@ -78,6 +78,7 @@ pub(crate) fn selecting_an_anomaly_shows_its_evidence() {
     assert!(plain.matches("<canvas").count() >= 4, "plots are missing");
     assert!(plain.contains("data-anomaly=\"lost-write\"") && !plain.contains("class=\"proof\""));
     assert!(!plain.contains("<b>x</b>"), "user text was not escaped");
+    assert!(plain.contains("<dt>lost-write</dt>"), "the anomaly is not among the terms");
     let (open, console) = rendered(&format!("file://{}#lost-write", page.display()));
     assert_eq!(console, "");
     assert!(

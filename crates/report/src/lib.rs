@@ -52,7 +52,7 @@ pub mod internal {
     }
     pub mod page {
         pub use crate::page::{
-            STYLE, head, inert, leave_page, page_of_input, page_of_run, svg_chart, url_path,
+            Known, STYLE, head, inert, leave_page, page_of_input, page_of_run, svg_chart, url_path,
         };
     }
     pub mod plain_text {

@@ -11,9 +11,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::diagnosis::history_lines::cited_by_line;
 use checkers::internal::{Verdict, counted};
-use checkers::{Anomaly, CheckerReport, Class, Example, FaultWindow, SHORTAGE, Validity};
+use checkers::{Anomaly, CheckerReport, Class, Example, SHORTAGE, Validity};
 use history::internal::OMITTED_PREFIX;
 use nemesis::FaultKind;
 use rig::internal::plan::text::drawn_text;
@@ -25,6 +24,7 @@ use self::rows::{Named, situation_rows};
 use self::stats::stats_report;
 use crate::explain::{Diagnosis, diagnose_run, diagnosis_report};
 use crate::fault_context::time_with_fault;
+use crate::permissions::{example_text, occurrences};
 use crate::plain_text::{sanitized, shell_path, wrapped, wrapped_with_log};
 use crate::verdict_summary::summary_rows;
 
@@ -212,7 +212,7 @@ pub fn verdict_report(
     };
     anomalies.retain(|(name, _)| shown == Shown::All || !is_consequence(name));
     for (name, anomaly) in anomalies {
-        text.push_str(&anomaly_report(name, anomaly, &verdict.stats.fault_windows, shown));
+        text.push_str(&anomaly_report(name, anomaly, verdict, shown));
     }
     let rest = reasons(rest);
     if !rest.is_empty() {
@@ -246,14 +246,15 @@ pub fn warnings(verdict: &Verdict) -> String {
     warnings.map(|warning| wrapped(&format!("warning: {warning}"), 2) + "\n").collect()
 }
 
-fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: Shown) -> String {
+fn anomaly_report(name: &str, anomaly: &Anomaly, verdict: &Verdict, shown: Shown) -> String {
     let class = anomaly.class.unwrap_or_else(|| Class::of(name));
     let label = match anomaly.valid {
         Validity::True => "allowed",
         Validity::False => class.name(),
         Validity::Unknown => "inconclusive",
     };
-    let mut text = format!("\n  {name} x {} ({label})\n", anomaly.count);
+    let count = occurrences(name, anomaly, &verdict.permissions);
+    let mut text = format!("\n  {name} x {count} ({label})\n");
     // By default, show only the count of an allowed anomaly.
     let limit = match shown {
         Shown::All => anomaly.examples.len(),
@@ -261,7 +262,7 @@ fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: 
         Shown::FirstOf(_) => EXAMPLES_SHOWN,
     };
     for example in anomaly.examples.iter().take(limit) {
-        let _ = writeln!(text, "{}", wrapped_with_log(&example_line(example, faults), 4));
+        let _ = writeln!(text, "{}", wrapped_with_log(&example_line(example, verdict), 4));
     }
     if let Shown::FirstOf(rest) = shown
         && limit > 0
@@ -272,8 +273,9 @@ fn anomaly_report(name: &str, anomaly: &Anomaly, faults: &[FaultWindow], shown: 
     text
 }
 
-fn example_line(example: &Example, faults: &[FaultWindow]) -> String {
-    let text = cited_by_line(&example.text, &example.ops);
+fn example_line(example: &Example, verdict: &Verdict) -> String {
+    let (text, faults) =
+        (example_text(example, &verdict.permissions), &verdict.stats.fault_windows);
     let lines: Vec<String> = example.ops.iter().map(|index| (index + 1).to_string()).collect();
     let when = example.time_ns.map(|time_ns| time_with_fault(time_ns, faults));
     let is_mentioned = |line: &String| text.contains(&format!("line {line}"));

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use report::internal::page::{page_of_input, svg_chart};
+use report::internal::page::{Known, page_of_input, svg_chart};
 use rig::internal::process::console::print;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::run::input::Input;
@@ -11,6 +11,7 @@ use rig::internal::run::input::Input;
 use super::explain::overview_of;
 use super::stored::notices_of;
 use crate::cli::ReportArgs;
+use crate::known_issues::with_defects;
 
 /// Writes the report and prints its path.
 ///
@@ -26,13 +27,21 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit, Failure> {
         Some(path) => (path.clone(), svg_chart(&input.history, &input.verdict)),
         None => (
             args.output.clone().unwrap_or_else(|| default_path(args, &input)),
-            page_of_input(&input, overview_of(&input, None)?.as_ref(), &notices_of(&input))?,
+            page_of_input(&input, overview_of(&input, None)?.as_ref(), &known_of(&input))?,
         ),
     };
     fs::write(&path, contents)
         .map_err(|error| Failure::usage(format!("cannot write {}: {error}", path.display())))?;
     print(&path.display().to_string())?;
     Ok(Exit::Valid)
+}
+
+fn known_of(input: &Input) -> Known {
+    let sentences = notices_of(input);
+    match &input.run_dir {
+        Some(run) => with_defects(sentences, run, &input.verdict),
+        None => Known { sentences, ..Known::default() },
+    }
 }
 
 fn default_path(args: &ReportArgs, input: &Input) -> PathBuf {

@@ -26,6 +26,7 @@ use serde::Serialize;
 use tracing::info;
 
 use crate::cli::{Format, ScenarioArgs, ScenarioCommand};
+use crate::known_issues::known_of;
 
 pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {
     match command {
@@ -251,7 +252,7 @@ impl Batch<'_> {
         }
         if let Ended::Judged(verdict) = ended? {
             run_dir.write_verdict(&verdict)?;
-            leave_page(&run_dir, &verdict, &notices_of_run(&run_dir, &verdict));
+            leave_page(&run_dir, &verdict, &known_of(&run_dir, &verdict));
         }
         self.report(index, Some(&run_dir))
     }

@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use campaign::internal::known::notices_of_run;
 use campaign::internal::rounds::Session;
 use report::internal::page::leave_page;
 use rig::internal::process::console::Console;
@@ -13,6 +12,7 @@ use rig::internal::run::store::{RunDir, TestFile, can_store_in};
 use rig::internal::run::{Ended, client_driver, prepare};
 
 use crate::cli::TestArgs;
+use crate::known_issues::known_of;
 
 /// Returns `None` unless `--plan` names a session, and `args` request a run.
 pub(super) fn run_if_given(args: &TestArgs) -> Option<Result<Exit, Failure>> {
@@ -41,7 +41,7 @@ fn run(session: &Session, file: &Path, args: &TestArgs) -> Result<Exit, Failure>
             Some(Ended::Aborted) => Exit::Unknown,
             Some(Ended::Judged(verdict)) => {
                 run_dir.write_verdict(&verdict)?;
-                leave_page(run_dir, &verdict, &notices_of_run(run_dir, &verdict));
+                leave_page(run_dir, &verdict, &known_of(run_dir, &verdict));
                 verdict.valid.into()
             }
         })

@@ -8,7 +8,6 @@ use std::process::ExitStatus;
 
 use anyhow::Context as _;
 use campaign::internal::CoverageFiles;
-use campaign::internal::known::notices_of_run;
 use checkers::Validity;
 use checkers::internal::Verdict;
 use cluster::namespaces::sandbox;
@@ -39,6 +38,7 @@ use crate::cli::hooks::{announce_faults, plan_faults, time_pod_faults};
 use crate::cli::pods::map_pods;
 use crate::cli::supervisor::Supervised;
 use crate::cli::{Format, GivenFlag, OutputArgs, TestArgs, given_flags};
+use crate::known_issues::known_of;
 
 /// Builds the plan, runs the test and returns the exit code for its verdict.
 pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
@@ -291,8 +291,9 @@ fn conclude(
     console: &Console,
 ) -> Result<Exit, Failure> {
     run_dir.write_verdict(verdict)?;
-    let known = notices_of_run(run_dir, verdict);
+    let known = known_of(run_dir, verdict);
     leave_page(run_dir, verdict, &known);
+    let known = known.sentences;
     if !test.plan.keep_data && verdict.valid == Validity::True {
         run_dir.remove_data();
     }

@@ -17,29 +17,29 @@ pub struct Defect {
 }
 
 /// The page of a finding.
-pub(super) struct Page {
+pub(crate) struct Page {
     name: &'static str,
     text: &'static str,
 }
 
 impl Page {
-    pub(super) fn of(defect: &Defect) -> Option<Self> {
+    pub(crate) fn of(defect: &Defect) -> Option<Self> {
         let file = PAGES.get_file(defect.link.strip_prefix("docs/findings/")?)?;
         Some(Self { name: file.path().file_stem()?.to_str()?, text: file.contents_utf8()? })
     }
 
-    pub(super) fn title(&self) -> &'static str {
+    pub(crate) fn title(&self) -> &'static str {
         self.text.lines().next().unwrap_or_default().trim_start_matches("# ")
     }
 
     /// Returns the Markdown between the title and the first heading.
-    pub(super) fn introduction(&self) -> String {
+    pub(crate) fn introduction(&self) -> String {
         let text = self.text.split("\n## ").next().and_then(|it| it.split_once('\n'));
         without_relative_links(text.unwrap_or_default().1.trim())
     }
 
     /// Returns the Markdown under `heading`.
-    pub(super) fn section(&self, heading: &str) -> String {
+    pub(crate) fn section(&self, heading: &str) -> String {
         let mut sections = self.text.split("\n## ").filter_map(|it| it.split_once('\n'));
         let text = sections.find(|(name, _)| *name == heading).unwrap_or_default().1;
         without_relative_links(text.trim())

@@ -11,7 +11,7 @@
 //! Two measures keep a bundle safe to publish. Configs come only from the portable plan, and all
 //! other text passes through the [`Redactor`] before it is escaped.
 
-mod defect;
+pub(crate) mod defect;
 mod logs;
 mod redactor;
 mod steps;

@@ -7,6 +7,8 @@
 //! | `lanes.rs` | timeline of individual operations | yes |
 //! | `partitions.rs` | replicas, leaders, ISRs and consumers per partition | yes |
 //! | `application.rs` | an application's backlog and partition owners | yes |
+//! | `known.rs` | the descriptions of known issues | yes |
+//! | `terms.rs` | the meanings of anomalies and other names | yes |
 //! | `mod.rs` | assembles the page | yes |
 //! | `stored.rs` | the report of a stored run | no |
 //! | `head.rs` | the head and the links of pages without scripts | yes |
@@ -17,33 +19,39 @@
 
 mod application;
 mod head;
+mod known;
 mod lanes;
 mod last_stable;
 mod partitions;
 mod rates;
 mod stored;
 mod svg;
+mod terms;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use application::{Application, application};
 use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::diagnosis::history_lines::{cited_by_line, source_of};
+use checkers::internal::diagnosis::history_lines::source_of;
 use checkers::{CheckReport, Example, SHORTAGE, SituationReport, Validity, times_of};
 use cluster::internal::Syntax;
 use history::internal::situation::Situation;
+use known::Description;
 use lanes::{Lanes, lanes};
-use nemesis::internal::describe_traffic;
-use partitions::{Partition, partitions};
+use nemesis::FaultKind;
+use nemesis::internal::{describe_traffic, display_name};
+use partitions::{Partition, chart_of, partitions};
 use rates::{Rates, rates, rounded};
 use serde::Serialize;
 
 use crate::explain::{
     Context, Diagnosis, Explanation, Screen, diagnose_with_configs, explain, subjects,
 };
-use crate::fault_context::{from_requests, requested_ns, time_with_fault};
+use crate::fault_context::{self, from_requests, requested_ns, time_with_fault};
+use crate::permissions::{example_text, occurrences};
 use crate::verdict_summary::summary_rows;
 pub use head::{head, inert, url_path};
+pub use known::Known;
 pub use stored::{leave_page, page_of_input, page_of_run};
 pub use svg::svg_chart;
 
@@ -73,6 +81,7 @@ struct Header {
     command: String,
     /// A sentence on each known issue that the verdict shows.
     known_issues: Vec<String>,
+    descriptions: Vec<Description>,
     overview: Option<Screen>,
 }
 
@@ -83,6 +92,8 @@ struct Data<'a> {
     valid: String,
     headline: String,
     known_issues: &'a [String],
+    descriptions: &'a [Description],
+    terms: Vec<(&'a str, &'static str)>,
     overview: &'a Option<Screen>,
     findings: Vec<Finding<'a>>,
     summary: Vec<(&'static str, String)>,
@@ -107,7 +118,11 @@ struct Data<'a> {
     application: Option<Application<'a>>,
     rates: Rates,
     lanes: Lanes,
-    partitions: Vec<Partition>,
+    partitions: &'a [Partition],
+    /// The partition that is charted first. `None` if a lane failed whose partitions have no chart.
+    first_partition: Option<&'a str>,
+    /// The charted partition of each failed lane, by the key of its examples.
+    lane_partitions: BTreeMap<&'a str, &'a str>,
 }
 
 #[derive(Serialize)]
@@ -147,7 +162,10 @@ struct ExampleView<'a> {
 
 #[derive(Serialize)]
 struct Fault<'a> {
+    /// The label of its row in the chart.
     name: &'a str,
+    /// The fault with its target, as a step of a scenario.
+    step: String,
     target: &'a Option<String>,
     /// A shorter form of `target`, for a fault on messages or links.
     label: Option<String>,
@@ -174,12 +192,12 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
     });
     let examples = verdict.anomalies.values().flat_map(|found| &found.examples);
     let cited: BTreeSet<u64> = examples.flat_map(|example| example.ops.iter().copied()).collect();
-    let explained = diagnoses.iter().take(MAX_RANGES).filter_map(|it| it.partition.clone());
+    let explained = diagnoses.iter().take(MAX_RANGES).filter_map(Diagnosis::replicated_partition);
     let violated = verdict.anomalies.values().filter(|found| found.valid != Validity::True);
     let affected: BTreeSet<String> = violated
         .flat_map(|found| &found.examples)
         .filter_map(|it| it.key.clone())
-        .chain(explained)
+        .chain(explained.map(str::to_owned))
         .collect();
     let evidence = diagnoses.iter().flat_map(|diagnosis| diagnosis.events.iter().copied());
     let times = times_of(history, cited.iter().copied().chain(evidence));
@@ -190,11 +208,18 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
     let situations = verdict.situations.iter().map(|(name, report)| {
         (name.as_str(), Situation::named(name).map_or("", Situation::description), report)
     });
+    let partitions = &partitions(history, &affected);
+    let of_lanes = diagnoses.iter().filter(|it| it.lane.is_some());
+    // The first diagnosis of a lane takes precedence.
+    let lane_partitions =
+        of_lanes.rev().filter_map(|it| it.partition.as_deref().zip(chart_of(it, partitions)));
     let data = Data {
         title: &header.title,
         valid: verdict.valid.to_string(),
         headline: verdict.headline(),
         known_issues: &header.known_issues,
+        descriptions: &header.descriptions,
+        terms: terms::terms(verdict),
         overview: &header.overview,
         findings: findings.collect(),
         summary: summary_rows(verdict),
@@ -220,7 +245,9 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
         application: application(history),
         rates: rates(history),
         lanes: lanes(history, &cited),
-        partitions: partitions(history, &affected),
+        partitions,
+        first_partition: first_partition(&diagnoses, partitions),
+        lane_partitions: lane_partitions.collect(),
     };
     let refresh =
         if header.in_progress { "<meta http-equiv=\"refresh\" content=\"5\">" } else { "" };
@@ -240,13 +267,30 @@ fn page(context: &Context, header: &Header) -> Result<String, serde_json::Error>
     Ok(Syntax::BRACES.expand(TEMPLATE, part))
 }
 
+/// Returns the partition of the main diagnosis, or else the most affected one, unless a lane failed.
+fn first_partition<'a>(diagnoses: &[Diagnosis], partitions: &'a [Partition]) -> Option<&'a str> {
+    let main = diagnoses.iter().find(|it| it.is_informative()).or(diagnoses.first());
+    let other = partitions.first().filter(|_| main.is_none_or(|it| it.lane.is_none()));
+    main.and_then(|it| chart_of(it, partitions)).or(other.map(|it| it.key.as_str()))
+}
+
+/// Returns the label of a fault's row. `intercept` is the name of a flag's value, and of no step.
+fn row_name(fault: &str) -> &str {
+    let rows = [
+        (FaultKind::INTERCEPT, "node messages"),
+        (FaultKind::INTERCEPT_CLIENTS, "client messages"),
+    ];
+    rows.iter().find(|it| it.0.to_string() == fault).map_or(display_name(fault), |it| it.1)
+}
+
 fn faults<'a>(context: &Context<'a>) -> Vec<Fault<'a>> {
     let attempts = context.history.all_faults().attempts.iter();
     let labels: BTreeMap<String, String> = attempts
         .filter_map(|it| it.describe_targets().zip(describe_traffic(&it.targets)))
         .collect();
     let faults = context.verdict.stats.fault_windows.iter().map(|window| Fault {
-        name: &window.fault,
+        name: row_name(&window.fault),
+        step: fault_context::name(window),
         target: &window.target,
         label: window.target.as_ref().and_then(|target| labels.get(target)).cloned(),
         from: seconds(requested_ns(context.history, window)),
@@ -296,7 +340,7 @@ fn anomalies<'a>(
         // Verdicts stored by older releases have no `time_ns`.
         let time_ns = example.time_ns.or_else(|| times_of(&example.ops).min());
         ExampleView {
-            text: cited_by_line(&example.text, &example.ops),
+            text: example_text(example, &verdict.permissions),
             when: time_ns.map(|time_ns| time_with_fault(time_ns, &faults)),
             key: &example.key,
             lines: example.ops.iter().map(|index| index + 1).collect(),
@@ -311,7 +355,7 @@ fn anomalies<'a>(
     anomalies.sort_by_key(|(name, anomaly)| rank(name, anomaly));
     let views = anomalies.into_iter().map(|(name, anomaly)| AnomalyView {
         name,
-        count: anomaly.count,
+        count: occurrences(name, anomaly, &verdict.permissions),
         status: match anomaly.valid {
             Validity::False => "",
             Validity::Unknown => "inconclusive",
@@ -348,6 +392,21 @@ mod tests {
         assert!(!page.contains("<b>-0") && !page.contains("<img") && !page.contains("<i>"));
         assert!(page.contains("<title>{{data}} &lt;i&gt;</title>"));
         assert_eq!(page.matches("</script>").count(), 4, "the template has four scripts");
+    }
+
+    #[test]
+    fn only_a_failure_outside_the_lanes_falls_back_to_the_most_affected_partition() {
+        use checkers::internal::diagnosis::FailedLane;
+        let charted = [Partition { key: "t-0".to_owned(), ..Partition::default() }];
+        let lane = FailedLane { topic: "lane-a".into(), partition: None, signature: String::new() };
+        let first = |lane| first_partition(&[Diagnosis { lane, ..Diagnosis::default() }], &charted);
+        assert_eq!([first(None), first(Some(lane))], [Some("t-0"), None]);
+    }
+
+    #[test]
+    fn faults_on_messages_have_rows_in_plain_words() {
+        let names = ["intercept", "intercept-clients", "kill"].map(row_name);
+        assert_eq!(names, ["node messages", "client messages", "kill"]);
     }
 
     #[test]

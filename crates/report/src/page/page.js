@@ -2,6 +2,10 @@
 // Renders the data from `page/mod.rs`. History content is inserted as text, never as markup.
 
 const MAX_FAULT_ROWS = 8;
+/* The width of every y axis in pixels, so that the plots line up. It fits the longest name of a fault. */
+const AXIS_WIDTH = 130;
+const MAX_ROW_NAME = 19;
+const LABEL_PADDING = 4;
 
 const plots = [];
 let run = null;
@@ -56,14 +60,14 @@ function zoom(how) {
 function axes(label, rows) {
   const style = { stroke: color("faint"), grid: { stroke: color("line"), width: 1 }, ticks: { stroke: color("line") } };
   const x = { ...style, size: 30, values: (_, splits) => splits.map((at) => at + " s") };
-  const y = { ...style, size: 92, label: rows ? undefined : label, labelSize: rows ? 0 : 18 };
+  const y = { ...style, size: AXIS_WIDTH, label: rows ? undefined : label, labelSize: rows ? 0 : 18 };
   if (rows) {
     y.splits = () => rows.map((_, row) => rows.length - row - 0.5);
     y.values = () => rows;
     y.grid = { show: false };
     y.ticks = { show: false };
   } else {
-    y.size = 74;
+    y.size = AXIS_WIDTH - y.labelSize;
     y.values = (_, splits) => splits.map((value) => (value === null ? "" : Number(value.toPrecision(4)).toLocaleString("en")));
   }
   return [x, y];
@@ -143,9 +147,25 @@ const line = (label, name, dash, unit) => ({
   value: (_, value) => (value === null || value === undefined ? "-" : Number(value.toPrecision(4)).toLocaleString("en") + (unit || "")),
 });
 
+const labelFont = (scale) => 11 * scale + "px system-ui, sans-serif";
+
+/* Shortens a label by whole words, because a part of a number would read as another number. */
+function fitted(ctx, text, width) {
+  const words = text.split(" ");
+  for (let count = words.length; count > 0; count--) {
+    const label = words.slice(0, count).join(" ") + (count < words.length ? " \u2026" : "");
+    if (ctx.measureText(label).width <= width) return label;
+  }
+  return "";
+}
+
 /* Draws rows of labelled intervals: faults, leaders, ISRs, readers, operations. `items`: [row, from, to, text, style]. */
 function strip(parent, title, rows, items, height) {
   const readout = element("output", { class: "small" }, "\u00a0");
+  // A label may extend past its bar, up to the next one in its row.
+  const nextStart = new Map();
+  const labelled = items.filter((item) => item[4].text).sort((one, other) => one[0] - other[0] || one[1] - other[1]);
+  labelled.forEach((item, index) => nextStart.set(item, labelled[index + 1]?.[0] === item[0] ? labelled[index + 1][1] : Infinity));
   const draw = (self) => {
     const { ctx, bbox } = self;
     const rowHeight = bbox.height / rows.length;
@@ -153,10 +173,11 @@ function strip(parent, title, rows, items, height) {
     ctx.beginPath();
     ctx.rect(bbox.left, bbox.top, bbox.width, bbox.height);
     ctx.clip();
-    ctx.font = 11 * devicePixelRatio + "px system-ui, sans-serif";
+    ctx.font = labelFont(devicePixelRatio);
     ctx.textBaseline = "middle";
     ctx.textAlign = "left";
-    for (const [row, from, to, text, style] of items) {
+    for (const item of items) {
+      const [row, from, to, text, style] = item;
       if (to < range[0] || from > range[1]) continue;
       const left = self.valToPos(from, "x", true);
       const width = Math.max(self.valToPos(to, "x", true) - left, 2);
@@ -174,15 +195,11 @@ function strip(parent, title, rows, items, height) {
         ctx.fillRect(left, top + rowHeight * 0.15, style.text ? Math.max(width - devicePixelRatio, 2) : width, rowHeight * 0.7);
         ctx.globalAlpha = 1;
       }
-      if (style.text && width > 18 * devicePixelRatio) {
+      if (style.text) {
+        const start = Math.max(left, bbox.left) + LABEL_PADDING * devicePixelRatio;
+        const end = self.valToPos(Math.min(nextStart.get(item), range[1]), "x", true);
         ctx.fillStyle = color("ink");
-        const shown = Math.max(left, bbox.left) + 4;
-        ctx.save();
-        ctx.beginPath();
-        ctx.rect(left, top, width - 2, rowHeight);
-        ctx.clip();
-        ctx.fillText(text, shown, top + rowHeight / 2);
-        ctx.restore();
+        ctx.fillText(fitted(ctx, text, end - start), start, top + rowHeight / 2);
       }
     }
     ctx.restore();
@@ -198,7 +215,7 @@ function strip(parent, title, rows, items, height) {
     readout.textContent = seconds(at) + wallClock(at) + (found ? ": " + found[3] + ", " + seconds(found[1]) + " to " + seconds(found[2]) : "");
   };
   const data = [[0, Math.max(run.duration_s, 0.1)], [null, null]];
-  const names = rows.map((name) => (name.length > 13 ? name.slice(0, 12) + "\u2026" : name));
+  const names = rows.map((name) => (name.length > MAX_ROW_NAME ? name.slice(0, MAX_ROW_NAME - 1) + "\u2026" : name));
   plot(parent, title, data, [{ show: false }], {
     rows: names,
     height: height || 40 + rows.length * 24,
@@ -209,18 +226,25 @@ function strip(parent, title, rows, items, height) {
   parent.lastElementChild.append(readout);
 }
 
-/* Draws one row for each kind of fault, and more where faults of a kind overlap. */
+/* Draws one row for each kind of fault, and more where faults of a kind or their labels overlap. */
 function faultStrip(parent) {
   // Faults on an application have rows of their own.
   const kindOf = (fault) => (run.application && /\b(app\d|service-)/.test(fault.target) ? "app: " : "") + fault.name;
   const [rows, items] = [[], []];
+  const ctx = document.createElement("canvas").getContext("2d");
+  ctx.font = labelFont(1);
+  // The plot has a margin on its right too.
+  const secondsPerPixel = run.duration_s / Math.max(parent.clientWidth - AXIS_WIDTH - 30, 1);
   for (const kind of new Set(run.faults.map(kindOf))) {
     const ends = [];
     for (const fault of run.faults.filter((one) => kindOf(one) === kind).sort((a, b) => a.from - b.from)) {
-      const free = ends.findIndex((end) => end <= fault.from);
-      const row = free >= 0 ? free : Math.min(ends.length, MAX_FAULT_ROWS - 1);
-      ends[row] = fault.to;
       const text = (fault.label || fault.target || fault.name) + (fault.healed ? "" : " (not healed)");
+      const beforeLabel = ends.findIndex((end) => Math.max(end.bar, end.label) <= fault.from);
+      const free = beforeLabel < 0 && ends.length === MAX_FAULT_ROWS ? ends.findIndex((end) => end.bar <= fault.from) : beforeLabel;
+      const row = free >= 0 ? free : Math.min(ends.length, MAX_FAULT_ROWS - 1);
+      // A node's color names it too, so only other labels are worth a row.
+      const labelWidth = fault.label ? ctx.measureText(text).width + 2 * LABEL_PADDING : 0;
+      ends[row] = { bar: fault.to, label: fault.from + labelWidth * secondsPerPixel };
       items.push([rows.length + row, fault.from, fault.to, text, { color: /^n\d+$/.test(fault.target) ? nodeColor(fault.target) : "faint", text: true }]);
     }
     rows.push(...ends.map((_, row) => (row === 0 ? kind : "")));
@@ -247,7 +271,7 @@ function clientPlots(parent) {
     const styles = [{ color: "ok" }, { color: "fail", shape: "cross" }, { color: "info", shape: "hollow" }];
     const ends = ["ok", "fail", "info"];
     const items = lanes.ops.map(([lane, outcome, from, to, invoked, completed, process]) => {
-      const text = rowName(lanes.groups, lane) + " by process " + process + ": " + ends[outcome] + ", line " + invoked + (completed ? " and " + completed : "");
+      const text = rowName(lanes.groups, lane) + " by client " + process + ": " + ends[outcome] + ", line " + invoked + (completed ? " and " + completed : "");
       return [lane, from, to, text, styles[outcome]];
     });
     const left = lanes.omitted > 0 ? "; " + lanes.omitted.toLocaleString("en") + " more are not shown" : "";
@@ -282,16 +306,20 @@ function rowName(groups, lane) {
 /* Fits the offsets in view, because the lines of a partition often differ by only a few. */
 const FITTED_OFFSETS = { range: (_, min, max) => [Math.max((min ?? 0) - 1, 0), (max ?? 0) + 1] };
 
+const partitionOf = ({ key }) => (Object.hasOwn(run.lane_partitions, key) ? run.lane_partitions[key] : key);
+
 function partitionView(parent) {
   if (run.partitions.length === 0) return;
   const select = element("select", { id: "key", onchange: () => drawPartition(select.value) });
-  const broken = new Set(run.anomalies.filter((found) => !found.status).flatMap((found) => found.examples.map((example) => example.key)));
+  const broken = new Set(run.anomalies.filter((found) => !found.status).flatMap((found) => found.examples.map(partitionOf)));
+  if (run.first_partition === null) select.append(element("option", { disabled: "", selected: "" }, "none"));
   for (const partition of [...run.partitions].sort((a, b) => a.key.localeCompare(b.key, "en", { numeric: true }))) {
     select.append(element("option", { value: partition.key }, partition.key + (broken.has(partition.key) ? " \u2717" : "")));
   }
+  const hint = run.first_partition === null ? " The failure is in a lane whose partitions have no replica samples." : " The most affected one is shown first.";
   const label = element("label", { for: "key" }, "Partition ");
-  parent.append(element("div", { class: "bar" }, element("span", {}, label, select, element("span", { class: "hint" }, " The most affected one is shown first."))), element("div", { id: "replicas" }));
-  drawPartition((run.partitions.find((one) => one.key === run.findings[0]?.partition) || run.partitions[0]).key);
+  parent.append(element("div", { class: "bar" }, element("span", {}, label, select, element("span", { class: "hint" }, hint))), element("div", { id: "replicas" }));
+  drawPartition(run.first_partition);
 }
 
 function drawPartition(key) {
@@ -316,7 +344,7 @@ function drawPartition(key) {
   if (partition.readers.length > 0) {
     rows.push("consumer");
     for (const [process, from, to] of partition.readers) {
-      items.push([2, from, to, "process " + process, { color: COLORS[process % COLORS.length], text: true }]);
+      items.push([2, from, to, "client " + process, { color: COLORS[process % COLORS.length], text: true }]);
     }
   }
   const losses = run.findings.filter((finding) => finding.partition === key && finding.acknowledged_ns);
@@ -498,7 +526,7 @@ function choose(found, example, button, box) {
     try {
       history.replaceState(null, "", "#" + encodeURIComponent(found.name));
     } catch {}
-    if (example.key && run.partitions.some((one) => one.key === example.key)) drawPartition(example.key);
+    drawPartition(partitionOf(example));
   }
   if (selected && selected.from !== null) {
     const around = Math.max((selected.to - selected.from) * 0.3, 1);
@@ -580,6 +608,7 @@ function head(parent) {
     element("h1", {}, run.title),
     element("p", { class: "verdict " + run.valid }, VERDICTS[run.valid] + ": " + run.headline),
     ...run.known_issues.map((sentence) => element("p", {}, element("b", {}, "Known issue: "), sentence)),
+    ...run.descriptions.map(({ title, url }, index) => element("p", {}, "Description: ", element("a", { href: url ?? "#known-issue-" + index }, title))),
     ...brokerOverview(),
     ...run.findings.slice(0, 1).map((finding) => element("p", {}, element("b", {}, "Cause: " + finding.cause + (finding.basis === "inferred" ? " (inferred). " : ". ")), finding.summary)),
     ...run.reasons.slice(0, run.valid === "unknown" ? 1 : 0).map((reason) => element("p", {}, reason)),
@@ -591,6 +620,27 @@ function head(parent) {
     element("ul", { class: "facts" }, ...facts.map(([name, value]) => element("li", {}, name + " ", element("b", {}, value)))),
     element("p", { class: "small" }, element("code", {}, run.command)),
   );
+}
+
+/* Renders the code spans and the links of Markdown, and joins the lines of its paragraphs. */
+function prose(markdown) {
+  const parts = markdown.replace(/([^\n])\n(?![\n|-])/g, "$1 ").split(/(`[^`]+`|\[[^[\]]+\]\(https:\/\/[^)]+\))/);
+  const span = (text) => {
+    const [, label, href] = text.match(/^\[(.+)\]\((.+)\)$/s) ?? [];
+    return href ? element("a", { href }, label) : element("code", {}, text.slice(1, -1));
+  };
+  return element("p", {}, ...parts.map((part, index) => (index % 2 ? span(part) : part)));
+}
+
+function descriptions(parent) {
+  run.descriptions.forEach(({ title, sections }, index) => {
+    const parts = sections?.flatMap(([heading, text]) => [heading ? element("h3", {}, heading) : null, prose(text)]);
+    if (parts) parent.append(element("div", { class: "finding description", id: "known-issue-" + index }, element("h2", {}, "Known issue: " + title), ...parts));
+  });
+}
+
+function terms(parent) {
+  if (run.terms.length > 0) parent.append(element("h2", {}, "Terms"), summaryList(run.terms));
 }
 
 /* Lists the situations in the order in which they were reached. A button shows each in the plots. */
@@ -624,7 +674,7 @@ function tables(parent) {
   };
   const columns = element("div", { class: "columns" });
   if (run.faults.length > 0) {
-    columns.append(list("Faults", ["fault", "start (s)", "end (s)"], run.faults.map((fault) => [fault.name + " " + (fault.target || ""), fault.from, fault.to])));
+    columns.append(list("Faults", ["fault", "start (s)", "end (s)"], run.faults.map((fault) => [fault.step, fault.from, fault.to])));
   }
   if (run.errors.length > 0) {
     const errors = [...run.errors].sort((one, other) => other[1] - one[1]);
@@ -652,6 +702,8 @@ function show(data) {
   range = [0, Math.max(run.duration_s, 0.1)];
   head(document.getElementById("head"));
   verdictDetails(document.getElementById("found"));
+  descriptions(document.getElementById("known"));
+  terms(document.getElementById("terms"));
   situations(document.getElementById("situations"));
   drawAll();
   tables(document.getElementById("tables"));

@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::diagnosis::{BrokerLogs, Fault, faults};
+use checkers::internal::diagnosis::{BrokerLogs, Diagnosis, Fault, faults};
 use history::broker::{BrokerChange, BrokerEvent};
-use history::internal::PartitionName;
+use history::internal::{PartitionName, topic_of};
 use history::{At, Effect, History, NameId, Outcome, Probe};
 use serde::Serialize;
 
@@ -128,6 +128,16 @@ pub(super) fn partitions(history: &History, first: &BTreeSet<String>) -> Vec<Par
         partitions.push(partition);
     }
     partitions
+}
+
+/// Returns the partition whose chart shows `diagnosis`, if one of `charted` does. A lane's failure may
+/// name none, and is then shown by the first partition of the lane's topic.
+pub(super) fn chart_of<'a>(diagnosis: &Diagnosis, charted: &'a [Partition]) -> Option<&'a str> {
+    let is_own = |name: &&str| match (diagnosis.replicated_partition(), &diagnosis.lane) {
+        (Some(partition), _) => partition == *name,
+        (None, lane) => lane.as_ref().is_some_and(|it| it.topic == topic_of(name)),
+    };
+    charted.iter().map(|it| it.key.as_str()).find(is_own)
 }
 
 /// Counts the sends that were slow or not acknowledged.
@@ -332,6 +342,23 @@ mod tests {
         fixture.send(0, 1).push(2, "invoke", "send", serde_json::json!([["send", "t-1", 2]]));
         let first = |anomalous| partitions(&fixture.history(), &anomalous).remove(0).key;
         assert_eq!([first(BTreeSet::new()), first(["t-0".to_owned()].into())], ["t-1", "t-0"]);
+    }
+
+    #[test]
+    fn failure_of_a_lane_is_charted_only_by_a_partition_of_that_lane() {
+        use checkers::internal::diagnosis::FailedLane;
+        let charted = ["t-0", "lane-a-b-0", "lane-a-0", "lane-a-1"]
+            .map(|it| Partition { key: it.to_owned(), ..Partition::default() });
+        for (topic, partition, expected) in [
+            ("lane-a", Some("lane-a-1"), Some("lane-a-1")),
+            ("lane-a", None, Some("lane-a-0")),
+            ("lane-c", Some("lane-c-0"), None),
+        ] {
+            let (topic, partition) = (topic.to_owned(), partition.map(str::to_owned));
+            let lane = Some(FailedLane { topic, partition, signature: String::new() });
+            let diagnosis = Diagnosis { lane, ..Diagnosis::default() };
+            assert_eq!(chart_of(&diagnosis, &charted), expected);
+        }
     }
 
     #[test]

@@ -13,17 +13,17 @@ use rig::internal::run::store::{RunDir, TestFile, near};
 use tracing::warn;
 use workloads::Acks;
 
-use super::{Header, page};
+use super::{Header, Known, page};
 use crate::explain::{Context, Limits, Screen};
 use crate::plain_text::shell_path;
 
-/// Renders the report of `run`, with a sentence on each `known` issue. Set `in_progress` for a run
+/// Renders the report of `run`, with its `known` issues. Set `in_progress` for a run
 /// in progress, to make the page refresh itself.
 pub fn page_of_run(
     run: &RunDir,
     history: &History,
     verdict: &Verdict,
-    known: &[String],
+    known: &Known,
     in_progress: bool,
 ) -> Result<String, Failure> {
     let test = run.read_test().ok();
@@ -37,7 +37,8 @@ pub fn page_of_run(
         started_at,
         in_progress,
         command: format!("highwater {command} {path}"),
-        known_issues: known.to_vec(),
+        known_issues: known.sentences.clone(),
+        descriptions: known.descriptions(),
         overview: None,
     };
     let run_dir = Some(run.path());
@@ -51,7 +52,7 @@ pub fn page_of_run(
 pub fn page_of_input(
     input: &Input,
     overview: Option<&Overview>,
-    known: &[String],
+    known: &Known,
 ) -> Result<String, Failure> {
     if let Some(run) = &input.run_dir {
         return page_of_run(run, &input.history, &input.verdict, known, false);
@@ -59,13 +60,15 @@ pub fn page_of_input(
     let started_at =
         input.started_ns().map(|ns| chrono::DateTime::from_timestamp_nanos(ns).to_rfc3339());
     let overview = overview.map(|it| Screen::new(it, Limits::PAGE));
-    let (title, known_issues) = (input.name.clone(), known.to_vec());
-    let header = Header { title, started_at, known_issues, overview, ..Header::default() };
+    let (title, known_issues) = (input.name.clone(), known.sentences.clone());
+    let descriptions = known.descriptions();
+    let header =
+        Header { title, started_at, known_issues, descriptions, overview, ..Header::default() };
     render(&Context::of(input), &header)
 }
 
 /// Writes `report.html` into the run directory, except for the valid runs of a campaign.
-pub fn leave_page(run: &RunDir, verdict: &Verdict, known: &[String]) {
+pub fn leave_page(run: &RunDir, verdict: &Verdict, known: &Known) {
     if verdict.valid == Validity::True && is_one_of_many() {
         return;
     }
@@ -74,7 +77,7 @@ pub fn leave_page(run: &RunDir, verdict: &Verdict, known: &[String]) {
     }
 }
 
-fn write_page(run: &RunDir, verdict: &Verdict, known: &[String]) -> Result<(), Failure> {
+fn write_page(run: &RunDir, verdict: &Verdict, known: &Known) -> Result<(), Failure> {
     let failure = |error: String| Failure::internal(format!("report.html: {error}"));
     let file = File::open(run.history()).map_err(|error| failure(error.to_string()))?;
     let history = History::read(file).map_err(|error| failure(error.to_string()))?;

@@ -11,6 +11,7 @@ use checkers::internal::Verdict;
 
 use super::rows::{Named, list_row, row, situation_rows};
 use super::stats::{by_kind, fault_table, operation_table, stalls};
+use crate::permissions::occurrences;
 use crate::plain_text::wrapped;
 use crate::verdict_summary::summary_rows;
 
@@ -54,7 +55,9 @@ fn summary(verdict: &Verdict, omitted: Omission) -> String {
         }
         _ => list_row(label, counts.iter().map(|(name, count)| format!("{name} x {count}"))),
     };
-    text += &list("allowed", verdict.anomalies.iter().map(|(name, it)| (name, it.count)).collect());
+    let allowed = verdict.anomalies.iter();
+    let allowed = allowed.map(|(name, it)| (name, occurrences(name, it, &verdict.permissions)));
+    text += &list("allowed", allowed.collect());
     let faults = by_kind(&stats.fault_windows);
     if omitted >= Omission::FaultOutcomes {
         text += &list("faults", faults.iter().map(|(kind, it)| (kind, it.len() as u64)).collect());

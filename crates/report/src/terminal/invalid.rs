@@ -12,6 +12,7 @@ use checkers::{Anomaly, Example, SHORTAGE, Validity};
 use super::rows::{list_row, row};
 use super::{example_line, headline, known_issues};
 use crate::explain::{Diagnosis, brief_report, cause_groups};
+use crate::permissions::occurrences;
 use crate::plain_text::{wrapped, wrapped_with_log};
 use crate::verdict_summary::summary_rows;
 
@@ -42,7 +43,7 @@ pub(super) fn invalid_summary(
     let leading = cause.filter(|it| class_of(&it.anomaly) <= worst);
     let other =
         first_consequence(leading, &anomalies).map_or_else(String::new, |(name, example)| {
-            let line = example_line(example, &verdict.stats.fault_windows);
+            let line = example_line(example, verdict);
             format!("\n{}\n", wrapped_with_log(&format!("{name}: {line}"), 2))
         });
     text.extend(if leading.is_some() { [of_cause, other] } else { [other, of_cause] });
@@ -56,7 +57,8 @@ pub(super) fn invalid_summary(
         ("allowed", Validity::True),
     ] {
         let found = anomalies.iter().filter(|(_, it)| it.valid == valid);
-        text += &list_row(label, found.map(|(name, it)| format!("{name} x {}", it.count)));
+        let counts = found.map(|(name, it)| (name, occurrences(name, it, &verdict.permissions)));
+        text += &list_row(label, counts.map(|(name, count)| format!("{name} x {count}")));
     }
     text += &list_row("signatures", lane_signatures(verdict).into_iter());
     for (label, value) in summary_rows(verdict).iter().filter(|it| KEPT_ROWS.contains(&it.0)) {

@@ -1,3 +1,4 @@
+use checkers::FaultWindow;
 use rig::internal::plan::Plan;
 use serde_json::json;
 
