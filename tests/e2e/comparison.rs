@@ -58,6 +58,8 @@ pub(crate) fn unsettled_difference_is_found_and_can_be_accepted() {
     for part in ["high watermark of t-0 is `10` on highwater, `13` on", "(NOT_ENOUGH_REPLICAS)"] {
         assert!(text.contains(part), "{part}: {text}");
     }
+    let page = fs::read_to_string(path("behavior/latest/scenarios.html")).expect("a page");
+    assert_eq!(page.matches("/report.html\">Run on ").count(), 2, "{page}");
     let template = fs::read_to_string(path("behavior/latest/differences.toml")).expect("a file");
     fs::write(path("ours.toml"), template.replace("\"\"", "'known'")).expect("a file");
     let text = compare(&["--stored", "--accept", &path("ours.toml")], 2);

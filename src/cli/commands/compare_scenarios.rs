@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use campaign::internal::comparison::behavior::{Deliberate, Side, compare, compared_rounds, page};
 use campaign::internal::comparison::directory_names;
 use campaign::internal::write_file;
+use report::internal::page::leave_page;
 use rig::internal::plan::patch::PlanPatch;
 use rig::internal::plan::{ClusterPlan, Plan, fresh_seed};
 use rig::internal::process::console::Console;
@@ -17,6 +18,7 @@ use rig::internal::scenario::{CommonShape, Scenario, find};
 use tracing::{info, warn};
 
 use crate::cli::{CompareArgs, Format, given_flags};
+use crate::known_issues::known_of;
 
 /// The flags that apply. A scenario defines its own cluster, workload and faults.
 const FLAGS: &str = "scenarios rounds systems resume stored jobs accept markdown backend \
@@ -66,6 +68,12 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     }
     let html = dir.join("scenarios.html");
     write_json(&dir.join("scenarios.json"), &report)?;
+    // A campaign's valid runs write no report themselves.
+    for run in report.linked_runs().filter(|it| !it.path().join("report.html").exists()) {
+        if let Ok(Some(verdict)) = run.read_verdict() {
+            leave_page(&run, &verdict, &known_of(&run, &verdict));
+        }
+    }
     write_file(&html, &page(&report, &dir))?;
     let mut files = vec![format!("timelines  {}", near(&html).display())];
     let file = dir.join("differences.toml");

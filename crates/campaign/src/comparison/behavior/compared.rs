@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
-use super::cell::{AlignedStep, Cell, Status};
+use super::cell::{AlignedStep, Cell, Field, Status};
 use super::outcome::Outcome;
+use super::violation::Violation;
 
 /// One scenario on two systems.
 #[derive(Debug, Serialize)]
@@ -24,6 +25,9 @@ pub(super) struct Compared {
     /// The runs that decided values, or tried to.
     pub(super) reruns: Vec<PathBuf>,
     pub(super) steps: Vec<AlignedStep>,
+    /// What makes the verdicts differ, unless that is accepted.
+    #[serde(skip)]
+    pub(super) violations: Vec<Violation>,
 }
 
 /// A pair of different or undecided values, and the steps after which the runs had them.
@@ -101,18 +105,33 @@ impl Compared {
         format!("{} ({}): {}", self.scenario, systems.join(", "), self.outcome.label())
     }
 
-    /// Returns the problems, the new differences, the accepted ones with their reasons, and the
-    /// undecided values.
+    /// Says what is wrong: the violations that only one system has, or else the first new difference.
+    pub(super) fn conclusion(&self, systems: &[String; 2]) -> Option<String> {
+        if self.violations.is_empty() {
+            let first = self.differences.iter().find(|it| it.deliberate.is_none())?;
+            return Some(format!("The systems first differ at {}.", first.describe(systems)));
+        }
+        Some(self.violations.iter().map(|it| it.describe(systems)).collect::<Vec<_>>().join(" "))
+    }
+
+    /// Returns the problems, the violations, the new differences, the accepted ones with their
+    /// reasons, and the undecided values.
     pub(super) fn lines(&self, systems: &[String; 2]) -> Vec<String> {
         let mut lines = self.problems.clone();
+        lines.extend(self.violations.iter().map(|it| it.describe(systems)));
         let mut differences: Vec<_> = self.differences.iter().collect();
         differences.sort_by_key(|it| it.deliberate.as_deref());
         for group in differences.chunk_by(|one, other| one.deliberate == other.deliberate) {
             lines.extend(group[0].deliberate.iter().map(|reason| format!("Accepted: {reason}")));
             lines.extend(group.iter().map(|it| it.describe(systems)));
         }
-        lines
-            .extend(self.undecided.iter().map(|it| format!("undecided: {}", it.describe(systems))));
+        lines.extend(self.undecided.iter().map(|it| {
+            let reason = match it.cell.field {
+                Field::Result => "a slow system could also cause that within the step's timeout",
+                _ => "it had not settled",
+            };
+            format!("undecided: {}; {reason}", it.describe(systems))
+        }));
         if matches!(self.outcome, Outcome::Different | Outcome::Undecided) {
             lines.extend(self.warnings.iter().map(|warning| format!("warning: {warning}")));
         }

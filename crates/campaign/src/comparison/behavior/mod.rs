@@ -8,6 +8,7 @@
 //! | `settling.rs` | a value at a checkpoint, and whether it has settled | yes |
 //! | `align.rs` | aligns two timelines and classifies each value | yes |
 //! | `failure.rs` | compares two runs with the same anomalies | yes |
+//! | `violation.rs` | the violation that only one run has | yes |
 //! | `rerun.rs` | plans the reruns for undecided values, and decides by them | yes |
 //! | `deliberate.rs` | the accepted differences | reads files |
 //! | `outcome.rs`, `compared.rs` | the outcome and the differences of one scenario | yes |
@@ -37,6 +38,7 @@ mod side;
 #[cfg(test)]
 mod tests;
 mod timeline;
+mod violation;
 
 pub use self::report::different_run;
 pub use deliberate::Deliberate;

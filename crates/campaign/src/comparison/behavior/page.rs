@@ -17,11 +17,17 @@ use super::short_names::ShortNames;
 const COLUMNS: [Field; 5] =
     [Field::Leader, Field::Isr, Field::HighWatermark, Field::LastStableOffset, Field::Result];
 
+/// The most scenarios whose conclusion precedes the details.
+const MAX_CONCLUSIONS: usize = 3;
+
 /// Renders the page that is stored in `dir`.
 pub fn page(report: &Report, dir: &Path) -> String {
-    let systems: Vec<&str> = report.builds.iter().map(|it| it.system.as_str()).collect();
-    let names = ShortNames::new(&systems);
-    let short: Vec<&str> = systems.iter().map(|system| names.of(system)).collect();
+    let names = ShortNames::new(&report.builds);
+    let short: Vec<&str> = report.builds.iter().map(|it| names.of(&it.system)).collect();
+    let conclusions = report
+        .scenarios
+        .iter()
+        .filter_map(|it| Some((&it.scenario, it.conclusion(&names.of_pair(&it.systems))?)));
     let title = match short.split_first() {
         Some((baseline, others)) => format!("{} compared with {baseline}", others.join(", ")),
         None => "Scenario comparison".to_owned(),
@@ -38,6 +44,9 @@ pub fn page(report: &Report, dir: &Path) -> String {
             body {
                 h1 { (title) }
                 p class={ "status " (class) } { strong { (status) } " " (report.summary()) }
+                @for (scenario, text) in conclusions.take(MAX_CONCLUSIONS) {
+                    p.conclusion { b { "Scenario " (scenario) ": " } (Text::Prose(text).html()) }
+                }
                 ul { @for Tested { system, build } in &report.builds { li {
                     b { (names.of(system)) }
                     @if names.of(system) != system { " is " code { (system) } }
@@ -69,7 +78,7 @@ fn section(scenario: &Compared, systems: &[String; 2], dir: &Path) -> Markup {
     html! {
         details id=(scenario.scenario) open[scenario.outcome <= Outcome::Deliberate && !lines.is_empty()] {
             summary { (scenario.title(systems)) }
-            p { @for (system, path) in reports { a href={ "./" (path) } { "Run on " (system) } " " } }
+            p.runs { @for (system, path) in reports { a href={ "./" (path) } { "Run on " (system) } " " } }
             ul { @for line in lines { li { (Text::Prose(line).html()) } } }
             @if !scenario.steps.is_empty() { div.scroll { table {
                 thead {
@@ -106,7 +115,7 @@ fn state(step: &AlignedStep, side: usize, total_ms: u64) -> Markup {
                 (format!("{:.1} s", ms as f64 / 1e3))
             }
         } }
-        @for column in COLUMNS { td { @for cell in cells(column) {
+        @for column in COLUMNS { td.result[column == Field::Result] { @for cell in cells(column) {
             div.different[cell.status == Status::Different].undecided[cell.status == Status::Undecided].timing[cell.status == Status::Timing] {
                 @if has_several_partitions && column == Field::Leader {
                     small { (cell.partition.as_deref().unwrap_or_default()) " " }

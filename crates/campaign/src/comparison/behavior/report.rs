@@ -51,6 +51,12 @@ impl Report {
         }
     }
 
+    /// Returns the runs that the page links to: those of each scenario that is not the same.
+    pub fn linked_runs(&self) -> impl Iterator<Item = RunDir> {
+        let unequal = self.scenarios.iter().filter(|it| it.outcome != Outcome::Same);
+        unequal.flat_map(|it| it.runs.iter().flatten().cloned().map(RunDir::open))
+    }
+
     pub(super) fn summary(&self) -> String {
         let groups = self.scenarios.chunk_by(|one, other| one.outcome == other.outcome);
         let counts: Vec<_> =
@@ -64,7 +70,7 @@ impl Report {
             (count(Status::Same), "same"),
             (count(Status::Timing), "same once both systems had settled"),
             (count(Status::Different) + count(Status::Undecided) - undecided, "different"),
-            (undecided, "undecided because they were still changing"),
+            (undecided, "undecided"),
             (count(Status::Unobserved), "not observed"),
         ];
         let values = values.iter().filter(|(count, _)| *count > 0);

@@ -9,13 +9,14 @@ use checkers::internal::Verdict;
 use checkers::internal::diagnosis::Identified;
 use history::internal::lane::LanePlan;
 use nemesis::internal::{Action, Step, parse_steps};
+use report::internal::explain::diagnose_run;
 use rig::internal::plan::Plan;
 use rig::internal::process::exit::Failure;
 use rig::internal::run::store::RunDir;
 use rig::internal::scenario::{self, Expectation, compare_run};
 
 use super::align::{align, extend_differences};
-use super::cell::{Cell, Status};
+use super::cell::{Cell, Field, Status};
 use super::compared::Compared;
 use super::deliberate::{Deliberate, Runs};
 use super::failure::{self, Failed};
@@ -24,6 +25,7 @@ use super::rerun::{Rerun, decide};
 use super::settling::{MIN_TIMER, timer_of};
 use super::side::{Side, names, read_timeline};
 use super::timeline::Timeline;
+use super::violation::Violation;
 use crate::diagnosis::all_findings;
 use crate::result::{RecordCounts, findings_of};
 
@@ -77,6 +79,7 @@ pub(super) fn compare(
         undecided: Vec::new(),
         reruns: Vec::new(),
         steps: Vec::new(),
+        violations: Vec::new(),
     };
     if !compared.problems.is_empty() {
         return Ok((compared, Vec::new()));
@@ -120,6 +123,14 @@ pub(super) fn compare(
         differ_as_expected: !expect_the_same && as_expected == [true; 2],
     };
     let reason = |cell: &Cell| deliberate.reason(&pair, cell);
+    let mut cells = compared.steps.iter().flat_map(|it| &it.cells);
+    let verdict = cells.rfind(|it| it.field == Field::Verdict);
+    if verdict.is_some_and(|it| it.status == Status::Different && reason(it).is_none()) {
+        compared.violations = violations(&runs, &verdicts);
+    }
+    for violation in &compared.violations {
+        violation.decide(&timelines[violation.side], &mut compared.steps);
+    }
     let is_open = |cell: &Cell| cell.status == Status::Undecided && reason(cell).is_none();
     let mut missing = Vec::new();
     for step in 0..compared.steps.len().min(steps.len()) {
@@ -143,6 +154,15 @@ pub(super) fn compare(
     }
     compared.conclude(reason);
     Ok((compared, missing))
+}
+
+fn violations(runs: &[Option<RunDir>; 2], verdicts: &[StoredVerdict; 2]) -> Vec<Violation> {
+    let [Ok(one), Ok(other)] = verdicts else { return Vec::new() };
+    let of = |side: usize| {
+        let diagnoses = diagnose_run(runs[side].as_ref()?, [one, other][side]);
+        Violation::new(side, [one, other], &diagnoses)
+    };
+    [1, 0].into_iter().filter_map(of).collect()
 }
 
 /// Joins the anomalies that fail `verdict`, those of lanes with their signatures.

@@ -16,6 +16,7 @@ use super::report::Report;
 use super::rerun::{Rerun, decide};
 use super::settling::{MIN_TIMER, timer_of};
 use super::timeline::Timeline;
+use super::violation::Violation;
 
 /// Has checkpoints after the steps 2, 4 and 6.
 const STEPS: &str = "let L = leader of t-0
@@ -125,6 +126,7 @@ fn report(steps: Vec<AlignedStep>, deliberate: &Deliberate) -> Report {
         undecided: Vec::new(),
         reruns: Vec::new(),
         steps,
+        violations: Vec::new(),
     };
     let systems = [["highwater@./<x>", "highwater"], ["kafka"; 2]];
     let runs = Runs { scenario: "<x>", systems, differ_as_expected: false };
@@ -239,6 +241,40 @@ fn error_code_differs_and_a_short_timeout_is_undecided() {
     let late = ["2 23 6 message-timed-out", "2 23 6"];
     assert_eq!(differences(&late), ["5 Result Undecided"]);
     assert_eq!(compare(&STEPS.replace("1s", "9s"), &[], &late), ["5 Result Different"]);
+}
+
+#[test]
+fn acknowledgement_differs_from_a_short_timeout_if_a_violation_occurred_during_its_step() {
+    let runs = [timeline(STEPS, &["2 23 6 message-timed-out", "2 23 6"]), timeline(STEPS, &[])];
+    for (side, time_ms, expected) in [
+        (1, 4_500, "Different"),
+        (1, 3_500, "Undecided"),
+        (1, 5_500, "Undecided"),
+        (0, 4_500, "Undecided"),
+    ] {
+        let mut steps = aligned(STEPS, runs.each_ref());
+        violation(side, time_ms).decide(&runs[side], &mut steps);
+        assert_eq!(unequal(&steps), [format!("5 Result {expected}")], "{side} {time_ms}");
+    }
+}
+
+fn violation(side: usize, time_ms: u64) -> Violation {
+    let (anomaly, summary) = ("truncation-below-hw".to_owned(), "n1 logged <x>.".to_owned());
+    Violation { side, anomaly, summary, times_ns: vec![time_ms * MS] }
+}
+
+#[test]
+fn page_says_what_is_wrong_before_the_details() {
+    let runs = [timeline(STEPS, &[]), timeline(STEPS, &["2 23 5"])];
+    let mut report = report(aligned(STEPS, runs.each_ref()), &built_in());
+    let top = |report: &Report| {
+        super::page(report, "".as_ref()).split("<details").next().unwrap().to_owned()
+    };
+    assert!(top(&report).contains("first differ at step 6 (sleep 20s): high watermark of t-0"));
+    report.scenarios[0].violations.push(violation(1, 0));
+    let expected = "Only on kafka, a replica truncated committed records \
+                    (<code>truncation-below-hw</code>). n1 logged &lt;x&gt;.";
+    assert!(top(&report).contains(expected), "{}", top(&report));
 }
 
 #[test]
