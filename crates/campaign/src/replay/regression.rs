@@ -31,6 +31,14 @@ pub(super) fn requiring(mut steps: Vec<Step>, satisfied: &Satisfied) -> Vec<Step
     steps
 }
 
+/// Returns true if a required wait was not `satisfied`, so that the run skipped the later steps.
+pub(super) fn has_unmet_wait(steps: &[Step], satisfied: &Satisfied) -> bool {
+    (1..).zip(steps).any(|(number, step)| {
+        let waits = is_wait(step) || matches!(step.start, Start::When(..));
+        waits && !step.may_fail && !step.follows && !satisfied.contains(&number)
+    })
+}
+
 /// The steps of a reproduction, with a wait for the effect of each rule for messages.
 #[derive(Clone)]
 pub(super) struct Draft(Vec<(Step, Origin)>);

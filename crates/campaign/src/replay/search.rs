@@ -27,7 +27,7 @@ use tracing::info;
 use super::attempts::Tally;
 use super::lane_slice::{named, without_empty_phases};
 use super::reduce::{reductions, single_application_faults};
-use super::regression::{Draft, requiring};
+use super::regression::{Draft, has_unmet_wait, requiring};
 use super::removal::{Removal, is_fault};
 use super::slice::frame;
 use super::starts::is_constructed;
@@ -91,9 +91,15 @@ pub async fn minimize(
     criteria: Criteria,
     trials: &mut impl Trials,
 ) -> Result<(Option<Minimized>, Undecided), Failure> {
-    let (accepted, undecided) = (Vec::new(), Undecided::default());
-    let mut search =
-        Search { criteria, trials, accepted, is_complete: true, fallback: None, undecided };
+    let mut search = Search {
+        criteria,
+        trials,
+        accepted: Vec::new(),
+        is_complete: true,
+        fallback: None,
+        undecided: Undecided::default(),
+        allows_unmet_wait: false,
+    };
     let (mut tiers, mut substitute) = (VecDeque::from(tiers), None);
     loop {
         let is_long = |tier: &Vec<Scenario>| tier.iter().all(|it| steps_of(it).len() > LONG_STEPS);
@@ -157,6 +163,8 @@ struct Search<'a, T> {
     /// The first start that reliably had another anomaly of the recording, and that anomaly.
     fallback: Option<(String, Scenario)>,
     undecided: Undecided,
+    /// True if the start ended at a required wait too, so that the defect may be what fails it.
+    allows_unmet_wait: bool,
 }
 
 impl<T: Trials> Search<'_, T> {
@@ -245,6 +253,8 @@ impl<T: Trials> Search<'_, T> {
                 if baseline.accepts(tally)
                     && best.as_ref().is_none_or(|it| it.1.reproduced < tally.reproduced)
                 {
+                    self.allows_unmet_wait =
+                        satisfied.as_ref().is_some_and(|it| has_unmet_wait(&steps_of(start), it));
                     let required =
                         satisfied.map(|it| with_steps(start, requiring(steps_of(start), &it)));
                     best = Some((required.unwrap_or_else(|| start.clone()), tally));
@@ -370,11 +380,17 @@ impl<T: Trials> Search<'_, T> {
             batch.iter().enumerate().filter(|it| it.1.1.validate().is_ok()).collect();
         let scenarios: Vec<_> = valid.iter().map(|it| it.1.1.clone()).collect();
         let mut results = vec![Decision::Rejected; batch.len()];
-        for ((index, (removed, _)), it) in
+        for ((index, (removed, candidate)), it) in
             valid.into_iter().zip(self.run(&scenarios, screening).await?)
         {
             info!("without {removed}: {}", describe(it.tally));
             results[index] = screening.decide(it.tally);
+            // The heal at the end of a run can stand in for a step, but such a test could never pass.
+            let is_unmet = it.satisfied.is_some_and(|it| has_unmet_wait(&steps_of(candidate), &it));
+            if is_unmet && !self.allows_unmet_wait {
+                info!("without {removed}: a required wait failed before the reproduction");
+                results[index] = Decision::Rejected;
+            }
         }
         let first = results.iter().position(|it| *it == Decision::Accepted);
         self.accepted.extend(first.map(|index| batch[index].1.clone()));

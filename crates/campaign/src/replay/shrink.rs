@@ -144,9 +144,9 @@ impl<'a> ClusterTrials<'a> {
         let Results { tally, runs, .. } = results;
         let of = |wanted: Attempt| runs.iter().filter(move |it| it.0 == wanted).map(|it| &it.1);
         let counted = match purpose {
-            Purpose::Baseline => Some(Attempt::Reproduced),
+            Purpose::Baseline | Purpose::Screening => Some(Attempt::Reproduced),
             Purpose::Reference => Some(Attempt::Passed),
-            Purpose::Lanes | Purpose::Screening | Purpose::Confirmation => None,
+            Purpose::Lanes | Purpose::Confirmation => None,
         };
         let satisfied = counted.into_iter().flat_map(of).filter_map(satisfied_steps);
         let verdicts = of(Attempt::Reproduced).filter_map(|run| run.read_verdict().ok()?);

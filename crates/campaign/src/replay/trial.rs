@@ -102,7 +102,8 @@ impl Trial {
 pub struct TrialResult {
     #[serde(flatten)]
     pub(super) tally: Tally,
-    /// The steps that succeeded in every reproduction of a baseline, or in a reference that passed.
+    /// The steps that succeeded in every reproduction of a baseline or a screening, or in a reference
+    /// that passed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) satisfied: Option<Satisfied>,
     /// The names of the lanes that showed the defect.

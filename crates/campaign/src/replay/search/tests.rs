@@ -84,6 +84,8 @@ struct Scripted<F>(F);
 #[derive(Clone, Copy, PartialEq)]
 enum Ended {
     Reproduced,
+    /// It reproduced, but no step succeeded.
+    Unmet,
     Passed,
     Killed,
     Untestable,
@@ -99,12 +101,13 @@ impl<F: Fn(&Scenario, Trial) -> Ended> Trials for Scripted<F> {
             let ended = self.0(scenario, trial);
             let count = |kinds: &[Ended]| trial.attempts * u32::from(kinds.contains(&ended));
             let tally = Tally {
-                reproduced: count(&[Ended::Reproduced]),
-                conclusive: count(&[Ended::Reproduced, Ended::Passed]),
+                reproduced: count(&[Ended::Reproduced, Ended::Unmet]),
+                conclusive: count(&[Ended::Reproduced, Ended::Unmet, Ended::Passed]),
                 inconclusive: count(&[Ended::Killed, Ended::Untestable]),
             };
             let has_passed = trial.purpose == Purpose::Reference && ended == Ended::Passed;
             let satisfied = has_passed.then(|| (1..99).collect());
+            let satisfied = satisfied.or((ended == Ended::Unmet).then(BTreeSet::new));
             let is_untestable = ended == Ended::Untestable;
             TrialResult { tally, satisfied, is_untestable, ..TrialResult::default() }
         };
@@ -191,6 +194,19 @@ fn attempt_without_a_verdict_is_not_described_as_one_that_did_not_reproduce() {
     let text = |conclusive| describe(Tally { reproduced: 0, conclusive, inconclusive: 1 });
     assert_eq!(text(0), "no attempt had a verdict");
     assert_eq!(text(2), "0 of 2 attempts reproduced it, and 1 more had no verdict");
+}
+
+#[test]
+fn reproduction_after_a_failed_wait_counts_only_if_the_start_failed_it_too() {
+    let keeps_start = |needed: &str| {
+        let start = scenario("kill n1\nstart n1\nawait n1 responds");
+        let (found, _) = scripted(start, |it, trial| match needing("kill", it, trial) {
+            Ended::Reproduced if !it.steps.contains(needed) => Ended::Unmet,
+            ended => ended,
+        });
+        found.unwrap().scenario.steps.contains("start n1")
+    };
+    assert_eq!(["start n1", "none"].map(keeps_start), [true, false]);
 }
 
 #[test]
