@@ -16,7 +16,7 @@ use tracing::warn;
 
 use super::summary::Frame;
 use crate::findings::{FollowUp, Ledger, RegressionTest, Tracked, locate};
-use crate::replay::{Tally, to_scenario};
+use crate::replay::{Tally, Undecided, to_scenario};
 use crate::result::Rate;
 use crate::runner::{output_of, write_file};
 
@@ -61,6 +61,8 @@ struct Shrunk {
     steps_after: Option<u64>,
     lane_steps: Option<u64>,
     ended_by_budget: bool,
+    #[serde(default)]
+    undecided: Undecided,
 }
 
 impl Shrunk {
@@ -75,6 +77,11 @@ impl Shrunk {
                 Ok(Some(RegressionTest { steps, rate: Rate { hits, runs }, is_whole: false }))
             }
             None if self.ended_by_budget => Ok(None),
+            None if !(self.undecided.starts.is_empty()
+                && self.undecided.confirmations.is_empty()) =>
+            {
+                Err("too few of its attempts had a verdict".to_owned())
+            }
             None => Err("no scenario reproduced it in half of its attempts".to_owned()),
         }
     }

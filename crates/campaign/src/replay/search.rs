@@ -21,7 +21,7 @@ use history::internal::lane::{LanePlan, Step as LaneStep};
 use nemesis::internal::{Action, Program, Step};
 use rig::internal::process::exit::Failure;
 use rig::internal::scenario::Scenario;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use tracing::info;
 
 use super::attempts::Tally;
@@ -74,7 +74,7 @@ pub struct Minimized {
 }
 
 /// The candidates that were neither accepted nor rejected, because their attempts had no verdict.
-#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Undecided {
     /// The titles of the starts that may reproduce the incident.
     pub starts: Vec<String>,
