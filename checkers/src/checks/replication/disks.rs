@@ -211,7 +211,7 @@ fn check_served_batches(
                 value.high_watermark,
                 lacking.value.node
             );
-            let mut example = Example::new(key, text);
+            let mut example = Example::new(key, text).offsets([mark.first, mark.last]);
             example.ops.extend([fetched.index, lacking.index]);
             example
         });

@@ -134,7 +134,7 @@ impl Incident {
             (Kind::ReplicaDivergence, Truncated | ElectedOutOfSync) => {
                 !example.offsets.is_empty() && self.is_concurrent(example)
             }
-            // These name no offsets, but cite the disk with the hole, which is the last evidence.
+            // These cite the disk with the hole, which is the last evidence.
             (Kind::MisnumberedBatch | Kind::ReadUncommittedHw | Kind::ReplicaDivergence, Hole) => {
                 example.ops.contains(&diagnosis.last_event())
             }

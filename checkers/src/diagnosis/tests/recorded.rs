@@ -14,8 +14,9 @@ use history::History;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
-use crate::diagnosis::{Basis, Diagnosis, diagnose};
+use crate::diagnosis::{Basis, Diagnosis, Violation, diagnose};
 use crate::internal::judge_without_stats;
+use crate::violations::violations;
 
 /// Each recording, with the cause of its first diagnosis and the node that broke the rule.
 const TRUTH: &[(&str, &str, &str)] = &[
@@ -36,6 +37,7 @@ const TRUTH: &[(&str, &str, &str)] = &[
     ("kafka-moved-away-and-back", "elr.reassigned-replica-elected", ""),
     ("unclean-without-decisions", "unclean-election", ""),
     ("unclean-with-an-older-copy", "unclean-election", ""),
+    ("unclean-with-an-older-copy-on-disk", "unclean-election", ""),
     ("emptied-before-any-sample", "isr.member-lost-records", "n1"),
 ];
 
@@ -72,8 +74,13 @@ fn first_diagnosis_names_the_broken_rule_and_its_node() {
 
 #[test]
 fn every_violation_after_unclean_elections_has_that_cause() {
+    for (name, ..) in TRUTH.iter().filter(|it| it.1 == "unclean-election") {
+        let history = read(&directory().join(format!("{name}.jsonl.zst")));
+        let all = violations(&history, &judge_without_stats(&history), |_, _| None);
+        let has_cause = |it: &Violation| it.cause.as_deref() == Some("unclean-election");
+        assert!(all.iter().all(has_cause), "{name}: {all:#?}");
+    }
     let all = diagnoses(&read(&directory().join("unclean-without-decisions.jsonl.zst")));
-    assert!(all.iter().all(|it| it.cause == "unclean-election"), "{all:#?}");
     assert!(all.iter().any(|it| it.consequences.contains_key("duplicate")));
 }
 
