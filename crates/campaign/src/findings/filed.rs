@@ -44,11 +44,10 @@ impl Ledger {
         let tracked = self.find_mut(finding)?;
         tracked.filed = tracked.acceptance.take();
         let entries = tracked.entries();
-        let covered: Vec<_> = entries.iter().map(Fingerprint::of_issue).collect();
+        let covered: Vec<_> = entries.iter().map(scope_of).collect();
         // Other entries may come from nights that this ledger lacks.
-        let is_renewed = |it: &Issue| {
-            tracked.part_of(it).is_some() && covered.contains(&Fingerprint::of_issue(it))
-        };
+        let is_renewed =
+            |it: &Issue| tracked.part_of(it).is_some() && covered.contains(&scope_of(it));
         edit(path, is_renewed, &entries).map(drop)
     }
 
@@ -67,6 +66,11 @@ impl Ledger {
         };
         Ok(edit(path, is_removed, &[])? > 0)
     }
+}
+
+/// Returns what `issue` covers, apart from its records.
+fn scope_of(issue: &Issue) -> Option<Fingerprint> {
+    Fingerprint::of_issue(issue).map(Fingerprint::without_harm)
 }
 
 impl Tracked {

@@ -10,8 +10,8 @@
 //! | another liveness anomaly, or missing evidence | that anomaly and check, in a run with all the same kinds of fault and the same first root exception |
 //! | anything else | that defect in the same cell, also with [a more or less specific cause](is_same_defect) |
 //!
-//! A finding without a cause covers none with a cause. If it violates safety in a scenario without load, it
-//! covers only [the same records](Harm). Whatever a defect has reached needs no fingerprint, because it is
+//! A finding without a cause covers none with a cause. In a scenario without load, a violation of safety that
+//! names no mechanism covers only [the same records](Harm). Whatever a defect has reached needs no fingerprint, because it is
 //! [excused](checkers::internal::diagnosis::excused) with that defect.
 //!
 //! A cell is the same only with the same broker configs.
@@ -96,9 +96,24 @@ pub(super) fn read_all<'de, D: Deserializer<'de>>(
 impl Fingerprint {
     /// Returns what an acceptance of `finding` of `run` covers, or `None` if a defect has reached it.
     pub(super) fn of(finding: &Finding, run: &Run<'_>) -> Option<Self> {
-        let is_bounded = finding.violates_safety() && !finding.is_diagnosed();
-        let harm = finding.harm.clone().filter(|_| is_bounded);
-        finding.reached_by.is_none().then(|| Self { harm, ..Self::of_any_records(finding, run) })
+        let any = Self::of_any_records(finding, run);
+        let harm = finding.required_harm().filter(|_| any.cell.is_some());
+        finding.reached_by.is_none().then_some(Self { harm, ..any })
+    }
+
+    /// Adds the fingerprint to `all`, which keeps one for those that differ only in their records.
+    pub(super) fn add_to(mut self, all: &mut BTreeSet<Self>) {
+        let scope = self.clone().without_harm();
+        let is_same = |it: &&Self| it.harm.is_some() && (*it).clone().without_harm() == scope;
+        if let Some(same) = all.iter().find(is_same).filter(|_| self.harm.is_some()).cloned() {
+            all.remove(&same);
+            self.harm = self.harm.zip(same.harm).map(|(own, its)| own.with(&its));
+        }
+        all.insert(self);
+    }
+
+    pub(super) fn without_harm(self) -> Self {
+        Self { harm: None, ..self }
     }
 
     fn in_cell(self, run: &Run<'_>) -> Self {
@@ -164,7 +179,7 @@ impl Fingerprint {
                     && names_of(finding).iter().any(|it| is_same_defect(it, &self.defect))
             }
         };
-        let has_harm = |own: &Harm| finding.harm.as_ref().is_some_and(|it| own.includes(it));
+        let has_harm = |own: &Harm| finding.required_harm().is_none_or(|it| own.includes(&it));
         let has_faults = |own: &BTreeSet<String>| {
             // The empty set is a subset of all, but says nothing about runs with faults.
             own.is_subset(fault_kinds)
@@ -234,6 +249,7 @@ pub(super) fn most_specific(all: &BTreeSet<Fingerprint>) -> impl Iterator<Item =
     all.iter().filter(move |general| {
         !all.iter().any(|it| {
             (&it.cell, &it.configs) == (&general.cell, &general.configs)
+                && it.harm.as_ref().zip(general.harm.as_ref()).is_none_or(|(a, b)| a.includes(b))
                 && is_same_defect(&it.defect, &general.defect)
                 && cause(it).zip(cause(general)).is_some_and(|(a, b)| a != b && a.is_within(b))
         })
@@ -263,7 +279,13 @@ impl fmt::Display for Fingerprint {
             }
             Some(label) => write!(f, "{label} together with {}", self.defect)?,
         }
-        self.harm.iter().try_for_each(|harm| write!(f, "{harm}"))?;
+        match &self.harm {
+            Some(harm) if *harm == Harm::default() => {
+                f.write_str(", as long as no record is harmed")?;
+            }
+            Some(harm) => write!(f, ", at most{harm}")?,
+            None => {}
+        }
         match self.faults.clone().map(Vec::from_iter) {
             Some(faults) if faults.is_empty() => f.write_str(", in runs without faults")?,
             Some(faults) => write!(f, ", in runs with {}", faults.join(" and "))?,

@@ -12,7 +12,7 @@
 //! Invariant: all attempts have run the same steps. The test is offered to the user, but does not replace
 //! the plan.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use rig::internal::run::build::Build;
@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use super::fingerprint::{Fingerprint, names_of, read_all};
 use crate::known::lacking;
 use crate::result::bisection::{Conclusion, Search, Step, Trial};
-use crate::result::{Finding, Rate};
+use crate::result::{Finding, Harm, Rate};
 
 /// The defaults of `bisect`.
 const RISK: f64 = 0.05;
@@ -201,13 +201,13 @@ impl FollowUp {
     /// Compares the violations of the followed run with those of an `attempt` on the baseline.
     pub(crate) fn compare_with_baseline(&mut self, run: &[Finding], attempt: &[Finding]) {
         let is_own = |it: &&Finding| names_of(it).iter().any(|name| self.defects.contains(name));
-        let describe = |it: &Finding| {
-            let harm = it.harm.as_ref().map(ToString::to_string).unwrap_or_default();
-            it.own_name() + &harm
-        };
-        let leads = lacking(run, attempt).filter(|it| it.reached_by.is_none());
+        let mut harms: BTreeMap<String, Harm> = BTreeMap::new();
+        for lead in lacking(run, attempt).filter(|it| it.reached_by.is_none()).filter(is_own) {
+            let harm = harms.entry(lead.own_name()).or_default();
+            *harm = harm.with(&lead.required_harm().unwrap_or_default());
+        }
         let now: BTreeSet<_> = if run.iter().any(|it| is_own(&it)) {
-            leads.filter(is_own).map(describe).collect()
+            harms.into_iter().map(|(name, harm)| format!("{name}{harm}")).collect()
         } else {
             self.defects.iter().cloned().collect()
         };

@@ -254,7 +254,10 @@ impl Ledger {
         tracked.release = release.clone();
         tracked.class = tracked.class.min(finding.class);
         tracked.anomalies.insert(finding.anomaly.clone());
-        tracked.fingerprints.extend(Fingerprint::of(finding, run));
+        let fingerprint = Fingerprint::of(finding, run);
+        if let Some(fingerprint) = fingerprint.clone() {
+            fingerprint.add_to(&mut tracked.fingerprints);
+        }
         let is_same_run = example.run == tracked.example.run;
         let is_smaller = example.size < tracked.example.size;
         if is_smaller {
@@ -264,8 +267,8 @@ impl Ledger {
                 .fingerprints
                 .extend(former.fingerprints.into_iter().filter(|_| is_same_run));
         }
-        if is_smaller || is_same_run {
-            tracked.example.fingerprints.extend(Fingerprint::of(finding, run));
+        if let Some(fingerprint) = fingerprint.filter(|_| is_smaller || is_same_run) {
+            fingerprint.add_to(&mut tracked.example.fingerprints);
         }
         if finding.is_companion() {
             self.join(system, position, finding.defect());

@@ -41,6 +41,13 @@ fn follow_up_and_acceptance_by_the_baseline_are_read_completely() {
 }
 
 #[test]
+fn filed_acceptance_and_comparison_with_the_baseline_are_read_completely() {
+    let stored: serde_json::Value = include_str!("findings-with-filed.json").parse().unwrap();
+    let ledger: Ledger = serde_json::from_value(stored.clone()).unwrap();
+    assert_eq!(serde_json::json!(ledger), stored);
+}
+
+#[test]
 fn id_is_the_same_in_every_release() {
     assert_eq!(digest("kafka\na.b"), "7475e0d5");
 }

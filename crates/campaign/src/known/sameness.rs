@@ -7,7 +7,7 @@
 use checkers::internal::diagnosis::{Cause, Identified, excused};
 
 use super::file::names_mechanism;
-use crate::result::{Finding, Harm};
+use crate::result::Finding;
 
 /// Returns true if two names can be diagnoses of one defect. A cause that names a mechanism needs its own
 /// evidence, and so equals only itself.
@@ -32,15 +32,9 @@ pub(crate) fn lacking<'a>(
 ) -> impl Iterator<Item = &'a Finding> + use<'a> {
     let is_shared = |finding: &Finding| {
         let harms = counterparts(finding, other).filter_map(|it| it.harm.clone());
-        let sum = harms.reduce(|one, other| Harm {
-            places: &one.places | &other.places,
-            records: one.records.max(other.records),
-        });
+        let sum = harms.reduce(|one, other| one.with(&other));
         counterparts(finding, other).next().is_some()
-            && finding.harm.as_ref().zip(sum).is_none_or(|(own, sum)| {
-                // Samples decide on which partitions a cause is seen without harming a record.
-                sum.includes(own) || (finding.is_diagnosed() && own.records == 0)
-            })
+            && finding.required_harm().zip(sum).is_none_or(|(own, sum)| sum.includes(&own))
     };
     let is_excused = excused(own, is_shared);
     own.iter().zip(is_excused).filter(|it| !it.1).map(|it| it.0)
@@ -49,6 +43,7 @@ pub(crate) fn lacking<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::result::Harm;
     use crate::result::fixtures::signed;
 
     /// Parses `ANOMALY CAUSE [PLACES RECORDS]`, in which `-` is no cause.

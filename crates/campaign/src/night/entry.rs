@@ -335,6 +335,13 @@ mod tests {
     }
 
     #[test]
+    fn attempt_and_its_harm_are_read_completely() {
+        let stored: serde_json::Value = include_str!("entry-of-attempt.json").parse().unwrap();
+        let entry: Entry = serde_json::from_value(stored.clone()).unwrap();
+        assert_eq!(serde_json::json!(entry), stored);
+    }
+
+    #[test]
     fn entry_with_a_known_finding_is_read() {
         let known = r#""known", "known": [{"anomaly": "lost-write", "class": "safety",
             "example": "", "signature": {"id": "a.b", "system": "kafka", "version": "4.4.0"}}]"#;

@@ -220,6 +220,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn setups_and_the_file_for_acceptances_are_read_completely() {
+        let stored: serde_json::Value = include_str!("night-with-setups.json").parse().unwrap();
+        let manifest: Manifest = serde_json::from_value(stored.clone()).unwrap();
+        assert_eq!(serde_json::json!(manifest), stored);
+    }
+
+    #[test]
     fn night_of_an_earlier_release_resumes_only_with_the_same_parameters() {
         let results = tempfile::tempdir().unwrap();
         let store = Store::new(results.path(), None);

@@ -4,6 +4,7 @@ use checkers::Class;
 use checkers::internal::diagnosis::{Attributed, DefectId, Identified};
 
 use super::finding::Finding;
+use super::harm::Harm;
 
 pub(crate) const LOST_WRITE: &str = "lost-write";
 
@@ -21,6 +22,14 @@ impl Finding {
     /// Returns true if it has a cause or a crash, or a lane's context that stands for a cause.
     pub(crate) fn is_diagnosed(&self) -> bool {
         self.diagnosis().is_some() || self.has_mechanism()
+    }
+
+    /// Returns the harm that another run must have had to excuse it. Samples decide on which partitions a
+    /// cause is seen without harming a record, so those places do not count.
+    pub(crate) fn required_harm(&self) -> Option<Harm> {
+        let is_placed =
+            |it: &Harm| self.violates_safety() && (it.records > 0 || !self.is_diagnosed());
+        self.harm.clone().map(|it| if is_placed(&it) { it } else { Harm::default() })
     }
 
     pub(crate) fn has_mechanism(&self) -> bool {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use checkers::internal::diagnosis::{Identified, Violation};
-use checkers::internal::{Verdict, counted, is_zero, listed};
+use checkers::internal::{Verdict, counted, listed};
 use serde::{Deserialize, Serialize};
 
 use super::defect::LOST_WRITE;
@@ -22,7 +22,6 @@ pub(crate) struct Harm {
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) places: BTreeSet<String>,
     /// The records that have the anomaly in the whole run. 0 if that depends on samples or polls.
-    #[serde(skip_serializing_if = "is_zero")]
     pub(crate) records: u64,
 }
 
@@ -45,9 +44,12 @@ impl Harm {
     }
 
     pub(crate) fn includes(&self, other: &Self) -> bool {
-        other.records <= self.records
-            && other.places.is_subset(&self.places)
-            && other.places.is_empty() == self.places.is_empty()
+        other.records <= self.records && other.places.is_subset(&self.places)
+    }
+
+    /// Returns the least harm that includes both.
+    pub(crate) fn with(&self, other: &Self) -> Self {
+        Self { places: &self.places | &other.places, records: self.records.max(other.records) }
     }
 }
 

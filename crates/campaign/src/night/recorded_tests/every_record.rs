@@ -2,7 +2,8 @@
 //!
 //! This continues `checkers/tests/every_record`, which shows that the verdict notices such edits. Here a
 //! mutant counts if it changes the verdict, and its record is not one that the excused defect has
-//! reached. By default each case tries [`DEFAULT_SAMPLE`] mutants. `HIGHWATER_MUTANTS=all` tries all.
+//! reached. By default each case tries [`DEFAULT_SAMPLE`] mutants. `HIGHWATER_MUTANTS` takes
+//! another number, or `all`.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -170,18 +171,33 @@ fn measure(excuse: Excuse, planted: Option<(Edit, &str)>) {
         others.iter().flat_map(|it| EDITS.map(|edit| (it, edit))).collect();
     candidates
         .shuffle(&mut stream(1, &format!("{excuse:?} {:?}", planted.map(|it| (it.0.0, it.1)))));
-    let is_all = std::env::var_os("HIGHWATER_MUTANTS").is_some_and(|it| it == "all");
+    let count = match std::env::var("HIGHWATER_MUTANTS").as_deref() {
+        Ok("all") => usize::MAX,
+        Ok(number) => number.parse().expect("a number or `all`"),
+        Err(_) => DEFAULT_SAMPLE,
+    };
     let before = violations(&original);
     let mutants = candidates.into_iter().filter_map(|(record, (name, edit))| {
         let mut events = original.clone();
         edit(&mut events, record);
         (violations(&events) != before).then(|| (format!("{record:?} {name}"), events))
     });
-    let mutants: Vec<_> = mutants.take(if is_all { usize::MAX } else { DEFAULT_SAMPLE }).collect();
+    let mutants: Vec<_> = mutants.take(count).collect();
     let survivors = mutants.iter().filter(|(_, events)| passes(excuse, &original, events));
     let survivors: Vec<_> = survivors.map(|(name, _)| name).collect();
     println!("{} of {} mutants passed their night", survivors.len(), mutants.len());
-    assert!(mutants.len() >= DEFAULT_SAMPLE && survivors.is_empty(), "{survivors:#?}");
+    assert!(!mutants.is_empty() && survivors.is_empty(), "{survivors:#?}");
+}
+
+#[test]
+fn excused_loss_in_one_lane_does_not_excuse_one_with_the_same_cause_in_another() {
+    let mut original = read("traffic-valid");
+    lose(&mut original, &Record { place: "a".to_owned(), offset: 1 });
+    let mut later = original.clone();
+    lose(&mut later, &Record { place: "b".to_owned(), offset: 1 });
+    for excuse in [Excuse::AcceptedInFile, Excuse::EarlierBaseline] {
+        assert!(!passes(excuse, &original, &later), "{excuse:?}");
+    }
 }
 
 macro_rules! cases {
