@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 
-use checkers::Validity;
 use checkers::internal::diagnosis::{Violation, violations};
-use checkers::internal::{SCENARIO_STEPS, Verdict};
+use checkers::internal::{SCENARIO_STEPS, Verdict, counted};
+use checkers::{Class, Validity};
 use history::History;
 use serde::Serialize;
 
@@ -95,13 +95,22 @@ fn compare_anomalies(expected: &Expectation, verdict: &Verdict) -> Outcome {
             let missing: Vec<&str> =
                 required.iter().map(String::as_str).filter(|name| !found.contains(name)).collect();
             if missing.is_empty() {
-                return Outcome::AsExpected;
+                return unread_writes(verdict).map_or(Outcome::AsExpected, Outcome::Unknown);
             }
             let found =
                 if found.is_empty() { "no violations".to_owned() } else { found.join(", ") };
             Outcome::Otherwise(format!("expected {}, found {found}", missing.join(", ")))
         }
     }
+}
+
+/// Describes the acknowledged writes that no read has covered. Another defect may have lost them, unless
+/// an outage has kept the clients from reading.
+fn unread_writes(verdict: &Verdict) -> Option<String> {
+    let has_outage = verdict.classes.get(&Class::Liveness) == Some(&Validity::False);
+    let unseen = verdict.anomalies.get("unseen").filter(|_| !has_outage)?;
+    let writes = counted(unseen.count, "acknowledged write");
+    Some(format!("its anomalies occurred, but no read has covered {writes}"))
 }
 
 #[cfg(test)]
@@ -118,6 +127,20 @@ mod tests {
             ((*name).to_owned(), Anomaly { count: 1, valid: *valid, ..Anomaly::default() })
         });
         Verdict { valid, anomalies: anomalies.collect(), ..Verdict::default() }
+    }
+
+    #[test]
+    fn expected_loss_does_not_excuse_unread_writes_without_an_outage() {
+        let expected = Expectation::anomalies(vec!["lost-write".into()]);
+        let found = [("lost-write", Validity::False), ("unseen", Validity::Unknown)];
+        let mut verdict = verdict(Validity::False, &found);
+        let outcome = compare(&expected, &verdict);
+        assert!(
+            matches!(&outcome, Outcome::Unknown(why) if why.contains("1 acknowledged write")),
+            "{outcome:?}"
+        );
+        verdict.classes.insert(Class::Liveness, Validity::False);
+        assert_eq!(compare(&expected, &verdict), Outcome::AsExpected);
     }
 
     #[test]

@@ -200,6 +200,14 @@ fn excused_loss_in_one_lane_does_not_excuse_one_with_the_same_cause_in_another()
     }
 }
 
+#[test]
+fn expected_loss_does_not_excuse_that_of_the_last_record() {
+    let original = read("traffic-loss");
+    let mut later = original.clone();
+    lose(&mut later, records(&original).iter().rfind(|it| it.place == "t-0").unwrap());
+    assert!(!passes(Excuse::Expected, &original, &later));
+}
+
 macro_rules! cases {
     ($($name:ident: $excuse:ident, $planted:expr;)+) => {$(
         #[test]
