@@ -169,6 +169,11 @@ pub(crate) fn finding_is_explained_bisected_and_accepted_from_its_artifact() {
         assert!(text.contains(expected), "{label}: {text}");
     }
 
+    let explained = fork.run("laptop", &command("why"), 0);
+    let shrink = explained.lines().find_map(|it| it.strip_prefix("Next: ")).expect("a next step");
+    assert!(shrink.contains("--system highwater@"), "{shrink}");
+    fork.run("laptop", &format!("{shrink} --print-scenario"), 0);
+
     fork.run("origin", "cp ../laptop/highwater/known-issues.toml highwater", 0);
     fork.commit(DAMAGE);
     let (has_passed, printed) = fork.night();

@@ -74,7 +74,8 @@ pub mod internal {
             Cell, Entry, FollowUpPlan, FollowUps, Frame, Manifest, Night, SUMMARY_FILE, Store,
             Suite, Summary, accept, built_in, cells_of_shard, conclude, describe_builds, entries,
             explain_findings, fetch, generated, junit, keep, label_builds, merge, night_names,
-            play, point, prepare_cells, progress, reopen, split, stored_report, summary, trend,
+            play, point, prepare_cells, progress, relative_system_of, reopen, split, stored_report,
+            summary, trend,
         };
     }
     pub mod notify {

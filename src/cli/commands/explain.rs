@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use campaign::internal::findings::{Located, locate};
 use campaign::internal::known::candidates;
+use campaign::internal::night::relative_system_of;
 use checkers::Validity;
 use checkers::internal::diagnosis::overview::{Overview, overview};
 use history::History;
@@ -132,6 +133,8 @@ fn next_steps(input: &Input, paths: &[PathBuf], main: &Explanation) -> String {
     let flags = given_flags(std::env::args_os());
     let flags = flags.iter().filter(|it| it.name != "format").flat_map(GivenFlag::words);
     words.extend(flags.map(|it| shell_path(Path::new(&it))));
+    let system = input.run_dir.as_ref().and_then(|it| relative_system_of(it.path()));
+    words.extend(system.map(|it| format!("--system {}", shell_path(Path::new(&it)))));
     let own = main.subject.diagnoses.first().filter(|it| it.anomaly == *anomaly);
     let target = own.and_then(Diagnosis::known_cause).map_or(anomaly.as_str(), |it| it.id());
     let _ = writeln!(text, "Next: highwater shrink {} --anomaly {target}", words.join(" "));

@@ -21,7 +21,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use checkers::Class;
-use checkers::internal::diagnosis::{DefectId, Identified};
+use checkers::internal::diagnosis::{Cause, DefectId, Identified};
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::known::{Accepted, Issue, is_same_defect, names_mechanism};
@@ -279,6 +279,14 @@ impl fmt::Display for Fingerprint {
             }
             Some(label) => write!(f, "{label} together with {}", self.defect)?,
         }
+        let general = self.cause().and_then(DefectId::cause).filter(|it| !names_mechanism(it.id()));
+        let specific = Cause::ALL
+            .iter()
+            .filter(|it| general.is_some_and(|general| **it != general && it.is_within(general)));
+        let specific: Vec<_> = specific.map(|it| it.id()).collect();
+        if !specific.is_empty() {
+            write!(f, ", also if it is diagnosed as {}", specific.join(" or "))?;
+        }
         match &self.harm {
             Some(harm) if *harm == Harm::default() => {
                 f.write_str(", as long as no record is harmed")?;
@@ -306,6 +314,17 @@ mod tests {
 
     use super::*;
     use crate::result::fixtures::caused_by;
+
+    #[test]
+    fn description_names_the_more_specific_causes_that_are_covered() {
+        for (cause, is_general) in
+            [("isr.member-lacked-records", true), ("follower.not-truncated", false)]
+        {
+            let stored = json!({"defect": cause, "signature": cause});
+            let text = from_value::<Fingerprint>(stored).unwrap().to_string();
+            assert_eq!(text.contains(" ack.not-committed"), is_general, "{text}");
+        }
+    }
 
     #[test]
     fn finding_that_was_stored_under_the_signature_of_a_lane_keeps_its_name_and_acceptance() {

@@ -87,7 +87,7 @@ impl Ledger {
         match named.as_slice() {
             [(position, _)] => Ok(*position),
             [] if self.findings.is_empty() => Err(Failure::usage(format!(
-                "unknown finding `{text}`; no night in this results directory has had any"
+                "unknown finding `{text}`; no night in this results directory has had any; name another with --results"
             ))),
             [] => {
                 let known = self.findings.iter().flat_map(|it| [&*it.id, &*it.name]);

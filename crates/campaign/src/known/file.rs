@@ -116,6 +116,8 @@ pub(crate) fn edit(
     let (text, count) = edited(&written_text(path)?, is_removed, added)
         .map_err(|failure| Failure::bad_data(in_file(&failure)))?;
     if count + added.len() > 0 {
+        let has_crlf = fs::read(path).is_ok_and(|it| it.windows(2).any(|it| it == b"\r\n"));
+        let text = if has_crlf { text.replace('\n', "\r\n") } else { text };
         fs::write(path, text).map_err(|error| Failure::unavailable(in_file(&error)))?;
     }
     Ok(count)
@@ -133,6 +135,10 @@ pub(super) fn edited(
     for (issue, range) in issues.iter().zip(starts.windows(2)) {
         let lines = text[range[0]..range[1]].split_inclusive('\n');
         if is_removed(issue.get_ref()) {
+            // A comment above the removed issue must not seem to describe the next one.
+            if result.lines().next_back().is_some_and(|it| it.trim_start().starts_with('#')) {
+                result.push('\n');
+            }
             // These belong to the next issue.
             let comments = lines.rev().take_while(|it| it.trim_start().starts_with('#'));
             result.extend(comments.collect::<Vec<_>>().into_iter().rev());

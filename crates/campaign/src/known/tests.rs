@@ -337,12 +337,24 @@ fn distinct_issues_load_once_and_in_their_order() {
 }
 
 #[test]
+fn editing_a_file_keeps_its_line_endings() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("known.toml");
+    for (ending, has_crlf) in [("\r\n", true), ("\n", false)] {
+        std::fs::write(&path, format!("# Ours.{ending}")).unwrap();
+        edit(&path, |_| false, &known(ENTRY).issues).unwrap();
+        let text = std::fs::read_to_string(&path).unwrap();
+        assert!(text.split_inclusive('\n').all(|it| it.ends_with("\r\n") == has_crlf), "{text:?}");
+    }
+}
+
+#[test]
 fn editing_a_file_keeps_its_other_issues_and_their_comments() {
     let other = ENTRY.replace("a.b", "c.d");
     let text = format!("# Ours.\n{ENTRY}\n# Reviewed.\n{other}");
     let added = known(&ENTRY.replace("a.b", "e.f")).issues;
     let (text, removed) = file::edited(&text, |it| it.signature == "a.b", &added).unwrap();
-    assert!(removed == 1 && text.starts_with("# Ours.\n# Reviewed.\n[[issue]]"), "{text}");
+    assert!(removed == 1 && text.starts_with("# Ours.\n\n# Reviewed.\n[[issue]]"), "{text}");
     assert_eq!(known(&text).issues, [known(&other).issues, added.clone()].concat());
     let inline = "issue = [{ system = 'kafka', versions = '*', signature = 'a.b', link = 'a' }]";
     assert!(file::edited(inline, |_| false, &added).is_err());

@@ -55,8 +55,18 @@ fn current<'a>(cells: &'a [Cell], manifest: &'a Manifest) -> Vec<Current<'a>> {
 
 /// Installs and identifies the build that the `--system` value selects. Blocks the thread.
 pub(super) fn identify(system: &str) -> Result<Build, Failure> {
+    Build::installed(&cluster_of(system)?)
+}
+
+pub(super) fn cluster_of(system: &str) -> Result<ClusterPlan, Failure> {
     let options = ClusterOptions { system: Some(system.to_owned()), ..ClusterOptions::default() };
-    Build::installed(&ClusterPlan::from_args(&options)?)
+    ClusterPlan::from_args(&options)
+}
+
+/// Returns true if two values of `--system` name the same files. A copy is another system.
+pub(super) fn is_same_system(one: &str, other: &str) -> bool {
+    let resolved = |system| cluster_of(system).ok().map(|it| it.system_value());
+    one == other || resolved(one).is_some_and(|it| Some(it) == resolved(other))
 }
 
 /// Keeps the builds of `manifest` within half of `quota_bytes`. Blocks the thread.
@@ -108,7 +118,7 @@ impl FollowUps {
             }
             None => None,
         };
-        let is_only = |it: &&String| cells.iter().all(|cell| cell.info.system == **it);
+        let is_only = |it: &&String| cells.iter().all(|cell| is_same_system(&cell.info.system, it));
         let unused = plan.baseline.iter().filter(is_only);
         manifest
             .omitted
@@ -220,7 +230,9 @@ impl FollowUps {
                 let _ = fs::remove_dir_all(self.results.join(FollowUp::dir(&tracked.id)));
             }
             let Some(follow_up) = &mut tracked.follow_up else { continue };
-            follow_up.set_baseline(self.baseline.as_ref().filter(|it| it.trial.system != *system));
+            follow_up.set_baseline(
+                self.baseline.as_ref().filter(|it| !is_same_system(&it.trial.system, system)),
+            );
             if !follow_up.is_finished() {
                 pending.push(tracked.clone());
             }

@@ -14,7 +14,7 @@ use rig::internal::run::{client_driver, download, prepare};
 
 use super::cell::{Cell, Kind};
 use super::executed::{cover, is_covered_by_default};
-use super::follow_up::{identify, keep_builds};
+use super::follow_up::{cluster_of, identify, is_same_system, keep_builds};
 use super::store::Manifest;
 use super::suite::Suite;
 use crate::bisect::is_release;
@@ -65,10 +65,9 @@ pub fn describe_builds(cells: &[Cell], baseline: Option<&str>) -> Result<Vec<Str
     };
     let mut lines: Vec<_> = own.iter().filter_map(describe).collect();
     let Some(system) = baseline else { return Ok(lines) };
-    let options = ClusterOptions { system: Some(system.to_owned()), ..ClusterOptions::default() };
-    let cluster = ClusterPlan::from_args(&options)?;
+    let cluster = cluster_of(system)?;
     let remark = match cluster.check_download() {
-        _ if cells.iter().all(|it| it.info.system == system) => {
+        _ if cells.iter().all(|it| is_same_system(&it.info.system, system)) => {
             "is the only system, so nothing is compared; name the release that you forked"
                 .to_owned()
         }

@@ -74,6 +74,7 @@ pub use follow_up::FollowUps;
 pub use host::{describe_builds, fetch, keep, label_builds, prepare_cells};
 pub use junit::junit;
 pub use merge::merge;
+pub use origin::relative_system_of;
 pub use outline::progress;
 pub use reproducer::explain_findings;
 pub use run::Night;

@@ -27,3 +27,16 @@ impl Origin {
         setups.is_some_and(|(then, now)| then != now)
     }
 }
+
+/// Returns the value of `--system` with which a night has made the run in `dir`, if that is a relative
+/// path. The run itself has the absolute one, which another checkout lacks.
+pub fn relative_system_of(dir: &Path) -> Option<String> {
+    let dir = dir.canonicalize().ok()?;
+    let entry = dir.ancestors().find_map(Entry::read)?;
+    let night = dir.ancestors().find_map(|it| Manifest::read(it).ok())?;
+    let system = night.cells.into_iter().find(|it| it.name == entry.cell)?.system;
+    system
+        .split_once('@')
+        .is_some_and(|(_, place)| Path::new(place).is_relative())
+        .then_some(system)
+}

@@ -94,6 +94,7 @@ pub(super) struct Shrinking<'a> {
     pub(super) system: &'a str,
     pub(super) jvm_options: &'a [String],
     pub(super) budget: Duration,
+    pub(super) jobs: usize,
 }
 
 impl Shrinking<'_> {
@@ -133,6 +134,7 @@ impl Shrinking<'_> {
         args.extend([
             format!("--system={}", self.system),
             format!("--budget={}s", self.budget.as_secs()),
+            format!("--jobs={}", self.jobs),
             format!("--results={}", dir.display()),
             format!("--scenario={}", dir.join("scenario.toml").display()),
             format!(

@@ -61,6 +61,12 @@ pub struct Night {
 }
 
 impl Night {
+    /// `--jobs` is measured in runs of the in-repo broker, so a run of a more expensive system occupies
+    /// several slots.
+    pub(super) fn weight_of(&self, cell: &Cell) -> usize {
+        (default_jobs(SystemKind::Highwater) / default_jobs(cell.system_kind())).clamp(1, self.jobs)
+    }
+
     pub fn agenda(&self) -> Agenda {
         let seeds = self.manifest.shard.unwrap_or(Shard::WHOLE).seeds(self.manifest.seed);
         let mut agenda = Agenda::new(&self.cells, &self.nights, &self.done, seeds);
@@ -297,10 +303,7 @@ fn prepare_job(
     let cell = &night.cells[planned.cell];
     let dir = work_dir.join(run_dir(cell.name(), planned.seed));
     let _ = fs::remove_dir_all(&dir);
-    // `--jobs` is measured in runs of the in-repo broker, so a run of a more expensive system
-    // occupies several slots.
-    let weight = default_jobs(SystemKind::Highwater) / default_jobs(cell.system_kind());
-    let weight = weight.clamp(1, night.jobs);
+    let weight = night.weight_of(cell);
     let timeout = cell.timeout.unwrap_or_else(|| Timeout::expecting(planned.expected_ms));
     let job = match (search, &cell.flags) {
         (Some(search), _) => {

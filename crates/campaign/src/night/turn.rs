@@ -27,7 +27,7 @@ use crate::findings::{FollowUp, Ledger, MAX_ATTEMPTS, Stage, Task, Tracked, Trie
 use crate::known::KnownIssues;
 use crate::result::bisection::Trial;
 use crate::result::{Finding, Outcome, RunRecord};
-use crate::runner::{compress, strip};
+use crate::runner::{compress, cpus, strip};
 
 /// A shorter turn would not complete one attempt of `shrink`.
 const MIN_SHRINK_TIME: Duration = Duration::from_secs(15);
@@ -129,9 +129,22 @@ impl Turn<'_> {
             .with_jvm_options(self.jvm_options())
     }
 
-    const fn batch<'a>(&'a self, subject: &'a Subject, known: KnownIssues) -> Batch<'a> {
+    /// Returns the number of concurrent attempts that the night's `--jobs` permits.
+    fn jobs(&self) -> usize {
+        let own = self.night.cells.iter().find(|it| it.info.system == self.tracked.system);
+        (self.night.jobs / own.map_or(1, |it| self.night.weight_of(it))).min(cpus())
+    }
+
+    fn batch<'a>(&'a self, subject: &'a Subject, known: KnownIssues) -> Batch<'a> {
         let (deadline, interrupts) = (Some(self.deadline), self.interrupts);
-        Batch { subject, max_attempts: MAX_ATTEMPTS, jobs: None, known, deadline, interrupts }
+        Batch {
+            subject,
+            max_attempts: MAX_ATTEMPTS,
+            jobs: Some(self.jobs()),
+            known,
+            deadline,
+            interrupts,
+        }
     }
 
     /// Repeats the run `first` in one batch of attempts. Returns false if the deadline or a signal left it
@@ -244,7 +257,14 @@ impl Turn<'_> {
             return Ok(false);
         }
         info!("finding {id}: looking for a shorter test (limit: {} s)", budget.as_secs());
-        let shrinking = Shrinking { results, id, system, jvm_options: self.jvm_options(), budget };
+        let shrinking = Shrinking {
+            results,
+            id,
+            system,
+            jvm_options: self.jvm_options(),
+            budget,
+            jobs: self.jobs(),
+        };
         if let Some(test) = shrinking.run(follow_up, self.interrupts).await {
             match self.is_shown_by_test(follow_up, system).await? {
                 Some(true) => follow_up.test = Some(test),

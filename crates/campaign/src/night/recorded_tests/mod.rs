@@ -93,6 +93,14 @@ cases! {
         Baseline("patch: valid"),
         Night("v1: loss", &["FAILED", "Baseline: only in this build"]),
     ],
+    build_is_not_its_own_baseline_under_another_path: [
+        Do(|team| {
+            let path = team.write("build", "").with_file_name("./build");
+            team.configure(&format!("baseline = 'highwater@{}'", path.display()));
+        }),
+        Configure("accept-baseline = true"),
+        Night("v1: loss", &[NEW, "is the only system"]),
+    ],
     baseline_without_a_verdict_accepts_nothing: [
         Baseline("release: killed"),
         Configure("accept-baseline = true"),
