@@ -21,6 +21,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use checkers::Class;
+use checkers::internal::counted;
 use checkers::internal::diagnosis::{Cause, DefectId, Identified};
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -280,12 +281,10 @@ impl fmt::Display for Fingerprint {
             Some(label) => write!(f, "{label} together with {}", self.defect)?,
         }
         let general = self.cause().and_then(DefectId::cause).filter(|it| !names_mechanism(it.id()));
-        let specific = Cause::ALL
-            .iter()
-            .filter(|it| general.is_some_and(|general| **it != general && it.is_within(general)));
-        let specific: Vec<_> = specific.map(|it| it.id()).collect();
-        if !specific.is_empty() {
-            write!(f, ", also if it is diagnosed as {}", specific.join(" or "))?;
+        let is_below = |it: &&Cause| general.is_some_and(|own| **it != own && it.is_within(own));
+        let specific = Cause::ALL.iter().filter(is_below).count() as u64;
+        if specific > 0 {
+            write!(f, ", including {}", counted(specific, "more specific cause"))?;
         }
         match &self.harm {
             Some(harm) if *harm == Harm::default() => {
@@ -316,13 +315,13 @@ mod tests {
     use crate::result::fixtures::caused_by;
 
     #[test]
-    fn description_names_the_more_specific_causes_that_are_covered() {
+    fn description_says_that_more_specific_causes_are_covered() {
         for (cause, is_general) in
             [("isr.member-lacked-records", true), ("follower.not-truncated", false)]
         {
             let stored = json!({"defect": cause, "signature": cause});
             let text = from_value::<Fingerprint>(stored).unwrap().to_string();
-            assert_eq!(text.contains(" ack.not-committed"), is_general, "{text}");
+            assert_eq!(text.contains("more specific causes"), is_general, "{text}");
         }
     }
 
