@@ -24,9 +24,10 @@ fn stored_follow_up_keeps_its_conclusions_and_its_test() {
     let directory = stored_by("c4ee98d0");
     let results = directory.path().join("results");
     let night = stdout_of(&["show"], &results.join("nightly/latest/summary.json"), 0);
-    for text in [show_finding(&results), night] {
-        for conclusion in ["only in this build", "first bad v3, last good v2", "a test of 2 steps"]
-        {
+    // A summary keeps its words. Kept builds need not be consecutive, so a finding now gives a range.
+    let ranges = ["after v2, at or before v3", "first bad v3, last good v2"];
+    for (text, range) in [show_finding(&results), night].into_iter().zip(ranges) {
+        for conclusion in ["only in this build", range, "a test of 2 steps"] {
             assert!(text.contains(conclusion), "{conclusion}: {text}");
         }
     }

@@ -66,7 +66,7 @@ const READERS: &[(&str, Reader)] = &[
     (r"/(night|superseded)\.json", round_trip::<Manifest>),
     (r"/entry(-\d+)?\.json", round_trip::<Entry>),
     (r"/proof\.json", round_trip::<Proof>),
-    (r"/findings\.json", round_trip::<Ledger>),
+    (r"/findings\.json", ledger),
     (r"/report\.json", round_trip::<Report>),
     (r"/bisect\.json", round_trip::<Bisection>),
     (r"/build\.json", round_trip::<Build>),
@@ -125,6 +125,24 @@ fn every_archived_file_is_read_completely() {
 fn round_trip<T: Serialize + DeserializeOwned>(path: &Path) {
     let (of, then) = (path.to_string_lossy(), read_json(path));
     let now = T::deserialize(&then).unwrap_or_else(|error| panic!("{of}: {error}"));
+    assert_contains(&of, &json!(now), &then);
+}
+
+/// The migration drops the fingerprints that accepted an anomaly by its name, and nothing else.
+fn ledger(path: &Path) {
+    fn migrate(value: &mut Value) {
+        match value {
+            Value::Array(items) => {
+                items.retain(|it| it["is_precursor"] != true);
+                items.iter_mut().for_each(migrate);
+            }
+            Value::Object(fields) => fields.values_mut().for_each(migrate),
+            _ => {}
+        }
+    }
+    let (of, mut then) = (path.to_string_lossy(), read_json(path));
+    let now = Ledger::deserialize(&then).unwrap_or_else(|error| panic!("{of}: {error}"));
+    migrate(&mut then);
     assert_contains(&of, &json!(now), &then);
 }
 
