@@ -317,7 +317,7 @@ mod tests {
     #[test]
     fn description_says_that_more_specific_causes_are_covered() {
         for (cause, is_general) in
-            [("isr.member-lacked-records", true), ("follower.not-truncated", false)]
+            [("isr.member-lacked-records", true), ("isr.spoofed-fetch", false)]
         {
             let stored = json!({"defect": cause, "signature": cause});
             let text = from_value::<Fingerprint>(stored).unwrap().to_string();

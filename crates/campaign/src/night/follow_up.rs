@@ -9,12 +9,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rig::internal::plan::ClusterPlan;
 use rig::internal::plan::durations::as_millis;
-use rig::internal::plan::patch::options::ClusterOptions;
 use rig::internal::process::exit::{Exit, Failure};
 use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::build::Build;
 use tracing::info;
 
 use super::cell::Cell;
@@ -26,6 +23,7 @@ use super::run::Night;
 use super::store::Manifest;
 use super::suite::FollowUpPlan;
 use super::summary::Frame;
+use super::systems::{identify, is_same_system};
 use super::turn::Turn;
 use crate::findings::{FollowUp, Ledger, Stage, Tracked, Tried};
 use crate::known::LastDay;
@@ -34,8 +32,8 @@ use crate::result::LOST_WRITE;
 /// What a night needs to follow up its findings.
 #[derive(Debug)]
 pub struct FollowUps {
-    pub(super) results: PathBuf,
-    pub(super) kept: KeptBuilds,
+    results: PathBuf,
+    kept: KeptBuilds,
     baseline: Option<Tried>,
     accepts_baseline: bool,
 }
@@ -51,22 +49,6 @@ fn current<'a>(cells: &'a [Cell], manifest: &'a Manifest) -> Vec<Current<'a>> {
         }
     }
     all
-}
-
-/// Installs and identifies the build that the `--system` value selects. Blocks the thread.
-pub(super) fn identify(system: &str) -> Result<Build, Failure> {
-    Build::installed(&cluster_of(system)?)
-}
-
-pub(super) fn cluster_of(system: &str) -> Result<ClusterPlan, Failure> {
-    let options = ClusterOptions { system: Some(system.to_owned()), ..ClusterOptions::default() };
-    ClusterPlan::from_args(&options)
-}
-
-/// Returns true if two values of `--system` name the same files. A copy is another system.
-pub(super) fn is_same_system(one: &str, other: &str) -> bool {
-    let resolved = |system| cluster_of(system).ok().map(|it| it.system_value());
-    one == other || resolved(one).is_some_and(|it| Some(it) == resolved(other))
 }
 
 /// Keeps the builds of `manifest` within half of `quota_bytes`. Blocks the thread.
@@ -175,8 +157,9 @@ impl FollowUps {
                     let left = deadline.saturating_duration_since(Instant::now());
                     let end =
                         Instant::now() + if position + 1 < due.len() { left / 2 } else { left };
-                    let frame = &frame;
-                    let turn = Turn { all: self, night, frame, tracked, end, deadline, interrupts };
+                    let (results, kept, frame) = (&*self.results, &self.kept, &frame);
+                    let turn =
+                        Turn { results, kept, night, frame, tracked, end, deadline, interrupts };
                     has_progressed |= turn.take(stage).await?;
                 }
                 if has_progressed {

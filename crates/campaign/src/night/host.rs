@@ -14,9 +14,10 @@ use rig::internal::run::{client_driver, download, prepare};
 
 use super::cell::{Cell, Kind};
 use super::executed::{cover, is_covered_by_default};
-use super::follow_up::{cluster_of, identify, is_same_system, keep_builds};
+use super::follow_up::keep_builds;
 use super::store::Manifest;
 use super::suite::Suite;
+use super::systems::{cluster_of, identify, is_same_system};
 use crate::bisect::is_release;
 use crate::runner::{JobTemplate, OptionalClients};
 

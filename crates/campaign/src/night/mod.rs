@@ -57,6 +57,7 @@ mod store;
 mod stored;
 mod suite;
 mod summary;
+mod systems;
 #[cfg(test)]
 mod tests;
 mod triage;

@@ -17,11 +17,12 @@ use tracing::info;
 use super::agenda::Planned;
 use super::cell::{Cell, Kind};
 use super::entry::{ATTEMPTS_DIR, Entry, Why};
-use super::follow_up::{FollowUps, identify};
+use super::kept::KeptBuilds;
 use super::origin::Origin;
 use super::reproducer::{Shrinking, write_if_short};
 use super::run::{Night, entry};
 use super::summary::Frame;
+use super::systems::identify;
 use crate::bisect::{Attempted, Batch, Subject};
 use crate::findings::{FollowUp, Ledger, MAX_ATTEMPTS, Stage, Task, Tracked, Tried, Which, digest};
 use crate::known::KnownIssues;
@@ -35,7 +36,8 @@ const MIN_SHRINK_TIME: Duration = Duration::from_secs(15);
 const TEST_ATTEMPTS: u32 = 6;
 
 pub(super) struct Turn<'a> {
-    pub(super) all: &'a FollowUps,
+    pub(super) results: &'a Path,
+    pub(super) kept: &'a KeptBuilds,
     pub(super) night: &'a Night,
     pub(super) frame: &'a Frame,
     pub(super) tracked: &'a Tracked,
@@ -50,8 +52,7 @@ impl Turn<'_> {
     /// Does the finding's tasks up to `stage`, until the turn ends. Returns true if any had a result.
     pub(super) async fn take(&self, stage: Stage) -> Result<bool, Failure> {
         let Some(mut follow_up) = self.tracked.follow_up.clone() else { return Ok(false) };
-        let Some(Origin { entry: first, .. }) = Origin::of(&self.all.results, &follow_up.run)
-        else {
+        let Some(Origin { entry: first, .. }) = Origin::of(self.results, &follow_up.run) else {
             follow_up.problem = Some("the run of the finding is gone".to_owned());
             return self.store(&follow_up).map(|()| true);
         };
@@ -78,7 +79,7 @@ impl Turn<'_> {
                 Some(system) => self.attempt(&mut follow_up, which, &system, &first).await?,
             };
             if first.is_scenario && follow_up.test.is_none() && follow_up.own.trial.is_bad() {
-                follow_up.test = write_if_short(&self.all.results, self.tracked, &follow_up)?;
+                follow_up.test = write_if_short(self.results, self.tracked, &follow_up)?;
             }
             self.store(&follow_up)?;
             has_progressed |= has_result;
@@ -109,7 +110,7 @@ impl Turn<'_> {
     /// Returns the value of `--system` for a build, or marks that build as unusable.
     async fn locate(&self, follow_up: &mut FollowUp, which: Which) -> Option<String> {
         let Tried { build, trial } = follow_up.tried_mut(which)?;
-        let kept = self.all.kept.system_of(build).filter(|_| which != Which::Baseline);
+        let kept = self.kept.system_of(build).filter(|_| which != Which::Baseline);
         let system = kept.unwrap_or_else(|| trial.system.clone());
         let named = system.clone();
         let found = spawn_blocking(move || identify(&named)).await.ok().and_then(Result::ok);
@@ -125,13 +126,13 @@ impl Turn<'_> {
     }
 
     fn subject(&self, follow_up: &FollowUp, runs_test: bool) -> Result<Subject, Failure> {
-        Subject::of_follow_up(&self.all.results, &self.tracked.id, follow_up, runs_test)?
+        Subject::of_follow_up(self.results, &self.tracked.id, follow_up, runs_test)?
             .with_jvm_options(self.jvm_options())
     }
 
     /// Returns the number of concurrent attempts that the night's `--jobs` permits.
     fn jobs(&self) -> usize {
-        let own = self.night.cells.iter().find(|it| it.info.system == self.tracked.system);
+        let own = self.cells().next();
         (self.night.jobs / own.map_or(1, |it| self.night.weight_of(it))).min(cpus())
     }
 
@@ -171,7 +172,7 @@ impl Turn<'_> {
         let (dir, known) = if cell.is_some() {
             (self.frame.dir.join(ATTEMPTS_DIR).join(series), self.night.manifest.known())
         } else {
-            let dir = self.all.results.join(FollowUp::dir(id)).join(digest(&build.identity()));
+            let dir = self.results.join(FollowUp::dir(id)).join(digest(&build.identity()));
             (dir, KnownIssues::default())
         };
         let role = if which == Which::Baseline { "the baseline, " } else { "" };
@@ -229,7 +230,7 @@ impl Turn<'_> {
             ..entry(cell, planned, record)
         };
         if cell.kind == Kind::Rounds {
-            stored.command = self.tracked.rerun(&self.all.results);
+            stored.command = self.tracked.rerun(self.results);
         }
         if stored.outcome == Outcome::Passed {
             strip(&dir);
@@ -246,7 +247,7 @@ impl Turn<'_> {
         system: &str,
         first: &Entry,
     ) -> Result<bool, Failure> {
-        let (results, id) = (&self.all.results, &self.tracked.id);
+        let (results, id) = (self.results, &self.tracked.id);
         if self.is_tonight(&follow_up.own.build) && !self.tracked.is_seen_in(&self.frame.night) {
             let is_tried = self.frame.attempts.iter().any(|it| it.attempt_of.as_ref() == Some(id));
             return Ok(!is_tried && self.attempt(follow_up, Which::Own, system, first).await?);
@@ -289,7 +290,7 @@ impl Turn<'_> {
         system: &str,
     ) -> Result<Option<bool>, Failure> {
         let Ok(subject) = self.subject(follow_up, true) else { return Ok(Some(false)) };
-        let dir = self.all.results.join(FollowUp::dir(&self.tracked.id)).join("checking");
+        let dir = self.results.join(FollowUp::dir(&self.tracked.id)).join("checking");
         let (name, mut trial) =
             (format!("the test of finding {}", self.tracked.id), Trial::default());
         while trial.reproduced == 0 && trial.attempts() < TEST_ATTEMPTS && !trial.is_unusable {
@@ -311,7 +312,7 @@ impl Turn<'_> {
     }
 
     fn store(&self, follow_up: &FollowUp) -> Result<(), Failure> {
-        Ledger::update(&self.all.results, |ledger| {
+        Ledger::update(self.results, |ledger| {
             let own = ledger.findings_mut().filter(|it| it.id == self.tracked.id);
             own.for_each(|it| it.follow_up = Some(follow_up.clone()));
             Ok(())

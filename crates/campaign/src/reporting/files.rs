@@ -14,7 +14,6 @@ use super::content::Report;
 use super::finding_page::{FindingLinks, finding_body};
 use super::page::{FINDINGS_DIR, Point, page, standalone};
 use crate::findings::Ledger;
-use crate::runner::write_file;
 
 const FILE: &str = "report.json";
 const LIST_FILE: &str = "files.txt";
@@ -81,7 +80,10 @@ impl Report {
             results.join(it).exists() && !it.ancestors().skip(1).any(|it| needed.contains(it))
         };
         let lines = needed.iter().filter(is_listed).map(|it| it.to_string_lossy() + "\n");
-        write_file(&dir.join(LIST_FILE), &lines.collect::<String>())
+        let list = dir.join(LIST_FILE);
+        fs::write(&list, lines.collect::<String>())
+            .with_context(|| format!("cannot write {}", list.display()))?;
+        Ok(())
     }
 
     /// Points each finding at the files that exist now, so that every command and link works.

@@ -4,9 +4,7 @@ use checkers::Class;
 use checkers::internal::diagnosis::{Attributed, DefectId, Identified};
 
 use super::finding::Finding;
-use super::harm::Harm;
-
-pub(crate) const LOST_WRITE: &str = "lost-write";
+use super::harm::{Harm, LOST_WRITE};
 
 impl Finding {
     /// Returns the name of the defect under which the finding is listed.

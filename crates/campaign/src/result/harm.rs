@@ -7,9 +7,9 @@ use checkers::internal::diagnosis::{Identified, Violation};
 use checkers::internal::{Verdict, counted, listed};
 use serde::{Deserialize, Serialize};
 
-use super::defect::LOST_WRITE;
 use super::record_counts::RecordCounts;
 
+pub(crate) const LOST_WRITE: &str = "lost-write";
 /// The other anomalies that occur once for each record.
 const OF_RECORDS: [&str; 5] = ["G1a", "corrupt-record", "duplicate", "foreign-record", "no-writer"];
 /// The most places that a description names.

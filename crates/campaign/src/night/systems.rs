@@ -1,0 +1,22 @@
+//! Resolves the values of `--system` that have no cell, such as a baseline or a kept build.
+
+use rig::internal::plan::ClusterPlan;
+use rig::internal::plan::patch::options::ClusterOptions;
+use rig::internal::process::exit::Failure;
+use rig::internal::run::build::Build;
+
+/// Installs and identifies the build that the `--system` value selects. Blocks the thread.
+pub(super) fn identify(system: &str) -> Result<Build, Failure> {
+    Build::installed(&cluster_of(system)?)
+}
+
+pub(super) fn cluster_of(system: &str) -> Result<ClusterPlan, Failure> {
+    let options = ClusterOptions { system: Some(system.to_owned()), ..ClusterOptions::default() };
+    ClusterPlan::from_args(&options)
+}
+
+/// Returns true if two values of `--system` name the same files. A copy is another system.
+pub(super) fn is_same_system(one: &str, other: &str) -> bool {
+    let resolved = |system| cluster_of(system).ok().map(|it| it.system_value());
+    one == other || resolved(one).is_some_and(|it| Some(it) == resolved(other))
+}
