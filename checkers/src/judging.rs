@@ -77,6 +77,7 @@ pub fn check_with_allowing(
     };
     let mut verdict = built_in(history).verdict(findings, custom, history, allow);
     event_times::set_example_times(&mut verdict, history);
+    verdict.episodes.clone_from(&history.episodes);
     match situations {
         Ok(situations) => verdict.situations = situations,
         Err(panic) => verdict = crashed(verdict, "situations", &*panic),

@@ -54,7 +54,7 @@ jobs:
       - id: run
         run: |
           rm -f results/nightly/latest
-          flags="highwater/pull-request.toml --budget 20m"
+          flags="highwater/pull-request.toml --budget 10m"
           [ "$IS_NIGHT" = false ] || flags="highwater/nightly.toml --budget 5h --keep 4GiB"
           sudo --preserve-env=HOME,JAVA_HOME,HIGHWATER_NOTIFY_URL ~/.cargo/bin/highwater nightly $flags
         env:

@@ -64,6 +64,7 @@ catalog! {
     MOVE_LOG_DIR = f::move_log_dir::FAULT,
     REMOTE_STORE = f::remote_store::FAULT,
     REFORMAT_CONTROLLER = f::reformat_controller::FAULT,
+    LOSE_TAIL = f::lose_tail::FAULT,
 }
 
 /// The faults that need only a node's process and network, and so can target an auxiliary node.

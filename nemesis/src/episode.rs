@@ -102,6 +102,7 @@ fn clause(kind: FaultKind, targets: &FaultTargets) -> Option<Clause> {
     let nodes = targets.nodes.clone().filter(|it| !it.is_empty());
     let (verb, objects) = match (kind, nodes, describe_traffic(targets)) {
         (FaultKind::KILL, Some(nodes), _) => ("killed", nodes),
+        (FaultKind::LOSE_TAIL, Some(nodes), _) => ("killed and tore the logs of", nodes),
         (FaultKind::STOP, Some(nodes), _) => ("stopped", nodes),
         (FaultKind::PAUSE, Some(nodes), _) => ("paused", nodes),
         (FaultKind::PARTITION, _, Some(links)) => ("cut", vec![links]),

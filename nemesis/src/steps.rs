@@ -25,6 +25,7 @@ pub use crate::faults::impair::ImpairArgs;
 pub use crate::faults::intercept::InterceptArgs;
 pub use crate::faults::intercept_clients::InterceptClientsArgs;
 use crate::faults::kill::KillArgs;
+use crate::faults::lose_tail::LoseTailArgs;
 use crate::faults::move_log_dir;
 pub use crate::faults::partition::PartitionArgs;
 use crate::faults::pause::PauseArgs;
@@ -46,6 +47,7 @@ pub enum NodeFault {
     BeginStop,
     Pause,
     PowerOff,
+    LoseTail,
     Restart,
     ReplaceDisk,
     FillDisk,
@@ -81,6 +83,7 @@ impl NodeFault {
             Self::BeginStop => (K::STOP, "begin-stop", shared(StopArgs { waits: false })),
             Self::Pause => (K::PAUSE, "pause", shared(PauseArgs)),
             Self::PowerOff => (K::POWER_OFF, "power-off", shared(PowerOffArgs::Now)),
+            Self::LoseTail => (K::LOSE_TAIL, "lose-tail", shared(LoseTailArgs)),
             Self::Restart => (K::RESTART, "restart", restart(true, None)),
             Self::ReplaceDisk => {
                 (K::REPLACE_DISK, "replace-disk", shared(ReplaceDiskArgs { drains: false }))
@@ -280,6 +283,7 @@ mod tests {
             F::BeginStop,
             F::Pause,
             F::PowerOff,
+            F::LoseTail,
             F::Restart,
             F::ReplaceDisk,
             F::FillDisk,

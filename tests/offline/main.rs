@@ -3,5 +3,6 @@
 
 mod broker_files;
 mod broker_logs;
+mod counterexamples;
 mod released_api;
 mod stored_runs;

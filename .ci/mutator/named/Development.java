@@ -111,7 +111,13 @@ final class Development {
             call(CHANGE_BUILDER, "completeReassignmentIfNeeded", "maybeCompleteReassignment", """
                 $_ = $proceed($$);
                 if ($_.isPresent() && !targetIsr.containsAll(targetAdding)) HIT(Hit.partition(topicId, partitionId));
-                """)));
+                """)),
+        new Regression("acks-one-offset-early", "-",
+            "A write with acks=all is acknowledged only when the high watermark has passed its last record.",
+            "Isolate leader A, which acknowledges one record. Another replica is elected.",
+            call(PARTITION, "checkEnoughReplicasReachOffset", "highWatermark", "$_ = $proceed() + 1L;"),
+            after(PARTITION, "checkEnoughReplicasReachOffset",
+                "if (isLeader() && localLogOrException().highWatermark() == $1 - 1L) HIT(topicPartition());")));
 
     private Development() {}
 

@@ -151,6 +151,9 @@ pub struct Verdict {
     /// The situations that the history could show, by name. They do not affect `valid`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub situations: BTreeMap<String, SituationReport>,
+    /// Whether each kind of episode of a steered run was completed. It does not affect `valid`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub episodes: BTreeMap<String, bool>,
     /// Operation counts, latencies and fault windows.
     #[serde(default)]
     pub stats: Stats,

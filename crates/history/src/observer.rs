@@ -1,5 +1,7 @@
 //! The events of the observer. One table gives each event's name (`f`) and the type of its value.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -192,6 +194,7 @@ observer_events! {
     TrailingBytes(TrailingBytesValue) = "trailing-bytes", "the excess bytes of a response";
     LibraryClosing(LibraryClosingValue) = "library-closing", "a client library's final result";
     ReportedConfigs(Vec<ReportedConfig>) = "reported-configs", "a list of topic configs";
+    Episodes(BTreeMap<String, bool>) = "episodes", "whether each episode was completed";
 }
 
 impl ObserverKind {

@@ -82,6 +82,18 @@ fn offset_timeline_shows_the_transaction_the_lso_and_the_marker() {
 }
 
 #[test]
+fn verdict_names_the_omitted_episodes() {
+    for (is_completed, expected) in
+        [(true, "2 of 2 completed"), (false, "1 of 2 completed; omitted: two leaders fail")]
+    {
+        let mut fixture = Fixture::default();
+        fixture.observe("episodes", json!({ "other": true, "two leaders fail": is_completed }));
+        let rows = summary_rows(&checkers::internal::judge(&fixture.history()));
+        assert!(rows.contains(&("episodes", expected.to_owned())), "{rows:?}");
+    }
+}
+
+#[test]
 fn explain_shows_the_commit_and_the_kill_that_lost_an_application_record() {
     let mut fixture = Fixture::default();
     fixture.declare("processor", "at-least-once").offsets(0, "app1").inputs(10..13).outputs(&[10]);

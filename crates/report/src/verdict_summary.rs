@@ -1,6 +1,6 @@
 //! The rows that summarize a verdict in the terminal report and on the HTML page.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::internal::{DECISIONS_COMPLETE, Verdict, counted};
 use checkers::{
@@ -18,6 +18,7 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     rows.extend(verdict.visibility.as_ref().map(|it| ("visibility", visibility(it))));
     let gap = verdict.checks.get(DECISIONS_COMPLETE).and_then(|check| check.reason.as_deref());
     rows.extend(gap.map(|reason| ("elections", format!("only sampled: {}", sanitized(reason)))));
+    rows.extend((!verdict.episodes.is_empty()).then(|| ("episodes", episodes(&verdict.episodes))));
     let application = verdict.ledger.as_ref().and_then(|ledger| ledger.application.as_ref());
     rows.extend(application.into_iter().flat_map(application_rows));
     rows.extend(verdict.client.clone().map(|client| ("client", client)));
@@ -80,6 +81,15 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
         rows.extend((!names.is_empty()).then(|| (label, sanitized(&names.join(", ")))));
     }
     rows
+}
+
+fn episodes(completed: &BTreeMap<String, bool>) -> String {
+    let omitted: Vec<_> = completed.iter().filter(|it| !*it.1).map(|it| it.0.as_str()).collect();
+    let count = format!("{} of {} completed", completed.len() - omitted.len(), completed.len());
+    if omitted.is_empty() {
+        return count;
+    }
+    format!("{count}; omitted: {}", sanitized(&omitted.join(", ")))
 }
 
 /// Continues a list with `count`, unless it is zero.

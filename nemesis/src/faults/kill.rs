@@ -35,22 +35,21 @@ pub(crate) struct KillArgs;
 
 impl FaultArgs for KillArgs {
     fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
-        Ok(Box::new(Kill { nodes: resolved.nodes(), injected: BTreeSet::new() }))
+        Ok(Box::new(Kill::of(resolved.nodes())))
     }
 }
 
-struct Kill {
+pub(super) struct Kill {
     nodes: BTreeSet<NodeName>,
-    injected: BTreeSet<NodeName>,
+    pub(super) injected: BTreeSet<NodeName>,
 }
 
-#[async_trait]
-impl Fault for Kill {
-    fn targets(&self) -> FaultTargets {
-        FaultTargets::of_nodes(&self.nodes)
+impl Kill {
+    pub(super) const fn of(nodes: BTreeSet<NodeName>) -> Self {
+        Self { nodes, injected: BTreeSet::new() }
     }
 
-    async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+    pub(super) async fn kill(&mut self, cluster: &Cluster) -> TargetResults {
         let mut results = TargetResults::default();
         // Signal all nodes before waiting, so that none can react to another's failure.
         for node in &self.nodes {
@@ -64,6 +63,18 @@ impl Fault for Kill {
             let evidence = |code| Evidence::exited(code).with_details(json!({ "gone": true }));
             results.add(node, gone.map(evidence));
         }
+        results
+    }
+}
+
+#[async_trait]
+impl Fault for Kill {
+    fn targets(&self) -> FaultTargets {
+        FaultTargets::of_nodes(&self.nodes)
+    }
+
+    async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        let results = self.kill(cluster).await;
         Outcome::of_injection(results, !self.injected.is_empty())
     }
 

@@ -20,6 +20,7 @@ pub(crate) mod intercept_clients;
 pub(crate) mod io_error_at;
 pub(crate) mod kill;
 pub(crate) mod log_dir_error;
+pub(crate) mod lose_tail;
 pub(crate) mod move_log_dir;
 pub(crate) mod partition;
 pub(crate) mod pause;

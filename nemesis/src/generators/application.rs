@@ -111,7 +111,7 @@ pub fn application_episodes(
         for (aim, _, build) in recipes.iter().filter(|(_, applies, _)| *applies) {
             let hits_all = cycle == 0 || it.rng.random_bool(0.5);
             it.victim = if hits_all { NodeName::ALL_INSTANCES } else { it.any_instance() };
-            it.steps.push(Action::Aim(vec![*aim]).into());
+            it.steps.push(Action::Aim(vec![*aim], None).into());
             it.await_outputs(config.time_limit);
             build(&mut it);
         }

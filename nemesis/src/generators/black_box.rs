@@ -107,7 +107,7 @@ pub fn black_box_episodes(
         let broker = is_proxied.then(|| config.brokers.choose(rng).copied()).flatten();
         let target = broker.map_or_else(|| Selector::Named(LEADER.to_owned()), Selector::Node);
         let mut it = Builder { config, partition, service, target, steps, last_id };
-        it.steps.push(Action::Aim(vec![*aim]).into());
+        it.steps.push(Action::Aim(vec![*aim], None).into());
         it.sleep(WRITES);
         it.bind_leader();
         build(&mut it);

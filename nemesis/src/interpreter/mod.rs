@@ -43,7 +43,8 @@ use history::internal::situation::Situation;
 use serde_json::{Value as Json, json};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, sleep};
+use tokio::task::yield_now;
+use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
 use self::queue::{Queued, overdue_faults, retry};
@@ -98,6 +99,9 @@ pub trait Workload {
         BTreeSet::new()
     }
 
+    /// Receives, at the end of a track of episodes, whether each kind has run to its end.
+    fn record_episodes(&self, _completed: &BTreeMap<String, bool>) {}
+
     /// Describes the cluster's elections and ISR changes since the last call. From the first call
     /// on, they are not printed as they happen.
     fn take_reactions(&self) -> Option<String> {
@@ -128,6 +132,7 @@ pub enum Mode {
 struct Signals {
     has_ended: bool,
     is_interrupted: bool,
+    has_completed_cycle: bool,
     /// The IDs of the faults whose steps have started.
     started: BTreeSet<u64>,
 }
@@ -261,9 +266,10 @@ impl<'a> Interpreter<'a> {
             track.into_iter().map(|(number, step)| Queued { number, step, due: step.time() });
         let mut queue: VecDeque<Queued<'_>> = queued.collect();
         let mut held = true;
-        let mut steering = Steering::default();
+        let mut steering = Steering::of(queue.iter().map(|it| it.step));
         loop {
-            if queue.front().is_some_and(|first| first.step.aims().is_some()) {
+            if queue.front().is_none_or(|first| first.step.aims().is_some()) {
+                self.complete_block(&mut steering).await;
                 let block =
                     steering.choose(queue.iter().map(|it| it.step), &self.workload.reached());
                 queue.make_contiguous()[..block.end].rotate_left(block.start);
@@ -321,6 +327,9 @@ impl<'a> Interpreter<'a> {
                 self.preserve_duration(&mut queue, step);
             }
         }
+        if self.mode == Mode::Episodes && !steering.completed().is_empty() {
+            self.workload.record_episodes(steering.completed());
+        }
         let overdue = overdue_faults(&queue, self.origin.get().elapsed());
         if overdue > 0 && !self.signals.borrow().is_interrupted {
             warn!("the run ended before {overdue} of its timed faults could start");
@@ -330,6 +339,15 @@ impl<'a> Interpreter<'a> {
             _ => None,
         });
         remaining.collect()
+    }
+
+    async fn complete_block(&self, steering: &mut Steering) {
+        steering.complete_block();
+        if steering.has_completed_cycle() && !self.signals.borrow().has_completed_cycle {
+            self.signals.send_modify(|it| it.has_completed_cycle = true);
+            // A track that waits for the cycle may end the program before another block starts.
+            yield_now().await;
+        }
     }
 
     /// Waits for an interrupt or the time limit, and describes it.
@@ -399,7 +417,9 @@ impl<'a> Interpreter<'a> {
     fn is_dispensable(&self, step: &Step) -> bool {
         let is_wait = matches!(
             step.action,
-            Action::Await(..) | Action::Application(ApplicationStep::AwaitOutputs(_))
+            Action::Await(..)
+                | Action::AwaitCycle(_)
+                | Action::Application(ApplicationStep::AwaitOutputs(_))
         );
         self.mode == Mode::Episodes && step.may_fail && is_wait
     }
@@ -434,7 +454,7 @@ impl<'a> Interpreter<'a> {
         let (runner, scope) = (self.runner, &self.scope);
         match &step.action {
             Action::End => self.end(),
-            Action::Aim(aims) => {
+            Action::Aim(aims, _) => {
                 let names: Vec<_> = aims.iter().map(|aim| aim.name()).collect();
                 if self.mode == Mode::Episodes {
                     self.next_episode();
@@ -457,6 +477,11 @@ impl<'a> Interpreter<'a> {
                 () = self.until(|it| it.has_ended) => {}
                 reason = self.aborted() => return Err(StepError(reason)),
             },
+            Action::AwaitCycle(limit) => {
+                let waited = timeout(*limit, self.until(|it| it.has_completed_cycle)).await;
+                waited
+                    .map_err(|_| StepError(format!("some blocks did not run within {limit:?}")))?;
+            }
             Action::Let(names, who) => {
                 return scope.bind(names, scope.nodes(who).await?).map(StepOutput::Satisfied);
             }
@@ -516,8 +541,8 @@ impl<'a> Interpreter<'a> {
         if let (Err(reason), None) = (&fault, step.time()) {
             return Err(StepError::because(reason));
         }
-        let timeout = (!step.may_fail).then_some(DEFAULT_TIMEOUT);
-        Ok(self.runner.execute_step(id, &fault_step.to_string(), fault_step, fault, timeout).await)
+        let limit = (!step.may_fail).then_some(DEFAULT_TIMEOUT);
+        Ok(self.runner.execute_step(id, &fault_step.to_string(), fault_step, fault, limit).await)
     }
 
     async fn heal(&self, step: &HealStep) -> Result<Vec<Outcome>, StepError> {

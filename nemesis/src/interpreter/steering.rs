@@ -1,9 +1,9 @@
 //! Chooses which block of a track runs next, from the situations that the run has reached.
 //!
-//! A block is an `aim` step and the steps up to the next one. Blocks with the same aims are of one
-//! kind. The next block is of the kind that has run least often, where a run counts half while one of
-//! its aims is missing. Ties go to the block with the higher [weight](Block::weight), and then to the
-//! earlier one.
+//! A block is an `aim` step and the steps up to the next one. Blocks with the same name, or without
+//! one the same aims, are of one kind. A cycle has every kind once. The next block is of the kind that
+//! has run least often, where a run counts half while one of its aims is missing. Ties go to the block
+//! with the higher [weight](Block::weight), and then to the earlier one.
 //!
 //! Invariants:
 //!
@@ -19,7 +19,7 @@ use std::ops::Range;
 use history::internal::situation::Situation;
 
 use crate::catalog::FaultKind;
-use crate::program::step::Step;
+use crate::program::step::{Action, Step};
 
 /// The number of blocks among which the next is chosen, which keeps a long run's cost linear.
 const MAX_CANDIDATES: usize = 64;
@@ -30,15 +30,21 @@ const BASIC_FAULTS: [FaultKind; 3] = [FaultKind::KILL, FaultKind::PAUSE, FaultKi
 const FAULT_WEIGHT: usize = 2;
 
 #[derive(Default)]
-pub(super) struct Steering<'p> {
-    /// How often each kind of block has run.
-    runs: BTreeMap<&'p [Situation], usize>,
+pub(super) struct Steering {
+    /// How often each kind of block has started.
+    runs: BTreeMap<String, usize>,
     /// The basic faults of those blocks.
     faults: Vec<FaultKind>,
+    /// The kind of the block that is running.
+    current: Option<String>,
+    /// Whether each kind of the track has run to its end.
+    completed: BTreeMap<String, bool>,
 }
 
 struct Block<'p> {
+    kind: String,
     aims: &'p [Situation],
+    is_named: bool,
     positions: Range<usize>,
     /// Its basic faults that no earlier block had.
     new_faults: Vec<FaultKind>,
@@ -46,30 +52,51 @@ struct Block<'p> {
 
 impl Block<'_> {
     /// Lets a short run have each basic fault. An application's run is judged by its situations, so
-    /// only those count for it.
-    fn weight(&self, missing: usize) -> usize {
+    /// only those count for it. For named blocks they choose just the first: the same ones would
+    /// come last in every run, and so never run within a time limit.
+    fn weight(&self, missing: usize, is_first: bool) -> usize {
         if self.aims.iter().any(|aim| aim.is_of_application()) {
             return missing;
         }
-        missing + FAULT_WEIGHT * self.new_faults.len()
+        (if self.is_named && !is_first { 0 } else { missing })
+            + FAULT_WEIGHT * self.new_faults.len()
     }
 }
 
-impl<'p> Steering<'p> {
-    /// Returns the positions in `steps` of the block to run next, and counts it as run.
-    pub(super) fn choose(
+impl Steering {
+    pub(super) fn of<'p>(track: impl Iterator<Item = &'p Step>) -> Self {
+        let completed = track.filter_map(Step::block_name).map(|kind| (kind, false)).collect();
+        Self { completed, ..Self::default() }
+    }
+
+    /// Notes that the running block, if there is one, has no further step.
+    pub(super) fn complete_block(&mut self) {
+        self.completed.extend(self.current.take().map(|kind| (kind, true)));
+    }
+
+    /// Returns whether each kind of block has run to its end.
+    pub(super) const fn completed(&self) -> &BTreeMap<String, bool> {
+        &self.completed
+    }
+
+    pub(super) fn has_completed_cycle(&self) -> bool {
+        !self.completed.is_empty() && self.completed.values().all(|it| *it)
+    }
+
+    /// Returns the positions in `steps` of the block to run next, and counts it as started.
+    pub(super) fn choose<'p>(
         &mut self,
         steps: impl Iterator<Item = &'p Step>,
         reached: &BTreeSet<Situation>,
     ) -> Range<usize> {
         let mut blocks: Vec<Block<'p>> = Vec::new();
         for (index, step) in steps.enumerate() {
-            match step.aims() {
-                Some(_) if blocks.len() == MAX_CANDIDATES => break,
-                Some(aims) => {
-                    blocks.push(Block { aims, positions: index..index, new_faults: Vec::new() });
+            if let (Action::Aim(aims, name), Some(kind)) = (&step.action, step.block_name()) {
+                if blocks.len() == MAX_CANDIDATES {
+                    break;
                 }
-                None => {}
+                let (is_named, positions) = (name.is_some(), index..index);
+                blocks.push(Block { kind, aims, is_named, positions, new_faults: Vec::new() });
             }
             let Some(Block { positions, new_faults, .. }) = blocks.last_mut() else { continue };
             positions.end += 1;
@@ -81,11 +108,13 @@ impl<'p> Steering<'p> {
         }
         let best = blocks.into_iter().min_by_key(|block| {
             let missing = block.aims.iter().filter(|aim| !reached.contains(aim)).count();
-            let runs = self.runs.get(block.aims).copied().unwrap_or(0);
-            (if missing == 0 { 2 * runs } else { runs }, Reverse(block.weight(missing)))
+            let runs = self.runs.get(&block.kind).copied().unwrap_or(0);
+            let weight = block.weight(missing, self.runs.is_empty());
+            (if missing == 0 { 2 * runs } else { runs }, Reverse(weight))
         });
-        let Some(Block { aims, positions, new_faults }) = best else { return 0..0 };
-        *self.runs.entry(aims).or_default() += 1;
+        let Some(Block { kind, positions, new_faults, .. }) = best else { return 0..0 };
+        *self.runs.entry(kind.clone()).or_default() += 1;
+        self.current = Some(kind);
         self.faults.extend(new_faults);
         positions
     }
@@ -116,6 +145,20 @@ mod tests {
         let (program, mut steering) = (text.parse::<Program>().unwrap(), Steering::default());
         let chosen = [(); 3].map(|()| steering.choose(program.steps.iter(), &BTreeSet::new()));
         assert_eq!(chosen, [0..2, 4..6, 2..4]);
+    }
+
+    #[test]
+    fn named_blocks_keep_their_order_after_the_first_and_a_cycle_needs_the_end_of_each() {
+        let text = "aim empty-epoch named a\naim empty-epoch, below-min-isr named b\n\
+                    aim empty-epoch, below-min-isr, deposed-leader named c";
+        let steps = text.parse::<Program>().unwrap().steps;
+        let mut steering = Steering::of(steps.iter());
+        for expected in [2..3, 0..1, 1..2] {
+            assert_eq!(steering.choose(steps.iter(), &BTreeSet::new()), expected);
+            assert!(!steering.has_completed_cycle() && !steering.completed()["b"]);
+            steering.complete_block();
+        }
+        assert!(steering.has_completed_cycle());
     }
 
     #[test]

@@ -32,6 +32,8 @@ pub enum Condition {
     Reached(OffsetKind, Key, Vec<Selector>, i64),
     /// The leader's high watermark has reached its log end offset as first sampled during the wait.
     Commits(Key),
+    /// The logs on these nodes have reached the leader's log end offset as first sampled.
+    CatchesUp(Key, Vec<Selector>),
     /// The leader returns this offset for the first record no older than the given age.
     Finds(Key, Duration, i64),
     /// The leader's log has no record at this offset, but a consumer can read past it.
@@ -53,6 +55,7 @@ impl Condition {
             | Self::EpochIs(key, _)
             | Self::Finds(key, ..)
             | Self::Compacted(key, _)
+            | Self::CatchesUp(key, _)
             | Self::Commits(key) => Some(key),
             Self::Respond(_) | Self::Alive(_) | Self::Fenced(_) | Self::Intercepted(_) => None,
         }
@@ -69,6 +72,7 @@ impl Condition {
             | Self::Respond(who)
             | Self::Alive(who)
             | Self::Fenced(who)
+            | Self::CatchesUp(_, who)
             | Self::Reached(_, _, who, _) => who,
             Self::Intercepted(_)
             | Self::EpochIs(..)
@@ -98,6 +102,7 @@ pub(super) fn expectable_condition(words: &[&str]) -> Result<Condition, String> 
         | Condition::Fenced(_)
         | Condition::Intercepted(_)
         | Condition::Compacted(..)
+        | Condition::CatchesUp(..)
         | Condition::Reached(OffsetKind::LogEnd, ..) => {
             Err("`expect` does not support this condition; use `await`".into())
         }
@@ -133,6 +138,9 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
             Condition::EpochIs(key_of(key)?, number)
         }
         ["hw", "of", key, "reaches", "end"] => Condition::Commits(key_of(key)?),
+        ["leo", "of", key, "on", on @ .., "reaches", "end"] => {
+            Condition::CatchesUp(key_of(key)?, nodes(on)?)
+        }
         [mark @ ("leo" | "end" | "hw"), "of", key, "on", on @ .., "reaches", offset] => {
             let mark = if *mark == "hw" { OffsetKind::HighWatermark } else { OffsetKind::LogEnd };
             Condition::Reached(mark, key_of(key)?, nodes(on)?, offset_of(offset)?)
@@ -156,6 +164,7 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
                 "expected `leader of PARTITION is [not] NODES`, `leader of PARTITION is none`, \
                  `isr of PARTITION is|has|lacks NODES`, `epoch of PARTITION is N`, \
                  `hw of PARTITION reaches end`, `leo|hw of PARTITION on NODES reaches OFFSET`, \
+                 `leo of PARTITION on NODES reaches end`, \
                  `lookup of PARTITION since TIME finds OFFSET`, \
                  `offset OFFSET of PARTITION is compacted`, `NODES respond`, \
                  `NODES are alive|fenced` or `RULE intercepted`"

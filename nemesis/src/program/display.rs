@@ -115,7 +115,9 @@ impl Display for Action {
             Self::User(name, exists) => {
                 write!(f, "{} user {name}", word(*exists, "create", "delete"))
             }
-            Self::Aim(aims) => write!(f, "aim {}", list(aims)),
+            Self::Aim(aims, None) => write!(f, "aim {}", list(aims)),
+            Self::Aim(aims, Some(name)) => write!(f, "aim {} named {name}", list(aims)),
+            Self::AwaitCycle(limit) => write!(f, "await cycle{}", within(*limit)),
             Self::Probe => f.write_str("probe"),
             Self::ElectAll => f.write_str("elect all"),
             Self::Elect(key) => write!(f, "elect {key}"),
@@ -224,6 +226,7 @@ impl Display for Condition {
                 write!(f, "{kind} of {key} on {nodes} reaches {offset}")
             }
             Self::Commits(key) => write!(f, "hw of {key} reaches end"),
+            Self::CatchesUp(key, _) => write!(f, "leo of {key} on {nodes} reaches end"),
             Self::Finds(key, age, offset) => {
                 write!(f, "lookup of {key} since {} finds {offset}", time(*age))
             }

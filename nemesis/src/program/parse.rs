@@ -81,7 +81,9 @@ impl FromStr for Step {
         match step.action {
             Action::FaultStep(_) | Action::Inject(_) => Ok(step),
             _ if id.is_some() => Err("`as N` applies only to steps that inject a fault".into()),
-            Action::Track | Action::Join | Action::Aim(_) if step != step.action.clone().into() => {
+            Action::Track | Action::Join | Action::Aim(..)
+                if step != step.action.clone().into() =>
+            {
                 Err(format!("`{}` takes no prefix", step.action))
             }
             _ => Ok(step),
@@ -224,6 +226,7 @@ fn parse(words: &[&str]) -> Result<Action, String> {
             Action::AwaitProgress(duration_of(time)?)
         }
         ["await", "healed"] if limit.is_none() => Action::AwaitHealed,
+        ["await", "cycle"] => Action::AwaitCycle(limit.unwrap_or(DEFAULT_TIMEOUT)),
         ["await", rest @ ..] => Action::Await(condition(rest)?, timed),
         ["expect", "recovery"] => Action::ExpectRecovery(timed),
         ["expect", rest @ .., "for", time] => {
@@ -279,7 +282,12 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["delete", "user", name] => Action::User((*name).to_owned(), false),
         ["delete", topic] => Action::Delete((*topic).to_owned()),
         ["create", topic] => Action::Create((*topic).to_owned()),
-        ["aim", rest @ ..] => Action::Aim(situations(rest)?),
+        ["aim", rest @ ..] => match rest.iter().position(|word| *word == "named") {
+            Some(at) if at + 1 < rest.len() => {
+                Action::Aim(situations(&rest[..at])?, Some(rest[at + 1..].join(" ")))
+            }
+            _ => Action::Aim(situations(rest)?, None),
+        },
         ["probe"] => Action::Probe,
         ["elect", "all"] => Action::ElectAll,
         ["elect", key] => Action::Elect(key_of(key)?),

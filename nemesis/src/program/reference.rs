@@ -154,6 +154,11 @@ const DISKS: &[Row] = &[
          `during sync of FILE` keeps half of the file's new data",
     ),
     (
+        &["lose-tail L"],
+        "kills the nodes, and tears one of the last 16 batches above the recovery point in each of \
+         their logs of `[topic]`. Unlike `power-off`, it needs no root",
+    ),
+    (
         &["fill-disk L", "fill-disk L but 64KiB", "fail-disk L", "slow-disk L"],
         "fills the disk, optionally leaving some space; fails every access; delays every access \
          by 100 ms",
@@ -411,9 +416,16 @@ const SCHEDULES: &[Row] = &[
          tracks; ends the steps of all tracks",
     ),
     (
-        &["aim deposed-leader, uncommitted-tail"],
+        &["aim deposed-leader, uncommitted-tail", "aim below-min-isr named followers fail"],
         "starts a block that lasts until the next `aim` of its track. Blocks whose risky states the \
-         run has not reached go first, so they must not depend on each other",
+         run has not reached go first, so they must not depend on each other. After the first, named \
+         blocks keep their order until each has run once, unless one has the first kill, pause or \
+         partition",
+    ),
+    (
+        &["await cycle within 5m"],
+        "waits until another track has completed one block of each name, or without a name, of each \
+         list of risky states",
     ),
     (
         &["await progress", "await progress at 4s"],
@@ -485,6 +497,11 @@ const CONDITIONS: &[Row] = &[
          restarts",
     ),
     (&["leo of t-0 on F reaches 10"], "the log end offset on these nodes is at least 10"),
+    (
+        &["leo of t-0 on F reaches end"],
+        "it reaches the leader's log end offset as of the start of the step, or of the last leader \
+         change",
+    ),
     (&["epoch of t-0 is 3"], "the leader epoch is 3"),
     (
         &["lookup of t-0 since 1h finds 10"],

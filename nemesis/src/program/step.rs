@@ -232,7 +232,14 @@ impl Step {
 
     /// Returns the situations of an `aim` step.
     pub fn aims(&self) -> Option<&[Situation]> {
-        if let Action::Aim(aims) = &self.action { Some(aims) } else { None }
+        if let Action::Aim(aims, _) = &self.action { Some(aims) } else { None }
+    }
+
+    /// Returns the name of the block that an `aim` step starts. It defaults to the situations.
+    pub(crate) fn block_name(&self) -> Option<String> {
+        let Action::Aim(aims, name) = &self.action else { return None };
+        let situations = || aims.iter().map(|aim| aim.name()).collect::<Vec<_>>().join("+");
+        Some(name.clone().unwrap_or_else(situations))
     }
 
     /// Returns true for `expect` steps.
@@ -252,7 +259,7 @@ impl Step {
             self.action,
             Action::Track
                 | Action::Join
-                | Action::Aim(_)
+                | Action::Aim(..)
                 | Action::Let(..)
                 | Action::LetCoordinator(..)
                 | Action::Read(_)
@@ -260,6 +267,7 @@ impl Step {
                 | Action::Wait(_)
                 | Action::Await(..)
                 | Action::AwaitHealed
+                | Action::AwaitCycle(_)
                 | Action::AwaitProgress(_)
                 | Action::Expect(..)
                 | Action::ExpectFor(..)
@@ -314,8 +322,11 @@ pub enum Action {
     Join,
     /// Ends the program. Steps that are running in other tracks are completed.
     End,
-    /// Starts a block of steps that tries to reach these situations. See `steering.rs`.
-    Aim(Vec<Situation>),
+    /// Starts a block of steps that tries to reach these situations, and may have a name. See
+    /// `steering.rs`.
+    Aim(Vec<Situation>, Option<String>),
+    /// Waits until another track has completed each kind of its blocks, for at most this long.
+    AwaitCycle(Duration),
     /// Binds one name to all selected nodes, or several names to one node each.
     Let(Vec<String>, Vec<Selector>),
     /// Binds a name to the coordinator of this group or transactional ID.

@@ -64,6 +64,7 @@ fn conditions(key: &Key, nodes: &[Selector], time: Duration, offset: i64) -> Vec
         Condition::Reached(OffsetKind::HighWatermark, key(), nodes(), offset),
         Condition::Commits(key()),
         Condition::Finds(key(), time, offset),
+        Condition::CatchesUp(key(), vec![Selector::All]),
         Condition::Reached(OffsetKind::LogEnd, key(), nodes(), offset),
         Condition::EpochIs(key(), 3),
         Condition::Compacted(key(), offset),

@@ -288,6 +288,7 @@ impl Clients for Lanes {
     fn run<'a>(&'a mut self, duration: Duration, stop: &'a Stop) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             let (started, phases) = (Instant::now(), self.phases());
+            let duration = duration.min(self.context.expected_duration);
             for phase in 0..phases {
                 let left = duration.saturating_sub(started.elapsed());
                 if stop.is_stopped() || left.is_zero() {

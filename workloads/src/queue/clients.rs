@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::time::Duration;
 
 use history::internal::ObserverEvent;
 use history::{DeletedValue, Key, Record};
@@ -71,6 +72,7 @@ impl QueueClients {
             partitions: Arc::new(PartitionTable::new(&keys)),
             closing: BackgroundClose::default(),
             writes_paused: Arc::default(),
+            expected_duration: Duration::MAX,
             suites: Arc::default(),
             failure: Arc::default(),
             summary: Arc::default(),
@@ -146,6 +148,12 @@ impl QueueClients {
     #[doc(hidden)]
     pub fn set_traffic(&self, weights: &[u32]) {
         self.context.write().unwrap_or_else(PoisonError::into_inner).traffic = weights.into();
+    }
+
+    /// Lets the workloads that pace themselves finish within `duration`, instead of the time limit.
+    #[doc(hidden)]
+    pub fn set_expected_duration(&self, duration: Duration) {
+        self.context.write().unwrap_or_else(PoisonError::into_inner).expected_duration = duration;
     }
 
     /// Returns the verifier of these clients' records.

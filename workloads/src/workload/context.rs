@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
+use std::time::Duration;
 
 use history::conformance::AttemptValue;
 use history::internal::{ConsumerGroupValue, ObserverEvent};
@@ -42,6 +43,8 @@ pub struct Context {
     pub(crate) closing: BackgroundClose,
     /// While set, producers skip their scheduled sends.
     pub(crate) writes_paused: Arc<AtomicBool>,
+    /// The time over which lanes spread their phases, if that is less than the time limit.
+    pub(crate) expected_duration: Duration,
     pub(crate) values: Arc<NextValues>,
     pub(crate) next_transactional_value: Arc<AtomicI64>,
     /// The conformance suites that a workload has taken.

@@ -61,8 +61,11 @@ impl Opening {
         let usual =
             own.workload.time_limit.unwrap_or(Duration::from_millis(tuning.all_episodes_ms));
         let limit = time_limit(usual, budget, jobs).ok_or("it needs a larger --budget")?;
-        let (opening, plan) =
-            Self::new(own, flags, &[("time-limit", &format!("{}s", limit.as_secs()))])?;
+        let seconds = format!("{}s", limit.as_secs());
+        let added = [("time-limit", seconds.as_str())];
+        // Without a limit, the run completes its cycle even if that takes longer than usual.
+        let is_whole = own.workload.time_limit.is_none() && limit == usual;
+        let (opening, plan) = Self::new(own, flags, if is_whole { &[] } else { &added })?;
         if plan.is_steered() {
             Ok(opening)
         } else {
@@ -123,9 +126,10 @@ mod tests {
 
     #[test]
     fn runs_keep_the_flags_of_the_user() {
-        assert_eq!(openings("allow", "duplicate")[0], "--allow=duplicate --time-limit=60s");
+        assert_eq!(openings("allow", "duplicate")[0], "--allow=duplicate");
+        assert_eq!(with_budget(60, &[])[0], "--time-limit=40s");
         let second = "--system=kafka --workload=queue,conformance,log,groups,admin,restart \
                       --nemesis=none --time-limit=3s";
-        assert_eq!(openings("system", "kafka"), ["--system=kafka --time-limit=300s", second]);
+        assert_eq!(openings("system", "kafka"), ["--system=kafka", second]);
     }
 }

@@ -197,6 +197,17 @@ impl Summary<'_> {
         let omitted: BTreeSet<_> =
             of_rounds.flat_map(|it| &it.omitted).chain(&self.frame.omitted).collect();
         items.extend(omitted.into_iter().map(Item::new));
+        for (system, counts) in &self.episodes {
+            let (missed, all) = (counts.missed(), counts.total());
+            items.extend((!missed.is_empty()).then(|| {
+                Item::new(format!(
+                    "no run on {system} completed {} of the {all} episodes",
+                    missed.len()
+                ))
+                .detail(missed.join(", "))
+                .detail("remove --time-limit from the steered test cases")
+            }));
+        }
         for (system, counts) in &self.situations {
             let (missed, all) = (counts.missed().len(), counts.total());
             items.extend((missed > 0).then(|| {

@@ -26,7 +26,7 @@ impl Shortfall<'_> {
         let Self { system, runs, reached, missed } = self;
         format!(
             "the runs of {system} that aim at risky states reached only {reached} of {} (runs: {runs}), \
-             and a night needs half; raise --budget, or --time-limit in the suite",
+             and a night needs half; raise --budget, or remove --time-limit from the suite",
             reached + missed.len()
         )
     }

@@ -352,12 +352,20 @@ fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, 
             let names = labels.iter().map(|it| it.1.as_str()).filter(|name| *name != UNNAMED);
             let name = std::iter::once(system.as_str()).chain(names).collect::<Vec<_>>().join(" ");
             let mut words = vec!["test".to_owned(), format!("--system={system}")];
-            // Default to short runs, so that many fit in the budget.
-            let defaults = run_flags(kind);
             let in_cell =
                 |failure: Failure| Failure { message: format!("{name}: {failure}"), ..failure };
             let given = parse_flags(&flags).map_err(in_cell)?;
-            let (listed, plan) = plan(system, &defaults, &flags, system_config).map_err(in_cell)?;
+            // Default to short runs, so that many fit in the budget, unless that would omit episodes.
+            let (short, mut defaults) = (run_flags(kind), Vec::from(run_flags(kind)));
+            defaults.retain(|flag| flag.name != "time-limit");
+            let whole = plan(system, &defaults, &flags, system_config);
+            let (listed, plan) = match whole {
+                Ok(whole) if whole.1.completes_cycle() => whole,
+                _ => {
+                    defaults = short.into();
+                    plan(system, &defaults, &flags, system_config).map_err(in_cell)?
+                }
+            };
             let is_set = |name: &str| given.iter().any(|flag| flag.name == name);
             words.extend(defaults.iter().filter(|it| !is_set(&it.name)).flat_map(GivenFlag::words));
             let software = Software::new(system, &given, &["upgrade-to"]);
@@ -371,7 +379,7 @@ fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, 
                 kind: Kind::Test,
                 software,
                 timeout: Some(Timeout::of_plan(&plan)),
-                time_limit_ms: plan.duration_ms(),
+                time_limit_ms: plan.expected_ms(),
                 is_steered: plan.is_steered() && plan.cluster.app.is_none(),
                 cluster: plan.cluster,
                 client: plan.client,

@@ -48,7 +48,10 @@ pub struct Summary<'a> {
     pub(crate) classes: BTreeMap<Class, Validity>,
     /// The situations that the runs reached, by system.
     pub(super) situations: BTreeMap<&'a str, SituationCounts>,
-    /// Their pairs with the operations of lanes, by system.
+    /// The episodes that the steered runs completed, by system.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) episodes: BTreeMap<&'a str, SituationCounts>,
+    /// The pairs of those situations with the operations of lanes, by system.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) pairs: BTreeMap<&'a str, Pairs>,
     /// The systems whose steered runs reached too few situations. Empty for one of several shards.
@@ -195,6 +198,8 @@ pub fn summary<'a>(
         && untested.iter().all(|it| it.cell.optional)
         && too_few_situations.is_empty();
     let group = |select: fn(&Entry) -> Vec<Finding>| defects(cells, tonight, &frame, select);
+    let mut episodes = by_system(cells, tonight, |it| &it.episodes);
+    episodes.retain(|_, counts| !counts.is_empty());
     Summary {
         outcome: outcome(tonight, &frame.attempts, is_complete),
         defects: Defects {
@@ -209,7 +214,8 @@ pub fn summary<'a>(
         untested,
         entries: tonight.len(),
         classes: classes(&tonight.iter().chain(&frame.attempts).collect::<Vec<_>>()),
-        situations: situations(cells, tonight),
+        situations: by_system(cells, tonight, |it| &it.situations),
+        episodes,
         pairs: pairs(cells, tonight),
         too_few_situations,
         unconfirmed: tonight.iter().filter(|run| !run.assessment.unconfirmed.is_empty()).collect(),
@@ -250,11 +256,15 @@ fn assessments(night: &[Entry]) -> Vec<&Assessment> {
     night.iter().map(|entry| &entry.assessment).collect()
 }
 
-fn situations<'a>(cells: &'a [CellInfo], tonight: &[Entry]) -> BTreeMap<&'a str, SituationCounts> {
+fn by_system<'a>(
+    cells: &'a [CellInfo],
+    tonight: &[Entry],
+    counts: fn(&Assessment) -> &SituationCounts,
+) -> BTreeMap<&'a str, SituationCounts> {
     let mut by_system: BTreeMap<&str, Vec<_>> = BTreeMap::new();
     for cell in cells {
         let runs = tonight.iter().filter(|entry| entry.cell == cell.name);
-        by_system.entry(&cell.system).or_default().extend(runs.map(|it| &it.assessment.situations));
+        by_system.entry(&cell.system).or_default().extend(runs.map(|it| counts(&it.assessment)));
     }
     by_system.into_iter().map(|(system, runs)| (system, SituationCounts::sum(runs))).collect()
 }

@@ -381,6 +381,25 @@ fn night_with_too_few_situations_says_so_in_every_format() {
 }
 
 #[test]
+fn night_names_the_episodes_that_none_of_its_runs_completed() {
+    let run = |completed: &str| {
+        let mut entry = serde_json::json!(steered("kafka", Outcome::Passed, "abcd"));
+        for name in ["first", "second", "third"] {
+            entry["episodes"][name] = u64::from(completed.contains(name)).into();
+        }
+        serde_json::from_value::<Entry>(entry).unwrap()
+    };
+    let cells = cells("systems=['kafka']");
+    let report = |other| text(&summary(&cells, &[run("first"), run(other)], &[], frame()));
+    let partial = report("second");
+    assert!(
+        partial.contains("no run on kafka completed 1 of the 3 episodes\n    third"),
+        "{partial}"
+    );
+    assert!(!report("second third").contains("episodes"));
+}
+
+#[test]
 fn situations_are_not_required_of_a_shard_an_optional_cell_or_an_unsteered_run() {
     let run = steered("kafka", Outcome::Passed, "");
     let without_probes = Entry { steered: true, ..Entry::example("kafka", Outcome::Passed) };

@@ -97,6 +97,7 @@ const fn node_fault(kind: FaultKind) -> Option<NodeFault> {
         FaultKind::STOP => NodeFault::Stop,
         FaultKind::PAUSE => NodeFault::Pause,
         FaultKind::POWER_OFF => NodeFault::PowerOff,
+        FaultKind::LOSE_TAIL => NodeFault::LoseTail,
         FaultKind::RESTART => NodeFault::Restart,
         FaultKind::REPLACE_DISK => NodeFault::ReplaceDisk,
         FaultKind::DISK_FULL => NodeFault::FillDisk,

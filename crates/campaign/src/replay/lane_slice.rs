@@ -36,7 +36,7 @@ pub(super) fn lane_of(plan: &Plan, history: &History, topic: &str) -> Option<Lan
 }
 
 pub(super) fn lane_named(plan: &Plan, name: &str) -> Option<LanePlan> {
-    let mut lanes = mix_lanes(plan.seed, plan.time_limit_ms).into_iter();
+    let mut lanes = mix_lanes(plan.seed, plan.expected_ms()).into_iter();
     let mut lane = lanes.find(|it| it.name == name)?;
     // Brokers are indexes modulo their count, and small ones are easier to read.
     let count = u8::try_from(plan.cluster.brokers).ok()?;

@@ -39,7 +39,8 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
     let mut unsupported = BTreeSet::new();
     let steps = if let Some(Program { mut steps }) = program {
         if plan.is_steered() {
-            let blocks = executed_blocks(&steps, &history.faults().steps);
+            let (own, executed) = as_executed(steps, &history.faults().steps);
+            let blocks = executed_blocks(&own, &executed);
             steps = blocks.into_iter().flat_map(|block| block.1).collect();
         } else if let Some(last) = executed.max_by_key(|step| step.number) {
             // Search from the step's number on, because older releases numbered episodes lower.
@@ -52,7 +53,10 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
             // The executed episodes need no time limit, and no track unless an application's
             // faults run beside them.
             steps.retain(|step| match step.action {
-                Action::End | Action::AwaitProgress(_) | Action::AwaitHealed => false,
+                Action::End
+                | Action::AwaitProgress(_)
+                | Action::AwaitHealed
+                | Action::AwaitCycle(_) => false,
                 Action::Track => plan.cluster.app.is_some() && !plan.is_steered(),
                 _ => true,
             });
@@ -68,6 +72,29 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
         return from_faults(history, partition, plan.replication_factor);
     }
     Recorded { program: Program { steps }, unsupported }
+}
+
+/// Returns the program of a steered run, and the events of its steps. Another release generates other
+/// episodes from the same plan. The steps of its run are therefore the recorded ones, numbered anew.
+fn as_executed(steps: Vec<Step>, executed: &[At<StepValue>]) -> (Vec<Step>, Vec<At<StepValue>>) {
+    let started = executed.iter().filter(|it| it.value.phase == Some(FaultPhase::Started));
+    let is_generated = |value: &StepValue| {
+        let position = value.number.and_then(|it| usize::try_from(it).ok()?.checked_sub(1));
+        position.and_then(|it| steps.get(it)).is_some_and(|step| step.command() == value.step)
+    };
+    if started.clone().all(|it| is_generated(&it.value)) {
+        return (steps, executed.to_vec());
+    }
+    let parsed = started.filter_map(|it| Some((it.value.step.parse::<Step>().ok()?, it)));
+    // Those belong to the track that ends the run.
+    let own =
+        parsed.filter(|(step, _)| !matches!(step.action, Action::End | Action::AwaitCycle(_)));
+    let numbered = (1..).zip(own).map(|(number, (step, event))| {
+        let mut event = event.clone();
+        event.value.number = Some(number);
+        (step, event)
+    });
+    numbered.unzip()
 }
 
 /// Returns the steps before the first `aim`, and then the blocks that were started, in that order and
@@ -91,7 +118,8 @@ pub fn suspected_episodes(plan: &Plan, history: &History, evidence: &[u64]) -> V
     let last = evidence.iter().copied().filter(|index| *index <= end).max();
     match (plan.program(), last) {
         (Ok(program), Some(event)) if plan.is_steered() => {
-            episodes_before(&program.steps, executed, event)
+            let (steps, executed) = as_executed(program.steps, executed);
+            episodes_before(&steps, &executed, event)
         }
         _ => Vec::new(),
     }
@@ -240,6 +268,20 @@ mod tests {
         let blocks = executed_blocks(&text.parse::<Program>().unwrap().steps, &started);
         let steps = blocks.into_iter().flat_map(|block| block.1).collect();
         assert_eq!(Program { steps }.to_string(), "load on\nkill n3\nkill n1");
+    }
+
+    #[test]
+    fn episodes_of_another_release_are_those_of_its_history() {
+        let generated = "load on\naim empty-epoch\nkill n1\nheal".parse::<Program>().unwrap().steps;
+        for (fault, expected) in [("kill n1", "kill n1\nheal"), ("pause n2", "pause n2")] {
+            let mut events = started([1, 2, 3]);
+            for (event, text) in events.iter_mut().zip(["load on", "aim empty-epoch", fault]) {
+                event.value.step = text.to_owned();
+            }
+            let (steps, events) = as_executed(generated.clone(), &events);
+            let steps = executed_blocks(&steps, &events).remove(1).1;
+            assert_eq!(Program { steps }.to_string(), expected);
+        }
     }
 
     #[test]

@@ -228,7 +228,7 @@ impl Recording<'_> {
         };
         let log = history.names.find(slice.partition).and_then(|it| history.logs.get(it as usize));
         match log.filter(|_| slice.steps.iter().any(is_delay)) {
-            Some(log) => (2e3 * log.sends.len() as f64 / plan.time_limit_ms as f64)
+            Some(log) => (2e3 * log.sends.len() as f64 / plan.expected_ms() as f64)
                 .ceil()
                 .clamp(1.0, RATE_PER_S),
             None => RATE_PER_S,

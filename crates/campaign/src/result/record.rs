@@ -44,6 +44,9 @@ pub(crate) struct Assessment {
     pub(crate) reasons: BTreeMap<String, String>,
     #[serde(skip_serializing_if = "SituationCounts::is_empty")]
     pub(crate) situations: SituationCounts,
+    /// The completed episodes of a steered run, and with 0 the omitted ones.
+    #[serde(skip_serializing_if = "SituationCounts::is_empty")]
+    pub(crate) episodes: SituationCounts,
     #[serde(skip_serializing_if = "Pairs::is_empty")]
     pub(crate) pairs: Pairs,
     #[serde(skip_serializing_if = "RecordCounts::is_empty")]

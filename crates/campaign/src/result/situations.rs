@@ -17,6 +17,11 @@ impl SituationCounts {
         }
     }
 
+    /// Counts the episodes of one run in the same way.
+    pub(crate) fn of_episodes(completed: &BTreeMap<String, bool>) -> Self {
+        Self(completed.iter().map(|(name, it)| (name.clone(), u64::from(*it))).collect())
+    }
+
     pub(crate) fn sum<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut total = BTreeMap::<String, u64>::new();
         for (name, runs) in parts.into_iter().flat_map(|part| &part.0) {

@@ -10,7 +10,8 @@ use rig::internal::scenario::{self, Expectation};
 use crate::diagnosis::{complete_undecided, diagnose, first_root_exception};
 use crate::known::KnownIssues;
 use crate::result::{
-    Assessment, Execution, Finding, JudgedLanes, LANES, RecordCounts, Release, findings_of, is_open,
+    Assessment, Execution, Finding, JudgedLanes, LANES, RecordCounts, Release, SituationCounts,
+    findings_of, is_open,
 };
 
 /// The combined result of a job's runs. A scenario with variants has several.
@@ -52,6 +53,7 @@ pub(crate) fn assess(runs: &[RunDir], known: Option<&KnownIssues>) -> Result<Ass
             complete_undecided(run, &mut verdict);
         }
         result.assessment.situations.include(&verdict.situations);
+        result.assessment.episodes = SituationCounts::of_episodes(&verdict.episodes);
         result.assessment.pairs.add(&Pairs::of(&verdict.situations));
         result.assessment.records += RecordCounts::of(&verdict);
         if verdict.valid != Validity::True {

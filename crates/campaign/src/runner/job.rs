@@ -38,7 +38,7 @@ impl Timeout {
         // as often in each of two reference runs.
         let waits =
             if plan.cluster.app.as_ref().is_some_and(|it| it.has_reference) { 9 } else { 3 };
-        Self::expecting(plan.duration_ms() + 2 * plan.recovery_limit_ms + waits * patience_ms)
+        Self::expecting(plan.longest_ms() + 2 * plan.recovery_limit_ms + waits * patience_ms)
     }
 
     /// Returns the wall-clock limit. A starved run extends each wait up to its hard limit, and

@@ -15,6 +15,7 @@ use super::{Cluster, KILL_TIMEOUT};
 use crate::backend::{BackendError, Status};
 use crate::faults::storage::corruption::{Corruption, Damage};
 use crate::faults::storage::disk::{DiskFault, Disks};
+use crate::faults::storage::lost_tail::lose_tails;
 use crate::mechanisms::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::nodes::node::{NodeName, NodeSpec};
 use crate::shared::deadline::hard_limit;
@@ -187,6 +188,13 @@ impl Cluster {
             return Err(state_error("the node is running".to_owned()));
         }
         corrupt(self.spec(node)?).map_err(|error| state_error(error.to_string()))
+    }
+
+    /// Damages the unsynced end of each log that the stopped `node` has of the run's partitions.
+    /// Returns the first lost offset of each.
+    #[doc(hidden)]
+    pub async fn lose_tails(&self, node: NodeName) -> Result<Value, BackendError> {
+        self.corrupt_files(node, |spec| lose_tails(spec, self.keys())).await
     }
 
     /// Flushes the node's file system, if it has a dedicated disk.

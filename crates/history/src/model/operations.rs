@@ -388,6 +388,9 @@ pub struct History {
     /// The entries of `reported-configs` events.
     #[doc(hidden)]
     pub reported_configs: Vec<At<ReportedConfig>>,
+    /// Whether each kind of episode of a steered run has run to its end.
+    #[doc(hidden)]
+    pub episodes: BTreeMap<String, bool>,
     /// Outcomes of the closing writes. The final reads follow the last one.
     pub closing: Vec<At<ClosingValue>>,
     /// `library-closing` events.

@@ -100,6 +100,7 @@ pub(super) fn store(
                 push(&mut history.reported_configs, at, config);
             }
         }
+        Event::Episodes(episodes) => history.episodes.extend(episodes),
         Event::Interrupted(_) => history.warn_at(index, interrupted(index, time_ns)),
         Event::Exempt(value) => history.exempt.push(value),
         Event::Broker(value) => push(&mut history.broker_events, at, value),

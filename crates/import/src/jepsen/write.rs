@@ -131,7 +131,9 @@ fn nemesis_op(event: &Draft, victims: &mut BTreeMap<u64, Json>) -> Option<(&'sta
     let list = format!("[{}]", quoted(&victims, ""));
     let results = |result: &str| format!("{{{}}}", quoted(&victims, &format!(" {result}")));
     let (function, request, result) = match event.function.as_str() {
-        "kill" | "stop" | "power-off" | "crash-at" => ("kill", list, results(":killed")),
+        "kill" | "stop" | "power-off" | "lose-tail" | "crash-at" => {
+            ("kill", list, results(":killed"))
+        }
         "start" | "power-on" => ("start", list, results(":started")),
         "pause" => ("pause", list, results(":paused")),
         "resume" => ("resume", list, results(":resumed")),

@@ -138,55 +138,35 @@ fn records_are_lost_beyond_the_failure_bound() {
     }
 }
 
+/// Returns the kinds of fault among `steps`, as `counterexamples.txt` lists them.
 #[cfg(feature = "seeded-bugs")]
-const DETECTED_BUGS: &[&str] = &[
-    "added-partitions-overlap",
-    "broker-min-isr-ignored",
-    "elr-at-min-isr",
-    "elr-leader-outside-isr",
-    "elr-outlives-election",
-    "end-before-acknowledged",
-    "last-leader-forgotten",
-    "last-leader-not-replaced",
-    "lowered-min-isr-keeps-elr",
-    "min-isr-of-old-stays",
-    "moved-replica-stays-in-isr",
-    "preferred-out-of-sync",
-    "r1-no-recheck",
-    "r10-assume-success",
-    "r12-accept-older",
-    "r18-plain-assignment",
-    "r19-no-min-isr",
-    "r20-no-upper-clamp",
-    "r22-offset-without-epoch",
-    "r24-truncate-to-hw",
-    "r25-compare-lengths",
-    "r29-ignore-topic",
-    "r3-accept-mismatch",
-    "r30-empty-isr",
-    "r34-serve-to-log-end",
-    "r35-no-partition-epoch",
-    "r36-no-eligibility",
-    "r4-no-epoch-clause",
-    "r5-admit-by-lag",
-    "r9-maximal-is-isr",
-    "raised-min-isr-keeps-epoch",
-    "rejected-expansion-stays-valid",
-    "restart-keeps-isr",
-    "unheard-follower-has-all",
-    "unregistered-stays-in-elr",
-];
+fn faults(setup: Setup, steps: &[Step]) -> String {
+    let (mut trace, mut names) = (Trace::of(setup, &[]), std::collections::BTreeSet::new());
+    for step in steps {
+        let kind = step.kind(&trace.0);
+        names.extend((kind != Kind::Progress).then(|| format!("{kind:?}")));
+        trace.play(*step);
+    }
+    Vec::from_iter(names).join(" ")
+}
 
 #[cfg(feature = "seeded-bugs")]
 #[test]
 fn small_bounds_detect_seeded_bugs() {
-    for name in DETECTED_BUGS {
-        let bug = Some(Bug::named(name).unwrap());
+    let mut differences = Vec::new();
+    for line in include_str!("counterexamples.txt").lines().filter(|it| !it.starts_with('#')) {
+        let columns: Vec<_> = line.split('|').map(str::trim).collect();
+        let (name, bug) = (columns[0], Bug::named(columns[0]).unwrap());
         let found = bounds::SMALL.iter().find_map(|bound| {
-            let outcome = Search { bug, ..Search::of(*bound) }.run(50_000);
-            Some((bound.name, outcome.states, outcome.counterexample?))
+            let outcome = Search { bug: Some(bug), ..Search::of(*bound) }.run(50_000);
+            Some((bound, outcome.counterexample?))
         });
-        let (bound, states, (violation, steps)) = found.expect(name);
-        println!("{name}: {violation:?} in {} steps ({bound}, {states} states)", steps.len());
+        let (bound, (violation, steps)) = found.expect(name);
+        let schedule: Vec<_> = steps.iter().map(Step::to_string).collect();
+        println!("{name}: {violation:?} ({}): {}", bound.name, schedule.join("; "));
+        let _on = bug.on_here();
+        let faults = faults(bound.setup, &steps);
+        differences.extend((faults != columns[1]).then(|| format!("{name} | {faults}")));
     }
+    assert!(differences.is_empty(), "update counterexamples.txt: {differences:#?}");
 }

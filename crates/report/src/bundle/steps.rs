@@ -24,7 +24,9 @@ fn records(count: usize) -> String {
 
 fn action(step: &Action) -> Option<String> {
     Some(match step {
-        Action::Probe | Action::Aim(_) | Action::AwaitProgress(_) => return None,
+        Action::Probe | Action::Aim(..) | Action::AwaitCycle(_) | Action::AwaitProgress(_) => {
+            return None;
+        }
         Action::Let(names, who) => format!("Let {} be the {}", names.join(", "), nodes(who)),
         Action::Send { count, key, acks, must, .. } => {
             let acks = match acks {

@@ -91,8 +91,12 @@ fn rows(verdict: &Verdict, omitted: Omission) -> String {
         summary_rows(verdict).into_iter().partition(|(label, text)| {
             text == "no violations" && Class::ALL.iter().any(|class| class.name() == *label)
         });
-    rows.retain(|(label, _)| {
-        omitted < Omission::Names || !matches!(*label, "elections" | "episodes" | "outputs")
+    // A valid verdict never hides that it lacks some episodes.
+    let is_partial = verdict.episodes.values().any(|is_completed| !is_completed);
+    rows.retain(|(label, _)| match *label {
+        "elections" | "outputs" => omitted < Omission::Names,
+        "episodes" => omitted < Omission::Names || is_partial,
+        _ => true,
     });
     let is_permission = |(label, _): &(&str, String)| *label == "permitted";
     let permissions = rows.iter().filter(|it| is_permission(it)).count();

@@ -183,6 +183,12 @@ pub struct Plan {
     /// Pace steered episodes for JVMs on any system, so that runs are comparable.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) slow_nodes: bool,
+    /// Omit the steered episodes that lose unsynced data, so that runs are comparable.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) keeps_unsynced: bool,
+    /// Continue a steered run beyond its time limit until it has completed every kind of episode.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) whole_cycle: bool,
     /// The time between the earliest starts of two episodes. Episodes do not use the interval in
     /// `nemesis`, because by default each starts when the previous one ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -415,6 +421,8 @@ impl Default for Plan {
             pause_writes: false,
             steered: false,
             slow_nodes: false,
+            keeps_unsynced: false,
+            whole_cycle: false,
             incident_interval_ms: None,
             time_limit_ms: 60_000,
             warm_up_ms: 0,

@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
+use cluster::kafka::apache_release;
 use history::internal::application::Guarantee;
 use history::internal::lane::MIX;
 use history::{Capability, Key};
 use nemesis::internal::{APPLICATION_FAULTS, ApplicationConfig, STEERED_FAULTS, SteeredConfig};
 use nemesis::{FaultKind, Needs};
 
-use super::Plan;
 use super::fault_schedule::FETCH_SIZE_CONFIGS;
+use super::{ClusterPlan, Plan};
+use crate::systems::SystemKind;
 
 /// A config with its value for fast nodes, and for those that can pause for a second.
 type Timeout = (&'static str, &'static str, &'static str);
@@ -39,7 +41,67 @@ const FETCH_PERIOD: Duration = Duration::from_millis(750);
 const FETCH_DELAY: Duration = Duration::from_millis(250);
 const MIN_FETCH_BYTES: f64 = 1_024.0;
 
+/// The longest that a run continues beyond its time limit to complete its cycle. A cycle ends by
+/// itself, but the clients need a limit.
+pub(super) const MAX_OVERTIME_MS: u64 = 720_000;
+/// The topic configs with which a broker syncs its log without raising the recovery point on disk.
+const FLUSH_CONFIGS: [&str; 2] = ["flush.messages", "flush.ms"];
+
+impl ClusterPlan {
+    /// Returns true if the cluster is known to have eligible leader replicas (KIP-966).
+    pub(super) fn has_elr(&self) -> bool {
+        let configs = &self.system_config;
+        let is_default = match self.system {
+            SystemKind::Kafka => apache_release(&self.version) >= Some((4, 1)),
+            system => system == SystemKind::Highwater,
+        };
+        is_default
+            && configs.get("eligible.leader.replicas.enable").is_none_or(|it| it != "false")
+            && !configs.contains_key("metadata.version")
+    }
+}
+
 impl Plan {
+    /// Lets a steered run without `--time-limit` last until its cycle is complete. An application has
+    /// its own limit.
+    pub(super) fn extend_to_cycle(&mut self) {
+        self.whole_cycle = self.is_steered() && self.cluster.app.is_none();
+        if self.whole_cycle && self.is_black_box() {
+            let extra = self.cluster.black_box_time().as_millis();
+            self.time_limit_ms = self.time_limit_ms.saturating_add(extra.try_into().unwrap_or(0));
+        }
+    }
+
+    /// Returns true if the run continues beyond its time limit until its cycle is complete.
+    #[doc(hidden)]
+    pub fn completes_cycle(&self) -> bool {
+        self.whole_cycle && self.is_steered()
+    }
+
+    /// Returns the usual duration of the workload.
+    #[doc(hidden)]
+    pub fn expected_ms(&self) -> u64 {
+        if !self.completes_cycle() || self.is_black_box() {
+            return self.duration_ms();
+        }
+        let cycle_ms = self.cluster.system.tuning().all_episodes_ms;
+        self.time_limit_ms.max(cycle_ms).saturating_add(self.warm_up_ms)
+    }
+
+    /// Returns the longest duration of the workload.
+    #[doc(hidden)]
+    pub fn longest_ms(&self) -> u64 {
+        self.duration_ms().saturating_add(if self.completes_cycle() { MAX_OVERTIME_MS } else { 0 })
+    }
+
+    /// Returns true if one broker may lose its unsynced data. Without the ELR, a cluster promises to
+    /// survive no such loss. A broker that syncs its writes would lose less than its recovery point says.
+    pub(super) fn may_lose_unsynced(&self) -> bool {
+        !self.keeps_unsynced
+            && self.cluster.has_elr()
+            && FLUSH_CONFIGS.iter().all(|name| self.config_override(name).is_none())
+    }
+
     /// Returns true if the run's faults are steered episodes.
     #[doc(hidden)]
     pub fn is_steered(&self) -> bool {
@@ -171,6 +233,7 @@ impl Plan {
         SteeredConfig {
             focuses: self.focuses(),
             has_fast_nodes: self.has_fast_nodes(),
+            loses_unsynced: self.may_lose_unsynced(),
             tolerable_delay: is_tolerable.then_some(FETCH_DELAY),
         }
     }

@@ -13,7 +13,9 @@ use crate::plan::Plan;
 pub fn plan_text(plan: &Plan) -> String {
     let program = match plan.steps() {
         Some(steps) => {
-            format!("  steps (until the time limit)\n    {}\n", steps.replace('\n', "\n    "))
+            let end =
+                if plan.completes_cycle() { "every episode has run" } else { "the time limit" };
+            format!("  steps (until {end})\n    {}\n", steps.replace('\n', "\n    "))
         }
         None => timetable(&plan.generated_program()),
     };
@@ -22,11 +24,12 @@ pub fn plan_text(plan: &Plan) -> String {
 
 fn heading(plan: &Plan) -> String {
     let mut text = format!(
-        "{}, {}, {:.0} operations per second for {:.0} s, seed {}\n",
+        "{}, {}, {:.0} operations per second for {}{:.0} s, seed {}\n",
         plan.cluster.label(),
         counted(plan.cluster.brokers.into(), "broker"),
         plan.queue.rate_per_s,
-        plan.duration_ms() as f64 / 1000.0,
+        if plan.completes_cycle() { "about " } else { "" },
+        plan.expected_ms() as f64 / 1000.0,
         plan.seed
     );
     if !plan.workloads().is_empty() {

@@ -218,7 +218,7 @@ impl Run<'_> {
         let recorder: Arc<dyn Record> = Arc::clone(&self.recorder) as Arc<dyn Record>;
         let progress = Arc::new(Progress::new(self.plan, self.program, Arc::clone(&recorder)));
         let clients = QueueClients::new(self.queue_plan(), &cluster.bootstrap(), progress.clone())?;
-        clients.set_traffic(&self.plan.traffic());
+        self.pace(&clients);
         adapted.configure(&cluster, &clients);
         let verifier = start_verifying(self.plan, self.program, &clients);
         if let Some(driver) = &driver {
@@ -243,7 +243,7 @@ impl Run<'_> {
         watching.spawn(Arc::clone(&node_logs).follow());
         let program = self.start_application(app.as_ref(), &mut watching).await?;
         let (phase, watched_phase) = watch::channel("running");
-        let time_limit = Duration::from_millis(self.plan.duration_ms());
+        let time_limit = Duration::from_millis(self.plan.expected_ms());
         let panel = console.watch(Watched {
             live: Arc::clone(clients.live()),
             faults,
@@ -356,9 +356,18 @@ impl Run<'_> {
     fn queue_plan(&self) -> QueuePlan {
         let mut queue = self.plan.queue.clone();
         if first_step(self.program).is_some() {
-            queue.time_limit_ms = queue.time_limit_ms.saturating_add(MAX_DELAY_MS);
+            let overtime_ms = self.plan.longest_ms() - self.plan.duration_ms();
+            queue.time_limit_ms = queue.time_limit_ms.saturating_add(MAX_DELAY_MS + overtime_ms);
         }
         queue
+    }
+
+    fn pace(&self, clients: &QueueClients) {
+        clients.set_traffic(&self.plan.traffic());
+        if self.plan.completes_cycle() {
+            let expected_ms = self.plan.expected_ms().saturating_add(MAX_DELAY_MS);
+            clients.set_expected_duration(Duration::from_millis(expected_ms));
+        }
     }
 
     fn nemesis_runner(

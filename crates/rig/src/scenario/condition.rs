@@ -27,7 +27,7 @@ pub(super) struct Sample {
     pub(super) looked_up: Option<Result<i64, String>>,
     /// The state of the offset, for a `compacted` condition that does not hold.
     pub(super) not_compacted: Option<String>,
-    /// The backlog of the current leader, for `hw of KEY reaches end`.
+    /// The backlog of the current leader, for the conditions that end with `reaches end`.
     pub(super) backlog: Backlog,
 }
 
@@ -155,6 +155,9 @@ fn holds(condition: &Condition, nodes: &BTreeSet<NodeName>, sample: &Sample) -> 
             .leader_marks(key)
             .zip(sample.backlog.log_end)
             .is_some_and(|(marks, log_end)| marks.high_watermark >= log_end),
+        Condition::CatchesUp(key, _) => sample.backlog.log_end.is_some_and(|log_end| {
+            nodes.iter().all(|it| reached(sample, *it, key, OffsetKind::LogEnd) >= Some(log_end))
+        }),
         Condition::Reached(mark, key, _, offset) => nodes
             .iter()
             .all(|node| reached(sample, *node, key, *mark).is_some_and(|at| at >= *offset)),
@@ -232,10 +235,10 @@ fn found(condition: &Condition, sample: &Sample) -> String {
             None => "no ListOffsets request was sent".to_owned(),
         },
         Condition::Compacted(..) => sample.not_compacted.clone().unwrap_or_default(),
-        Condition::Commits(key) if sample.marks.is_empty() => {
+        Condition::Commits(key) | Condition::CatchesUp(key, _) if sample.marks.is_empty() => {
             format!("no leader of {key} responded")
         }
-        Condition::Commits(_) | Condition::Reached(..) => {
+        Condition::Commits(_) | Condition::CatchesUp(..) | Condition::Reached(..) => {
             let parts = sample.marks.iter().map(|((node, key), marks)| {
                 format!(
                     "{key} on {node} has log end offset {} and high watermark {}",
@@ -250,6 +253,19 @@ fn found(condition: &Condition, sample: &Sample) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn follower_has_caught_up_at_the_first_sampled_end_of_its_leader() {
+        let (key, follower) = (Key::from("t-0"), NodeName::new(2));
+        let marks = |log_end| ReplicaOffsets { log_end, high_watermark: 0 };
+        let has_caught_up = |leader_end: Option<i64>, own_end| {
+            let backlog = Backlog::default().update(Some(0), leader_end.map(marks));
+            let marks = [((follower, key.clone()), marks(own_end))].into();
+            let sample = Sample { marks, backlog, ..Sample::default() };
+            holds(&Condition::CatchesUp(key.clone(), Vec::new()), &[follower].into(), &sample)
+        };
+        assert!(has_caught_up(Some(9), 9) && !has_caught_up(Some(9), 8) && !has_caught_up(None, 9));
+    }
 
     #[test]
     fn backlog_target_is_first_sampled_log_end_offset_of_each_leader_epoch() {

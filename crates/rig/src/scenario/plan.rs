@@ -259,6 +259,7 @@ impl Plan {
         self.triggers.clear();
         self.pause_writes = false;
         (self.steered, self.slow_nodes) = (false, false);
+        (self.whole_cycle, self.keeps_unsynced) = (false, false);
         if let Some(upgrade) = &mut self.cluster.upgrade {
             upgrade.rolls_back = false;
         }

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cluster::Cluster;
 use cluster::internal::ProduceFilter;
 use cluster::probe::{Placement, TopicSpec};
+use history::internal::ObserverEvent;
 use history::internal::situation::Situation;
 use history::{Key, PromiseValue, Record};
 use nemesis::NemesisRunner;
@@ -333,6 +334,13 @@ impl Workload for Player<'_> {
 
     fn reached(&self) -> BTreeSet<Situation> {
         self.observers.reached()
+    }
+
+    fn record_episodes(&self, completed: &BTreeMap<String, bool>) {
+        // An application's verdict counts its episodes by what they met.
+        if self.workloads.application().is_none() {
+            self.recorder.record(ObserverEvent::Episodes(completed.clone()).into());
+        }
     }
 
     fn take_reactions(&self) -> Option<String> {

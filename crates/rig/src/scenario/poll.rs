@@ -78,8 +78,9 @@ impl Poller<'_> {
                 (Condition::Compacted(key, offset), _) => {
                     seen.not_compacted = self.check_compacted(key, *offset).await.err();
                 }
-                (Condition::Commits(key), _) => {
+                (Condition::Commits(key) | Condition::CatchesUp(key, _), _) => {
                     seen = self.sample_leader(key, backlog).await;
+                    seen.marks.extend(self.marks(&nodes, key).await);
                     backlog = seen.backlog;
                 }
                 _ if expiry.is_some() => seen.view = self.cluster.view().await,

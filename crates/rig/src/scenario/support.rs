@@ -93,6 +93,7 @@ pub(super) fn needs_replicas(condition: &Condition) -> bool {
         Condition::IsrIs(..)
         | Condition::IsrHas(..)
         | Condition::IsrLacks(..)
+        | Condition::CatchesUp(..)
         | Condition::Commits(_) => true,
         _ => false,
     }

@@ -30,7 +30,7 @@ impl Tuning {
     pub(crate) const CONSERVATIVE: Self = Self {
         recovery_limit: "60s",
         typical_run_ms: 75_000,
-        all_episodes_ms: 300_000,
+        all_episodes_ms: 240_000,
         cpu_percent: 400,
         tolerates_short_timeouts: false,
         resumes_pipelined_producers: false,

@@ -16,13 +16,16 @@
 //!
 //! Invariants:
 //!
-//! - No fault damages a disk, moves a replica or changes a config. The checkers therefore permit no
-//!   loss, and the verdict is about the user's configuration.
+//! - No fault changes a config, and each episode stays within the failure bound of replication: at most
+//!   one broker loses data, and then no other crashes. A loss is therefore due to the system or to the
+//!   user's configuration.
 //! - A correct cluster recovers if the run ends after any step.
 //! - An expectation follows, in a chain of `then` steps, the waits that observe its preconditions.
+//!   Those include that the episode's own faults leave a follower enough bandwidth for the load.
 
 mod elections;
 mod membership;
+mod storage;
 #[cfg(test)]
 mod tests;
 
@@ -44,7 +47,7 @@ use crate::program::step::{Acks, Action, Program, Step};
 use crate::selector::Selector::{self, Controllers};
 use crate::steps::NodeFault::{Kill, Pause};
 
-/// The faults that steered episodes inject.
+/// The faults that steered episodes cannot do without.
 pub const STEERED_FAULTS: [FaultKind; 5] = [
     FaultKind::KILL,
     FaultKind::STOP,
@@ -86,6 +89,8 @@ pub struct SteeredConfig {
     pub focuses: Vec<Focus>,
     /// True if nodes restart within a second and never pause by themselves for that long.
     pub has_fast_nodes: bool,
+    /// True if the cluster must survive that one broker loses its unsynced records.
+    pub loses_unsynced: bool,
     /// A delay of Fetch responses with which a follower still gains on the workload, if one is known.
     pub tolerable_delay: Option<Duration>,
 }
@@ -95,8 +100,8 @@ pub struct SteeredConfig {
 struct Recipe {
     name: &'static str,
     aims: &'static [Situation],
-    /// True if it tests nothing unless `replica.lag.time.max.ms` expires.
-    needs_short_lag: bool,
+    /// Returns false if the episode would test nothing in a run, or exceed its failure bound.
+    applies: fn(&EpisodeConfig, &SteeredConfig) -> bool,
     build: fn(&mut Steered<'_>),
 }
 
@@ -119,10 +124,12 @@ pub(crate) struct AnnouncedEpisode {
     pub(crate) moments: Vec<CriticalMoment>,
 }
 
-/// Returns the recipes of the default run, followed by `others`.
-fn recipes(config: &EpisodeConfig, others: &[Recipe]) -> Vec<Recipe> {
+const ALWAYS: fn(&EpisodeConfig, &SteeredConfig) -> bool = |_, _| true;
+
+/// Returns the recipes that the default run shares with rounds, followed by `others`.
+fn recipes((config, steered): (&EpisodeConfig, &SteeredConfig), others: &[Recipe]) -> Vec<Recipe> {
     let mut recipes = [elections::RECIPES, membership::RECIPES, others].concat();
-    recipes.retain(|recipe| !recipe.needs_short_lag || config.lag_ms <= MAX_AWAITED_LAG_MS);
+    recipes.retain(|recipe| (recipe.applies)(config, steered));
     recipes
 }
 
@@ -133,10 +140,8 @@ pub fn steered_episodes(
     cycles: u64,
     rng: &mut ChaCha8Rng,
 ) -> Program {
-    let mut recipes = recipes(
-        config,
-        if steered.has_fast_nodes { &[] } else { elections::RECIPES_OF_SLOW_NODES },
-    );
+    let mut recipes =
+        recipes((config, steered), &[membership::RECIPES_OF_CYCLES, storage::RECIPES].concat());
     let (mut steps, mut last_id) = (Vec::new(), 0);
     if !config.warm_up.is_zero() {
         steps.push(Action::Wait(config.warm_up).into());
@@ -145,7 +150,7 @@ pub fn steered_episodes(
         recipes.shuffle(rng);
         for recipe in &recipes {
             let Some(focus) = steered.focuses.choose(rng) else { break };
-            steps.push(Action::Aim(recipe.aims.to_vec()).into());
+            steps.push(Action::Aim(recipe.aims.to_vec(), Some(recipe.name.to_owned())).into());
             let mut episode = Steered { last_id, ..Steered::new((config, steered), focus, rng) };
             episode.build(recipe);
             steps.append(&mut episode.base.steps);
@@ -156,7 +161,7 @@ pub fn steered_episodes(
 }
 
 /// Returns the episodes that a round can have.
-pub(crate) fn aims(config: &EpisodeConfig) -> Vec<Aim> {
+pub(crate) fn aims(config: (&EpisodeConfig, &SteeredConfig)) -> Vec<Aim> {
     let recipes = recipes(config, elections::RECIPES_OF_ROUNDS);
     let aim = |recipe: &Recipe| Aim {
         name: recipe.name,
@@ -172,7 +177,7 @@ pub(crate) fn announced_episode(
     aim: Aim,
     rng: &mut ChaCha8Rng,
 ) -> Option<AnnouncedEpisode> {
-    let recipes = recipes(config, elections::RECIPES_OF_ROUNDS);
+    let recipes = recipes((config, steered), elections::RECIPES_OF_ROUNDS);
     let recipe = recipes.iter().find(|it| it.name == aim.name)?;
     let focus = steered.focuses.choose(rng)?;
     let mut episode =
@@ -191,8 +196,8 @@ fn replication(leaders: impl Nodes, followers: impl Nodes) -> Messages {
     responses(Message::FETCH, leaders, followers)
 }
 
-fn heartbeats(broker: &str) -> Messages {
-    requests(Message::BROKER_HEARTBEAT, broker, Controllers)
+fn heartbeats(brokers: impl Nodes) -> Messages {
+    requests(Message::BROKER_HEARTBEAT, brokers, Controllers)
 }
 
 /// An injected fault. It is healed by its ID, because successive rules for a link share a label.
@@ -259,6 +264,10 @@ impl<'a> Steered<'a> {
             let nodes = replicas.by_ref().take(count).collect();
             self.base.push(Action::Let(vec![name.to_owned()], nodes));
         }
+        self.elect_preferred();
+    }
+
+    fn elect_preferred(&mut self) {
         self.base.attempt(Action::ElectAll);
         self.until(LeaderIs, "L");
     }
@@ -350,10 +359,28 @@ impl<'a> Steered<'a> {
     /// Writes to the idle partition for up to `limit_ms`. Unlike the workload's producers, this one
     /// is not waiting for another partition, and it retries exactly this record on the next leader.
     fn write(&mut self, limit_ms: u64) {
-        let Some(key) = self.focus.idle.clone() else { return self.sleep(WRITES_MS) };
+        self.write_to(self.focus.idle.clone(), limit_ms);
+    }
+
+    /// Like [`Self::write`], for the busy partition. The workload's producers may all be waiting for
+    /// other partitions of a stalled leader.
+    fn write_busy(&mut self, limit_ms: u64) {
+        let key = self.focus.idle.is_some().then(|| self.focus.partition.clone());
+        self.write_to(key, limit_ms);
+    }
+
+    fn write_to(&mut self, key: Option<Key>, limit_ms: u64) {
+        let Some(key) = key else { return self.sleep(WRITES_MS) };
         let (acks, limit) = (Acks::All, Duration::from_millis(limit_ms));
         let send = Action::Send { count: 1, key, acks, limit, must: false, record_key: None };
         self.base.attempt(send);
+    }
+
+    /// Lets the lag of a stalled follower expire, and some writes follow. Until then, the leader would
+    /// wait for it in any case (R17).
+    fn outlast_lag(&mut self) {
+        let lag_ms = Some(self.base.config.lag_ms).filter(|ms| *ms <= MAX_AWAITED_LAG_MS);
+        self.sleep(lag_ms.unwrap_or(0) + RETRY_MS + WRITES_MS);
     }
 
     /// Gives the producers time to find the leaders.

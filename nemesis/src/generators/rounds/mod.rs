@@ -61,7 +61,7 @@ pub struct RoundConfig {
 impl RoundConfig {
     /// Returns the episodes that an aimed round on the cluster can have.
     pub fn aims(&self) -> Vec<Aim> {
-        let steered = self.steered.iter().flat_map(|(config, _)| aims(config));
+        let steered = self.steered.iter().flat_map(|(config, steered)| aims((config, steered)));
         steered.chain(episodes::mistakes(self).into_iter().map(|it| it.0)).collect()
     }
 }

@@ -35,6 +35,16 @@ fn built_in_suite_expands_to_valid_cells() {
 }
 
 #[test]
+fn steered_cell_completes_its_cycle_unless_it_has_a_time_limit() {
+    let completes = |suite: &str| {
+        let cell = cells(suite, &[]).unwrap().into_iter().find(|it| it.kind == Kind::Test).unwrap();
+        resolve(&[&cell.flags.unwrap().patch]).unwrap().completes_cycle()
+    };
+    assert!(completes("systems=['kafka']\nfaults.a=''"));
+    assert!(!completes("systems=['kafka']\nfaults.a='--time-limit 2m'"));
+}
+
+#[test]
 fn scenario_file_is_added_to_all_built_in_scenarios() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("mine.toml").display().to_string();

@@ -3,5 +3,6 @@
 pub(crate) mod corruption;
 pub(crate) mod disk;
 pub(crate) mod log_dirs;
+pub(crate) mod lost_tail;
 pub(crate) mod on_disk;
 pub(crate) mod slow_image;

@@ -13,6 +13,7 @@ use crate::shared::batches::{HEADER_BYTES, Numbers, read_header, read_numbers};
 
 pub(crate) const EPOCHS: &str = "leader-epoch-checkpoint";
 pub(crate) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
+pub(super) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 const LOG_STARTS: &str = "log-start-offset-checkpoint";
 /// Position in a batch at which CRC coverage starts.
 const CHECKED_FROM: usize = 21;
@@ -179,7 +180,7 @@ fn pairs(path: &Path) -> io::Result<Vec<(i32, i64)>> {
 }
 
 /// Looks up a partition in an offset checkpoint, whose lines hold topic, partition and offset.
-fn offset_of(path: &Path, key: &Key) -> io::Result<Option<i64>> {
+pub(super) fn offset_of(path: &Path, key: &Key) -> io::Result<Option<i64>> {
     let read = |line: &String| {
         let mut words = line.split(' ');
         let (topic, partition) = (words.next()?, words.next()?.parse().ok()?);

@@ -61,6 +61,9 @@ impl PlanPatch {
         let topics = u32::try_from(queue.topics.len()).unwrap_or(1);
         let needed = (queue.partitions_per_topic.saturating_mul(topics) / 200).clamp(2, 8);
         queue.producers = self.workload.producers.unwrap_or(needed);
+        if self.workload.time_limit.is_none() {
+            plan.extend_to_cycle();
+        }
         Ok(plan)
     }
 
@@ -162,6 +165,7 @@ impl WorkloadOptions {
         }
         set_ms(&mut plan.warm_up_ms, "--warm-up", self.warm_up, millis_or_zero)?;
         set_ms(&mut plan.time_limit_ms, "--time-limit", self.time_limit, millis)?;
+        plan.whole_cycle &= self.time_limit.is_none();
         plan.replication_factor = self
             .replication_factor
             .unwrap_or(plan.replication_factor.min(plan.cluster.serving_brokers()));
@@ -262,6 +266,7 @@ impl NemesisOptions {
         set(&mut plan.pause_writes, self.pause_writes.as_ref());
         plan.steered = self.steered.unwrap_or(plan.steered && !self.chooses_faults());
         set(&mut plan.slow_nodes, self.slow_nodes.as_ref());
+        set(&mut plan.keeps_unsynced, self.keeps_unsynced.as_ref());
         set(&mut plan.slos, self.slo.as_ref());
         let steps = &mut plan.last_steps;
         set(&mut steps.final_restart, self.final_restart.as_ref());

@@ -107,8 +107,6 @@ impl PlanPatch {
         // Elsewhere the usual rate stays, because races between writes need it.
         let has_store = cluster.fault_services().iter().any(|it| it.1 == Some(Protocol::Http));
         defaults.workload.rate = has_store.then_some(OBJECT_STORE_RATE_PER_S);
-        let time_limit = Duration::from_millis(unsteered.time_limit_ms) + cluster.black_box_time();
-        defaults.workload.time_limit = Some(time_limit);
         Ok(Some(defaults.then(self).draft()?).filter(Plan::is_steered))
     }
 
@@ -153,6 +151,7 @@ impl PlanPatch {
     pub fn common_to(mut self, plans: &[Plan]) -> Self {
         if plans.iter().all(Plan::is_steered_by_replicas) {
             self.nemesis.slow_nodes = Some(!plans.iter().all(Plan::has_fast_nodes));
+            self.nemesis.keeps_unsynced = Some(!plans.iter().all(Plan::may_lose_unsynced));
             if plans.windows(2).any(|it| it[0].workload != it[1].workload) {
                 self.workload.workload = Some(vec![QUEUE.to_owned()]);
             }
@@ -238,6 +237,39 @@ mod tests {
     }
 
     #[test]
+    fn run_awaits_its_cycle_only_without_a_time_limit() {
+        let awaits = |plan: Plan| plan.program().unwrap().to_string().contains("await cycle");
+        for (flags, expected) in [
+            ("", true),
+            ("--system kafka", true),
+            ("--time-limit 60s", false),
+            ("--nemesis-rhythm incidents", false),
+        ] {
+            assert_eq!(awaits(plan(flags).unwrap()), expected, "{flags}");
+        }
+        for (flags, expected) in [("--acks 1", true), ("--time-limit 9s", false)] {
+            let (stored, own) = (plan("").unwrap(), patch(flags));
+            assert_eq!(awaits(resolve(&[&PlanPatch::of(&stored), &own]).unwrap()), expected);
+            assert_eq!(awaits(own.apply(stored).unwrap()), expected, "{flags}");
+        }
+    }
+
+    #[test]
+    fn unsynced_data_is_lost_only_with_eligible_leader_replicas_and_without_fsync() {
+        for (flags, expected) in [
+            ("", true),
+            ("--system kafka --topic-config min.insync.replicas=1", true),
+            ("--system kafka:3.9.1", false),
+            ("--system-config eligible.leader.replicas.enable=false", false),
+            ("--system-config log.flush.interval.messages=1", false),
+            ("--topic-config flush.ms=10", false),
+        ] {
+            let steps = plan(flags).unwrap().program().unwrap().to_string();
+            assert_eq!(steps.contains("lose-tail"), expected, "{flags}");
+        }
+    }
+
+    #[test]
     fn mix_does_not_change_the_faults() {
         let program = |flags| plan(flags).unwrap().program().unwrap();
         assert_eq!(program("--seed 1"), program("--seed 1 --workload queue"));
@@ -263,12 +295,16 @@ mod tests {
 
     #[test]
     fn compared_systems_get_the_same_steps_and_configs() {
-        let plans = |own: &PlanPatch| {
-            ["", "--system kafka"].map(|system| resolve(&[own, &patch(system)]).unwrap())
+        let compared = |other| {
+            let plans =
+                |own: &PlanPatch| ["", other].map(|it| resolve(&[own, &patch(it)]).unwrap());
+            let own = patch("--seed 1");
+            plans(&own.clone().common_to(&plans(&own)))
         };
-        let own = patch("--seed 1");
-        let [first, second] = plans(&own.clone().common_to(&plans(&own)));
+        let [first, second] = compared("--system kafka");
         assert_eq!(first.program().unwrap(), second.program().unwrap());
         assert_eq!(first.cluster.system_config, second.cluster.system_config);
+        let [first, without_elr] = compared("--system kafka:3.9.1");
+        assert_eq!(first.program().unwrap(), without_elr.program().unwrap());
     }
 }

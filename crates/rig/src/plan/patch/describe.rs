@@ -26,7 +26,8 @@ impl PlanPatch {
             cluster: cluster(&plan.cluster),
             workload: WorkloadOptions {
                 workload: Some(plan.workload.split(',').map(str::to_owned).collect()),
-                time_limit: Some(Duration::from_millis(plan.time_limit_ms)),
+                time_limit: (!plan.completes_cycle())
+                    .then(|| Duration::from_millis(plan.time_limit_ms)),
                 warm_up: Some(Duration::from_millis(plan.warm_up_ms)),
                 rate: Some(queue.rate_per_s),
                 poll_share: Some(queue.poll_share),
@@ -149,6 +150,7 @@ fn nemesis(plan: &Plan) -> NemesisOptions {
         left_out: Some(left_out.collect()),
         steered: Some(plan.steered),
         slow_nodes: Some(plan.slow_nodes),
+        keeps_unsynced: Some(plan.keeps_unsynced),
     }
 }
 

@@ -145,7 +145,9 @@ options! {
         /// Duration of the workload and faults.
         ///
         /// The clock stops before the first fault until every workload has made progress.
-        /// With --app and no fault option, the default is 100s.
+        /// Defaults to 60s, but a steered run (see --nemesis) then continues until it has completed
+        /// each of its episodes, which takes about three minutes on Kafka. With --app and no fault
+        /// option, the default is 100s.
         #[arg(long, alias = "duration", value_name = "TIME", value_parser = duration)]
         time_limit: Duration,
         /// Run the workload without faults for this long before --time-limit starts.
@@ -385,6 +387,9 @@ options! {
         /// Pace steered episodes for JVMs on any system.
         #[arg(skip)]
         slow_nodes: bool,
+        /// Omit the steered episodes that lose unsynced data.
+        #[arg(skip)]
+        keeps_unsynced: bool,
     }
 }
 

@@ -19,7 +19,8 @@ const ROTATION_OPTIONS: [&str; 5] =
 /// The options that need faults, whether from a rotation or from a script.
 const FAULT_OPTIONS: [&str; 3] = ["nemesis-script", "nemesis-trigger", "pause-writes"];
 /// The other options that a scenario's steps replace.
-const TIMING_OPTIONS: [&str; 5] = ["time-limit", "warm-up", "rollback", "steered", "slow-nodes"];
+const TIMING_OPTIONS: [&str; 6] =
+    ["time-limit", "warm-up", "rollback", "steered", "slow-nodes", "keeps-unsynced"];
 /// The options that only the background workload uses. Each send step has its own `acks`.
 pub const LOAD_OPTIONS: [&str; 8] = [
     "acks",

@@ -11,7 +11,6 @@ mod tests;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cluster::kafka::apache_release;
 use history::Capability;
 use history::internal::lane::LanePlan;
 use nemesis::internal::{
@@ -23,7 +22,7 @@ use workloads::rng::stream;
 
 pub use self::draw::{draw_aimed_cluster, draw_cluster, unsupported};
 use super::system::SystemKind;
-use super::{ClusterPlan, Expectation, Plan, ScenarioPlan};
+use super::{Expectation, Plan, ScenarioPlan};
 use crate::process::exit::Failure;
 
 /// Everything that determines the faults of a round on a given cluster.
@@ -102,18 +101,6 @@ pub fn aims(base: &Plan) -> Vec<Aim> {
     round_config(base).aims()
 }
 
-/// Returns true if the controller keeps eligible leader replicas, as Kafka's does from 4.1 on.
-fn has_elr(cluster: &ClusterPlan) -> bool {
-    let configs = &cluster.system_config;
-    let is_default = match cluster.system {
-        SystemKind::Kafka => apache_release(&cluster.version) >= Some((4, 1)),
-        system => system == SystemKind::Highwater,
-    };
-    is_default
-        && configs.get("eligible.leader.replicas.enable").is_none_or(|it| it != "false")
-        && !configs.contains_key("metadata.version")
-}
-
 fn round_config(plan: &Plan) -> RoundConfig {
     use FaultKind as K;
     let (cluster, episodes) = (&plan.cluster, plan.episode_config());
@@ -154,7 +141,7 @@ fn round_config(plan: &Plan) -> RoundConfig {
         partitions: plan.queue.keys().into_iter().take(cluster.brokers as usize).collect(),
         faults: FaultKind::all().filter(is_usable).collect(),
         power_loss,
-        has_eligible_replicas: has_copies && has_elr(cluster),
+        has_eligible_replicas: has_copies && cluster.has_elr(),
         session: Duration::from_millis(episodes.session_ms),
         recovery_limit: Duration::from_millis(plan.recovery_limit_ms),
         steered: plan.is_steered_by_replicas().then_some((episodes, steered)),

@@ -6,7 +6,7 @@ use history::internal::situation::Situation as S;
 
 use super::super::faults::{block, isr_requests, on};
 use super::{
-    F, Injected, L, MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS,
+    ALWAYS, F, Injected, L, MAX_AWAITED_LAG_MS, RESTART_MS, RETRY_MS, Recipe, Steered, WRITES_MS,
     heartbeats, replication,
 };
 use crate::partition::PartitionKind::BrokerOnly;
@@ -25,19 +25,19 @@ pub(super) const RECIPES: &[Recipe] = &[
             S::FencedFollower,
             S::UncommittedTail,
         ],
-        needs_short_lag: false,
+        applies: ALWAYS,
         build: replicas_fail_in_turn,
     },
     Recipe {
         name: "deposed leader returns",
         aims: &[S::DeposedLeader, S::UncommittedTail, S::DivergentReplica],
-        needs_short_lag: false,
+        applies: ALWAYS,
         build: deposed_leader_returns,
     },
     Recipe {
         name: "two leaders fail",
         aims: &[S::RepeatedFailover, S::RetryOnNewLeader, S::ControllerFailover],
-        needs_short_lag: false,
+        applies: ALWAYS,
         build: two_leaders_fail,
     },
 ];
@@ -46,30 +46,9 @@ pub(super) const RECIPES: &[Recipe] = &[
 pub(super) const RECIPES_OF_ROUNDS: &[Recipe] = &[Recipe {
     name: "crashed leader returns",
     aims: &[S::UncommittedTail, S::DivergentReplica, S::ElectedAfterRestart],
-    needs_short_lag: false,
+    applies: ALWAYS,
     build: crashed_leader_returns,
 }];
-
-/// On slow nodes, a minute has room for only some of the other episodes, and those may lack a kill or
-/// a partition.
-pub(super) const RECIPES_OF_SLOW_NODES: &[Recipe] = &[Recipe {
-    name: "isolated leader crashes",
-    aims: &[S::UncommittedTail, S::DivergentReplica, S::ElectedAfterRestart],
-    needs_short_lag: false,
-    build: isolated_leader_crashes,
-}];
-
-/// `L` is cut off from its followers, and crashes with a tail that it must truncate after its restart.
-fn isolated_leader_crashes(it: &mut Steered<'_>) {
-    it.settle();
-    let partition = it.inject(&block(BrokerOnly, "L", ("F", "G")));
-    it.write(WRITES_MS);
-    it.probe();
-    it.fence_by(&on(Kill, "L"), "L");
-    it.heal(&partition);
-    it.settle();
-    it.probe();
-}
 
 /// `F` misses committed records, and `G` is elected before it knows that they are committed. Alone,
 /// `G` must commit nothing (R19), report no latest offset (R34) and not admit `F` (R4, R5). When it

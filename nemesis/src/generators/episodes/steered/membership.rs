@@ -9,9 +9,10 @@ use history::internal::situation::Situation as S;
 use super::super::faults::{Nodes as _, isr_requests, isr_responses, on, requests, responses};
 use super::super::sleep;
 use super::{
-    F, L, MAX_AWAITED_LAG_MS, REACTION_MS, RETRY_MS, Recipe, Steered, WRITES_MS, replication,
+    ALWAYS, F, L, MAX_AWAITED_LAG_MS, REACTION_MS, RETRY_MS, Recipe, Steered, WRITES_MS,
+    replication,
 };
-use crate::program::condition::Condition::{Alive, IsrHas, IsrLacks, LeaderIs};
+use crate::program::condition::Condition::{Alive, CatchesUp, IsrHas, IsrLacks, LeaderIs};
 use crate::program::step::Action;
 use crate::selector::Selector::Controllers;
 use crate::steps::NodeFault::{Kill, Stop};
@@ -27,28 +28,36 @@ pub(super) const RECIPES: &[Recipe] = &[
     Recipe {
         name: "lagging follower is elected",
         aims: &[S::LaggingFollower, S::ElectedAfterJoining, S::SimultaneousFailures],
-        needs_short_lag: true,
+        applies: |config, _| config.lag_ms <= MAX_AWAITED_LAG_MS,
         build: lagging_follower_is_elected,
     },
     Recipe {
         name: "fenced follower returns",
         aims: &[S::FencedFollower, S::IsrChangeRejected, S::ControlledShutdown],
-        needs_short_lag: false,
+        applies: ALWAYS,
         build: fenced_follower_returns,
     },
     Recipe {
         name: "follower stalls while joining",
         aims: &[S::IsrChangePending, S::IsrChangeLate, S::EmptyEpoch],
-        needs_short_lag: false,
+        applies: ALWAYS,
         build: follower_stalls_while_joining,
     },
     Recipe {
         name: "follower restarts while joining",
         aims: &[S::IsrChangeLate, S::ElectedAfterRestart],
-        needs_short_lag: false,
+        applies: ALWAYS,
         build: follower_restarts_while_joining,
     },
 ];
+
+/// The episodes that would give the lanes of a round no new state.
+pub(super) const RECIPES_OF_CYCLES: &[Recipe] = &[Recipe {
+    name: "leader misses an expansion",
+    aims: &[S::IsrChangePending, S::IsrChangeLate, S::IsrChangeRejected],
+    applies: ALWAYS,
+    build: leader_misses_expansion,
+}];
 
 /// `F` keeps fetching without progress. It must leave the ISR (R6, R13) and stay out (R1, R5). Over a
 /// slow link, it must then catch up (R20) and join (R8, R17). All other replicas fail at once, and it
@@ -57,6 +66,7 @@ fn lagging_follower_is_elected(it: &mut Steered<'_>) {
     let shrink_ms = 2 * it.base.config.lag_ms;
     let unanswered = it.inject(&replication("L", "F").drop());
     it.signal(Tail(L));
+    it.write_busy(WRITES_MS);
     it.base.try_await(it.base.of(IsrLacks, "F"), shrink_ms);
     it.dwell(Away(F));
     it.sleep(RETRY_MS);
@@ -65,15 +75,21 @@ fn lagging_follower_is_elected(it: &mut Steered<'_>) {
     it.then_expect_commit_without_f(shrink_ms + REACTION_MS);
     it.base.push(Action::Writes(true));
     let delay = it.config.tolerable_delay;
-    let slow = delay.map(|delay| it.inject(&replication("L", "F").delay(delay)));
+    let slow = delay.map(|delay| (it.inject(&replication("L", "F").delay(delay)), delay));
     it.heal(&unanswered);
     it.announce(Returned(F));
     for _ in 0..2 {
         it.sleep(WRITES_MS);
         it.probe();
     }
-    if let Some(slow) = slow {
-        it.base.try_await(Alive("F".selectors()), REACTION_MS);
+    if let Some((slow, delay)) = slow {
+        // The delay may leave it less bandwidth than the load needs. It has enough if it works off its
+        // backlog, until the leader's newest records are only the response in flight and one more away.
+        let catches_up = it.base.of(CatchesUp, "F");
+        it.base.try_await(catches_up.clone(), REACTION_MS);
+        it.base.then_await(catches_up.clone(), REACTION_MS);
+        it.base.then_attempt(Action::Await(catches_up, 2 * delay));
+        it.base.then_await(Alive("F".selectors()), REACTION_MS);
         it.base.then_expect(it.base.of(IsrHas, "F"), it.base.config.lag_ms + EXPECTATION_MS);
         it.heal(&slow);
     }
@@ -129,9 +145,7 @@ fn follower_stalls_while_joining(it: &mut Steered<'_>) {
     it.until_intercepted(&pending);
     let stall = it.inject(&replication("L", "F").hold());
     it.signal(Tail(L));
-    // Until its lag expires, the leader would wait for the follower in any case (R17).
-    let lag_ms = Some(it.base.config.lag_ms).filter(|ms| *ms <= MAX_AWAITED_LAG_MS);
-    it.sleep(lag_ms.unwrap_or(0) + RETRY_MS + WRITES_MS);
+    it.outlast_lag();
     it.heal(&pending);
     it.probe();
     // The next request would remove the follower again.
@@ -176,4 +190,30 @@ fn follower_restarts_while_joining(it: &mut Steered<'_>) {
     it.probe();
     it.heal(&request);
     it.announce(Returned(F));
+}
+
+/// The controller adds `F` to the ISRs of `L`, which gets neither the response nor the metadata. Its
+/// retry is rejected as stale, and it must keep waiting for the stalled `F` (R9, R14, R16). The request
+/// of `G` arrives only when `F` is fenced again (R36).
+fn leader_misses_expansion(it: &mut Steered<'_>) {
+    let fenced = it.fence("F");
+    // Unlike the first request, a retry has all of the leader's partitions.
+    let lost = it.inject(&isr_requests().drop());
+    let unanswered = it.inject(&isr_responses().drop());
+    let late = it.inject(&requests(Message::ALTER_PARTITION, "G", Controllers).hold());
+    it.bring_back(&fenced, "F");
+    it.until_intercepted(&lost);
+    let metadata = it.hold_metadata("L");
+    it.inject(&replication("L", "F").hold());
+    it.heal(&lost);
+    it.until_intercepted(&unanswered);
+    it.heal(&unanswered);
+    it.outlast_lag();
+    it.probe();
+    for fault in &metadata {
+        it.heal(fault);
+    }
+    it.fence("F");
+    it.heal(&late);
+    it.probe();
 }

@@ -13,7 +13,7 @@ fn steered(config: &EpisodeConfig, has_fast_nodes: bool) -> SteeredConfig {
         idle: Some(Key::new("t", 2)),
     };
     let tolerable_delay = Some(Duration::from_millis(200));
-    SteeredConfig { focuses: vec![focus], has_fast_nodes, tolerable_delay }
+    SteeredConfig { focuses: vec![focus], has_fast_nodes, loses_unsynced: true, tolerable_delay }
 }
 
 fn cycle(config: &EpisodeConfig, has_fast_nodes: bool) -> Program {
@@ -25,7 +25,7 @@ fn cycle(config: &EpisodeConfig, has_fast_nodes: bool) -> Program {
 fn only_a_round_runs_lanes_at_the_moments_and_never_inside_a_chain_of_steps() {
     let config = config(3);
     assert!(cycle(&config, true).actions().all(|it| it.lane_phase().is_none()));
-    for aim in aims(&config) {
+    for aim in aims((&config, &steered(&config, true))) {
         let rng = &mut ChaCha8Rng::seed_from_u64(1);
         let episode = announced_episode((&config, &steered(&config, true)), aim, rng).unwrap();
         let phases = episode.steps.iter().filter_map(|it| it.action.lane_phase());
@@ -41,7 +41,10 @@ fn only_a_round_runs_lanes_at_the_moments_and_never_inside_a_chain_of_steps() {
 fn former_leader_truncates_on_the_response_to_a_retry() {
     let config = config(3);
     for name in ["deposed leader returns", "crashed leader returns"] {
-        let aim = aims(&config).into_iter().find(|it| it.name == name).unwrap();
+        let aim = aims((&config, &steered(&config, true)))
+            .into_iter()
+            .find(|it| it.name == name)
+            .unwrap();
         let rng = &mut ChaCha8Rng::seed_from_u64(1);
         let episode = announced_episode((&config, &steered(&config, true)), aim, rng).unwrap();
         let steps: Vec<_> = episode.steps.iter().map(ToString::to_string).collect();
@@ -65,7 +68,7 @@ fn cycle_injects_exactly_the_listed_faults_and_equals_its_parsed_text() {
     for (replicas, has_fast_nodes) in [(3, true), (3, false), (5, true)] {
         let program = cycle(&config(replicas), has_fast_nodes);
         let faults: BTreeSet<_> = program.steps.iter().filter_map(Step::fault).collect();
-        assert_eq!(faults, STEERED_FAULTS.into());
+        assert_eq!(faults, STEERED_FAULTS.into_iter().chain([FaultKind::LOSE_TAIL]).collect());
         assert!(program.steps.iter().all(|step| step.action.config_name().is_none()));
         assert_eq!(program.to_string().parse(), Ok(program));
     }
@@ -77,6 +80,32 @@ fn every_expectation_depends_on_a_wait() {
     let mut pairs = steps.windows(2).filter(|pair| matches!(pair[1].action, Action::Expect(..)));
     assert!(pairs.clone().count() > 0);
     assert!(pairs.all(|pair| pair[1].follows && matches!(pair[0].action, Action::Await(..))));
+}
+
+#[test]
+fn delayed_follower_is_expected_in_the_isr_only_after_it_has_caught_up() {
+    let text = cycle(&config(3), false).to_string();
+    let delayed = text.lines().skip_while(|it| !it.contains("delay responses Fetch"));
+    let before: Vec<_> = delayed.take_while(|it| !it.contains("expect isr")).collect();
+    let chain: Vec<_> = before.iter().rev().take_while(|it| it.starts_with("then ")).collect();
+    assert!(
+        chain.contains(&&"then try await leo of t-0 on F reaches end within 400ms"),
+        "{chain:?}"
+    );
+}
+
+#[test]
+fn episode_that_loses_data_crashes_no_other_node_and_every_move_is_undone() {
+    let steps = cycle(&config(3), true).steps;
+    for episode in steps.split(|step| step.aims().is_some()) {
+        let faults: Vec<_> = episode.iter().filter_map(Step::fault).collect();
+        let crashes = faults.iter().filter(|it| it.has_effect(history::Effect::Crash)).count();
+        assert!(!faults.contains(&FaultKind::LOSE_TAIL) || crashes == 1);
+        let last_move = episode.iter().rfind(|it| matches!(it.action, Action::Reassign(..)));
+        assert!(last_move.is_none_or(|it| it.to_string() == "try reassign t-0 to L,F,G"));
+    }
+    let moves = |min_isr| cycle(&EpisodeConfig { min_isr, ..config(3) }, true).to_string();
+    assert!(moves(2).contains("try reassign") && !moves(3).contains("try reassign"));
 }
 
 #[test]

@@ -1,0 +1,71 @@
+//! A power loss that needs no root: kills nodes, and then damages the unsynced ends of their logs.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use cluster::{Cluster, NodeName};
+use history::Effect;
+use history::internal::fault::FaultTargets;
+
+use super::kill::Kill;
+use crate::args::{BuildResult, FaultArgs, Resolved, shared};
+use crate::fault::Fault;
+use crate::form::StepForm;
+use crate::outcome::Outcome;
+use crate::spec::{FaultSpec, HealFallback, HealedBy, Needs, Victims};
+
+pub(crate) static FAULT: FaultSpec = FaultSpec {
+    name: "lose-tail",
+    heal_name: "start",
+    sentence: "Kill the node, and tear a batch near the end of each log of the `queue` topics, as a \
+        power loss can. It takes the records above the recovery point for unsynced, so use \
+        `power-off` on a broker that syncs each write. Healed by restarting the node.",
+    effects: &[Effect::Crash, Effect::UnsyncedDataLoss],
+    needs: Needs::Nothing,
+    victims: Victims::Target,
+    healed_by: HealedBy::Nodes,
+    steps: &[StepForm { pattern: "lose-tail NODES", read: |_| Ok(shared(LoseTailArgs)) }],
+    by_schedule: None,
+    heal_fallback: HealFallback::AcceptIfHealthy,
+};
+
+#[derive(Debug)]
+pub(crate) struct LoseTailArgs;
+
+impl FaultArgs for LoseTailArgs {
+    fn build(&self, resolved: &Resolved<'_>) -> BuildResult {
+        Ok(Box::new(LoseTail(Kill::of(resolved.nodes()))))
+    }
+}
+
+struct LoseTail(Kill);
+
+#[async_trait]
+impl Fault for LoseTail {
+    fn targets(&self) -> FaultTargets {
+        self.0.targets()
+    }
+
+    async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        let mut results = self.0.kill(cluster).await;
+        for node in &self.0.injected {
+            match (cluster.lose_tails(*node).await, results.evidence.get_mut(&node.to_string())) {
+                (Ok(offsets), Some(evidence)) => evidence["lost_from"] = offsets,
+                (Ok(_), None) => {}
+                (Err(error), _) => {
+                    drop(results.problems.insert(node.to_string(), error.to_string()));
+                }
+            }
+        }
+        Outcome::of_injection(results, !self.0.injected.is_empty())
+    }
+
+    async fn heal(&mut self, cluster: &Arc<Cluster>) -> Outcome {
+        self.0.heal(cluster).await
+    }
+
+    fn injected(&mut self) -> Option<&mut BTreeSet<NodeName>> {
+        self.0.injected()
+    }
+}
