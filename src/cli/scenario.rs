@@ -35,7 +35,7 @@ pub(crate) enum ScenarioCommand {
         #[arg(required = true, value_name = "FILE")]
         files: Vec<PathBuf>,
     },
-    /// Print the source of a built-in scenario.
+    /// Print the source of a scenario.
     Show {
         /// Scenario name.
         name: String,

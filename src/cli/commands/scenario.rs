@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::fs;
 use std::ops::ControlFlow::Continue;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use campaign::internal::known::notices_of_run;
 use campaign::internal::{plan_job, repeat};
@@ -32,13 +32,19 @@ pub(super) fn dispatch(command: &ScenarioCommand) -> Result<Exit, Failure> {
     match command {
         ScenarioCommand::List { format } => list(*format),
         ScenarioCommand::Check { files } => check(files),
-        ScenarioCommand::Show { name } => match source_of(name) {
-            Some(text) => print(text).map(|()| Exit::Valid),
-            None => find(std::slice::from_ref(name)).map(|_| Exit::Valid),
-        },
+        ScenarioCommand::Show { name } => print(&source(name)?).map(|()| Exit::Valid),
         ScenarioCommand::Guide => print(&guide()).map(|()| Exit::Valid),
         ScenarioCommand::Run(args) => start(args),
     }
+}
+
+fn source(name: &str) -> Result<String, Failure> {
+    if let Some(text) = source_of(name) {
+        return Ok(text.to_owned());
+    }
+    // This reports an unknown name or an invalid file.
+    find(&[name.to_owned()])?;
+    written_text(Path::new(name))
 }
 
 fn check(files: &[PathBuf]) -> Result<Exit, Failure> {
