@@ -183,3 +183,15 @@ fn stored_plan_of_a_default_run_stays_steered() {
     let plan = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/plan-c28249aa.json");
     assert!(stdout_of(&["test", "--print-plan", "--plan"], &plan, 0).contains(" aim "));
 }
+
+#[test]
+fn stored_plan_and_scenario_still_await_their_cycle() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored");
+    for (command, file) in [
+        (["test", "--print-plan", "--plan"].as_slice(), "plan-e7104a59.json"),
+        (&["scenario", "show"], "cycle-e7104a59.toml"),
+    ] {
+        let steps = stdout_of(command, &stored.join(file), 0);
+        assert!(steps.contains("await cycle") && steps.contains("lose-tail"), "{steps}");
+    }
+}

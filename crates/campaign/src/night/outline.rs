@@ -205,7 +205,7 @@ impl Summary<'_> {
                     missed.len()
                 ))
                 .detail(missed.join(", "))
-                .detail("remove --time-limit from the steered test cases")
+                .detail("raise --budget, or remove --time-limit from the suite")
             }));
         }
         for (system, counts) in &self.situations {

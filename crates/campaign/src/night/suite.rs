@@ -5,6 +5,7 @@ mod misplaced;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use cluster::no_such;
 use cluster::security::hide_secret;
@@ -184,6 +185,18 @@ impl Suite {
     /// Returns a bad-data failure for a malformed or empty suite, and a usage failure for invalid
     /// flags.
     pub fn parse(text: &str, system_config: &[String]) -> Result<Self, Failure> {
+        Self::parse_within(text, system_config, Duration::MAX)
+    }
+
+    /// Expands the suite for a night of `budget`.
+    ///
+    /// # Errors
+    /// As for [`Self::parse`].
+    pub fn parse_within(
+        text: &str,
+        system_config: &[String],
+        budget: Duration,
+    ) -> Result<Self, Failure> {
         misplaced::reject_misplaced_keys(text)?;
         let file: File = toml::from_str(text).map_err(|error| {
             let (line, mut what) = toml_error::describe(text, &error);
@@ -216,7 +229,8 @@ impl Suite {
         file.validate_selectors(&others)?;
         let mut cells: Vec<Cell> = Vec::new();
         let has_matrix = file.has_matrix()?;
-        let matrix = if has_matrix { matrix_cells(&file, system_config)? } else { Vec::new() };
+        let matrix =
+            if has_matrix { matrix_cells(&file, system_config, Some(budget))? } else { Vec::new() };
         for mut labelled in matrix.into_iter().chain(others) {
             if file.without.iter().any(|without| without.excludes(&labelled)) {
                 continue;
@@ -341,8 +355,14 @@ fn info(name: String, system: &str, cluster: &ClusterPlan) -> CellInfo {
     CellInfo { name, system, release, optional: false, unsupported: None }
 }
 
-fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, Failure> {
-    let mut cells = Vec::new();
+/// Runs are short by default, so that many fit in a night. The steered ones complete their cycles if
+/// that takes at most half of a `budget`.
+fn matrix_cells(
+    file: &File,
+    system_config: &[String],
+    budget: Option<Duration>,
+) -> Result<Vec<Labelled>, Failure> {
+    let (mut cells, mut cycles) = (Vec::new(), Duration::ZERO);
     for system in &file.systems {
         let (kind, _) = parse_system(system)?;
         for Combination { labels, flags } in file.combinations() {
@@ -355,12 +375,14 @@ fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, 
             let in_cell =
                 |failure: Failure| Failure { message: format!("{name}: {failure}"), ..failure };
             let given = parse_flags(&flags).map_err(in_cell)?;
-            // Default to short runs, so that many fit in the budget, unless that would omit episodes.
             let (short, mut defaults) = (run_flags(kind), Vec::from(run_flags(kind)));
             defaults.retain(|flag| flag.name != "time-limit");
-            let whole = plan(system, &defaults, &flags, system_config);
+            let whole = budget.map(|_| plan(system, &defaults, &flags, system_config));
             let (listed, plan) = match whole {
-                Ok(whole) if whole.1.completes_cycle() => whole,
+                Some(Ok(whole)) if whole.1.completes_cycle() => {
+                    cycles += Duration::from_millis(whole.1.expected_ms());
+                    whole
+                }
                 _ => {
                     defaults = short.into();
                     plan(system, &defaults, &flags, system_config).map_err(in_cell)?
@@ -388,6 +410,9 @@ fn matrix_cells(file: &File, system_config: &[String]) -> Result<Vec<Labelled>, 
             };
             cells.push(Labelled { cell, labels });
         }
+    }
+    if budget.is_some_and(|budget| cycles > budget / 2) {
+        return matrix_cells(file, system_config, None);
     }
     Ok(cells)
 }

@@ -13,7 +13,6 @@ use nemesis::internal::{
 use workloads::rng::stream;
 
 use crate::plan::Plan;
-use crate::plan::steered::MAX_OVERTIME_MS;
 use crate::process::exit::Failure;
 
 /// The values of `--nemesis-trigger`, as [`history::NodeEvent`] serializes them.
@@ -153,7 +152,7 @@ impl Plan {
         let start = [Action::Load(true), Action::AwaitProgress(Duration::ZERO)];
         let mut program = Program { steps: start.map(Step::from).into() };
         let limit = Start::At(Duration::from_millis(self.duration_ms()), None);
-        let overtime = Action::AwaitCycle(Duration::from_millis(MAX_OVERTIME_MS));
+        let overtime = Action::AwaitCycle(Duration::from_millis(self.overtime_ms()));
         let overtime = self.completes_cycle().then(|| overtime.may_fail());
         let mut ending: Vec<_> = overtime.into_iter().chain([Action::End.into()]).collect();
         ending[0].start = limit;

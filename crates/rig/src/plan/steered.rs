@@ -43,7 +43,7 @@ const MIN_FETCH_BYTES: f64 = 1_024.0;
 
 /// The longest that a run continues beyond its time limit to complete its cycle. A cycle ends by
 /// itself, but the clients need a limit.
-pub(super) const MAX_OVERTIME_MS: u64 = 720_000;
+const MAX_OVERTIME_MS: u64 = 720_000;
 /// The topic configs with which a broker syncs its log without raising the recovery point on disk.
 const FLUSH_CONFIGS: [&str; 2] = ["flush.messages", "flush.ms"];
 
@@ -91,7 +91,11 @@ impl Plan {
     /// Returns the longest duration of the workload.
     #[doc(hidden)]
     pub fn longest_ms(&self) -> u64 {
-        self.duration_ms().saturating_add(if self.completes_cycle() { MAX_OVERTIME_MS } else { 0 })
+        self.duration_ms().saturating_add(self.overtime_ms())
+    }
+
+    pub(crate) fn overtime_ms(&self) -> u64 {
+        if self.completes_cycle() { MAX_OVERTIME_MS } else { 0 }
     }
 
     /// Returns true if one broker may lose its unsynced data. Without the ELR, a cluster promises to

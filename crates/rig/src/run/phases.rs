@@ -356,8 +356,8 @@ impl Run<'_> {
     fn queue_plan(&self) -> QueuePlan {
         let mut queue = self.plan.queue.clone();
         if first_step(self.program).is_some() {
-            let overtime_ms = self.plan.longest_ms() - self.plan.duration_ms();
-            queue.time_limit_ms = queue.time_limit_ms.saturating_add(MAX_DELAY_MS + overtime_ms);
+            let extra_ms = MAX_DELAY_MS + self.plan.overtime_ms();
+            queue.time_limit_ms = queue.time_limit_ms.saturating_add(extra_ms);
         }
         queue
     }

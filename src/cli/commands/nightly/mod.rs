@@ -6,6 +6,7 @@ mod output;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
+use std::time::Duration;
 
 use campaign::internal::night::{
     self, Cell, FollowUpPlan, FollowUps, Frame, Manifest, Night, Store, Suite, cells_of_shard,
@@ -48,7 +49,7 @@ pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
 
 fn fetch(args: &FetchArgs) -> Result<Exit, Failure> {
     announce_suite(args.suite.as_deref(), false);
-    let (_, mut suite) = read_suite(args.suite.as_deref(), &[])?;
+    let (_, mut suite) = read_suite(args.suite.as_deref(), &[], Duration::MAX)?;
     args.build_label.iter().try_for_each(|label| label_builds(&mut suite.cells, label))?;
     night::fetch(&suite)?;
     if let Some(results) = &args.results {
@@ -122,21 +123,26 @@ fn seed_of_today() -> u64 {
 }
 
 /// Returns the text and the contents of `file`, or of the built-in suite.
-fn read_suite(file: Option<&Path>, system_config: &[String]) -> Result<(String, Suite), Failure> {
+fn read_suite(
+    file: Option<&Path>,
+    system_config: &[String],
+    budget: Duration,
+) -> Result<(String, Suite), Failure> {
     let text = file.map_or_else(|| Ok(night::built_in()), written_text).map_err(|failure| {
         let hint = "expected a suite, such as the one that `highwater nightly init` writes";
         Failure { message: format!("{failure}; {hint}"), ..failure }
     })?;
-    let suite = Suite::parse(&text, system_config).map_err(|failure| match file {
-        Some(path) => Failure { message: format!("{}: {failure}", path.display()), ..failure },
-        None => failure,
-    })?;
+    let suite =
+        Suite::parse_within(&text, system_config, budget).map_err(|failure| match file {
+            Some(path) => Failure { message: format!("{}: {failure}", path.display()), ..failure },
+            None => failure,
+        })?;
     Ok((text, suite))
 }
 
 /// Validates the suite and the known issues. Returns the manifest, this shard's cells and the follow-up.
 fn load(args: &NightlyArgs, seed: u64) -> Result<(Manifest, Vec<Cell>, FollowUpPlan), Failure> {
-    let (text, suite) = read_suite(args.suite.as_deref(), &args.system_config)?;
+    let (text, suite) = read_suite(args.suite.as_deref(), &args.system_config, args.budget)?;
     let of_suite = suite.manifest(text);
     let Suite { mut cells, mut known_issues, follow_up, .. } = suite;
     args.build_label.iter().try_for_each(|label| label_builds(&mut cells, label))?;

@@ -35,13 +35,19 @@ fn built_in_suite_expands_to_valid_cells() {
 }
 
 #[test]
-fn steered_cell_completes_its_cycle_unless_it_has_a_time_limit() {
-    let completes = |suite: &str| {
-        let cell = cells(suite, &[]).unwrap().into_iter().find(|it| it.kind == Kind::Test).unwrap();
-        resolve(&[&cell.flags.unwrap().patch]).unwrap().completes_cycle()
-    };
-    assert!(completes("systems=['kafka']\nfaults.a=''"));
-    assert!(!completes("systems=['kafka']\nfaults.a='--time-limit 2m'"));
+fn steered_cell_completes_its_cycle_unless_it_has_a_time_limit_or_too_little_budget() {
+    for (faults, minutes, expected) in [
+        ("a=''", 8, true),
+        ("a=''", 7, false),
+        ("a='', b='--rate 100'", 15, false),
+        ("a='--time-limit 2m'", 60, false),
+    ] {
+        let text = format!("systems=['kafka']\nfaults={{{faults}}}");
+        let cell =
+            &Suite::parse_within(&text, &[], Duration::from_secs(60 * minutes)).unwrap().cells[0];
+        let plan = resolve(&[&cell.flags.as_ref().unwrap().patch]).unwrap();
+        assert_eq!(plan.completes_cycle(), expected, "{faults} in {minutes} min");
+    }
 }
 
 #[test]
