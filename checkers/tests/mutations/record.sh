@@ -80,5 +80,6 @@ if is_wanted faults; then
       '2s move-log-dir n4 partition spare-0; 4s fail-remote-store n4; 7s repair-remote-store;
       8s remove-controller n4; 10s add-controller n4; 12s replace-controller n4; 15s add-controller n4'
     controllers=0 faults --time-limit 8s --nemesis-script '2s reformat-controller n4; 4s start n4'
+    faults --replication-factor 4 --time-limit 6s --nemesis-script '2s lose-tail n4; 4s start n4'
   } | zstd -19 --quiet --force -o "$recorded/faults.jsonl.zst"
 fi
