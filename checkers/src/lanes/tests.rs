@@ -243,6 +243,12 @@ fn power_off(node: &str) -> Json {
     ])
 }
 
+fn lose_tail(partition: &str) -> Json {
+    let mut events = power_off("n1");
+    events[1]["power-off"]["evidence"] = json!({"n1": {"lost_from": {partition: 0}}});
+    events
+}
+
 fn power_cycle(node: &str) -> Json {
     let heals = ["crash", "unsynced-data-loss"];
     json!([
@@ -268,6 +274,9 @@ fn log_cases() -> Vec<Case> {
         }),
         case(Rule::LostRecord, (0, 1), |it| json!([first(), produce(2, at(it))])),
         case(Rule::LostRecord, ("n2", "n1"), |it| json!([first(), power_off(it), read(&[0])])),
+        case(Rule::LostRecord, ("other-0", "t-0"), |it| {
+            json!([first(), lose_tail(it), read(&[0])])
+        }),
         case(Rule::LostRecord, ([1, 0], [0, 2]), |ids| {
             json!([compact(), first(), produce(2, at(1)), read(&ids)])
         }),

@@ -172,10 +172,10 @@ impl<'a> Case<'a> {
     /// Returns false if `fault` acts on another partition.
     pub(in crate::diagnosis) fn is_target_of(&self, fault: &Fault) -> bool {
         let partition = self.loss.partition;
-        fault.targets.key.as_ref().is_none_or(|key| {
-            key == partition
-                || probes::recreated_name(self.history, partition).as_ref() == Some(key)
-        })
+        let recreated = || probes::recreated_name(self.history, partition);
+        let is_target = |key: &String| key == partition || recreated().as_ref() == Some(key);
+        fault.targets.key.as_ref().is_none_or(is_target)
+            && !(fault.spares(partition) && recreated().is_none_or(|it| fault.spares(&it)))
     }
 
     /// Returns [`Basis::Observed`] if the leader change was recorded.

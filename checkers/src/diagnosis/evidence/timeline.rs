@@ -48,8 +48,9 @@ pub(in crate::diagnosis) fn with_partitions<T>(
     let (logs, claims) = (&replicated_logs(history, decisions), &Timelines::new(history));
     let built = logs.iter().map(|_| OnceCell::new()).collect::<Vec<_>>();
     // A disk can make a leader lose records within its epoch.
-    let has_false_offsets = !history.faults().possible().any(|it| it.has_any(DISK_DAMAGE))
-        && logs.iter().any(|it| has_false_offset(history, it));
+    let damages: Vec<_> = history.faults().with_effects(DISK_DAMAGE).collect();
+    let mut intact = logs.iter().filter(|log| damages.iter().all(|it| it.spares(log.name)));
+    let has_false_offsets = intact.any(|it| has_false_offset(history, it));
     read(&Partitions { history, decisions, logs, claims, has_false_offsets, built })
 }
 

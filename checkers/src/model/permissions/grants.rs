@@ -102,6 +102,8 @@ impl<'a> Grant<'a, '_> {
                 permissions.push(permit(Act::Exit));
                 permissions.extend((effect == Effect::DiskFull).then(|| permit(Act::FillDisk)));
             }
+            // The node was dead before its logs were torn, and must recover them.
+            Effect::UnsyncedDataLoss if fault.only_tears_logs() => {}
             Effect::LogDirFailure | Effect::UnsyncedDataLoss => {
                 permissions.push(on_nodes(Act::Exit).until(self.after_end(EXIT_GRACE_NS)));
             }
@@ -184,7 +186,11 @@ impl<'a> Grant<'a, '_> {
                     ..damage
                 });
             }
-            damages.push(damage);
+            match node.and_then(|node| fault.torn_logs(node)) {
+                Some(logs) => damages
+                    .extend(logs.into_iter().map(|it| Damage { partition: Some(it), ..damage })),
+                None => damages.push(damage),
+            }
         }
         damages
     }

@@ -116,7 +116,7 @@ pub(super) fn permissions(history: &History, fault: &Fault) -> Vec<Permission> {
         let permission = permit(Act::RepeatRequest).until(end_ns);
         permissions.extend(repeated.map(|size| Permission { size, ..permission }));
     }
-    if fault.has_any(&DISPLACING) {
+    if fault.has_any(&DISPLACING) && !fault.only_tears_logs() {
         let nodes = fault.nodes();
         let scope = if nodes.is_empty() { Scope::All } else { Scope::Nodes(nodes.to_vec()) };
         let draft = Permission::of_fault(Act::ChangeLogDir, fault, scope);

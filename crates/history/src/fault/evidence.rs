@@ -1,5 +1,7 @@
 //! What an injection or heal observed on one of its targets.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
@@ -28,6 +30,9 @@ pub struct Evidence {
     /// True if a fault that erases disks left this one intact.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub disk_kept: bool,
+    /// The first lost offset of each partition whose log was torn, if no other file was changed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lost_from: Option<BTreeMap<String, i64>>,
     /// The intercepted file system call. It is a `cluster::Crashed` if the process was killed there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Json>,

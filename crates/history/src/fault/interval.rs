@@ -142,6 +142,32 @@ impl Fault {
         self.involved_nodes().any(|target| node.is_none_or(|node| node == target))
     }
 
+    /// Returns the partitions whose logs the fault tore on `node`, if it changed no other file there.
+    pub fn torn_logs(&self, node: &str) -> Option<Vec<&str>> {
+        let evidence = self.injection.as_ref()?.evidence.get(node)?;
+        Some(evidence.lost_from.as_ref()?.keys().map(String::as_str).collect())
+    }
+
+    /// Returns true if the fault tore the logs of other partitions, and changed nothing else.
+    pub fn spares(&self, partition: &str) -> bool {
+        self.tears_only(|logs| !logs.contains(&partition))
+    }
+
+    /// Returns true if the fault only tore the logs of nodes that it had killed.
+    pub fn only_tears_logs(&self) -> bool {
+        self.tears_only(|_| true)
+    }
+
+    /// Returns true if any file of the fault's nodes may have lost its unsynced data.
+    pub fn is_power_loss(&self) -> bool {
+        self.has_any(&[Effect::UnsyncedDataLoss]) && !self.only_tears_logs()
+    }
+
+    fn tears_only(&self, accepts: impl Fn(&[&str]) -> bool) -> bool {
+        let is_accepted = |node: &String| self.torn_logs(node).is_some_and(|logs| accepts(&logs));
+        !self.nodes().is_empty() && self.nodes().iter().all(is_accepted)
+    }
+
     /// Iterates over the nodes that had exited by themselves, each with the heal that restarted it.
     pub fn own_exits(&self) -> impl Iterator<Item = (&str, Moment)> {
         self.heals.iter().flat_map(|heal| {

@@ -86,7 +86,9 @@ fn undated_deletion<'a>(
             let (error, stop) = fault(&[Effect::DiskError]).zip(fault(CLEAN_STOP))?;
             error.overlaps(stop.requested.time_ns, stop.end().time_ns).then_some(error)
         };
-        let (cause, trigger, index) = if let Some(fault) = fault(&[Effect::UnsyncedDataLoss]) {
+        let power_losses: Vec<_> = faults.iter().copied().filter(|it| it.is_power_loss()).collect();
+        let power_loss = last_fault(&power_losses, &[Effect::UnsyncedDataLoss], deletion);
+        let (cause, trigger, index) = if let Some(fault) = power_loss {
             (Cause::RetentionTimeIndexLost, "a power loss", fault.injected().index)
         } else if let Some(fault) = failed_close() {
             (Cause::RetentionIndexNotClosed, "an I/O error during shutdown", fault.injected().index)

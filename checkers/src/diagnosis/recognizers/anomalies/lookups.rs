@@ -3,7 +3,7 @@
 
 use history::internal::fault::StepKind;
 use history::wait::Response;
-use history::{At, Effect, ExtraValue, ReadFrom};
+use history::{At, ExtraValue, ReadFrom};
 
 use super::patterns::{Symptom, inferred};
 use crate::diagnosis::causes::Cause;
@@ -43,7 +43,7 @@ impl Symptom<'_> {
         if let Some(lane) = self.lane() {
             return Some(cause().citing([self.synced_power_loss(lane)?.requested.index]));
         }
-        let power_loss = self.last_fault(|it| it.has_any(&[Effect::UnsyncedDataLoss]))?;
+        let power_loss = self.last_fault(|it| it.is_power_loss())?;
         let events = &self.history.extra;
         let is_too_late = match events.iter().rfind(|it| self.example.ops.last() == Some(&it.index))
         {

@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use history::conformance::Observation;
 use history::internal::topic_of;
 use history::wait::{PartitionState, WaitValue};
-use history::{At, Effect, History, NodeEvent, NodeLogValue, Probe};
+use history::{At, History, NodeEvent, NodeLogValue, Probe};
 
 use crate::Example;
 use crate::diagnosis::causes::Cause;
@@ -117,9 +117,9 @@ impl Symptom<'_> {
     /// Returns a power loss of a replica after the write of a lane's record, if every write is
     /// synced.
     pub(super) fn synced_power_loss(&self, lane: &LaneEvidence) -> Option<&Fault> {
-        let mut faults = self.history.faults().with_effects(&[Effect::UnsyncedDataLoss]);
-        faults.find(|it| {
-            lane.configs.is_synced
+        self.history.faults().possible().find(|it| {
+            it.is_power_loss()
+                && lane.configs.is_synced
                 && it.overlaps(lane.record.written_ns, lane.time_ns)
                 && lane.replicas.nodes.iter().any(|node| it.affects(Some(node)))
         })
