@@ -34,6 +34,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(5);
 const BACKLOG_THRESHOLD: u64 = 100;
 /// Maximum number of lagging partitions that the panel lists.
 const MAX_LAGGING_SHOWN: usize = 3;
+/// The phase that has the workload and the faults.
+pub(crate) const RUNNING: &str = "running";
 
 /// Handle to the log output and the progress panel.
 #[derive(Clone, Debug)]
@@ -276,6 +278,15 @@ impl Rates {
     }
 }
 
+/// Describes how far a run is. Its workload can end before `limit`.
+fn position(phase: &str, elapsed: Duration, limit: Option<Duration>) -> String {
+    let seconds = elapsed.as_secs();
+    match limit.map(|limit| limit.as_secs()) {
+        Some(limit) if phase == RUNNING && seconds <= limit => format!("{seconds} s of {limit} s"),
+        _ => format!("{phase}, {seconds} s"),
+    }
+}
+
 fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<String> {
     let live = &watched.live;
     let sum = |pick: fn(&workloads::Counts) -> u64| pick(&live.send) + pick(&live.poll);
@@ -285,12 +296,7 @@ fn describe(watched: &Watched, elapsed: Duration, rates: &mut Rates) -> Vec<Stri
         sum(|counts| counts.info.load(Relaxed)),
     ];
     let [ok, fail, info] = rates.update(elapsed, counts);
-    let phase = *watched.phase.borrow();
-    let seconds = elapsed.as_secs();
-    let mut status = match watched.limit.map(|limit| limit.as_secs()) {
-        Some(limit) if seconds <= limit => format!("{seconds} s of {limit} s"),
-        _ => format!("{phase}, {seconds} s"),
-    };
+    let mut status = position(*watched.phase.borrow(), elapsed, watched.limit);
     let _ = write!(status, ", {ok:.0} ok/s");
     for (count, word) in [(fail, "failed"), (info, "indeterminate")] {
         if count >= 0.5 {
@@ -368,5 +374,20 @@ impl<'a> MakeWriter<'a> for PanelWriter {
 
     fn make_writer(&'a self) -> Self::Writer {
         self.clone()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn phase_is_shown_as_soon_as_the_workload_has_ended() {
+        let shown = |phase, seconds| {
+            position(phase, Duration::from_secs(seconds), Some(Duration::from_secs(240)))
+        };
+        assert_eq!(shown(RUNNING, 160), "160 s of 240 s");
+        assert_eq!(shown(RUNNING, 241), "running, 241 s");
+        assert_eq!(shown("reading back", 160), "reading back, 160 s");
     }
 }

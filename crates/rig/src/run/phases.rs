@@ -67,7 +67,7 @@ use super::shortages;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
 use crate::plan::run_config::run_config;
-use crate::process::console::{Console, Watched};
+use crate::process::console::{Console, RUNNING, Watched};
 use crate::process::exit::Failure;
 use crate::process::interrupt::Interrupts;
 use crate::run::recorder::Recorder;
@@ -242,7 +242,7 @@ impl Run<'_> {
         let mut watching = self.observe(&cluster, &verifier, &probe_requests, &reactions);
         watching.spawn(Arc::clone(&node_logs).follow());
         let program = self.start_application(app.as_ref(), &mut watching).await?;
-        let (phase, watched_phase) = watch::channel("running");
+        let (phase, watched_phase) = watch::channel(RUNNING);
         let time_limit = Duration::from_millis(self.plan.expected_ms());
         let panel = console.watch(Watched {
             live: Arc::clone(clients.live()),
