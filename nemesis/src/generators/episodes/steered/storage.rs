@@ -66,7 +66,7 @@ fn last_replica_crashes(it: &mut Steered<'_>) {
 }
 
 /// `L` and `G` truncate records that `F` lacks, and `L` is elected again before the producers have
-/// reached anybody else. Their retries are no duplicates, and must wait for `G`, whose position `L`
+/// reached another broker. Their retries are not duplicates, and must wait for `G`, whose position `L`
 /// knows only from its earlier epoch (R7, R17, R23).
 fn truncated_leader_is_elected_again(it: &mut Steered<'_>) {
     it.settle();
