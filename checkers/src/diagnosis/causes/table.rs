@@ -231,6 +231,8 @@ causes! {
 
     /// A topic was deleted although it had records.
     TopicDeleted = "topic.deleted";
+    /// A replica of a recreated topic restarted with the deleted topic's high watermark.
+    TopicInheritedHighWatermark = "topic.inherited-high-watermark";
     /// A recreated topic got the deleted topic's configs after a restart.
     TopicInheritedConfigs = "topic.inherited-configs",
         lanes(&[

@@ -976,6 +976,28 @@ fn high_watermark_is_adopted_only_if_the_replica_had_not_committed_the_records()
 }
 
 #[test]
+fn high_watermark_is_inherited_only_from_a_longer_log_of_a_deleted_topic() {
+    for (deleted, deleted_end, committed, fault, loaded, is_inherited) in [
+        ("old", 9, 1, "kill", 3, true),
+        ("new", 9, 1, "kill", 3, false),
+        ("old", 2, 1, "kill", 3, false),
+        ("old", 9, 3, "kill", 3, false),
+        ("old", 9, 1, "pause", 3, false),
+        ("old", 9, 1, "kill", 1, false),
+    ] {
+        let mut fixture = start("all", false);
+        fixture.leader(1, 0, deleted_end, &[1, 2]).with("topic_id", json!(deleted));
+        fixture.leader(1, 0, 3, &[1, 2]).with("topic_id", json!("new"));
+        fixture.with("high_watermark", json!(committed)).fault(fault, "n1").heal();
+        fixture.log("n1", "following", loaded);
+        fixture.follower(1, 1, 3, &[2]).with("topic_id", json!("new"));
+        let cause = fixture.with("high_watermark", json!(3)).cause_of("hw-regression");
+        let case = format!("{deleted} {deleted_end} {committed} {fault} {loaded}: {cause}");
+        assert_eq!(cause == "topic.inherited-high-watermark", is_inherited, "{case}");
+    }
+}
+
+#[test]
 fn loss_explains_reordering_and_lost_positions_only_at_its_own_offsets() {
     let loss = incident(start("all", false).commit(&[1, 2]));
     assert_eq!(loss.diagnosis.offsets, Some((1, 2)));

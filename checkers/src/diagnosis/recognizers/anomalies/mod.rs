@@ -11,6 +11,7 @@ pub(in crate::diagnosis) mod client;
 pub(in crate::diagnosis) mod divergence;
 mod full_indexes;
 mod groups;
+mod inherited_high_watermarks;
 pub(in crate::diagnosis) mod injected;
 pub(in crate::diagnosis) mod lagging_members;
 pub(in crate::diagnosis) mod logged_causes;
@@ -74,6 +75,9 @@ const RECOGNIZERS: &[(&[A], &[R], Recognizer)] = &[
     (&[A::DamagedBatch], &[], |it| it.corrupted_replica()),
     (&[A::LeftoverSettings], OF_FORMER_CONFIGS, |it| it.configs_of_deleted_topic()),
     (&[A::WrongAnswer], &[], |it| it.configs_gained_in_restart()),
+    (&[A::HwRegression, A::HwViolation, A::ReplicaDivergence, A::TruncationBelowHw], &[], |it| {
+        it.inherited_high_watermark()
+    }),
     (&[], OF_MISSING_MARKER, |it| it.marker_skipped_in_lane()),
     (&[], &[R::HangingTransaction, R::UncommittedRecord], |it| it.deposed_coordinator()),
     (&[], &[R::HangingTransaction], |it| it.marker_for_deleted_topic()),
