@@ -18,6 +18,11 @@ use crate::evidence::started;
 
 /// The binary that cargo built.
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_highwater");
+
+/// Returns the binary that tests with a relay measure. Their broker is always [`PROGRAM`].
+pub(crate) fn rig_program() -> String {
+    std::env::var("HIGHWATER_TEST_RIG").unwrap_or_else(|_| PROGRAM.to_owned())
+}
 /// Timeout for a run of a few seconds, allowing for a busy host.
 pub(crate) const RUN_TIMEOUT: Duration = Duration::from_secs(300);
 /// A run spends most of its time in waits.

@@ -2,17 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::process::{Command, Stdio};
-use std::{env, fs};
+use std::fs;
 
 use serde_json::{Value, json};
 
 use super::relay::{self, EVERYONE, Note, Order, lane_name};
 use super::scripts::{Script, scenario};
-use crate::driver::{PROGRAM, json, output_text};
+use crate::driver::{json, output_text, rig_program};
 use crate::evidence::{TestDir, started};
-
-/// Environment variable with the binary to measure. The broker is always that of this build.
-const RIG: &str = "HIGHWATER_LIES_RIG";
 
 pub(super) struct Run {
     pub(super) notes: Vec<(String, Note)>,
@@ -31,7 +28,7 @@ impl Run {
         let (file, results) = (dir.path().join("lies.toml"), dir.path().join("results"));
         fs::write(&file, scenario(lanes, has_queue)).unwrap();
         let system = relay::install(dir.path(), orders);
-        let rig = env::var(RIG).unwrap_or_else(|_| PROGRAM.to_owned());
+        let rig = rig_program();
         let [file, results_text] = [&file, &results].map(|it| it.to_str().unwrap());
         let flags = ["--system", &system, "--results", results_text, "--ready-limit", "30s"];
         let arguments = [&["scenario", "run", file][..], &flags].concat();

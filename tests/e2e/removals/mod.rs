@@ -6,6 +6,7 @@
 //! history lacks its input.
 
 mod defects;
+mod leader_hints;
 mod relay;
 
 use std::path::Path;
@@ -46,6 +47,11 @@ pub(crate) fn trials() -> Vec<Trial> {
             "removals::scenario_passes_only_if_its_steps_ran",
             &[Namespaces],
             defects::scenario_passes_only_if_its_steps_ran,
+        ),
+        trial(
+            "removals::leaderless_hint_does_not_disturb_the_client",
+            &[Namespaces],
+            leader_hints::leaderless_hint_does_not_disturb_the_client,
         ),
     ]
 }

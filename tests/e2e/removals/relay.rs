@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use broker::server::api_versions::SERVED_APIS;
 use bytes::{Buf as _, Bytes};
 use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_response::{LeaderIdAndEpoch, NodeEndpoint, PartitionData};
 use kafka_protocol::messages::{
     ApiKey, ApiVersionsResponse, DescribeConfigsResponse, FetchRequest, FetchResponse,
     ProduceRequest, ProduceResponse, ResponseHeader,
@@ -22,6 +23,10 @@ use crate::gateway::read_frame;
 pub(super) const ARGUMENT: &str = "--removing-relay";
 pub(super) const BROKER_PORT: u16 = 9292;
 const CLIENT_PORT: u16 = 9092;
+/// The first version of Fetch whose response has the addresses of new leaders.
+const HINTS_VERSION: i16 = 16;
+/// The line in the node's output for each response of [`Removal::Leaders`].
+pub(super) const HINTED: &str = "the relay has hinted at a partition without a leader";
 
 /// The configs that the rig writes or reads back.
 const CONFIGS: [&str; 7] = [
@@ -48,6 +53,9 @@ pub(super) enum Removal {
     PlainBatches,
     /// A defect: each transactional batch is rejected as corrupt.
     TransactionalBatches,
+    /// The records of every other Fetch response, which instead hints that only its first
+    /// partition has a leader.
+    Leaders,
 }
 
 impl fmt::Display for Removal {
@@ -60,6 +68,7 @@ impl fmt::Display for Removal {
             Self::FetchWithoutWait => f.write_str("fetch-without-wait"),
             Self::PlainBatches => f.write_str("plain-batches"),
             Self::TransactionalBatches => f.write_str("transactional-batches"),
+            Self::Leaders => f.write_str("leaders"),
         }
     }
 }
@@ -112,6 +121,7 @@ pub(crate) fn run_relay_if_requested() {
     let removal = Removal::all()
         .into_iter()
         .chain(Removal::DEFECTS)
+        .chain([Removal::Leaders])
         .find(|it| it.to_string() == name)
         .unwrap();
     let listener = TcpListener::bind((host, CLIENT_PORT)).unwrap();
@@ -238,7 +248,33 @@ fn remove(removal: Removal, request: &Pending, response: &Bytes) -> Result<Vec<u
                 }
             })
         }
+        (ApiKey::Fetch, Removal::Leaders) if request.version >= HINTS_VERSION => {
+            edit(request, response, |body: &mut FetchResponse| {
+                if request.correlation_id % 2 == 0 {
+                    hint_at_no_leader(body);
+                }
+            })
+        }
         _ => Ok(response.to_vec()),
+    }
+}
+
+fn hint_at_no_leader(response: &mut FetchResponse) {
+    let partitions = response.responses.iter_mut().flat_map(|it| &mut it.partitions);
+    let mut hinted = 0;
+    for partition in partitions {
+        let leader = LeaderIdAndEpoch::default().with_leader_epoch(0);
+        *partition = PartitionData::default()
+            .with_partition_index(partition.partition_index)
+            .with_error_code(ResponseError::NotLeaderOrFollower.code())
+            .with_current_leader(leader.with_leader_id(if hinted == 0 { 1 } else { -1 }.into()));
+        hinted += 1;
+    }
+    if hinted > 1 {
+        let host = env::args().next_back().unwrap();
+        let endpoint = NodeEndpoint::default().with_node_id(1.into()).with_host(host.into());
+        response.node_endpoints = vec![endpoint.with_port(CLIENT_PORT.into())];
+        println!("{HINTED}");
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tests the workaround in `.cargo/librdkafka-fetcher.h`.
+//! Tests the correction in `fetcher.c`.
 
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
@@ -27,9 +27,9 @@ use uuid::Uuid;
 const TOPIC_ID: Uuid = Uuid::from_u128(1);
 const PARTITIONS: i32 = 8;
 
-struct Warnings(Sender<String>);
+struct Updates(Sender<String>);
 
-impl ClientContext for Warnings {
+impl ClientContext for Updates {
     fn log(&self, _: RDKafkaLogLevel, facility: &str, message: &str) {
         if facility == "METADATAUPDATE" {
             drop(self.0.send(message.to_owned()));
@@ -37,7 +37,7 @@ impl ClientContext for Warnings {
     }
 }
 
-impl ConsumerContext for Warnings {}
+impl ConsumerContext for Updates {}
 
 /// Encodes the response of a broker that has lost all partitions. Only the first has a new leader.
 fn respond(key: ApiKey, version: i16, port: i32, body: &mut BytesMut) -> anyhow::Result<()> {
@@ -94,14 +94,15 @@ fn serve(mut stream: TcpStream) -> anyhow::Result<()> {
 #[test]
 fn fetch_response_with_leaderless_partitions_makes_librdkafka_read_no_garbage() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (sender, warnings) = channel();
+    let (sender, updates) = channel();
     let consumer: BaseConsumer<_> = ClientConfig::new()
         .set("bootstrap.servers", listener.local_addr().unwrap().to_string())
         .set("group.id", "g")
         .set("enable.auto.commit", "false")
         .set("fetch.error.backoff.ms", "1")
-        .set_log_level(RDKafkaLogLevel::Warning)
-        .create_with_context(Warnings(sender))
+        .set("debug", "metadata")
+        .set_log_level(RDKafkaLogLevel::Debug)
+        .create_with_context(Updates(sender))
         .unwrap();
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
@@ -114,10 +115,10 @@ fn fetch_response_with_leaderless_partitions_makes_librdkafka_read_no_garbage() 
     consumer.assign(&assignment).unwrap();
     let (deadline, mut seen) = (Instant::now() + Duration::from_secs(60), 0);
     while seen < 20 {
-        assert!(Instant::now() < deadline, "librdkafka has logged {seen} unset entries");
+        assert!(Instant::now() < deadline, "librdkafka has applied {seen} hints");
         drop(consumer.poll(Duration::from_millis(10)));
-        for warning in warnings.try_iter() {
-            assert!(warning.contains("[0]: new leader0 not found"), "{warning}");
+        for update in updates.try_iter().filter(|it| it.contains("Partition t(")) {
+            assert!(update.ends_with("[0]: updated with leader 1 and epoch 1"), "{update}");
             seen += 1;
         }
     }
