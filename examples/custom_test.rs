@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use highwater::checkers::{Class, CustomChecker, CustomFindings, Example};
 use highwater::history::History;
+use highwater::wire::{Router, Timeout, requests, versions};
 use highwater::workloads::rng::stream;
 use highwater::workloads::{BoxFuture, Clients, Context, Stop, Workload, async_trait};
 use highwater::{Plan, Test};
 use serde_json::json;
-use wire::{Router, Timeout, requests, versions};
 
 fn main() -> ExitCode {
     let mut plan = Plan::default();

@@ -1,10 +1,10 @@
 //! The known issues on the HTML report of a run.
 
-use campaign::internal::known::{defect_of, notices_of_run};
-use checkers::internal::Verdict;
-use report::internal::explain::diagnose_run;
-use report::internal::page::Known;
-use rig::internal::run::store::RunDir;
+use campaign::known::{defect_of, notices_of_run};
+use checkers::Verdict;
+use report::explain::diagnose_run;
+use report::page::Known;
+use rig::run::store::RunDir;
 
 /// Returns the known issues that the stored `verdict` of `run` shows, with their descriptions.
 pub(crate) fn known_of(run: &RunDir, verdict: &Verdict) -> Known {

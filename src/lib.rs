@@ -1,7 +1,7 @@
 //! Highwater injects faults into Kafka-compatible clusters and checks their guarantees.
 //!
 //! [`main`] is the command-line program. [`Test`] runs a [`Plan`] with your own workloads and
-//! checkers; see `examples/custom_test.rs`.
+//! checkers; see `examples/custom_test.rs`. Only the names in that example are a stable API.
 
 mod cli;
 mod known_issues;
@@ -9,13 +9,13 @@ mod serve;
 mod watch;
 
 #[doc(inline)]
-pub use rig::internal::{
+pub use rig::{
     plan::probing::Probing,
     plan::system::{BackendKind, SystemKind},
     plan::{ClusterPlan, Plan},
     process::exit::{Exit, Failure},
     systems::SystemDir,
 };
-pub use {checkers, history, workloads};
+pub use {checkers, history, wire, workloads};
 
 pub use self::cli::{Test, main};

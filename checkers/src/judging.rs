@@ -4,7 +4,7 @@ use std::io::Read;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread;
 
-use history::internal::lane::LaneValue;
+use history::lane::LaneValue;
 use history::{At, History, ReadError};
 
 use crate::algorithms::parallel;

@@ -49,13 +49,14 @@
 //! availability, and `windows/` applies the same checks to a history that does not fit into memory.
 //! `risky_states/` reports which dangerous states the run reached, and so what a valid verdict has
 //! tested.
+//!
+//! Only the names that `examples/custom_test.rs` uses are a stable API.
 #![forbid(unsafe_code)]
 
 mod algorithms;
 mod application;
 mod checks;
-mod compat;
-mod diagnosis;
+pub mod diagnosis;
 mod judging;
 mod lanes;
 mod legacy;
@@ -67,17 +68,20 @@ mod verdict;
 mod violations;
 mod windows;
 
+pub use checks::coverage::libraries::LIBRDKAFKA_FEATURE;
 pub use checks::custom::{CustomChecker, CustomFindings};
 pub use checks::liveness::expectation::{Violation, violations};
-#[allow(deprecated, reason = "kept for compatibility")]
-pub use checks::protocol::conformance::asked_in;
-pub use compat::{
-    CheckedWindow, Verdict, check, check_in_windows, check_with, check_with_allowing, judge,
-    judge_allowing, judge_exhaustively,
-};
+pub use judging::{check, check_with, check_with_allowing, judge, judge_allowing};
+pub use judging::{judge_exhaustively, judge_without_stats, with_lane_checker};
+pub use lanes::LaneSignature;
+pub use model::decisions::state::describe_decision;
 pub use model::survival::lost_records::{LostRecord, lost_records};
+pub use registry::reader_of;
 pub use registry::{ANOMALIES, is_gray_box};
+pub use risky_states::RiskyStateTracker;
 pub use stats::{GapTracker, cluster_gaps, partition_gaps};
+pub use verdict::Verdict;
+pub use verdict::anomaly::{clause_of, definition_of, is_of_commits};
 pub use verdict::application_ledger::{ApplicationLedger, FailoverLedger};
 pub use verdict::check_report::{CheckReport, CheckStatus};
 pub use verdict::class::Class;
@@ -85,37 +89,19 @@ pub use verdict::event_times::times_of;
 pub use verdict::exhaustive::MAX_OCCURRENCES;
 pub use verdict::gaps::{Gap, GapOrigin};
 pub use verdict::guarantees::{Durability, Visibility, VisibilityEvidence};
+pub use verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
 pub use verdict::ledger::{Ledger, TransactionLedger};
+pub use verdict::ledger::{counted, first_of, is_zero, listed};
+pub use verdict::names::{DECISIONS_COMPLETE, SCENARIO_STEPS};
+pub use verdict::pairs::Pairs;
+pub use verdict::sentence::Sentences;
 pub use verdict::situation_report::SituationReport;
 pub use verdict::stats::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,
 };
 pub use verdict::used_permission::UsedPermission;
 pub use verdict::{Anomaly, CheckerReport, Example, MAX_EXAMPLES, SHORTAGE, Validity};
+pub use verdict::{HOST_CHECKERS, RIG};
+pub use violations::diagnosed_violations;
 pub use windows::Windowing;
-
-/// Items that only Highwater's own crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::checks::coverage::libraries::LIBRDKAFKA_FEATURE;
-    pub use crate::judging::{check, check_with, check_with_allowing, judge, judge_allowing};
-    pub use crate::judging::{judge_exhaustively, judge_without_stats, with_lane_checker};
-    pub use crate::lanes::LaneSignature;
-    pub use crate::model::decisions::state::describe_decision;
-    pub use crate::registry::reader_of;
-    pub use crate::risky_states::RiskyStateTracker;
-    pub use crate::verdict::Verdict;
-    pub use crate::verdict::anomaly::{clause_of, definition_of, is_of_commits};
-    pub use crate::verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
-    pub use crate::verdict::ledger::{counted, first_of, is_zero, listed};
-    pub use crate::verdict::names::{DECISIONS_COMPLETE, SCENARIO_STEPS};
-    pub use crate::verdict::pairs::Pairs;
-    pub use crate::verdict::sentence::Sentences;
-    pub use crate::verdict::{HOST_CHECKERS, RIG};
-    pub use crate::windows::{CheckedWindow, check_in_windows};
-
-    pub mod diagnosis {
-        pub use crate::diagnosis::*;
-        pub use crate::violations::violations;
-    }
-}
+pub use windows::{CheckedWindow, check_in_windows};

@@ -10,7 +10,7 @@ use crate::verdict::{Example, Verdict};
 /// a second cause could hide among the occurrences that the `stored` verdict has no room for.
 ///
 /// `identify` can supply an id for an occurrence without a diagnosed cause, such as a crash.
-pub fn violations(
+pub fn diagnosed_violations(
     history: &History,
     stored: &Verdict,
     identify: impl Fn(&str, &Example) -> Option<DefectId>,

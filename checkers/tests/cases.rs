@@ -19,8 +19,8 @@ use std::marker::PhantomData;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::diagnose;
+use checkers::Verdict;
+use checkers::diagnosis::diagnose;
 use checkers::{ANOMALIES, Example, Validity};
 use libtest_mimic::{Arguments, Failed, Trial};
 use serde::de::{self, MapAccess, Visitor};
@@ -202,7 +202,7 @@ fn compare_snapshot(root: &Path) -> Result<(), String> {
 /// Checks that a rewording changes nothing but the quotations of the reworded text.
 fn check_rewording(paths: &[PathBuf], [field, prefix, suffix]: [&str; 3]) -> Result<(), Failed> {
     let results = |text: &str| -> Result<String, Failed> {
-        let verdict = checkers::internal::check(text.as_bytes())?;
+        let verdict = checkers::check(text.as_bytes())?;
         let diagnoses = diagnose(&history::History::read(text.as_bytes())?, &verdict);
         Ok(json!([verdict, diagnoses]).to_string())
     };
@@ -243,7 +243,7 @@ fn sentences(verdict: &Verdict) -> Vec<String> {
 fn verdict_of(path: &Path) -> Result<Verdict, String> {
     let text = |error: &dyn Error| format!("{}: {error}", path.display());
     let file = File::open(path).map_err(|error| text(&error))?;
-    checkers::internal::check(file).map_err(|error| text(&error))
+    checkers::check(file).map_err(|error| text(&error))
 }
 
 fn check_case(path: &Path) -> Result<(), String> {

@@ -22,7 +22,7 @@ macro_rules! catalog {
         }
 
         impl FaultKind {
-            $(#[doc(hidden)] pub const $kind: Self = Self(Position::$kind as usize);)*
+            $(pub const $kind: Self = Self(Position::$kind as usize);)*
         }
     };
 }
@@ -113,13 +113,11 @@ impl FaultKind {
     }
 
     /// Returns true if the fault changes the workload's topics for good, so `all` omits it.
-    #[doc(hidden)]
     pub fn changes_topics(self) -> bool {
         self == Self::ADD_PARTITIONS
     }
 
     /// Returns true if the fault erases a broker's disk, and cannot do so to a combined node.
-    #[doc(hidden)]
     pub fn needs_dedicated_controllers(self) -> bool {
         self.has_effect(history::Effect::DiskLoss)
             && !matches!(self, Self::REPLACE_CONTROLLER | Self::REFORMAT_CONTROLLER)
@@ -131,7 +129,6 @@ impl FaultKind {
     }
 
     /// Returns true if the fault acts at a method, for which the nodes must load an agent.
-    #[doc(hidden)]
     pub fn is_failpoint(self) -> bool {
         matches!(self, Self::HOLD_THREAD | Self::HALT | Self::THROW)
     }

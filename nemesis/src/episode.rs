@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::NodeName;
 use cluster::relay::Message;
-use history::internal::fault::{FaultTargets, MessageAction, MessageSide};
+use history::fault::{FaultTargets, MessageAction, MessageSide};
 
 use crate::catalog::FaultKind;
 use crate::progress::{describe_traffic, summary};

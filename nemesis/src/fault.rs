@@ -9,7 +9,7 @@ use cluster::network::Cut;
 use cluster::probe::Placement;
 use cluster::{Cluster, NodeName};
 use history::Record;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 
 use crate::outcome::Outcome;
 

@@ -105,7 +105,6 @@ impl FaultStep {
     }
 
     /// Checks that the arguments and selectors fit each other, as those of a parsed step do.
-    #[doc(hidden)]
     pub fn validated(self) -> Result<Self, String> {
         self.who().try_for_each(|who| check_selectors(who, self.args.accepts_clients()))?;
         check_auxiliary(self.fault, &self.who)?;
@@ -114,14 +113,12 @@ impl FaultStep {
     }
 
     /// Returns the step's arguments, if its fault takes this type.
-    #[doc(hidden)]
     pub fn args<T: Any>(&self) -> Option<&T> {
         let args: &dyn Any = &*self.args;
         args.downcast_ref()
     }
 
     /// Returns the step that heals this one's fault, if there is one.
-    #[doc(hidden)]
     pub fn heal(&self) -> Option<HealStep> {
         let spec = self.fault.spec();
         let (what, arguments) = if spec.healed_by == HealedBy::Nodes {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use history::internal::fault::FaultOutcome;
+use history::fault::FaultOutcome;
 use serde::Serialize;
 use serde_json::{Value, json};
 

@@ -77,7 +77,7 @@ impl PartitionKind {
     ///
     /// # Errors
     /// Fails if the target cannot be resolved in `situation`.
-    pub(crate) fn links(
+    pub fn links(
         self,
         situation: &Situation,
         target: LocatedTarget<'_>,
@@ -193,7 +193,7 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::Target;
+    use crate::NodeTarget;
     use crate::situation::Leadership;
 
     fn cluster_of(count: u32) -> Situation {
@@ -213,7 +213,7 @@ mod tests {
     }
 
     fn cuts(kind: PartitionKind, count: u32, seed: u64) -> BTreeSet<Cut> {
-        kind.cuts(&cluster_of(count), None, &mut ChaCha8Rng::seed_from_u64(seed)).unwrap()
+        kind.links(&cluster_of(count), None.into(), &mut ChaCha8Rng::seed_from_u64(seed)).unwrap()
     }
 
     /// How many nodes each node can talk to in both directions, itself included.
@@ -277,7 +277,7 @@ mod tests {
         situation.nodes.insert(NodeName::new(1), Role::Controller);
         let cuts = |kind: PartitionKind| {
             let rng = &mut ChaCha8Rng::seed_from_u64(1);
-            kind.cuts(&situation, Some(&Target::Controller), rng)
+            kind.links(&situation, Some(&NodeTarget::Controller).into(), rng)
         };
         let nothing = Err(TargetError::NothingPasses(Plane::Brokers));
         assert_eq!(cuts(PartitionKind::BrokerOnly), nothing);

@@ -4,9 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::fault::{
-    FaultTargets, Link, LinkEnd, MessageAction, MessageRule, MessageSide,
-};
+use history::fault::{FaultTargets, Link, LinkEnd, MessageAction, MessageRule, MessageSide};
 
 use crate::catalog::FaultKind;
 use crate::outcome::{Outcome, Status, format_problems};

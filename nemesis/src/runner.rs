@@ -12,13 +12,12 @@ use std::time::Duration;
 
 use cluster::probe::{CoordinatorKind, Placement, View, coordinator};
 use cluster::{Cluster, NodeName};
-use history::internal::fault::{Evidence, FaultEvent, FaultPhase, FaultTargets, FaultValue};
+use history::fault::{Evidence, FaultEvent, FaultPhase, FaultTargets, FaultValue};
 use history::{NodeEvent, Record};
 use rand::SeedableRng;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
-use tokio::sync::broadcast::Receiver;
 use tracing::{debug, info};
 
 use crate::catalog::FaultKind;
@@ -27,7 +26,7 @@ use crate::fault::{Context, Fault};
 use crate::fault_step::{FaultStep, HealStep, HealTarget};
 use crate::hooks::{Hooked, Hooks};
 use crate::outcome::{Outcome, Status};
-use crate::program::step::{Injection, Trigger};
+use crate::program::step::Injection;
 use crate::progress::{progress, summary};
 use crate::selector::Names;
 use crate::situation::Situation;
@@ -43,8 +42,6 @@ const LAST_ID: u64 = 1 << 40;
 /// First ID of the attempts of an upgrade.
 const FIRST_UPGRADE_ID: u64 = 1 << 41;
 
-type LoggedEvents = Receiver<(NodeName, NodeEvent)>;
-
 /// The currently active faults, shared with observers. Each has its request and its summary.
 #[derive(Debug, Default)]
 pub struct ActiveFaults(Mutex<BTreeMap<u64, (String, String)>>);
@@ -56,7 +53,6 @@ impl ActiveFaults {
     }
 
     /// Like [`Self::list`], with resolved nodes in place of selectors.
-    #[doc(hidden)]
     pub fn summaries(&self) -> Vec<String> {
         self.lock().values().map(|(_, summary)| summary.clone()).collect()
     }
@@ -126,8 +122,6 @@ pub struct NemesisRunner {
     zones: Vec<Vec<NodeName>>,
     /// The current steered episode. Its faults are summarized instead of printed one by one.
     pub(crate) episode: RefCell<Option<Episode>>,
-    /// The arguments of [`Self::set_triggers`].
-    pub(crate) triggers: Option<(LoggedEvents, Trigger, bool)>,
 }
 
 impl NemesisRunner {
@@ -155,18 +149,15 @@ impl NemesisRunner {
             coordinated: BTreeMap::new(),
             zones: Vec::new(),
             episode: RefCell::default(),
-            triggers: None,
         }
     }
 
     /// Sets the nodes of each zone, among which the target `zone` chooses.
-    #[doc(hidden)]
     pub fn set_zones(&mut self, zones: Vec<Vec<NodeName>>) {
         self.zones = zones;
     }
 
     /// Sets the placement of the partitions that faults add.
-    #[doc(hidden)]
     pub const fn set_placement(&mut self, placement: Placement) {
         self.context.placement = placement;
     }

@@ -37,7 +37,7 @@ pub enum Needs {
 /// The kind of target that a scheduled fault takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Victims {
-    /// The nodes of a [`Target`](crate::Target).
+    /// The nodes of a [`NodeTarget`](crate::NodeTarget).
     Target,
     /// The links of a [`PartitionKind`]; a target may name the nodes to isolate.
     Shape,

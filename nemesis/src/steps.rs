@@ -7,7 +7,6 @@
 use std::fmt::Display;
 use std::time::Duration;
 
-use cluster::internal::Damage;
 use cluster::relay::{ClientAction, Side};
 use cluster::{CallPattern, Corruption, DiskFault, Release};
 use history::Key;
@@ -131,18 +130,18 @@ pub(crate) fn remote_store(nodes: Vec<Selector>, delay: Option<Duration>) -> Fau
 
 /// Returns the step that removes the directory of a partition from stopped `nodes`.
 pub(crate) fn remove_directory(nodes: Vec<Selector>, key: Key) -> FaultStep {
-    corrupt(nodes, key, Damage::MissingDirectory, "remove-directory")
+    corrupt(nodes, key, Corruption::MissingDirectory, "remove-directory")
 }
 
 /// Returns the step that cuts `bytes` off the end of a partition's log on stopped `nodes`.
 pub(crate) fn cut_tail(nodes: Vec<Selector>, key: Key, bytes: u64) -> FaultStep {
-    let damage = Damage::Corruption(Corruption::CutTail(bytes));
-    corrupt(nodes, key, damage, &format!("truncate {bytes}"))
+    let corruption = Corruption::CutTail(bytes);
+    corrupt(nodes, key, corruption, &format!("truncate {bytes}"))
 }
 
-fn corrupt(nodes: Vec<Selector>, key: Key, damage: Damage, words: &str) -> FaultStep {
+fn corrupt(nodes: Vec<Selector>, key: Key, corruption: Corruption, words: &str) -> FaultStep {
     let text = format!("corrupt {key} on {} by {words}", list(&nodes));
-    step(FaultKind::CORRUPT, shared(CorruptArgs { key, damage }), &text, vec![nodes])
+    step(FaultKind::CORRUPT, shared(CorruptArgs { key, corruption }), &text, vec![nodes])
 }
 
 pub fn throttle(nodes: Vec<Selector>, kbit_per_s: u32) -> FaultStep {
@@ -237,7 +236,7 @@ fn action_words(action: ClientAction) -> (&'static str, String) {
         ClientAction::Drop => ("drop", String::new()),
         ClientAction::Delay(time) => ("delay", format!("by {}ms", time.as_millis())),
         ClientAction::Reject(error) => ("reject", format!("with {error}")),
-        _ => ("observe", String::new()),
+        ClientAction::Observe => ("observe", String::new()),
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cluster::{Cluster, NodeName};
 use history::Record;
-use history::internal::fault::{CrashedValue, FaultEvent};
+use history::fault::{CrashedValue, FaultEvent};
 use tracing::warn;
 
 /// Records and restarts each instance or service that exits by itself. Runs until it is dropped.

@@ -8,16 +8,18 @@ use cluster::network::Plane;
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, nearest};
 use history::Key;
-use history::internal::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use history::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use rand::seq::{IndexedRandom, IteratorRandom};
 use rand::{Rng, RngExt};
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::selector::MIXED_NODES;
 use crate::situation::{Leadership, Situation};
 
 /// A way to choose nodes; resolved when the fault starts and recorded as node names.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub enum NodeTarget {
     /// Any one broker.
     One,
@@ -44,7 +46,7 @@ pub enum NodeTarget {
 
 impl NodeTarget {
     /// The targets that a rotation chooses from when the user names none.
-    pub(crate) const USUAL: [Self; 8] = [
+    pub const USUAL: [Self; 8] = [
         Self::One,
         Self::Minority,
         Self::Majority,
@@ -63,7 +65,7 @@ impl NodeTarget {
 
 /// A target, with what a [`Situation`] does not say about it.
 #[derive(Clone, Copy)]
-pub(crate) struct LocatedTarget<'a> {
+pub struct LocatedTarget<'a> {
     /// `None` means any one broker.
     pub(crate) target: Option<&'a NodeTarget>,
     /// The nodes of a coordinator or zone. Empty if they are unknown.
@@ -253,6 +255,20 @@ impl fmt::Display for NodeTarget {
     }
 }
 
+impl From<NodeTarget> for String {
+    fn from(target: NodeTarget) -> Self {
+        target.to_string()
+    }
+}
+
+impl TryFrom<String> for NodeTarget {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
 /// Target keywords, for suggestions in error messages.
 const NAMES: [&str; 11] = [
     "one",
@@ -323,7 +339,6 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::Target;
 
     fn five() -> Situation {
         let nodes: Vec<NodeName> = (1..=5).map(NodeName::new).collect();
@@ -342,9 +357,13 @@ mod tests {
         }
     }
 
+    fn located(target: &NodeTarget) -> LocatedTarget<'_> {
+        Some(target).into()
+    }
+
     fn resolve(text: &str, seed: u64) -> BTreeSet<NodeName> {
-        let target: Target = text.parse().unwrap();
-        target.resolve(&five(), &mut ChaCha8Rng::seed_from_u64(seed)).unwrap()
+        let target: NodeTarget = text.parse().unwrap();
+        located(&target).resolve(&five(), &mut ChaCha8Rng::seed_from_u64(seed)).unwrap()
     }
 
     #[test]
@@ -364,13 +383,16 @@ mod tests {
         situation.alive = [2, 5].map(NodeName::new).into();
         for seed in 0..20 {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            for target in [Target::One, Target::Majority, Target::Random, Target::All] {
-                let selected = target.resolve(&situation, &mut rng).unwrap();
+            for target in
+                [NodeTarget::One, NodeTarget::Majority, NodeTarget::Random, NodeTarget::All]
+            {
+                let selected = located(&target).resolve(&situation, &mut rng).unwrap();
                 assert!(selected.is_subset(&situation.alive), "{target}: {selected:?}");
             }
         }
         situation.alive.clear();
-        let result = Target::All.resolve(&situation, &mut ChaCha8Rng::seed_from_u64(1));
+        let result =
+            located(&NodeTarget::All).resolve(&situation, &mut ChaCha8Rng::seed_from_u64(1));
         assert_eq!(result, Err(TargetError::NobodyLeft));
     }
 
@@ -386,16 +408,16 @@ mod tests {
     fn leader_target_fails_for_unknown_or_leaderless_partition() {
         let mut situation = five();
         let mut rng = ChaCha8Rng::seed_from_u64(1);
-        let target = Target::Leader(Some(Key::from("x-0")));
+        let target = NodeTarget::Leader(Some(Key::from("x-0")));
         assert_eq!(
-            target.resolve(&situation, &mut rng),
+            located(&target).resolve(&situation, &mut rng),
             Err(TargetError::NoSuchKey(Key::from("x-0")))
         );
         if let Some(leadership) = situation.keys.get_mut(&Key::from("t-0")) {
             leadership.leader = None;
         }
         assert_eq!(
-            Target::Leader(None).resolve(&situation, &mut rng),
+            located(&NodeTarget::Leader(None)).resolve(&situation, &mut rng),
             Err(TargetError::Leaderless(Key::from("t-0")))
         );
     }
@@ -403,17 +425,20 @@ mod tests {
     #[test]
     fn target_round_trips_through_text() {
         for text in ["one", "leader", "leader:orders-0", "followers:a-b-1", "n1+n2", "controller"] {
-            assert_eq!(text.parse::<Target>().unwrap().to_string(), text);
+            assert_eq!(text.parse::<NodeTarget>().unwrap().to_string(), text);
         }
-        assert_eq!(NodeTarget::from(&"zone".parse::<Target>().unwrap()), NodeTarget::Zone);
+        assert_eq!("zone".parse::<NodeTarget>().unwrap(), NodeTarget::Zone);
         for (kind, name) in [
             (CoordinatorKind::Transaction, "txn-coordinator"),
             (CoordinatorKind::Group, "group-coordinator"),
         ] {
-            let target: Target = name.parse().unwrap();
-            assert_eq!((target.coordinator(), target.to_string()), (Some(kind), name.to_owned()));
+            let target: NodeTarget = name.parse().unwrap();
+            assert_eq!(
+                (target.to_string(), target),
+                (name.to_owned(), NodeTarget::Coordinator(kind))
+            );
         }
-        assert!("one:t-0".parse::<Target>().unwrap_err().contains("takes no partition"));
-        assert!("everyone".parse::<Target>().unwrap_err().contains("followers[:PARTITION]"));
+        assert!("one:t-0".parse::<NodeTarget>().unwrap_err().contains("takes no partition"));
+        assert!("everyone".parse::<NodeTarget>().unwrap_err().contains("followers[:PARTITION]"));
     }
 }

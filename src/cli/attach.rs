@@ -7,11 +7,11 @@ use std::sync::Arc;
 use clap::Args;
 use cluster::security::{is_secret, is_security_property};
 use history::Key;
-use nemesis::{StepAction, Target};
-use rig::internal::plan::flag::GivenFlag;
-use rig::internal::plan::{Plan, fresh_seed};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::{Attachment, TopicSource};
+use nemesis::{NodeTarget, StepAction};
+use rig::plan::flag::GivenFlag;
+use rig::plan::{Plan, fresh_seed};
+use rig::process::exit::Failure;
+use rig::run::{Attachment, TopicSource};
 
 use super::credentials::Credentials;
 
@@ -178,9 +178,7 @@ fn prefix_topics(plan: &mut Plan, prefix: &str) {
         _ => None,
     });
     for target in scripted.chain(&mut plan.nemesis.targets) {
-        if target.coordinator().is_none()
-            && let Target::Leader(Some(key)) | Target::Followers(Some(key)) = target
-        {
+        if let NodeTarget::Leader(Some(key)) | NodeTarget::Followers(Some(key)) = target {
             *key = Key::from(format!("{prefix}{key}").as_str());
         }
     }

@@ -2,14 +2,14 @@
 
 use std::path::{Path, PathBuf};
 
-use campaign::internal::comparison::behavior::different_run;
-use campaign::internal::findings::{Located, locate};
-use campaign::internal::night::stored_report;
+use campaign::comparison::behavior::different_run;
+use campaign::findings::{Located, locate};
+use campaign::night::stored_report;
 use checkers::Validity;
-use report::internal::plain_text::shell_path;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::campaign_dir::CampaignDir;
-use rig::internal::run::store::RunDir;
+use report::plain_text::shell_path;
+use rig::process::exit::Failure;
+use rig::run::campaign_dir::CampaignDir;
+use rig::run::store::RunDir;
 
 /// Returns the campaign that `paths` names, if it is a single path.
 pub(crate) fn named(results: &Path, paths: &[PathBuf]) -> Option<CampaignDir> {

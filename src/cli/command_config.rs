@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use cluster::security::{ClientProperties, PropertyError, Security};
-use rig::internal::process::console::print_notice;
-use rig::internal::process::exit::Failure;
+use rig::process::console::print_notice;
+use rig::process::exit::Failure;
 
 /// Parses `text`, which was read from `path`.
 pub(super) fn parse(text: &str, path: &Path) -> Result<Security, Failure> {
@@ -36,7 +36,7 @@ pub(super) fn parse(text: &str, path: &Path) -> Result<Security, Failure> {
 
 #[cfg(test)]
 mod tests {
-    use rig::internal::process::text_file::written_text;
+    use rig::process::text_file::written_text;
 
     use super::*;
 

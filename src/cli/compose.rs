@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use cluster::internal::check_health;
-use cluster::internal::compose::{Project, ProjectError};
+use cluster::check_health;
+use cluster::compose::{Project, ProjectError};
 use cluster::{NodeName, external};
-use rig::internal::process::console::print_notice;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::quoting::sanitized;
+use rig::process::console::print_notice;
+use rig::process::exit::Failure;
+use rig::process::quoting::sanitized;
 
 /// The time for a project to become ready, unless `--ready-limit` sets another.
 pub(super) const READY_TIMEOUT: Duration = Duration::from_secs(90);

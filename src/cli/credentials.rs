@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use cluster::security;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::text_file::written_text;
+use rig::process::exit::Failure;
+use rig::process::text_file::written_text;
 use serde::{Deserialize, Serialize};
 
 use super::command_config;

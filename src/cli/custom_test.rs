@@ -4,8 +4,8 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use checkers::CustomChecker;
-use rig::internal::plan::Plan;
-use rig::internal::run::extensions::Extensions;
+use rig::plan::Plan;
+use rig::run::extensions::Extensions;
 use workloads::Workload;
 
 use super::OutputArgs;

@@ -4,12 +4,12 @@ use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use cluster::internal::kubernetes::{AGENT_ARGUMENT, run_agent};
+use cluster::kubernetes::{AGENT_ARGUMENT, run_agent};
 use cluster::namespaces::sandbox;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::parent::end_with_parent;
-use rig::internal::process::screen;
-use rig::internal::systems::{allow_pulls_for_plans, set_own_commit};
+use rig::process::exit::{Exit, Failure};
+use rig::process::parent::end_with_parent;
+use rig::process::screen;
+use rig::systems::{allow_pulls_for_plans, set_own_commit};
 
 use super::{COMMIT, Cli, commands, help, supervisor, tips};
 
@@ -37,8 +37,8 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
     if COMMIT != "unknown" {
         set_own_commit(COMMIT);
     }
-    cluster::internal::run_launcher_if_requested();
-    cluster::internal::run_reaper_if_requested();
+    cluster::run_launcher_if_requested();
+    cluster::run_reaper_if_requested();
     cluster::serve_disk_image_if_requested();
     let result = if supervisor::is_requested() {
         supervisor::supervise()

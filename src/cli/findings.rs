@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use campaign::internal::notify::{Payload, URL_VARIABLE, Webhook};
+use campaign::notify::{Payload, URL_VARIABLE, Webhook};
 use clap::Args;
-use rig::internal::process::exit::Failure;
+use rig::process::exit::Failure;
 
 #[derive(Debug, Args)]
 pub(crate) struct FindingsArgs {

@@ -3,8 +3,9 @@
 use std::fmt::Write as _;
 
 use clap::{Arg, Command, CommandFactory as _};
-use rig::internal::plan::Plan;
-use rig::internal::plan::patch::{PlanPatch, resolve, texts};
+use rig::plan::Plan;
+use rig::plan::patch::{PlanPatch, texts};
+use rig::plan::resolve::resolve;
 
 use super::Cli;
 

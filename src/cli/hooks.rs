@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use clap::Args;
 use cluster::NodeSpec;
-use cluster::internal::kubernetes::PodMap;
+use cluster::kubernetes::PodMap;
 use history::Effect;
 use nemesis::hooks::HookFile;
-use nemesis::internal::{Limits, PROJECT_FAULTS, PodFaults};
-use nemesis::{FaultKind, Needs, PartitionKind, Rhythm, StepAction, Target};
-use rig::internal::plan::Plan;
-use rig::internal::plan::flag::GivenFlag;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::text::plan_text;
-use rig::internal::process::console::print_notice;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::Attachment;
-use rig::internal::run::hooks::{Faults, HookSource};
+use nemesis::{FaultKind, Needs, NodeTarget, PartitionKind, Rhythm, StepAction};
+use nemesis::{Limits, PROJECT_FAULTS, PodFaults};
+use rig::plan::Plan;
+use rig::plan::flag::GivenFlag;
+use rig::plan::patch::PlanPatch;
+use rig::plan::text::plan_text;
+use rig::process::console::print_notice;
+use rig::process::exit::Failure;
+use rig::run::Attachment;
+use rig::run::hooks::{Faults, HookSource};
 use tracing::info;
 
 use super::attach::AttachArgs;
@@ -257,8 +257,7 @@ pub(crate) async fn announce_faults(
 async fn check_cluster(plan: &Plan, limits: Limits, nodes: &[NodeSpec]) -> Result<(), Failure> {
     if limits.needs_health
         && !planned(plan).is_empty()
-        && let Some(reason) =
-            cluster::internal::missing_acl(nodes).await.map_err(Failure::unavailable)?
+        && let Some(reason) = cluster::missing_acl(nodes).await.map_err(Failure::unavailable)?
     {
         return Err(Failure::usage(format!(
             "{reason}. Grant exactly that to this principal, use a super user, or pass \
@@ -269,7 +268,7 @@ async fn check_cluster(plan: &Plan, limits: Limits, nodes: &[NodeSpec]) -> Resul
     if !limits.one_at_a_time || plan.nemesis.faults.is_empty() {
         return Ok(());
     }
-    match cluster::internal::intolerance(nodes).await.map_err(Failure::unavailable)? {
+    match cluster::intolerance(nodes).await.map_err(Failure::unavailable)? {
         Some(reason) => Err(Failure::usage(format!(
             "{reason}, so a fault on one broker can make data unavailable. To accept \
              that, choose the brokers with --target, such as `--target one`"
@@ -340,7 +339,7 @@ fn limit_faults(
     }
     let is_limited = !names_targets(given);
     if is_limited {
-        nemesis.targets = vec![Target::One, Target::Leader(None)];
+        nemesis.targets = vec![NodeTarget::One, NodeTarget::Leader(None)];
     }
     if nemesis.partitions.is_empty() && nemesis.faults.iter().any(|fault| fault.has_shape()) {
         let shapes = if is_limited { &[PartitionKind::IsolateOne] } else { supported };
@@ -382,7 +381,7 @@ mod tests {
     fn default_faults_affect_one_broker() {
         let mut plan = Plan::default();
         plan_faults(&mut plan, &example("ssh-systemd.toml"), &[]).unwrap();
-        assert_eq!(plan.nemesis.targets, [Target::One, Target::Leader(None)]);
+        assert_eq!(plan.nemesis.targets, [NodeTarget::One, NodeTarget::Leader(None)]);
         assert_eq!(plan.nemesis.partitions, [PartitionKind::IsolateOne]);
     }
 

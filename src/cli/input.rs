@@ -3,16 +3,16 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use campaign::internal::findings::Located;
+use campaign::findings::Located;
 use clap::{Args, ValueEnum};
-use import::internal::LogKind;
+use import::LogKind;
 use import::{AssumedConfig, EventAlias, FieldRule, NodeRule, OffsetRange, Options};
-use report::internal::inputs::inputs_report;
-use report::internal::plain_text::shell_path;
-use rig::internal::plan::durations::duration;
-use rig::internal::process::console::print_notice;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::input::{self, Input};
+use report::inputs::inputs_report;
+use report::plain_text::shell_path;
+use rig::plan::durations::duration;
+use rig::process::console::print_notice;
+use rig::process::exit::Failure;
+use rig::run::input::{self, Input};
 
 use super::campaigns;
 

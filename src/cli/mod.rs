@@ -25,8 +25,6 @@ mod prove;
 #[cfg(test)]
 mod reference;
 mod register;
-#[cfg(test)]
-mod released;
 mod replay;
 mod report;
 mod scenario;
@@ -55,9 +53,9 @@ pub(crate) use self::replay::{By, IncidentArgs, ReplayArgs, ShrinkArgs};
 pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};
 pub(crate) use self::scenario::{ScenarioArgs, ScenarioCommand};
 pub(crate) use self::test::TestArgs;
-pub(crate) use bench::internal::{AgainstArgs, BenchArgs};
-pub(crate) use rig::internal::plan::flag::GivenFlag;
-pub(crate) use rig::internal::process::output::{Format, OutputArgs};
+pub(crate) use bench::{AgainstArgs, BenchArgs};
+pub(crate) use rig::plan::flag::GivenFlag;
+pub(crate) use rig::process::output::{Format, OutputArgs};
 
 /// The commit from which this executable was built, or `unknown`.
 const COMMIT: &str = env!("HIGHWATER_COMMIT");
@@ -237,7 +235,7 @@ pub(crate) struct BrokerArgs {
 pub(crate) struct NemesesArgs {
     /// Backend to check the faults for.
     #[arg(long, value_enum, default_value_t)]
-    pub(crate) backend: rig::internal::plan::system::BackendKind,
+    pub(crate) backend: rig::plan::system::BackendKind,
     /// System to check the faults for, instead of all built-in ones.
     #[arg(long, value_name = "NAME[:VERSION]|DIR")]
     pub(crate) system: Option<String>,

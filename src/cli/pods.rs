@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use clap::Args;
 use cluster::NodeSpec;
-use cluster::internal::kubernetes::{PodMap, Scope};
-use nemesis::internal::await_restored;
-use rig::internal::plan::Plan;
-use rig::internal::process::console::print_notice;
-use rig::internal::process::exit::Failure;
+use cluster::kubernetes::{PodMap, Scope};
+use nemesis::await_restored;
+use rig::plan::Plan;
+use rig::process::console::print_notice;
+use rig::process::exit::Failure;
 
 const START_TIMEOUT: Duration = Duration::from_secs(60);
 

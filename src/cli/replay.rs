@@ -69,7 +69,7 @@ pub(crate) struct ShrinkArgs {
     #[arg(long, alias = "share", default_value_t = 0.5, value_name = "0..1")]
     pub(crate) min_rate: f64,
     /// Time budget for the whole search, including the confirmation.
-    #[arg(long, default_value = "30m", value_name = "TIME", value_parser = rig::internal::plan::durations::duration)]
+    #[arg(long, default_value = "30m", value_name = "TIME", value_parser = rig::plan::durations::duration)]
     pub(crate) budget: Duration,
     /// Output file for the minimized scenario.
     #[arg(long, short = 'o', default_value = "scenario.toml", value_name = "FILE")]

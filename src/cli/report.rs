@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
-use report::internal::offset_events::PartitionOffset;
+use report::offset_events::PartitionOffset;
 
 use super::{Format, InputArgs};
 

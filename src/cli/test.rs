@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::text::plan_text;
-use rig::internal::plan::{Plan, preflight};
-use rig::internal::process::console::print;
-use rig::internal::process::exit::Failure;
-use rig::internal::scenario::scenario_file;
+use rig::plan::patch::PlanPatch;
+use rig::plan::text::plan_text;
+use rig::plan::{Plan, preflight};
+use rig::process::console::print;
+use rig::process::exit::Failure;
+use rig::scenario::scenario_file;
 
 use super::attach::AttachArgs;
 use super::hooks::HookArgs;

@@ -3,7 +3,7 @@
 
 use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, Error};
-use rig::internal::scenario::source_of;
+use rig::scenario::source_of;
 
 /// The flags that a night takes from its suite.
 const OF_SUITES: [&str; 6] =

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
-use rig::internal::plan::Plan;
-use rig::internal::plan::durations::duration;
-use rig::internal::plan::flag::GivenFlag;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::patch::options::{AllowOptions, Config, ProbeOptions, ProducerOptions};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::Attachment;
+use rig::plan::Plan;
+use rig::plan::durations::duration;
+use rig::plan::flag::GivenFlag;
+use rig::plan::patch::PlanPatch;
+use rig::plan::patch::options::{AllowOptions, Config, ProbeOptions, ProducerOptions};
+use rig::process::exit::Failure;
+use rig::run::Attachment;
 use workloads::{Acks, ConsumerMode};
 
 use super::OutputArgs;

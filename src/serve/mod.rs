@@ -26,14 +26,14 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{Html, IntoResponse, Json, Response};
 use axum::routing::get;
-use campaign::internal::findings::Register;
-use campaign::internal::known::notices;
+use campaign::findings::Register;
+use campaign::known::notices;
 use history::History;
 use place::Place;
-use report::internal::page::page_of_run;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::RunDir;
+use report::page::page_of_run;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::store::RunDir;
 use rows::{Filter, Rows};
 use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
@@ -233,7 +233,7 @@ async fn run(State(site): State<Arc<Site>>, AtPath(name): AtPath<String>) -> Res
             .map_err(|error| Failure::bad_data(format!("{}: {error}", history.display())))?;
         let history = History::read(file).map_err(|error| Failure::bad_data(error.to_string()))?;
         let goes_on = verdict.is_none() && rows::is_going_on(run.path());
-        let verdict = verdict.unwrap_or_else(|| checkers::internal::judge(&history));
+        let verdict = verdict.unwrap_or_else(|| checkers::judge(&history));
         let known =
             if goes_on { Vec::new() } else { notices(&history, &verdict, Some(run.path())) };
         page_of_run(&run, &history, &verdict, &with_defects(known, &run, &verdict), goes_on)

@@ -2,15 +2,13 @@
 
 use std::path::Path;
 
-use campaign::internal::findings::Register;
-use campaign::internal::night::{night_names, stored_report, trend};
-use campaign::internal::reporting::{
-    FindingLinks, Links, Point, finding_body, page_body, status_label,
-};
+use campaign::findings::Register;
+use campaign::night::{night_names, stored_report, trend};
+use campaign::reporting::{FindingLinks, Links, Point, finding_body, page_body, status_label};
 use maud::{Markup, html};
-use report::internal::table::Text;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::{self, near};
+use report::table::Text;
+use rig::process::exit::Failure;
+use rig::run::store::{self, near};
 
 use super::pages::{address, page, verdict};
 use super::rows::{Nights, TestCaseInNight};

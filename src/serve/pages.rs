@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
-use campaign::internal::comparison::{Comparison, Row};
-use campaign::internal::reporting::STYLE;
+use campaign::comparison::{Comparison, Row};
+use campaign::reporting::STYLE;
 use maud::{DOCTYPE, Markup, html};
-use report::internal::page::{head, inert, url_path};
-use report::internal::table::{Table, Text};
+use report::page::{head, inert, url_path};
+use report::table::{Table, Text};
 
 use super::rows::{Filter, RunRow, counts};
 

@@ -6,12 +6,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use campaign::internal::Outcome;
-use campaign::internal::comparison::{Column, Comparison, compare, sample};
-use campaign::internal::night::{Entry, entries, point, subdirectories};
-use campaign::internal::reporting::Point;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::{self, RunDir};
+use campaign::Outcome;
+use campaign::comparison::{Column, Comparison, compare, sample};
+use campaign::night::{Entry, entries, point};
+use campaign::reporting::Point;
+use campaign::subdirectories;
+use rig::process::exit::Failure;
+use rig::run::store::{self, RunDir};
 use serde::{Deserialize, Serialize};
 
 use super::place::{Place, place};
@@ -152,7 +153,7 @@ impl Rows {
             verdict: word,
             anomalies: verdict
                 .iter()
-                .flat_map(checkers::internal::Verdict::broken)
+                .flat_map(checkers::Verdict::broken)
                 .map(str::to_owned)
                 .collect(),
             faults: faults.into_iter().collect(),

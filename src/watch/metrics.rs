@@ -14,7 +14,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _, text};
 use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::registry::Registry;
-use rig::internal::process::exit::Failure;
+use rig::process::exit::Failure;
 use tokio::net::TcpListener;
 use tracing::{info, warn};
 

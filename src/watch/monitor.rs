@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::probe::View;
-use history::internal::{ObserverEvent, ObserverKind};
 use history::{COMMIT, COMMITTED, Draft, Function, Kind, Process, Record};
+use history::{ObserverEvent, ObserverKind};
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use report::internal::plain_text::sanitized;
+use report::plain_text::sanitized;
 use serde_json::json;
 use tracing::info;
 

@@ -5,16 +5,16 @@ use std::fs::{self, File};
 use std::io::{self, BufReader};
 
 use anyhow::Context as _;
-use checkers::internal::{CheckedWindow, Verdict, check_in_windows};
+use checkers::{CheckedWindow, Verdict, check_in_windows};
 use checkers::{Validity, Windowing};
 use chrono::SecondsFormat;
-use report::internal::explain::{Diagnosis, diagnose, diagnose_run};
-use report::internal::page::{Known, leave_page};
-use report::internal::plain_text::{sanitized, shell_path};
-use report::internal::terminal::{Shown, verdict_report};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::judge::judge;
-use rig::internal::run::store::{RunDir, TestFile, near, write_json};
+use report::explain::{Diagnosis, diagnose, diagnose_run};
+use report::page::{Known, leave_page};
+use report::plain_text::{sanitized, shell_path};
+use report::terminal::{Shown, verdict_report};
+use rig::process::exit::Failure;
+use rig::run::judge::judge;
+use rig::run::store::{RunDir, TestFile, near, write_json};
 use serde::Serialize;
 use tracing::info;
 

@@ -1,11 +1,11 @@
 //! `availability.html`: the outages and metadata changes of a whole watch. Its size is bounded.
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use chrono::{DateTime, Utc};
 use history::Key;
 use maud::{DOCTYPE, Markup, html};
-use report::internal::page::{self, head};
-use report::internal::verdict_summary::summary_rows;
+use report::page::{self, head};
+use report::verdict_summary::summary_rows;
 
 use super::changes::{Change, names};
 use super::status::{MAX_LISTED, Status};

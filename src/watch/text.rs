@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, Utc};
 use history::Key;
-use report::internal::plain_text::sanitized;
+use report::plain_text::sanitized;
 
 use super::changes::names;
 use super::status::{Outage, Partition, Status};

@@ -70,7 +70,7 @@ fn stopped_container_is_not_blamed_on_the_broker() {
         let mut run = Running::start("highwater", &results, &flags);
         run.await_log("\"outcome\":\"installed\"");
         let dir = results.join("latest").canonicalize().expect("the run");
-        let container = format!("highwater-{}-{suffix}", rig::internal::run::run_id(&dir));
+        let container = format!("highwater-{}-{suffix}", rig::run::run_id(&dir));
         let docker = Command::new("docker").args([command, &container]).output().expect("docker");
         let (code, text) = run.wait();
         assert_eq!(code, Some(2), "{}{text}", output_text(&docker));

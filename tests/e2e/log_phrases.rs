@@ -3,7 +3,7 @@
 use std::fs;
 use std::process::{Command, Stdio};
 
-use import::internal::java_phrases;
+use import::java_phrases;
 use libtest_mimic::Trial;
 
 use crate::driver::output_text;

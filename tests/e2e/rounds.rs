@@ -5,9 +5,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
-use rig::internal::plan::flag::GivenFlag;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::rounds::draw_cluster;
+use rig::plan::flag::GivenFlag;
+use rig::plan::patch::PlanPatch;
+use rig::plan::rounds::draw_cluster;
 use serde_json::{Value, json};
 
 use crate::driver::{PROGRAM, highwater, json, output_text};

@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use rig::internal::plan::patch::{PlanPatch, resolve};
+use rig::plan::patch::PlanPatch;
+use rig::plan::resolve::resolve;
 
 const COUNTEREXAMPLES: &str =
     include_str!("../../crates/replication/tests/interleavings/counterexamples.txt");

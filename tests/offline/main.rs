@@ -4,5 +4,4 @@
 mod broker_files;
 mod broker_logs;
 mod counterexamples;
-mod released_api;
 mod stored_runs;

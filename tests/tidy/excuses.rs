@@ -95,7 +95,6 @@ const ALLOWERS: &[Uses] = &[
     ("checks/transactions/read_uncommitted.rs", 1, "read_uncommitted shows aborted records"),
     ("checks/transactions/zombie.rs", 1, "a leader may not know the new epoch yet"),
     ("lanes/judgment.rs", 1, "the result of a lane without failures"),
-    ("registry/former_checkers.rs", 1, "the result of a checker without anomalies"),
     (
         "registry/mod.rs",
         2,

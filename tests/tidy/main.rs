@@ -51,6 +51,7 @@ const EDGES: &[(&str, &[&str])] = &[
             "nemesis",
             "report",
             "rig",
+            "wire",
             "workloads",
         ],
     ),
@@ -195,130 +196,6 @@ fn dependencies_come_from_registry_with_allowed_licences() {
         });
         assert!(is_allowed, "{name}: licence `{licence}`");
     }
-}
-
-/// `compat.rs` converts released items to current ones, never the other way round. Other files may
-/// only re-export its items, and their own crate must not use those re-exports.
-#[test]
-fn current_code_does_not_import_compat() {
-    let (sources, mut found) = (sources(), Vec::new());
-    for (name, _) in EDGES {
-        let directory = crate_dir(name).join("src");
-        let modules = sources.iter().filter_map(|file| {
-            let path = file.strip_prefix(&directory).ok()?.with_extension("");
-            let parts = path.iter().filter_map(|part| part.to_str());
-            let parts = parts.filter(|part| !["lib", "mod"].contains(part));
-            let module = parts.fold("crate".to_owned(), |parent, part| parent + "::" + part);
-            let text = fs::read_to_string(file).expect("a source file");
-            (!module.contains("tests")).then_some((module, text))
-        });
-        found.extend(compat_imports(&modules.collect()).iter().map(|it| format!("{name}: {it}")));
-    }
-    assert!(found.is_empty(), "imports of compat:\n{}", found.join("\n"));
-}
-
-#[test]
-fn compat_import_is_found_directly_and_through_a_re_export() {
-    let count = |code: &str| {
-        let modules = [
-            ("crate", "mod compat;\npub use compat::{Old as Former, a::*};"),
-            ("crate::compat", "pub struct Old;\npub mod a {\n    pub fn old() {}\n}"),
-            ("crate::user", code),
-        ];
-        compat_imports(&modules.map(|(path, text)| (path.into(), text.into())).into()).len()
-    };
-    for code in ["use crate::compat::Old;", "use crate::{New, Former};", "let _ = super::old();"] {
-        assert_eq!(count(code), 1, "{code}");
-    }
-    for code in ["pub use crate::compat::Old;", "use crate::new::Former;", "// crate::compat::Old"]
-    {
-        assert_eq!(count(code), 0, "{code}");
-    }
-}
-
-/// Describes each use of a `compat` item in a crate, given the source of each of its modules.
-fn compat_imports(modules: &BTreeMap<String, String>) -> Vec<String> {
-    let regex = |pattern| Regex::new(pattern).expect("a valid pattern");
-    let reference = regex(r"\b(pub )?use ([\w\s:{},*]+);|\b(?:crate|super|compat)(?:::\w+)+");
-    let item = regex(r"pub (?:const |async )?(?:struct|enum|type|trait|fn|const) (\w+)");
-    let (mut frozen, mut used) = (BTreeSet::new(), Vec::new());
-    for (module, text) in
-        modules.iter().filter(|(path, _)| path.split("::").all(|it| it != "compat"))
-    {
-        for found in reference.captures_iter(&lines_with_paths(text)) {
-            for leaf in use_leaves(found.get(2).map_or(&found[0], |tree| tree.as_str())) {
-                let path = absolute_path(module, leaf.split(' ').next().unwrap_or_default());
-                let name = leaf.rsplit([' ', ':']).next().unwrap_or_default();
-                match path.split_once("::compat::") {
-                    _ if found.get(1).is_none() => used.push((module, path)),
-                    Some((parent, rest)) if name == "*" => {
-                        let source = &modules[&format!("{parent}::compat")];
-                        let items = item.captures_iter(inline_module(source, rest));
-                        frozen.extend(items.map(|item| format!("{module}::{}::", &item[1])));
-                    }
-                    Some(_) => frozen.extend([format!("{module}::{name}::")]),
-                    None => {}
-                }
-            }
-        }
-    }
-    used.retain(|(_, path)| {
-        let path = format!("{path}::");
-        path.contains("::compat::") || frozen.iter().any(|item| path.starts_with(item))
-    });
-    used.iter().map(|(module, path)| format!("{module} uses {path}")).collect()
-}
-
-/// Returns the `use` statements of `source` and its other lines with a path into its own crate,
-/// without comments and tests. Matching whole files would be slow without optimization.
-fn lines_with_paths(source: &str) -> String {
-    let lines = source.lines().take_while(|line| !line.ends_with("mod tests {"));
-    let (mut kept, mut is_in_use) = (Vec::new(), false);
-    for line in lines.map(str::trim).filter(|line| !line.starts_with("//")) {
-        is_in_use |= line.split(' ').take(2).any(|word| word == "use");
-        if is_in_use || ["crate::", "super::", "compat::"].iter().any(|it| line.contains(it)) {
-            kept.push(line);
-        }
-        is_in_use &= !line.ends_with(';');
-    }
-    kept.join("\n")
-}
-
-/// Returns the part of `source` that `glob`, which is `*` or `MODULE::*`, exports.
-fn inline_module<'a>(source: &'a str, glob: &str) -> &'a str {
-    let body = source.split_once(&format!("mod {} {{", glob.trim_end_matches("::*")));
-    body.and_then(|(_, rest)| rest.split("\n}").next()).unwrap_or(source)
-}
-
-/// Expands `a::{b, c as d}` to `a::b` and `a::c as d`.
-fn use_leaves(tree: &str) -> Vec<String> {
-    let (mut prefixes, mut leaves) = (Vec::new(), Vec::new());
-    for piece in tree.split_inclusive(['{', '}', ',']) {
-        let text = piece.trim_end_matches(['{', '}', ',']).trim();
-        if piece.ends_with('{') {
-            prefixes.push(text);
-        } else if !text.is_empty() {
-            leaves.push(prefixes.concat() + text);
-        }
-        if piece.ends_with('}') {
-            prefixes.pop();
-        }
-    }
-    leaves
-}
-
-/// Resolves a path that `module` uses.
-fn absolute_path(module: &str, path: &str) -> String {
-    let mut parts: Vec<&str> = module.split("::").collect();
-    for part in path.split("::") {
-        match part {
-            "crate" => parts.truncate(1),
-            "super" => parts.truncate(parts.len().saturating_sub(1)),
-            "self" => {}
-            _ => parts.push(part),
-        }
-    }
-    parts.join("::")
 }
 
 /// Libraries set `doctest = false` to avoid empty test binaries, so doc examples would never be

@@ -1,14 +1,14 @@
 //! Checks the imports between the modules of each crate.
 //!
 //! A module imports another if its code names an item that the other defines. Paths are followed
-//! through re-exports, which are not imports themselves. Tests, simulations and `compat` modules do not count.
+//! through re-exports, which are not imports themselves. Tests and simulations do not count.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 
-use super::{EDGES, absolute_path, crate_dir, sources, use_leaves};
+use super::{EDGES, crate_dir, sources};
 
 /// Pairs of a module and one that it imports, as paths without `crate::`.
 type Imports = BTreeSet<(String, String)>;
@@ -139,9 +139,8 @@ fn read_imports(name: &str, sources: &[PathBuf]) -> Imports {
         let parts = path.iter().filter_map(|part| part.to_str());
         let parts = parts.filter(|part| !["lib", "mod"].contains(part));
         let module = parts.fold("crate".to_owned(), |parent, part| parent + "::" + part);
-        let is_omitted = |part: &str| {
-            part.ends_with("tests") || ["compat", "main", "simulation"].contains(&part)
-        };
+        let is_omitted =
+            |part: &str| part.ends_with("tests") || ["main", "simulation"].contains(&part);
         let text = fs::read_to_string(file).expect("a source file");
         (!module.split("::").any(is_omitted)).then_some((module, text))
     });
@@ -218,8 +217,10 @@ fn production_lines(source: &str) -> Vec<&str> {
             continue;
         }
         if test_indent.is_some() {
-            // rustfmt ends an item at the indentation at which it starts.
-            test_indent.take_if(|it| Some(*it) == indent && code.ends_with([';', '}', ',']));
+            // rustfmt ends an item at the indentation at which it starts. A line of JSON in a
+            // string can have that indentation too.
+            let is_end = code.ends_with([';', '}', ',']) && !code.starts_with('{');
+            test_indent.take_if(|it| Some(*it) == indent && is_end);
         } else if code == "#[cfg(test)]" {
             test_indent = indent;
         } else {
@@ -271,4 +272,35 @@ fn cycles(imports: &Imports) -> BTreeSet<String> {
         others.iter().copied().filter(leads_back).collect::<Vec<_>>().join(" ")
     };
     reached.iter().map(cycle_of).filter(|cycle| !cycle.is_empty()).collect()
+}
+
+/// Expands `a::{b, c as d}` to `a::b` and `a::c as d`.
+fn use_leaves(tree: &str) -> Vec<String> {
+    let (mut prefixes, mut leaves) = (Vec::new(), Vec::new());
+    for piece in tree.split_inclusive(['{', '}', ',']) {
+        let text = piece.trim_end_matches(['{', '}', ',']).trim();
+        if piece.ends_with('{') {
+            prefixes.push(text);
+        } else if !text.is_empty() {
+            leaves.push(prefixes.concat() + text);
+        }
+        if piece.ends_with('}') {
+            prefixes.pop();
+        }
+    }
+    leaves
+}
+
+/// Resolves a path that `module` uses.
+fn absolute_path(module: &str, path: &str) -> String {
+    let mut parts: Vec<&str> = module.split("::").collect();
+    for part in path.split("::") {
+        match part {
+            "crate" => parts.truncate(1),
+            "super" => parts.truncate(parts.len().saturating_sub(1)),
+            "self" => {}
+            _ => parts.push(part),
+        }
+    }
+    parts.join("::")
 }

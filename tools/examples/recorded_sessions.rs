@@ -16,11 +16,11 @@ async fn main() -> ExitCode {
     let (lines, code) = match arguments[..] {
         ["record", bootstrap, count] if count.parse::<u64>().is_ok() => {
             let count = count.parse().unwrap_or_default();
-            client::record(bootstrap, 0..count, |line| println!("{line}")).await;
+            workloads::record(bootstrap, 0..count, |line| println!("{line}")).await;
             (Vec::new(), 0)
         }
         ["compare", bootstrap] => {
-            let lines = client::differences(bootstrap).await;
+            let lines = workloads::differences(bootstrap).await;
             let code = u8::from(!lines.is_empty());
             (lines, code)
         }

@@ -17,11 +17,12 @@
 //! | `shared/` | options, records, randomness and the journal |
 //!
 //! A module imports only from those below it, which `tests/tidy/` checks.
+//!
+//! Only the names that `examples/custom_test.rs` uses are a stable API.
 #![forbid(unsafe_code)]
 
 mod app;
 mod clients;
-mod compat;
 mod conformance;
 mod lanes;
 mod presets;
@@ -33,14 +34,11 @@ mod transactions;
 mod users;
 mod workload;
 
-#[doc(hidden)]
 pub use clients::background_close;
-#[doc(hidden)]
 pub use shared::thread;
 pub use shared::{plan, rng};
 
 /// The client libraries.
-#[doc(hidden)]
 pub mod driver {
     pub use crate::clients::librdkafka;
 }
@@ -48,12 +46,6 @@ pub mod driver {
 pub use async_trait::async_trait;
 pub use clients::external::{ClientDriver, StartError};
 pub use clients::librdkafka::config::{check_settings, transaction_timeout_ms};
-pub use compat::{
-    COMPACTED, EXPIRES_AFTER_MS, EXPIRING, LEDGER, LEDGER_PARTITIONS, REMADE, compacts_expiring,
-    keeps_deletions,
-};
-#[allow(deprecated, reason = "kept for compatibility")]
-pub use compat::{WORKLOADS, WorkloadInfo};
 pub use conformance::{differences, record};
 pub use futures_util::future::BoxFuture;
 pub use queue::clients::QueueClients;
@@ -63,6 +55,7 @@ pub use queue::final_reads::UnreadKeys;
 pub use queue::scripted::{ScriptedClient, Sent};
 pub use queue::{ConsumerAction, ConsumerSchedule, PlannedSend, PlannedStep, SendSchedule};
 pub use restart::snapshot::{Since, Snapshot};
+pub use schemas::Schema;
 pub use shared::live::{Counts, KeyProgress, LiveStats};
 pub use shared::plan::{
     Acks, Compression, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan,
@@ -72,35 +65,29 @@ pub use shared::stop::Stop;
 pub use shared::summary::QueueSummary;
 pub use shared::thread::ClientError;
 pub use transactions::scripted::{ScriptedTransactions, TransactionStep};
+pub use wire::requests::set_fetch_wait_ms;
 pub use workload::context::Context;
 pub use workload::{Clients, ClusterControl, Recovered, Setup, Workload};
 
-/// Items that only Highwater's own crates use.
-#[doc(hidden)]
-pub mod internal {
-    pub use schemas::internal::Schema;
-    pub use wire::requests::set_fetch_wait_ms;
-
-    pub use crate::app::{
-        AppSpec, Application, BUILT_IN_REGISTRY, Destination, Extract, Failover,
-        INPUT_PLACEHOLDERS, IdRule, Input, Interrupted, MAX_ID_BYTES, Output, RecordPart,
-        Reference, Replay, Require, WHOLE_VALUE,
-    };
-    pub use crate::clients::direct::trial::{PromptFetches, try_direct_client};
-    pub use crate::lanes::{
-        LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, LaneTrial, Lanes, PastEvents, SHARE,
-        SHARE_BROKER_CONFIGS, TrialLane, add_share_steps, aim_lanes, events_to_carry,
-        generate_compared_lanes, generate_lanes, generate_lasting_lane, lane_configs,
-        lasting_mix_topics, make_plain, mix_lanes, try_lanes,
-    };
-    pub use crate::presets::PRESETS;
-    pub use crate::queue::final_reads::Reads;
-    pub use crate::shared::codec::{Codec, set_codec, take_codec};
-    pub use crate::shared::lane_support::{LaneFeature, LaneSupport};
-    pub use crate::shared::records::batch::values_in;
-    pub use crate::shared::records::stamp::MAX_STAMP_BYTES;
-    pub use crate::shared::records::verifier::RecordVerifier;
-    pub use crate::shared::setback::Setback;
-    pub use crate::users::ScriptedUsers;
-    pub use crate::workload::client_set::ClientSet;
-}
+pub use app::{
+    AppSpec, Application, BUILT_IN_REGISTRY, Destination, Extract, Failover, INPUT_PLACEHOLDERS,
+    IdRule, Input, Interrupted, MAX_ID_BYTES, Output, RecordPart, Reference, Replay, Require,
+    WHOLE_VALUE,
+};
+pub use clients::direct::trial::{PromptFetches, try_direct_client};
+pub use lanes::{
+    LANE_BROKER_CONFIGS, LASTING_LANES, LaneStorage, LaneTrial, Lanes, PastEvents, SHARE,
+    SHARE_BROKER_CONFIGS, TrialLane, add_share_steps, aim_lanes, events_to_carry,
+    generate_compared_lanes, generate_lanes, generate_lasting_lane, lane_configs,
+    lasting_mix_topics, make_plain, mix_lanes, try_lanes,
+};
+pub use presets::PRESETS;
+pub use queue::final_reads::Reads;
+pub use shared::codec::{Codec, set_codec, take_codec};
+pub use shared::lane_support::{LaneFeature, LaneSupport};
+pub use shared::records::batch::values_in;
+pub use shared::records::stamp::MAX_STAMP_BYTES;
+pub use shared::records::verifier::RecordVerifier;
+pub use shared::setback::Setback;
+pub use users::ScriptedUsers;
+pub use workload::client_set::ClientSet;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use history::internal::lane::MIX;
+use history::lane::MIX;
 
 use crate::conformance::{Conformance, SHORT_TIMERS, Selection};
 use crate::lanes::{self, LanePreset, Lanes};

@@ -25,7 +25,6 @@ pub const EXTRA_TOPICS: [&str; 4] = ["log", "groups", "admin", "conformance"];
 pub const TRANSACTIONAL: [&str; 2] = ["txn", "eos"];
 
 /// Returns the `queue` workload, followed by `others`.
-#[doc(hidden)]
 pub fn with_queue(others: &[&'static dyn Workload]) -> Vec<&'static dyn Workload> {
     [&[&Queue as &dyn Workload], others].concat()
 }

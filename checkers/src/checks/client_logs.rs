@@ -5,8 +5,8 @@
 
 use std::cmp::Ordering;
 
-use history::internal::topic_of;
 use history::source::Origin;
+use history::topic_of;
 use history::{History, Outcome};
 
 use super::checker::{Checker, Scope, per_partition};

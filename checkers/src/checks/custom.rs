@@ -63,8 +63,8 @@ pub(crate) fn run(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::internal::{check_with, check_with_allowing};
     use crate::verdict::Validity::{False, True, Unknown};
+    use crate::{check_with, check_with_allowing};
 
     const HISTORY: &str = r#"
 {"index":0,"time":0,"process":0,"type":"invoke","f":"send","value":[["send","t-0",1]]}

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use history::internal::lane::Write;
+use history::lane::Write;
 
 use super::exemptions::Exemption;
 use super::rule::Rule;

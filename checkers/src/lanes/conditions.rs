@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use history::internal::COORDINATOR_TOPICS;
-use history::internal::fault::Fault;
-use history::internal::lane::{Request, Write};
+use history::COORDINATOR_TOPICS;
+use history::fault::Fault;
+use history::lane::{Request, Write};
 use history::{Effect, History};
 
 use crate::model::permissions::{

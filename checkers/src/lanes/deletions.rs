@@ -6,8 +6,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use history::internal::fault::Moment;
-use history::internal::lane::View;
+use history::fault::Moment;
+use history::lane::View;
 
 use crate::model::permissions::{Outages, Permission};
 

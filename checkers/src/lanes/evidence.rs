@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use history::internal::lane::DelayedApi;
+use history::lane::DelayedApi;
 
 use super::broken::{Detail, Fate};
 use super::log::Removal;

@@ -24,7 +24,7 @@
 use std::sync::Arc;
 
 use history::At;
-use history::internal::lane::{LaneEvent, LaneValue};
+use history::lane::{LaneEvent, LaneValue};
 
 use super::broken::{Broken, Detail, Leadership, Now};
 use super::conditions::Conditions;

@@ -4,9 +4,7 @@
 //! rules. It fails if a lane of its preset breaks one, and passes if a valid lane has tested them.
 
 use history::At;
-use history::internal::lane::{
-    AdminRequest, ConsumerEvent, LaneEvent, LaneValue, Outcome, Request, Write,
-};
+use history::lane::{AdminRequest, ConsumerEvent, LaneEvent, LaneValue, Outcome, Request, Write};
 use history::observation::Check;
 
 use super::rule::Rule;

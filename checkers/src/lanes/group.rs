@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use history::internal::lane::{Committed, GroupRequest, Member, Outcome, Reply, Write};
+use history::lane::{Committed, GroupRequest, Member, Outcome, Reply, Write};
 
 use super::broken::{Now, Subject};
 use super::exemptions::{Cause, Exemption};

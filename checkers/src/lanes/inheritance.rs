@@ -8,7 +8,7 @@
 //! topics' metadata at once. It remains a failure in either case.
 
 use history::At;
-use history::internal::lane::{AdminRequest, LaneEvent, LaneValue, Request};
+use history::lane::{AdminRequest, LaneEvent, LaneValue, Request};
 
 use super::cleanup_configs::CLEANUP_CONFIGS;
 use super::conditions::Conditions;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::Moment;
-use history::internal::lane::{
+use history::fault::Moment;
+use history::lane::{
     AdminRequest, Committed, Goal, LaneEvent, LaneValue, LogRead, MIX, Mismatch, Outcome, Request,
     StorageEvent, Write, expires_soon,
 };

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::lane::LogRead;
+use history::lane::LogRead;
 
 use super::broken::{Detail, Now, Record, Subject};
 use super::log::{Log, TxnRecord};

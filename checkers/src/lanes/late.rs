@@ -1,6 +1,6 @@
 //! The delayed requests that a broker did not reject, and what each of them can have affected.
 
-use history::internal::lane::{DelayedApi, GroupRequest, Outcome, Request, Txn, Write};
+use history::lane::{DelayedApi, GroupRequest, Outcome, Request, Txn, Write};
 
 use super::broken::Broken;
 use super::evidence::LateRequest;

@@ -4,7 +4,7 @@
 //! the earlier log end existed during every lookup, so no lookup may skip it. A lookup may return an
 //! offset that the read lacks, such as that of a transaction marker.
 
-use history::internal::lane::{LogRead, Lookup};
+use history::lane::{LogRead, Lookup};
 
 use super::broken::{Detail, Now, Subject};
 use super::rule::Rule;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::lane::{AdminRequest, Batch, Configs, NewTopic, TopicView, View};
+use history::lane::{AdminRequest, Batch, Configs, NewTopic, TopicView, View};
 
 use super::broken::Now;
 use super::cleanup_configs::{CLEANUP_CONFIGS, Cleanup, CleanupConfigs, VIEWS_TO_SETTLE};

@@ -59,7 +59,7 @@ mod transactions;
 
 use std::collections::BTreeMap;
 
-use history::internal::lane::LaneValue;
+use history::lane::LaneValue;
 use history::{At, History};
 
 use crate::model::decisions::Decisions;

@@ -6,7 +6,7 @@
 //! write. A read eliminates the values that it did not return, which is why state that was
 //! observed before a restart must be the same after it.
 
-use history::internal::lane::{Outcome, Request, Write};
+use history::lane::{Outcome, Request, Write};
 
 /// Errors that a broker returns before it changes any state.
 const REJECTIONS: &[&str] = &[

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::lane::{LogRead, StorageEvent};
+use history::lane::{LogRead, StorageEvent};
 
 use super::broken::{Detail, Now, Subject};
 use super::metadata::Metadata;

@@ -720,7 +720,7 @@ fn lane_is_valid_only_with_all_final_observations() {
 #[test]
 fn verdict_has_the_signature_and_the_records_of_a_lane() {
     let late = with(with(end(false, DONE), "/late", true), "/request/txn/end/txn/number", 0);
-    let verdict = crate::internal::judge(&history(&json!([
+    let verdict = crate::judge(&history(&json!([
         in_txn(1),
         in_txn(2),
         late,

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::lane::{Batch, LogRead, Outcome, Write};
+use history::lane::{Batch, LogRead, Outcome, Write};
 
 use super::broken::{Now, Subject};
 use super::rule::Rule;

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::lane::{Batch, LogRead, Request, Traffic, Write};
+use history::lane::{Batch, LogRead, Request, Traffic, Write};
 
 use super::broken::Now;
 use super::metadata::Metadata;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
-use history::internal::lane::{Outcome, Producer, Reply, Request, Txn, TxnRequest, Write};
+use history::lane::{Outcome, Producer, Reply, Request, Txn, TxnRequest, Write};
 
 use super::broken::{Now, Subject};
 use super::register::Certainty;

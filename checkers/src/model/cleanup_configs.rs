@@ -13,10 +13,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::{Fault, Moment, StepKind};
-use history::internal::{CleanupConfig, CleanupValue, topic_of};
+use history::fault::{Fault, Moment, StepKind};
 use history::wait::Expectation;
 use history::{At, Effect, History, Retention};
+use history::{CleanupConfig, CleanupValue, topic_of};
 
 /// The time that a broker may need to apply a config that it already reports, and to finish a
 /// deletion under the old one. CPU starvation does not count.

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::{PartitionName, original_topic};
 use history::{History, KeyLog, KeyedRecordsValue, Outcome};
+use history::{PartitionName, original_topic};
 
 /// Maps the invocation index of each send whose record may be compacted to the time from which that
 /// is permitted: when a later record with its key was sent, or when a tombstone expires.

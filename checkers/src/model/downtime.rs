@@ -9,7 +9,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::fault::{Fault, FaultOutcome, Moment, StartEvent};
+use history::fault::{Fault, FaultOutcome, Moment, StartEvent};
 use history::{Effect, History};
 
 /// The effects that stop a node's process.

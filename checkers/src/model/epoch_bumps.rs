@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use history::Operation;
-use history::internal::record_check::RecordCheckValue;
+use history::record_check::RecordCheckValue;
 
 use crate::model::order::PartitionOrder;
 use crate::model::permissions::{Act, Permission, Scope, Size};

@@ -14,7 +14,7 @@
 
 use std::ops::RangeInclusive;
 
-use history::internal::fault::{Fault, Link, MessageAction, MessageRule, MessageSide};
+use history::fault::{Fault, Link, MessageAction, MessageRule, MessageSide};
 use history::{Effect, History};
 
 /// The time in which a broker handles a request that is no longer held.

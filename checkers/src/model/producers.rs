@@ -1,6 +1,6 @@
 //! Looks up the producer of a send.
 
-use history::internal::ProducerValue;
+use history::ProducerValue;
 use history::{At, History, Operation};
 use rustc_hash::FxHashMap;
 

@@ -17,7 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use history::internal::ClientRole;
+use history::ClientRole;
 use history::{Change, History, KeyLog, NameId, Operation, Outcome};
 
 use crate::model::permissions::SETTLE_NS;

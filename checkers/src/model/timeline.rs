@@ -8,8 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::application::{ApplicationValue, Location, Mode, SendResult};
-use history::internal::lane::{self, LaneEvent, Reply, Request};
+use history::application::{ApplicationValue, Location, Mode, SendResult};
+use history::lane::{self, LaneEvent, Reply, Request};
 use history::{At, ExtraValue, History, KeyLog, Operation, Outcome};
 use rustc_hash::FxHashMap;
 

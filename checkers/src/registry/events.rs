@@ -5,7 +5,7 @@
 //! history may contain other tools' events, which the verdict lists as not checked.
 
 use history::History;
-use history::internal::ObserverKind as Kind;
+use history::ObserverKind as Kind;
 use history::source::printable;
 
 use crate::checks::checker::{Checker, overall};

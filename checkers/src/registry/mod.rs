@@ -2,7 +2,6 @@
 //! unknown result, and the others still run.
 
 mod events;
-mod former_checkers;
 mod host_state;
 
 use std::any::Any;
@@ -234,7 +233,6 @@ impl Suite<'_> {
         let evidence = all.visibility;
         verdict.anomalies = all.into_anomalies();
         verdict.update_guarantees(evidence);
-        former_checkers::add_former_checkers(&mut verdict, history);
         verdict.prune_sentences();
         verdict
     }
@@ -347,7 +345,7 @@ mod tests {
             if has_fetch {
                 run.observe("fetch", fetch.clone());
             }
-            let verdict = crate::internal::judge(&run.send(0, 1).history());
+            let verdict = crate::judge(&run.send(0, 1).history());
             assert_eq!(verdict.checks.contains_key("raw-fetch"), is_skipped);
         }
     }

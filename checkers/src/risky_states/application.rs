@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::Effect;
-use history::internal::application::{ApplicationValue, SendResult};
-use history::internal::fault::{
+use history::application::{ApplicationValue, SendResult};
+use history::fault::{
     Evidence, FaultOutcome, FaultValue, Link, MessageAction, MessageRule, MessageSide,
 };
-use history::internal::risky_state::RiskyState;
+use history::risky_state::RiskyState;
 
 /// Two samples of a group's offsets.
 const JUST_AFTER_NS: u64 = 500_000_000;

@@ -5,12 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::DiscoveryValue;
 use history::Effect;
-use history::internal::DiscoveryValue;
-use history::internal::fault::{
-    Evidence, FaultOutcome, FaultValue, MessageAction, MessageRule, MessageSide,
-};
-use history::internal::risky_state::RiskyState;
+use history::fault::{Evidence, FaultOutcome, FaultValue, MessageAction, MessageRule, MessageSide};
+use history::risky_state::RiskyState;
 
 /// A verified fault.
 #[derive(Debug)]

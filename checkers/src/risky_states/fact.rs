@@ -1,8 +1,8 @@
 //! The parts of a history that risky states depend on.
 
-use history::internal::application::ApplicationValue;
-use history::internal::fault::Moment;
-use history::internal::{AssignmentValue, DiscoveryValue};
+use history::application::ApplicationValue;
+use history::fault::Moment;
+use history::{AssignmentValue, DiscoveryValue};
 use history::{
     At, History, IsrChangeValue, NodeLogValue, Outcome, PromiseValue, ReplicaState, RunConfigValue,
 };

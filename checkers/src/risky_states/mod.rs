@@ -1,4 +1,4 @@
-//! Recognizes the [risky states](history::internal::risky_state) that a run reached.
+//! Recognizes the [risky states](history::risky_state) that a run reached.
 //!
 //! One state machine (`tracker.rs`) consumes facts in history order. During a run they come from
 //! events, so that the schedule can aim at what is missing. For the verdict they come from the
@@ -24,7 +24,7 @@ mod tracker;
 use std::collections::BTreeMap;
 
 use history::History;
-use history::internal::risky_state::RiskyState;
+use history::risky_state::RiskyState;
 
 use crate::verdict::situation_report::SituationReport;
 pub(crate) use application::shows_work;

@@ -12,9 +12,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::At;
-use history::internal::Brokers;
-use history::internal::lane::{LaneEvent, LaneValue, Operation, Request};
-use history::internal::risky_state::RiskyState;
+use history::Brokers;
+use history::lane::{LaneEvent, LaneValue, Operation, Request};
+use history::risky_state::RiskyState;
 
 use super::fact::{BrokerId, broker_id};
 
@@ -82,7 +82,7 @@ impl Occurrences {
 
 #[cfg(test)]
 mod tests {
-    use history::internal::lane::{AdminRequest, Outcome, Write};
+    use history::lane::{AdminRequest, Outcome, Write};
 
     use super::*;
 

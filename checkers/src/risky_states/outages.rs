@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::Effect;
-use history::internal::fault::{Evidence, FaultOutcome, FaultValue, Link, MessageRule};
+use history::fault::{Evidence, FaultOutcome, FaultValue, Link, MessageRule};
 
 use super::fact::{BrokerId, broker_id};
 

@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::AssignmentValue;
 use history::TopicPromise;
-use history::internal::AssignmentValue;
-use history::internal::risky_state::RiskyState;
+use history::risky_state::RiskyState;
 
 use super::fact::{BrokerId, Probed, broker_id};
 use super::outages::Outages;

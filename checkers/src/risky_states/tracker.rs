@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::{FaultEvent, MessageAction, Moment};
-use history::internal::risky_state::RiskyState;
-use history::internal::{COORDINATOR_TOPICS, ObserverEvent, ObserverKind, topic_of};
+use history::fault::{FaultEvent, MessageAction, Moment};
+use history::risky_state::RiskyState;
+use history::{COORDINATOR_TOPICS, ObserverEvent, ObserverKind, topic_of};
 use history::{
     Event, Function, IsrChangeValue, Kind, MicroOp, NodeEvent, NodeLogValue, Process, PromiseValue,
     SERVED, Value,

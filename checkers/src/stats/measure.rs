@@ -15,7 +15,7 @@ use crate::verdict::sentence::Sentence;
 use crate::verdict::stats::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,
 };
-use history::internal::fault::{Fault, FaultOutcome, Moment};
+use history::fault::{Fault, FaultOutcome, Moment};
 
 /// Significant digits of the latency histograms, which support at most five.
 pub(crate) const DIGITS: u8 = 3;

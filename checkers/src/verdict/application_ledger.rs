@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 /// up to `ids`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct ApplicationLedger {
     /// `processor`, `sink`, `source` or `mirror`.
     pub mode: String,
@@ -73,7 +72,6 @@ impl ApplicationLedger {
 /// The cost of failing over to a mirror's target cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-#[non_exhaustive]
 pub struct FailoverLedger {
     /// The time from the send of the first unmirrored record to the source's last acknowledgement.
     pub lost_ms: u64,

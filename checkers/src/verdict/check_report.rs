@@ -34,7 +34,6 @@ impl fmt::Display for CheckStatus {
 
 /// The result of one check, stored in the verdict under its check id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct CheckReport {
     /// The worst status of all evaluations of the check.
     pub status: CheckStatus,

@@ -6,7 +6,6 @@ use crate::verdict::class::Class;
 
 /// Evidence that one checker lacks to decide one class.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Gap {
     /// The key in [`Verdict::checkers`](crate::Verdict::checkers) that has the reasons.
     pub checker: String,
@@ -17,7 +16,6 @@ pub struct Gap {
 /// What caused a [`Gap`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum GapOrigin {
     /// The host ran out of a resource or starved the run of CPU.
     Host,

@@ -2,7 +2,7 @@
 //!
 //! They state what the history shows, so `--allow` does not change them.
 
-use history::internal::LEADER_PROBES;
+use history::LEADER_PROBES;
 use serde::{Deserialize, Serialize};
 
 use super::anomaly::AnomalyKind as Kind;
@@ -13,7 +13,6 @@ use crate::verdict::names::{RAW_FETCH, VISIBILITY};
 
 /// Whether every acknowledged record survived.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Durability {
     /// Unknown if a record is unverified, or if none was acknowledged and had to survive.
     pub valid: Validity,
@@ -30,7 +29,6 @@ pub struct Durability {
 
 /// Whether only committed records were exposed, and stayed committed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Visibility {
     /// Unknown if visibility could not be observed. That alone does not change the verdict.
     pub valid: Validity,
@@ -45,7 +43,6 @@ pub struct Visibility {
 
 /// Counts of the claims that an offset is committed, and of the samples that tested them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct VisibilityEvidence {
     /// The polls that were compared with a later high watermark, once for each partition.
     pub polls: u64,
@@ -167,7 +164,7 @@ mod tests {
     fn read_of_an_aborted_record_violates_visibility() {
         let mut fixture = Fixture::default();
         fixture.init(1).begin().end(false).complete("fail", &[(0, 7)]).read(&[7]);
-        let visibility = crate::internal::judge(&fixture.history()).visibility.unwrap();
+        let visibility = crate::judge(&fixture.history()).visibility.unwrap();
         assert_eq!(visibility.valid, crate::Validity::False);
         assert_eq!(visibility.anomalies, ["G1a"]);
     }
@@ -179,7 +176,7 @@ mod tests {
         {
             let system = json!({ "name": "a", "version": "1", "capabilities": [], "unobserved": unobserved });
             let history = Fixture::default().observe("system", system).send(0, 1).history();
-            let reason = crate::internal::judge(&history).visibility.unwrap().reason.unwrap();
+            let reason = crate::judge(&history).visibility.unwrap().reason.unwrap();
             assert!(reason.ends_with(cause), "{reason}");
         }
     }

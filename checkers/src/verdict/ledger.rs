@@ -23,7 +23,6 @@ pub(crate) enum RecordState {
 
 /// Counts of acknowledged records by final state. The five states add up to `acknowledged`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Ledger {
     /// Records whose write was acknowledged.
     pub acknowledged: u64,
@@ -59,7 +58,6 @@ pub struct Ledger {
 
 /// Counts of transactions by outcome, without those that sent no record.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct TransactionLedger {
     /// The commit succeeded, so the transaction's records count as acknowledged.
     pub committed: u64,

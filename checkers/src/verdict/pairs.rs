@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use history::internal::lane::Operation;
+use history::lane::Operation;
 use serde::{Deserialize, Serialize};
 
 use super::situation_report::SituationReport;

@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 /// A permission to lose, repeat or regress, and what it waived.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct UsedPermission {
     /// What the cluster was permitted to do, such as `remove-prefix`.
     pub permits: String,

@@ -46,7 +46,6 @@ pub struct Windowing {
 }
 
 /// A window that was checked.
-#[non_exhaustive]
 pub struct CheckedWindow {
     /// The window as a history file.
     pub text: Vec<u8>,
@@ -112,5 +111,5 @@ pub fn check_in_windows(
 fn check(window: Window) -> Result<CheckedWindow, ReadError> {
     let (text, origins) = window.into_history()?;
     let history = History::read(text.as_slice())?;
-    Ok(CheckedWindow { verdict: crate::internal::judge(&history), text, history, origins })
+    Ok(CheckedWindow { verdict: crate::judge(&history), text, history, origins })
 }

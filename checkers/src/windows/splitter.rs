@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 
-use history::internal::ObserverKind;
+use history::ObserverKind;
 use history::{Draft, Event, Function, Key, Kind, PROMISE, Process, RUN_CONFIG, SYSTEM, Value};
 
 use super::sent_values::SentValues;

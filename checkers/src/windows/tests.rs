@@ -172,7 +172,7 @@ fn verdicts(
         largest = largest.max(window.text.len());
         Ok(())
     });
-    (crate::internal::check(text.as_bytes()).unwrap(), windowed.unwrap(), largest)
+    (crate::check(text.as_bytes()).unwrap(), windowed.unwrap(), largest)
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn windowed_and_whole_verdicts_agree_on_every_mutant() {
         }
         let text = lines.concat();
         // Some mutants are malformed.
-        let Ok(whole) = crate::internal::check(text.as_bytes()) else { continue };
+        let Ok(whole) = crate::check(text.as_bytes()) else { continue };
         invalid += usize::from(whole.valid == Validity::False);
         let windowing = Windowing { tail_index, window_bytes };
         let windowed = check_in_windows(Cursor::new(&text), windowing, |_| Ok(())).unwrap();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, BufRead, Write as _};
 use std::ops::Range;
 
-use history::internal::ObserverKind;
+use history::ObserverKind;
 use history::{Draft, Event, Function, Key, Kind, MicroOp, Pair, Process, Value};
 
 /// A process number above any that clients use.

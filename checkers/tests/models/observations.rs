@@ -3,7 +3,7 @@
 #![cfg(test)]
 
 use checkers::Class;
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use serde_json::{Value, json};
 
 /// An `as_of_ns` later than every event, which marks a read as up to date. The time of an event is
@@ -24,7 +24,7 @@ fn verdict(check: &str, events: &[Value]) -> Verdict {
             "f": f, "value": value});
         line.to_string() + "\n"
     });
-    checkers::internal::check(lines.collect::<String>().as_bytes()).unwrap()
+    checkers::check(lines.collect::<String>().as_bytes()).unwrap()
 }
 
 /// Returns the anomalies found, or else the status of the check.
@@ -235,6 +235,6 @@ fn overdue_retention_in_an_older_history_is_a_liveness_finding() {
         "waited_ms": 20_000});
     let line = json!({"index": 0, "time": 1, "process": "observer", "type": "info", "f": "extra",
         "value": value});
-    let verdict = checkers::internal::check(format!("{line}\n").as_bytes()).unwrap();
+    let verdict = checkers::check(format!("{line}\n").as_bytes()).unwrap();
     assert_eq!(verdict.anomalies["wrong-deletion"].class, Some(Class::Liveness));
 }

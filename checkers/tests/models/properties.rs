@@ -2,7 +2,7 @@
 //! detected.
 
 use checkers::Validity;
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use history::{Event, Function, Kind, MicroOp, Pair, Process, Value};
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -36,7 +36,7 @@ fn shapes() -> impl Strategy<Value = Shape> {
 }
 
 fn judge(events: &[Event]) -> Result<Verdict, TestCaseError> {
-    checkers::internal::check(jsonl(events).as_slice())
+    checkers::check(jsonl(events).as_slice())
         .map_err(|error| TestCaseError::fail(error.to_string()))
 }
 
@@ -142,7 +142,7 @@ proptest! {
     #[test]
     fn truncated_correct_history_is_never_invalid(shape in shapes(), cut in any::<Index>()) {
         let text = jsonl(&events(&shape));
-        let verdict = checkers::internal::check(&text[..cut.index(text.len())]).expect("a truncated history must parse");
+        let verdict = checkers::check(&text[..cut.index(text.len())]).expect("a truncated history must parse");
         prop_assert_ne!(verdict.valid, Validity::False, "{:#?}", verdict);
     }
 

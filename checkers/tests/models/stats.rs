@@ -1,6 +1,6 @@
 //! Tests of a verdict's statistics: counts, latencies, fault windows and consumer lag.
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use checkers::{Availability, FaultWindow, Outcomes};
 use serde_json::{Value as Json, json};
 
@@ -35,7 +35,7 @@ impl Lines {
     }
 
     fn judge(&self) -> Verdict {
-        match checkers::internal::check(self.0.as_bytes()) {
+        match checkers::check(self.0.as_bytes()) {
             Ok(verdict) => verdict,
             Err(error) => panic!("{error}"),
         }

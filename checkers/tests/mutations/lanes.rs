@@ -222,7 +222,7 @@ fn replicate(trace: &mut Trace) {
     let brokers = json!([1, 2, 3]);
     edit(trace, start)["started"]["brokers"] = brokers.clone();
     for promise in trace.all("promise") {
-        for topic in history::internal::COORDINATOR_TOPICS {
+        for topic in history::COORDINATOR_TOPICS {
             let replicas = format!("/topics/{topic}/replicas");
             trace
                 .edit_value(promise)

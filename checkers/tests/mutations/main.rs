@@ -35,7 +35,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::LazyLock;
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use checkers::{GapOrigin, Validity};
 use libtest_mimic::{Arguments, Failed, Trial};
 use rand::SeedableRng as _;
@@ -144,7 +144,7 @@ fn check_prefixes() -> Result<(), Failed> {
         let mut ends: Vec<_> = (1..).zip(text.match_indices('\n').map(|(end, _)| end)).collect();
         ends.shuffle(&mut ChaCha8Rng::seed_from_u64(stream(name, 0)));
         for (lines, end) in ends.into_iter().take(count) {
-            let verdict = checkers::internal::check(&text.as_bytes()[..=end])?;
+            let verdict = checkers::check(&text.as_bytes()[..=end])?;
             let gaps = verdict.gaps.iter().filter(|gap| gap.origin == GapOrigin::Cluster);
             let found = verdict.broken().chain(gaps.map(|gap| gap.checker.as_str()));
             failures.extend(found.map(|it| format!("{it} in the first {lines} lines of {name}")));

@@ -7,7 +7,7 @@ use std::io;
 use std::ops::{Index, RangeBounds};
 use std::sync::{Arc, OnceLock};
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use libtest_mimic::Failed;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
@@ -107,7 +107,7 @@ impl Trace {
     }
 
     pub(crate) fn verdict(&self) -> Result<Verdict, Failed> {
-        Ok(checkers::internal::check(self.text().as_bytes())?)
+        Ok(checkers::check(self.text().as_bytes())?)
     }
 
     pub(crate) const fn len(&self) -> usize {

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use rig::internal::process::exit::Failure;
+use rig::process::exit::Failure;
 
 use super::plan::BenchPlan;
 use super::schedule::steps;
@@ -48,7 +48,7 @@ fn shares_a_case(old: &StoredBench, plan: &BenchPlan) -> bool {
 mod tests {
     use std::fs;
 
-    use rig::internal::process::exit::Exit;
+    use rig::process::exit::Exit;
 
     use super::*;
     use crate::plan::tests::plan;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use history::internal::head_if_longer;
+use history::head_if_longer;
 
 use super::compare::{Change, Comparison, Failures, Finding, Origin};
 use super::conditions::Difference;

@@ -4,8 +4,8 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use report::internal::statistics::{Samples, Shift, Spread, spread, welch_test};
-use rig::internal::process::exit::Exit;
+use report::statistics::{Samples, Shift, Spread, spread, welch_test};
+use rig::process::exit::Exit;
 use serde::Serialize;
 
 use super::conditions::{Difference, differences};

@@ -4,8 +4,8 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use cluster::internal::{cpu_time, pids_in_namespace_of};
 use cluster::{Cluster, Status};
+use cluster::{cpu_time, pids_in_namespace_of};
 use tracing::warn;
 
 /// Substring that identifies JIT compiler threads by name.

@@ -7,7 +7,7 @@ use client::bench::{Beacon, BenchTopic};
 use cluster::probe::{self, View};
 use cluster::{Cluster, NodeName, NodeSpec};
 use history::Key;
-use report::internal::statistics::spread;
+use report::statistics::spread;
 use serde::Serialize;
 use serde_json::json;
 use tokio::time::sleep;

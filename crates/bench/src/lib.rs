@@ -22,6 +22,8 @@
 //! | `change_table` | the text report of a comparison |
 //!
 //! `client::bench` generates the load.
+//!
+//! This crate has no stable API.
 
 mod args;
 mod baseline;
@@ -53,17 +55,13 @@ pub(crate) use metric::Measure;
 pub(crate) use record_size::RecordSize;
 pub(crate) use warm_up::WarmUp;
 
-/// Items that only Highwater's own crates use.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::args::{AgainstArgs, BenchArgs};
-    pub use crate::baseline::baseline;
-    pub use crate::change_table::{changes, regressions};
-    pub use crate::compare::{Comparison, compare};
-    pub use crate::conditions::differences;
-    pub use crate::file::BenchFile;
-    pub use crate::plan::BenchPlan;
-    pub use crate::rounds::{BenchDir, run};
-    pub use crate::stored::StoredBench;
-    pub use crate::table::report;
-}
+pub use args::{AgainstArgs, BenchArgs};
+pub use baseline::baseline;
+pub use change_table::{changes, regressions};
+pub use compare::{Comparison, compare};
+pub use conditions::differences;
+pub use file::BenchFile;
+pub use plan::BenchPlan;
+pub use rounds::{BenchDir, run};
+pub use stored::StoredBench;
+pub use table::report;

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use cluster::internal::pids_in_namespace_of;
+use cluster::pids_in_namespace_of;
 use cluster::{Cluster, NodeName};
 use serde::Serialize;
 use serde_json::json;

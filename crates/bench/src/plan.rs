@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use cluster::probe::TopicSpec;
 use history::Capability;
-use rig::internal::plan::patch::options::{ClusterOptions, Config};
-use rig::internal::plan::{ClusterPlan, fresh_seed};
-use rig::internal::process::exit::Failure;
+use rig::plan::patch::options::{ClusterOptions, Config};
+use rig::plan::{ClusterPlan, fresh_seed};
+use rig::process::exit::Failure;
 use serde::Serialize;
 
 use super::args::BenchArgs;
@@ -200,7 +200,7 @@ fn millis(flag: &str, time: Duration, least_ms: u64) -> Result<u64, Failure> {
 #[cfg(test)]
 pub(super) mod tests {
     use clap::Parser;
-    use rig::internal::process::exit::Exit;
+    use rig::process::exit::Exit;
 
     use super::*;
 

@@ -8,10 +8,10 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use chrono::Utc;
 use cluster::kafka::find_java;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::Prepared;
-use rig::internal::run::store::{RunDir, now_text, write_json};
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::Prepared;
+use rig::run::store::{RunDir, now_text, write_json};
 use tracing::{info, warn};
 
 use super::file::BenchFile;

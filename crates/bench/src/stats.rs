@@ -1,6 +1,6 @@
 //! Ratios of medians.
 
-use report::internal::statistics::Spread;
+use report::statistics::Spread;
 use serde::Serialize;
 
 use super::metric::Better;
@@ -52,7 +52,7 @@ pub(crate) fn ratio(one: &Spread, other: &Spread, better: Better) -> Option<Rati
 
 #[cfg(test)]
 mod tests {
-    use report::internal::statistics::spread;
+    use report::statistics::spread;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rig::internal::process::exit::Failure;
+use rig::process::exit::Failure;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -173,7 +173,7 @@ fn decode(bytes: &[u8]) -> Result<String, String> {
 
 #[cfg(test)]
 mod tests {
-    use rig::internal::process::exit::Exit;
+    use rig::process::exit::Exit;
 
     use super::*;
 

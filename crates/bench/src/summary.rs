@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use report::internal::statistics::{Spread, spread};
+use report::statistics::{Spread, spread};
 use serde::Serialize;
 
 use super::metric::{METRICS, Measure, Metric};

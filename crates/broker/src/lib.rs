@@ -25,10 +25,11 @@
 //! | `control_runtime` | the threads of Raft, the controller and heartbeats |
 //! | `deadlines` | the coordinators' timers |
 //! | `assertions` | whether invariants are asserted |
+//!
+//! This crate has no stable API.
 
 mod assertions;
 mod blocking;
-mod compat;
 mod control_runtime;
 mod deadlines;
 mod metrics;

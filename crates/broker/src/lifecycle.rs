@@ -10,7 +10,7 @@ use kafka_protocol::messages::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerId, BrokerRegistrationRequest,
 };
 use kafka_protocol::protocol::StrBytes;
-use replication::controller::internal::MIN_ISR;
+use replication::controller::MIN_ISR;
 use replication::types::BrokerEpoch;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};

@@ -19,7 +19,7 @@ use tracing::{info, warn};
 use crate::admin::{self, AdminState};
 use crate::blocking;
 use crate::clock;
-use crate::config::{Config, Listener, NodeConfig};
+use crate::config::{Config, Listener};
 use crate::control_runtime::ControlRuntime;
 use crate::controller::{self, ActiveSettings, Controller};
 use crate::fatal::Fatal;
@@ -64,11 +64,7 @@ pub fn run(
 
 #[cfg(feature = "seeded-bugs")]
 fn enable_seeded_bugs(config: &Config) {
-    use replication::seeded::{Bug, internal};
-    let in_file = config.in_file.get("seeded.bugs").into_iter().flat_map(|list| list.split(','));
-    let unreleased = in_file.map(str::trim).filter(|name| Bug::named(name).is_none());
-    let names = unreleased.chain(config.seeded_bugs.iter().map(|bug| -> &str { bug.name() }));
-    for bug in names.filter_map(internal::Bug::named) {
+    for bug in &config.seeded_bugs {
         bug.switch_on();
         warn!(bug = bug.name(), "seeded bug enabled");
     }
@@ -165,7 +161,7 @@ impl Node {
             fatal,
         });
         let services = Arc::new(NodeServices::new(
-            NodeConfig::new(Arc::clone(&config)),
+            Arc::clone(&config),
             quorum,
             controller,
             controllers,
@@ -384,7 +380,6 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::server::services::Services;
 
     #[tokio::test]
     async fn broker_without_a_controller_serves_clients_only_after_the_delay() {
@@ -421,37 +416,5 @@ mod tests {
             await_unfencing(stage).await;
             assert_eq!(started_at.elapsed(), delay);
         }
-    }
-
-    /// Opens a node that neither listens nor connects: it is its own quorum and is not a broker.
-    async fn released_services(dir: &tempfile::TempDir) -> Services {
-        let settings = [
-            ("node.id", "1"),
-            ("process.roles", "controller"),
-            ("controller.quorum.voters", "1@127.0.0.1:0"),
-            ("listeners", "CONTROLLER://127.0.0.1:0"),
-            ("log.dirs", dir.path().to_str().unwrap()),
-            ("transaction.version", "1"),
-            ("broker.rack", "r1"),
-        ];
-        let settings = settings.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let config = Arc::new(Config::from_settings(settings.into()).unwrap());
-        let node = Node::open(config, OpenFiles::raise(10), Fatal::default()).await.unwrap();
-        Services::from_node(&node.services)
-    }
-
-    /// Otherwise a listener would ask a coordinator that `follow_metadata` never elects.
-    #[tokio::test]
-    async fn tasks_of_one_released_services_value_share_its_transaction_coordinator() {
-        let dirs = [(); 2].map(|()| tempfile::tempdir().unwrap());
-        let (one, other) = (released_services(&dirs[0]).await, released_services(&dirs[1]).await);
-        let [first, foreign, second] = [&one, &other, &one].map(Services::to_node);
-        assert!(Arc::ptr_eq(&first.transactions, &second.transactions));
-        assert!(!Arc::ptr_eq(&first.transactions, &foreign.transactions));
-        assert_eq!(first.config.transactions.version, 1);
-        assert_eq!(one.config.racks().rack.as_deref(), Some("r1"));
-        let transactions = Arc::downgrade(&first.transactions);
-        drop((first, second));
-        assert_eq!(transactions.strong_count(), 0, "only the tasks keep it alive");
     }
 }

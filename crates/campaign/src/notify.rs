@@ -10,7 +10,7 @@ use std::time::Duration;
 use reqwest::header::RETRY_AFTER;
 use reqwest::redirect::Policy;
 use reqwest::{Client, StatusCode, Url};
-use rig::internal::process::exit::Failure;
+use rig::process::exit::Failure;
 use serde::Serialize;
 use serde_json::{Value, json};
 use tracing::{error, info};

@@ -1,9 +1,8 @@
 //! Load drivers for benchmarks. They collect metrics instead of a history.
+//!
+//! This crate has no stable API.
 
 pub mod bench;
-mod compat;
-
-pub use compat::*;
 
 /// Returns the version of the linked librdkafka.
 pub fn librdkafka_version() -> String {

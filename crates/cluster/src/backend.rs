@@ -84,7 +84,6 @@ pub trait Backend: Send + Sync {
     fn name(&self) -> &'static str;
 
     /// Returns the nodes on the rig's kernel, on which the provided methods act.
-    #[doc(hidden)]
     fn local_nodes(&self) -> Result<&LocalNodes, BackendError> {
         Err(BackendError::Unsupported {
             backend: self.name(),
@@ -94,12 +93,10 @@ pub trait Backend: Send + Sync {
     }
 
     /// Selects the node's software for its next start, if the backend provides it.
-    #[doc(hidden)]
     fn select_release(&self, _node: NodeName, _is_upgraded: bool) {}
 
     /// Resolves once the environment has failed, or another program has interfered with it, and says
     /// how. The nodes' behavior means nothing from then on. Cancel safe.
-    #[doc(hidden)]
     async fn failure(&self) -> String {
         std::future::pending().await
     }
@@ -130,7 +127,6 @@ pub trait Backend: Send + Sync {
     ) -> Result<Output, BackendError>;
 
     /// Starts or restarts the process of an auxiliary node.
-    #[doc(hidden)]
     async fn start_auxiliary(
         &self,
         node: NodeName,
@@ -141,7 +137,6 @@ pub trait Backend: Send + Sync {
 
     /// Runs another process in an auxiliary node's network, and returns its exit code. Kills it and
     /// returns `None` once `cancel` resolves.
-    #[doc(hidden)]
     async fn run_auxiliary(
         &self,
         node: NodeName,

@@ -16,14 +16,14 @@
 //! | `nodes/` | a node's name, ports, configs and logs, and the [`System`] trait |
 //! | `shared/` | deadlines, the host's processes, record batches and templates |
 //!
-//! A module imports only from those below it, which `tests/tidy/` checks. The public paths do not
-//! depend on these directories.
+//! A module imports only from those below it, which `tests/tidy/` checks.
+//!
+//! This crate has no stable API.
 
 mod auxiliary;
 pub mod backend;
 mod backends;
 mod cluster;
-mod compat;
 pub mod external;
 mod faults;
 mod mechanisms;
@@ -33,97 +33,80 @@ pub mod probe;
 mod shared;
 mod systems;
 
-pub use backend::{Backend, BackendError, Output, Signal, Status};
-pub use backends::{docker, namespaces};
-pub use cluster::{Cluster, KILL_TIMEOUT};
-#[doc(hidden)]
-#[allow(deprecated, reason = "kept for compatibility")]
-pub use compat::{
-    Ailment, ClockFace, KILL_DEADLINE, ProcessorTime, Spoilage, can_have_disks,
-    serve_image_if_told, told_by_log,
+pub use auxiliary::definition::{
+    AuxiliaryPlan, CommandLine, MAX_INSTANCES, NodeDefinition, OneOrMany, Protocol, Ready,
 };
+pub use auxiliary::node::{
+    AuxiliaryNode, AuxiliarySpec, INCOMPLETE_LINE, NODE_PLACEHOLDERS, SCHEMA_REGISTRY,
+    SERVICE_PREFIX,
+};
+pub use auxiliary::order::start_order;
+pub use backend::{Backend, BackendError, Output, Signal, Status};
+pub use backends::docker::{run_launcher_if_requested, run_reaper_if_requested};
+pub use backends::namespaces::isolation::PARENT;
+pub use backends::{docker, namespaces};
+pub use cluster::replace_disk::reformat_controller;
+pub use cluster::shortages::external_kills;
+pub use cluster::{Cluster, KILL_TIMEOUT};
+pub use external::groups::list_groups;
+pub use external::health::{check_health, intolerance, responds};
+pub use external::impairments::{Impairments, IsrRoles};
+pub use external::visibility::missing_acl;
+pub use faults::relay::produce_errors::{ProduceErrors, ProduceFilter};
 pub use faults::storage::corruption::Corruption;
+pub use faults::storage::disk::isolate_mounts;
 pub use faults::storage::disk::{DiskFault, check_disk_support};
 pub use faults::storage::log_dirs::log_dir_configs;
 pub use faults::storage::on_disk::ReplicaLog;
 pub use faults::storage::slow_image::serve_disk_image_if_requested;
 pub use faults::{network, relay};
+pub use mechanisms::file_calls::kind_of as file_kind;
 pub use mechanisms::file_calls::{
     AtCall, AwaitedCalls, CallMet, CallPattern, CallSeen, Crashed, FileCall, FileError, Side,
 };
-#[doc(hidden)]
 pub use mechanisms::trace;
 pub use nodes::config::server_properties;
 pub use nodes::node;
 pub use nodes::node::{Launch, NodeName, NodeSpec, Role};
 pub use nodes::node_logs::log_patterns;
 pub use nodes::node_logs::log_tail::LogTail;
+pub use nodes::node_logs::log_tail::{take_final_shortages, take_shortages};
 pub use nodes::node_logs::shortage::scan_log_for_exhaustion;
 pub use nodes::system::{ClockSource, ReadyCheck, System, SystemError, SystemOptions};
 pub use operations::admin::{
     Operation, add_partitions, elect_preferred_leaders, set_broker_config,
 };
+pub use operations::admin::{elect_preferred_leaders_of, unregister_broker};
 pub use operations::faulty_clients::impostor::pretend_caught_up;
+pub use operations::faulty_clients::stalled_clients::{Stall, StalledClients};
 pub use operations::lifecycle::readiness::NotReady;
 pub use operations::lifecycle::upgrade::Release;
-#[doc(hidden)]
-pub use probe::compat::crate_root::*;
+pub use operations::operator::brokers::Evacuation;
+pub use operations::operator::handle::Operator;
 pub use shared::deadline;
 pub use shared::host::cpu_times::CpuTimes;
 pub use shared::host::packets;
 pub use shared::host::proc_stat::start_ticks;
+pub use shared::host::proc_stat::{cpu_time, pids_in_namespace_of};
 pub use shared::host::programs::is_executable;
 pub use shared::not_done::NotDone;
+pub use shared::text::placeholders::{Part, Syntax};
+pub use shared::text::suggestions::misspelled;
 pub use shared::text::suggestions::{nearest, no_such};
 pub use systems::{highwater, kafka};
 pub use wire::security;
 
-/// Items that only Highwater's own crates use.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::auxiliary::definition::{
-        AuxiliaryPlan, CommandLine, MAX_INSTANCES, NodeDefinition, OneOrMany, Protocol, Ready,
+/// The containers of an existing cluster.
+pub mod compose {
+    pub use crate::backends::docker::project::{
+        BlockedLink, ContainerSite, ParseProperties, Project, ProjectError,
     };
-    pub use crate::auxiliary::node::{
-        AuxiliaryNode, AuxiliarySpec, INCOMPLETE_LINE, NODE_PLACEHOLDERS, SCHEMA_REGISTRY,
-        SERVICE_PREFIX,
-    };
-    pub use crate::auxiliary::order::start_order;
-    pub use crate::backends::docker::{run_launcher_if_requested, run_reaper_if_requested};
-    pub use crate::backends::namespaces::isolation::PARENT;
-    pub use crate::cluster::replace_disk::reformat_controller;
-    pub use crate::cluster::shortages::external_kills;
-    pub use crate::external::groups::list_groups;
-    pub use crate::external::health::{check_health, intolerance, responds};
-    pub use crate::external::impairments::{Impairments, IsrRoles};
-    pub use crate::external::visibility::missing_acl;
-    pub use crate::faults::relay::produce_errors::{ProduceErrors, ProduceFilter};
-    pub use crate::faults::storage::corruption::Damage;
-    pub use crate::faults::storage::disk::isolate_mounts;
-    pub use crate::mechanisms::file_calls::kind_of as file_kind;
-    pub use crate::nodes::node_logs::log_tail::{take_final_shortages, take_shortages};
-    pub use crate::operations::admin::{elect_preferred_leaders_of, unregister_broker};
-    pub use crate::operations::faulty_clients::stalled_clients::{Stall, StalledClients};
-    pub use crate::operations::operator::brokers::Evacuation;
-    pub use crate::operations::operator::handle::Operator;
-    pub use crate::shared::host::proc_stat::{cpu_time, pids_in_namespace_of};
-    pub use crate::shared::text::placeholders::{Part, Syntax};
-    pub use crate::shared::text::suggestions::misspelled;
+}
 
-    /// The containers of an existing cluster.
-    pub mod compose {
-        pub use crate::backends::docker::project::{
-            BlockedLink, ContainerSite, ParseProperties, Project, ProjectError,
-        };
-    }
-
-    /// The pods of an existing cluster.
-    pub mod kubernetes {
-        pub use crate::external::kubernetes::agent::{
-            AGENT_ARGUMENT, LEASE, Order, Report, run_agent,
-        };
-        pub use crate::external::kubernetes::kubectl::{KubectlError, Scope, error_line};
-        pub use crate::external::kubernetes::mapping::{BrokerPod, PodMap};
-        pub use crate::external::kubernetes::objects::{Budget, ContainerState, Pod, Storage};
-    }
+/// The pods of an existing cluster.
+pub mod kubernetes {
+    pub use crate::external::kubernetes::agent::{AGENT_ARGUMENT, LEASE, Order, Report, run_agent};
+    pub use crate::external::kubernetes::kubectl::{KubectlError, Scope, error_line};
+    pub use crate::external::kubernetes::mapping::{BrokerPod, PodMap};
+    pub use crate::external::kubernetes::objects::{Budget, ContainerState, Pod, Storage};
 }

@@ -36,7 +36,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const NEEDS: [Need; 2] = [Need::Root, Need::Docker];
 
 fn main() {
-    cluster::internal::run_launcher_if_requested();
+    cluster::run_launcher_if_requested();
     contract::play_role();
     if std::env::var_os(DOOMED).is_some() {
         runtime().block_on(doomed_driver());

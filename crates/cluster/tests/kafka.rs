@@ -162,7 +162,7 @@ async fn every_replica_reports_its_log_end(cluster: &Cluster) {
 async fn configs_are_applied(cluster: &Cluster) {
     let configured = cluster.settings();
     for node in cluster.nodes() {
-        let effective = probe::effective_settings(node, TIMEOUT).await.expect("settings");
+        let effective = probe::effective_configs(node, TIMEOUT).await.expect("settings");
         assert!(effective.len() > 200, "only {} configs", effective.len());
         for (key, value) in &configured[&node.name] {
             let setting =
@@ -206,7 +206,7 @@ async fn a_broker_and_a_controller(cluster: Cluster) -> Cluster {
     assert!(quorum.observers.contains_key(&NodeName::new(1)), "{quorum:?}");
     let configured = cluster.settings();
     for node in cluster.nodes() {
-        let effective = probe::effective_settings(node, TIMEOUT).await.expect("settings");
+        let effective = probe::effective_configs(node, TIMEOUT).await.expect("settings");
         for (key, value) in &configured[&node.name] {
             assert_eq!(effective[key].value.as_ref(), Some(value), "{key} of {}", node.name);
         }

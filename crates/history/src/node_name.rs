@@ -26,10 +26,8 @@ enum Kind {
 
 impl NodeName {
     /// `app`, which stands for every instance in steps and targets.
-    #[doc(hidden)]
     pub const ALL_INSTANCES: Self = Self(Kind::AllInstances);
     /// The auxiliary node that runs the rig's queries. No fault can name it.
-    #[doc(hidden)]
     pub const QUERY: Self = Self(Kind::Query);
 
     /// Creates the name for a node id. The rig numbers its own nodes from 1.
@@ -38,13 +36,11 @@ impl NodeName {
     }
 
     /// Creates the name of an application's instance. They are numbered from 1.
-    #[doc(hidden)]
     pub const fn instance(number: u32) -> Self {
         Self(Kind::Instance(number))
     }
 
     /// Creates the name of the node that runs the service `name`.
-    #[doc(hidden)]
     pub fn service(name: &str) -> Result<Self, String> {
         let is_legal = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if name.len() > MAX_SERVICE_CHARS
@@ -70,18 +66,15 @@ impl NodeName {
         }
     }
 
-    #[doc(hidden)]
     pub const fn is_auxiliary(self) -> bool {
         !matches!(self.0, Kind::Member(_))
     }
 
-    #[doc(hidden)]
     pub const fn is_instance(self) -> bool {
         matches!(self.0, Kind::Instance(_))
     }
 
     /// Returns the name of the service that the node runs, if it runs one.
-    #[doc(hidden)]
     pub fn service_name(&self) -> Option<&str> {
         let Kind::Service(padded) = &self.0 else { return None };
         Some(str::from_utf8(padded).ok()?.trim_end_matches('\0'))

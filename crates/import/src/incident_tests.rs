@@ -6,7 +6,7 @@ use std::io::{Cursor, Write as _};
 use history::History;
 use history::broker::BrokerChange;
 
-use crate::internal::convert_with_progress;
+use crate::convert_with_progress;
 use crate::{ImportError, Input, Options, Source, convert};
 
 const RECORDS: &[u8] = b"event,topic,partition,offset,value\nack,t,0,0,a\n";

@@ -11,6 +11,8 @@
 //!
 //! These sources hold less information than a recorded run. The importer marks what is missing in
 //! [`history::source`] instead of guessing it, and counts every row that it skips.
+//!
+//! This crate has no stable API.
 #![forbid(unsafe_code)]
 
 pub mod broker;
@@ -36,27 +38,21 @@ mod vocabulary;
 
 use history::Event;
 
+pub use broker::shared::{
+    AppliedEntries, MetadataBatch, MetadataStates, java_phrases, kafka_node_events, log_messages,
+};
+pub use conversion::convert_with_progress;
 pub use conversion::{Conversion, convert};
 pub use detect::is_native;
 pub use error::{ImportError, ParseError};
+pub use ids::json_ids;
 pub use jepsen::write::to_jepsen;
 pub use node_logs::{LogLine, lines_about};
+pub use options::LogKind;
 pub use options::{AssumedConfig, EventAlias, FieldRule, Format, NodeRule, OffsetRange, Options};
 pub use source::{Input, Source};
 pub use text::decode;
 pub use times::time as time_of;
-
-/// Items for Highwater's own crates, which may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::broker::shared::{
-        AppliedEntries, MetadataBatch, MetadataStates, java_phrases, kafka_node_events,
-        log_messages,
-    };
-    pub use crate::conversion::convert_with_progress;
-    pub use crate::ids::json_ids;
-    pub use crate::options::LogKind;
-}
 
 /// The result of [`import`].
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -32,7 +32,6 @@ pub enum LogKind {
 
 /// Options for [`convert`](crate::convert). `docs/import.md` describes the corresponding flags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Options {
     /// The format of files whose format is not detected.
     pub format: Option<Format>,
@@ -53,7 +52,6 @@ pub struct Options {
     /// The nodes that wrote log lines which do not name one.
     pub nodes: Vec<NodeRule>,
     /// The author of all text files, instead of the detected one.
-    #[doc(hidden)]
     pub log_kind: Option<LogKind>,
 }
 

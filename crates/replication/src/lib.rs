@@ -1,7 +1,7 @@
 //! The replication rules R1 to R36 as pure functions and state.
+//!
+//! This crate has no stable API.
 #![forbid(unsafe_code)]
-
-mod compat;
 
 // With `seeded-bugs`, the modules come from a patched copy that build.rs generates. Unlike
 // `broker`, this crate avoids `cfg_if!`, because cargo-mutants does not look inside macros.
@@ -20,6 +20,3 @@ pub mod partition;
 pub mod seeded;
 #[cfg(not(feature = "seeded-bugs"))]
 pub mod types;
-
-#[doc(hidden)]
-pub use crate::compat::root::*;

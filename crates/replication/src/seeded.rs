@@ -3,12 +3,10 @@
 //! The bugs themselves are defined in `crates/seeded-bugs` and exist only in builds with the
 //! `seeded-bugs` feature.
 
-mod compat;
-#[doc(hidden)]
-pub mod internal;
+mod bug;
 #[cfg(feature = "seeded-bugs")]
 mod switch;
 
-pub use compat::Bug;
+pub use bug::Bug;
 #[cfg(feature = "seeded-bugs")]
 pub use switch::OnHere;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use history::History;
-use history::internal::application::{ApplicationValue, Location, SendResult};
+use history::application::{ApplicationValue, Location, SendResult};
 use history::source::printable;
 
 use crate::timeline_event::OffsetEvent;

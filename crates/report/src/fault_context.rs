@@ -2,7 +2,7 @@
 
 use checkers::FaultWindow;
 use history::History;
-use nemesis::internal::{canonical_step, display_name};
+use nemesis::{canonical_step, display_name};
 
 /// Longest time between a fault and an event that is reported with it.
 const NEAR_NS: u64 = 10_000_000_000;
@@ -78,7 +78,7 @@ mod tests {
 {"index":1,"time":9,"process":"nemesis","type":"info","f":"stop","value":{"id":1,"phase":"done","outcome":"installed"}}
 "#;
         let history = History::read(text.as_bytes()).unwrap();
-        let windows = checkers::internal::judge(&history).stats.fault_windows;
+        let windows = checkers::judge(&history).stats.fault_windows;
         assert_eq!([windows[0].start_ns, from_requests(&history, &windows)[0].start_ns], [9, 6]);
     }
 

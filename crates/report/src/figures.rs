@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::transaction_log::is_transaction;
+use checkers::Verdict;
+use checkers::diagnosis::transaction_log::is_transaction;
 use checkers::{Availability, cluster_gaps, partition_gaps};
 use history::{Change, History, NameId, Outcome, Probe};
 use serde::{Deserialize, Serialize};
@@ -277,7 +277,7 @@ mod tests {
             let _ = writeln!(text, "{{\"index\":{index},{line}}}");
         }
         let history = History::read(text.as_bytes()).unwrap();
-        figures(&history, &checkers::internal::judge(&history), warm_up_ms)
+        figures(&history, &checkers::judge(&history), warm_up_ms)
     }
 
     #[test]

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::str::FromStr;
 
-use checkers::internal::diagnosis::history_lines::source_of;
-use checkers::internal::diagnosis::transaction_log::is_transaction;
-use checkers::internal::diagnosis::{epoch_in, node_list, probes_of};
-use history::internal::PartitionName;
-use history::internal::fault::{Fault, FaultEvent, FaultPhase, FaultValue};
+use checkers::diagnosis::history_lines::source_of;
+use checkers::diagnosis::transaction_log::is_transaction;
+use checkers::diagnosis::{epoch_in, node_list, probes_of};
+use history::PartitionName;
+use history::fault::{Fault, FaultEvent, FaultPhase, FaultValue};
 use history::source::Origin;
 use history::{History, Key, KeyLog, Note, OpId, Outcome, Probe, Sent};
 

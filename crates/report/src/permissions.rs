@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::counted;
-use checkers::internal::diagnosis::history_lines::cited_by_line;
+use checkers::counted;
+use checkers::diagnosis::history_lines::cited_by_line;
 use checkers::{Anomaly, Example, UsedPermission, Validity};
 
 use crate::plain_text::sanitized;

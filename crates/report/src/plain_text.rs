@@ -2,7 +2,7 @@
 
 use textwrap::{Options, WordSplitter, fill};
 
-pub use rig::internal::process::quoting::{sanitized, shell_path};
+pub use rig::process::quoting::{sanitized, shell_path};
 
 /// Default terminal width in columns.
 const WIDTH: usize = 80;

@@ -10,13 +10,13 @@ mod tests;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::{HOST_CHECKERS, RIG, Verdict, counted};
+use checkers::diagnosis::anomaly_order::rank;
 use checkers::{Anomaly, CheckerReport, Class, Example, Validity};
-use history::internal::OMITTED_PREFIX;
+use checkers::{HOST_CHECKERS, RIG, Verdict, counted};
+use history::OMITTED_PREFIX;
 use nemesis::FaultKind;
-use rig::internal::plan::text::drawn_text;
-use rig::internal::run::store::{RunDir, TestFile, near};
+use rig::plan::text::drawn_text;
+use rig::run::store::{RunDir, TestFile, near};
 
 use self::brief::brief_report;
 use self::invalid::invalid_summary;

@@ -5,13 +5,13 @@
 
 use std::path::Path;
 
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::causes::{Cause, Weakness};
-use checkers::internal::diagnosis::{Basis, Diagnosis, diagnose};
+use checkers::Verdict;
+use checkers::diagnosis::causes::{Cause, Weakness};
+use checkers::diagnosis::{Basis, Diagnosis, diagnose};
 use history::History;
-use rig::internal::plan::Plan;
-use rig::internal::plan::config_file::Applied;
-use rig::internal::run::store::RunDir;
+use rig::plan::Plan;
+use rig::plan::config_file::Applied;
+use rig::run::store::RunDir;
 
 fn weakness_of(config: &Applied) -> Option<Weakness> {
     match (config.name.as_str(), config.value.as_str()) {

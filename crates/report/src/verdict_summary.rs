@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::{DECISIONS_COMPLETE, Verdict, counted};
 use checkers::{
     ANOMALIES, ApplicationLedger, CheckStatus, Durability, TransactionLedger, Validity, Visibility,
 };
-use history::internal::OMITTED_PREFIX;
+use checkers::{DECISIONS_COMPLETE, Verdict, counted};
+use history::OMITTED_PREFIX;
 
 use crate::permissions::permission_rows;
 use crate::plain_text::sanitized;

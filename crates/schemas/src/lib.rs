@@ -1,5 +1,7 @@
 //! Converts between JSON and the Confluent wire format, and implements both sides of the schema
 //! registry API that serializers use.
+//!
+//! This crate has no stable API.
 #![forbid(unsafe_code)]
 
 mod avro;
@@ -16,10 +18,6 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-/// Items that only Highwater's own crates use.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::client::RegistryClient;
-    pub use crate::schema::{Schema, schema_id};
-    pub use crate::server::serve_registry;
-}
+pub use client::RegistryClient;
+pub use schema::{Schema, schema_id};
+pub use server::serve_registry;

@@ -4,7 +4,7 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use crate::internal::{RegistryClient, Schema, schema_id, serve_registry};
+use crate::{RegistryClient, Schema, schema_id, serve_registry};
 
 const ORDER: &str = r#"{"type": "record", "name": "Order", "namespace": "shop", "fields": [
     {"name": "id", "type": "int"},

@@ -42,9 +42,6 @@ pub struct Definition {
     pub flags: Option<String>,
     /// The reason why the bug has no externally visible effect, if it has none.
     pub unobservable: Option<String>,
-    /// True if the bug is not a variant of the released `replication::seeded::Bug`.
-    #[serde(default)]
-    pub(crate) internal: bool,
     variant: Option<String>,
     pub(crate) test: Option<UnitTest>,
     #[serde(rename = "edit")]
@@ -52,7 +49,7 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// Returns the bug's variant of `replication::seeded::internal::Bug`: by default, its name in camel case.
+    /// Returns the bug's variant of `replication::seeded::Bug`: by default, its name in camel case.
     pub(crate) fn variant(&self) -> String {
         let capitalize = |word: &str| {
             let (first, rest) = word.split_at_checked(1).unwrap_or(("", word));

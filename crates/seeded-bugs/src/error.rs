@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 /// A failure to load the catalog or to apply it to the sources.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum Error {
     /// A catalog file is malformed.
     #[error("bugs/{0}.toml: {1}")]

@@ -11,13 +11,8 @@ use crate::patch::{Sources, patch};
 pub fn write_bug_list(out_dir: &Path) -> Result<(), Error> {
     let entry =
         |bug: &Definition| format!("{} {:?} {:?}", bug.variant(), bug.name, bug.description);
-    let bugs = catalog()?;
-    for (file, has_internal) in [("bugs.rs", true), ("released_bugs.rs", false)] {
-        let entries: Vec<_> =
-            bugs.iter().filter(|bug| has_internal || !bug.internal).map(entry).collect();
-        write(&out_dir.join(file), &format!("bugs! {{\n{}\n}}\n", entries.join("\n")))?;
-    }
-    Ok(())
+    let entries: Vec<_> = catalog()?.iter().map(entry).collect();
+    write(&out_dir.join("bugs.rs"), &format!("bugs! {{\n{}\n}}\n", entries.join("\n")))
 }
 
 /// Copies `source_dir`, the sources of `crate_name`, to `src` in `out_dir` with all edits applied.

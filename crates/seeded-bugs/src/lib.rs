@@ -3,6 +3,8 @@
 //! The bugs are data in `bugs/*.toml`. With the `seeded-bugs` feature, the build scripts of
 //! `broker` and `replication` apply every bug's edits to a copy of their sources. Each edit is
 //! guarded by a run-time switch, so one binary serves all bugs. CONTRIBUTING.md has the format.
+//!
+//! This crate has no stable API.
 #![forbid(unsafe_code)]
 
 mod catalog;

@@ -70,14 +70,14 @@ fn edit_template(bug: &Definition, action: &Action) -> String {
         Action::Insert { insert, .. } => format!(" if $on {{ {insert} }} "),
         Action::Declare { declare, .. } => format!(" {declare} "),
     };
-    template.replace("$on", &format!("crate::seeded::internal::Bug::{}.is_on()", bug.variant()))
+    template.replace("$on", &format!("crate::seeded::Bug::{}.is_on()", bug.variant()))
 }
 
 /// Returns a test that runs the test `function` with `bug` on and expects it to fail.
 fn test_template(bug: &Definition, function: &str) -> String {
     format!(
         " #[test] #[should_panic] fn detects_{}() {{ \
-         let _on = crate::seeded::internal::Bug::{}.on_here(); {function}(); }}",
+         let _on = crate::seeded::Bug::{}.on_here(); {function}(); }}",
         bug.name.replace('-', "_"),
         bug.variant(),
     )
@@ -118,8 +118,7 @@ mod tests {
         };
         let bugs: Vec<Definition> = ('a'..).zip(edits).map(bug).collect();
         let patched = patch(&Sources::from([("x.rs".into(), source.into())]), "", &bugs)?;
-        let short =
-            patched["x.rs"].replace("crate::seeded::internal::Bug::", "").replace(".is_on()", "");
+        let short = patched["x.rs"].replace("crate::seeded::Bug::", "").replace(".is_on()", "");
         Ok(short.split_whitespace().collect::<Vec<_>>().join(" "))
     }
 

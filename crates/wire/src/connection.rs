@@ -79,7 +79,6 @@ impl Connection {
     }
 
     /// Like [`Self::open`], but also returns the step that failed.
-    #[doc(hidden)]
     pub fn open_in_stages(address: &str) -> BoxFuture<'_, Result<Self, OpenError>> {
         Box::pin(Self::handshake(address, None, security::current()))
     }
@@ -162,7 +161,6 @@ impl Connection {
     }
 
     /// Returns the versions of an API that the broker supports.
-    #[doc(hidden)]
     pub fn supported_versions(&self, api_key: i16) -> Option<Versions> {
         let api = self.supported.api_keys.iter().find(|api| api.api_key == api_key)?;
         Some(api.min_version..=api.max_version)
@@ -252,13 +250,11 @@ impl Connection {
     }
 
     /// Announces a request of `bytes` and never sends it. The connection is unusable afterwards.
-    #[doc(hidden)]
     pub async fn send_length_prefix(&mut self, bytes: u32) -> Result<(), WireError> {
         self.write(&bytes.to_be_bytes()).await
     }
 
     /// Sends `request` `count` times. The connection is unusable afterwards.
-    #[doc(hidden)]
     pub async fn send_without_reading(
         &mut self,
         versions: Versions,
@@ -273,7 +269,6 @@ impl Connection {
     }
 
     /// Waits for the first byte of a response to [`Self::send_without_reading`].
-    #[doc(hidden)]
     pub async fn await_response_start(&mut self) -> Result<(), WireError> {
         let byte = self.stream.read_u8().await;
         byte.map(drop).map_err(|error| WireError::disconnected(self.address(), &error))

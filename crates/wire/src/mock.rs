@@ -98,7 +98,6 @@ impl MockBroker {
     }
 
     /// Advertises only these pairs of API key and highest version to later connections.
-    #[doc(hidden)]
     #[must_use]
     pub fn advertising(self, apis: &[(i16, i16)]) -> Self {
         let apis = (apis.iter())

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::probe::{Placement, cluster_view};
 use cluster::{Cluster, add_partitions};
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use history::{Effect, Key};
 use rand::seq::IteratorRandom as _;
 use serde_json::{Value, json};

@@ -11,7 +11,7 @@ use cluster::{
     FileError, NodeName, Side, Status,
 };
 use futures_util::future::join_all;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 use rand::seq::SliceRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;

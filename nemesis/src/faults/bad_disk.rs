@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::{Cluster, DiskFault, NodeName};
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use serde_json::json;
 
 use crate::args::{BuildResult, FaultArgs, Resolved};

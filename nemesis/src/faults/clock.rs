@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeName};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use rand::RngExt as _;
 use serde_json::{Value, json};
 use tokio::time::sleep;

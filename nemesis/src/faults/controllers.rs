@@ -3,9 +3,9 @@
 use anyhow::Result;
 use async_trait::async_trait;
 use cluster::NodeName;
-use cluster::internal::Operator;
+use cluster::Operator;
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use serde_json::{Value, json};
 
 use super::procedure::Procedure;

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cluster::internal::Damage;
 use cluster::{Cluster, Corruption, NodeName};
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::json;
 
@@ -28,13 +27,8 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     steps: &[StepForm {
         pattern: "corrupt KEY on NODES by HOW",
         read: |args| {
-            let damage = match args.word(0) {
-                "empty-segment" => Damage::EmptySegment,
-                "remove-directory" => Damage::MissingDirectory,
-                "zero-sector" => Damage::ZeroedSector,
-                how => Damage::Corruption(corruption(how)?),
-            };
-            Ok(shared(CorruptArgs { key: args.required_key()?, damage }))
+            let corruption = corruption(args.word(0))?;
+            Ok(shared(CorruptArgs { key: args.required_key()?, corruption }))
         },
     }],
     by_schedule: None,
@@ -44,7 +38,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
 #[derive(Debug)]
 pub(crate) struct CorruptArgs {
     pub(crate) key: Key,
-    pub(crate) damage: Damage,
+    pub(crate) corruption: Corruption,
 }
 
 impl FaultArgs for CorruptArgs {
@@ -52,7 +46,7 @@ impl FaultArgs for CorruptArgs {
         Ok(Box::new(Corrupt {
             nodes: resolved.nodes(),
             key: self.key.clone(),
-            damage: self.damage,
+            corruption: self.corruption,
         }))
     }
 
@@ -66,6 +60,9 @@ fn corruption(how: &str) -> Result<Corruption, String> {
     let invalid = || format!("`{how}` takes a number, got `{number}`");
     match (how, number) {
         ("flip-bit", "") => Ok(Corruption::FlipBit),
+        ("empty-segment", "") => Ok(Corruption::EmptySegment),
+        ("remove-directory", "") => Ok(Corruption::MissingDirectory),
+        ("zero-sector", "") => Ok(Corruption::ZeroedSector),
         ("empty-epochs", "") => Ok(Corruption::EmptyEpochs),
         ("truncate", _) => number.parse().map(Corruption::CutTail).map_err(|_| invalid()),
         ("stale-epochs", _) => number.parse().map(Corruption::StaleEpochs).map_err(|_| invalid()),
@@ -78,25 +75,25 @@ fn corruption(how: &str) -> Result<Corruption, String> {
 struct Corrupt {
     nodes: BTreeSet<NodeName>,
     key: Key,
-    damage: Damage,
+    corruption: Corruption,
 }
 
 #[async_trait]
 impl Fault for Corrupt {
     fn targets(&self) -> FaultTargets {
-        let removes_log = (self.damage == Damage::MissingDirectory).then_some(true);
+        let removes_log = (self.corruption == Corruption::MissingDirectory).then_some(true);
         FaultTargets {
             key: Some(self.key.to_string()),
             removes_log,
             ..FaultTargets::of_nodes(&self.nodes)
         }
-        .with_detail("what", self.damage.to_string())
+        .with_detail("what", format!("{:?}", self.corruption))
     }
 
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         for node in &self.nodes {
-            results.add(node, self.damage.apply(cluster, *node, &self.key).await);
+            results.add(node, cluster.corrupt_replica(*node, &self.key, self.corruption).await);
         }
         Outcome::of_injection(results, false)
     }

@@ -3,9 +3,9 @@
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
 use cluster::NodeName;
-use cluster::internal::{Evacuation, Operator};
+use cluster::{Evacuation, Operator};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use serde_json::{Value, json};
 
 use super::procedure::Procedure;

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::deadline::hard_limit;
-use cluster::kafka::internal::{Failpoint, FailpointAction};
+use cluster::kafka::{Failpoint, FailpointAction};
 use cluster::{BackendError, Cluster, KILL_TIMEOUT, NodeName, Signal};
 use history::Effect;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 use serde_json::{Value, json};
 
 use super::restart_nodes::start_if_down;

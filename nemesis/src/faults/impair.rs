@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::network::{Cut, Endpoint, Impairment, RepairedLink};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use rand::RngExt as _;
 use serde_json::json;
 

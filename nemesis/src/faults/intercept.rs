@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::relay::{ClientAction, ErrorCode, Message, ProxyRule, Side};
 use history::Effect;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 use rand::RngExt as _;
 use serde_json::json;
 

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use cluster::relay::{ClientAction, ClientApi, ClientRule, ErrorCode, ProxyRule, Side};
 use cluster::{Cluster, NodeName};
 use history::Effect;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use serde_json::{Value, json};

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::deadline::hard_limit;
 use cluster::{Cluster, NodeName, Signal};
 use history::Effect;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 use serde_json::json;
 
 use super::restart_nodes::restart_nodes;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName};
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use history::{Effect, Key};
 use rand::RngExt as _;
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName};
 use history::Effect;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 
 use super::kill::Kill;
 use crate::args::{BuildResult, FaultArgs, Resolved, shared};

@@ -40,6 +40,3 @@ pub(crate) mod stall_clients;
 pub(crate) mod stop;
 pub(crate) mod topics;
 pub(crate) mod upgrade;
-
-// Re-exported so that the former import paths of these types keep working.
-pub use crate::outcome::{Outcome, Status};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use cluster::NodeName;
-use cluster::internal::Operator;
-use history::internal::fault::FaultTargets;
+use cluster::Operator;
+use history::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::Cluster;
 use cluster::network::{Cut, LinkReport, Plane};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use serde_json::json;
 
 use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared};

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::{BackendError, Cluster, NodeName, Status};
 use futures_util::future::join_all;
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use serde_json::json;
 
 use crate::args::{BuildResult, FaultArgs, Resolved, Targets, shared};

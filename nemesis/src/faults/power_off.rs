@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use cluster::{AwaitedCalls, CallMet, CallPattern, Cluster, FileCall, NodeName, Side};
 use futures_util::future::join_all;
 use history::Effect;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::{Value, json};

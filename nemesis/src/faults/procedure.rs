@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use async_trait::async_trait;
-use cluster::internal::Operator;
+use cluster::Operator;
 use cluster::{Cluster, NodeName};
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use serde_json::Value;
 
 use crate::args::Resolved;

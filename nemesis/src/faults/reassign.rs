@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::probe::PartitionView;
 use cluster::{Cluster, NodeName, Operation};
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use history::{Effect, Key};
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};

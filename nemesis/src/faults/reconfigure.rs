@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName, set_broker_config};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use rand::seq::IndexedRandom as _;
 use serde_json::json;
 

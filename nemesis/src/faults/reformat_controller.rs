@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cluster::internal::reformat_controller;
+use cluster::reformat_controller;
 use cluster::{Cluster, NodeName};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 
 use super::restart_nodes::restart_nodes;
 use crate::args::{BuildResult, FaultArgs, Resolved, shared};

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::kafka::internal::RemoteRule;
+use cluster::kafka::RemoteRule;
 use cluster::{Cluster, NodeName};
 use history::Effect;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 use serde_json::json;
 
 use super::failpoint::delay;

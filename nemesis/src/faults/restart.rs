@@ -11,7 +11,7 @@ use cluster::deadline::Deadline;
 use cluster::probe::View;
 use cluster::{Cluster, NodeName, Release, Signal};
 use history::Effect;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 use history::wait::Expectation;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;

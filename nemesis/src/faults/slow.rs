@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cluster::{BackendError, Cluster, NodeName};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use serde_json::json;
 
 use crate::args::{BuildResult, FaultArgs, Resolved, shared};

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use cluster::{Cluster, NodeName, pretend_caught_up};
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;

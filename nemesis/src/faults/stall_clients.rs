@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::internal::{Stall, StalledClients};
 use cluster::{Cluster, NodeName};
-use history::internal::fault::FaultTargets;
+use cluster::{Stall, StalledClients};
+use history::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::json;
 

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use cluster::probe::{TopicSpec, View, cluster_view, create_topics, delete_topic};
 use cluster::{Cluster, NodeName};
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 use history::{Effect, Key};
 use serde_json::{Value, json};
 use tokio::time::sleep;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use cluster::{Cluster, Release};
 use history::Effect;
-use history::internal::fault::FaultTargets;
+use history::fault::FaultTargets;
 
 use super::restart::RestartArgs;
 use crate::args::{BuildResult, FaultArgs, Resolved, shared};

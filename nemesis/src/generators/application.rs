@@ -20,7 +20,7 @@ use std::time::Duration;
 use cluster::NodeName;
 use cluster::relay::{ClientAction, ClientApi, ErrorCode, Message, Side};
 use history::Key;
-use history::internal::risky_state::RiskyState;
+use history::risky_state::RiskyState;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;

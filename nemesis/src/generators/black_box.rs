@@ -22,11 +22,11 @@
 use std::time::Duration;
 
 use cluster::NodeName;
-use cluster::internal::Protocol;
+use cluster::Protocol;
 use cluster::network::Plane;
 use cluster::relay::{ClientAction, ErrorCode, Message, Side};
 use history::Key;
-use history::internal::risky_state::RiskyState;
+use history::risky_state::RiskyState;
 use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 

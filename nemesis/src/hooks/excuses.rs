@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use cluster::Impairments;
 use cluster::NodeName;
-use cluster::internal::Impairments;
 
 /// Time after a heal in which the fault's effects may still appear, such as a failed probe.
 const AFTEREFFECT_TIME: Duration = Duration::from_secs(10);

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
+use cluster::compose::Project;
 use cluster::deadline::Deadline;
-use cluster::internal::compose::Project;
 use cluster::{NodeName, Role, start_ticks};
 use history::Effect;
-use history::internal::fault::Evidence;
+use history::fault::Evidence;
 use serde_json::{Value, json};
 use thiserror::Error;
 use tokio::time::sleep;
@@ -35,7 +35,6 @@ const ARRIVAL_TIMEOUTS: u32 = 2;
 
 /// The reason why a hook did not inject or heal its fault. Contains no secrets.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum HookError {
     #[error("the hooks file has no [faults.{0}]")]
     Missing(FaultKind),
@@ -90,12 +89,10 @@ impl Hooks {
         Self::with(Injector::File { file, dir: path.parent().unwrap_or(path).to_owned() }, journal)
     }
 
-    #[doc(hidden)]
     pub fn for_pods(faults: PodFaults, journal: Journal) -> Self {
         Self::with(Injector::Pods(faults), journal)
     }
 
-    #[doc(hidden)]
     pub fn for_project(project: Arc<Project>, journal: Journal) -> Self {
         Self::with(Injector::Project(ProjectFaults::new(project)), journal)
     }
@@ -140,7 +137,6 @@ impl Hooks {
         Self { shows_output, ..self }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn with_limits(self, limits: Limits) -> Self {
         Self { limits, ..self }

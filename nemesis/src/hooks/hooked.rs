@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cluster::internal::responds;
 use cluster::network::{Cut, Endpoint};
+use cluster::responds;
 use cluster::{Cluster, NodeName, NodeSpec};
 use futures_util::future::join_all;
-use history::internal::fault::{Evidence, FaultTargets};
+use history::fault::{Evidence, FaultTargets};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 use thiserror::Error;

@@ -35,7 +35,6 @@ pub(super) struct Node {
 
 /// The reason why a placeholder has no value.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum UnresolvedPlaceholder {
     #[error("the environment variable {0} is not set, or is empty")]
     Environment(String),

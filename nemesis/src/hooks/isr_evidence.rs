@@ -11,8 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use cluster::IsrRoles;
 use cluster::NodeName;
-use cluster::internal::IsrRoles;
 
 /// A sample consists of several responses, between which the metadata may change.
 const CONFIRMATION_TIME: Duration = Duration::from_secs(1);

@@ -8,8 +8,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use cluster::internal::compose::ContainerSite;
-use cluster::internal::kubernetes::Scope;
+use cluster::compose::ContainerSite;
+use cluster::kubernetes::Scope;
 use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, Flock, FlockArg, fallocate};
 use serde::{Deserialize, Serialize};
@@ -92,7 +92,6 @@ impl Pending {
 
 /// An error from opening a journal.
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum JournalError {
     #[error("the run is still in progress; interrupt it, and it heals its own faults")]
     Locked,
@@ -129,13 +128,11 @@ impl Journal {
         )
     }
 
-    #[doc(hidden)]
     pub fn create_for_pods(run_dir: &Path, scope: &Scope) -> Result<Self, JournalError> {
         let (hooks, pods) = (PathBuf::new(), Some(scope.clone()));
         Self::begin(run_dir, Entry::Begin { format: FORMAT, hooks, pods, project: None })
     }
 
-    #[doc(hidden)]
     pub fn create_for_project(run_dir: &Path, name: &str) -> Result<Self, JournalError> {
         let (hooks, project) = (PathBuf::new(), Some(name.to_owned()));
         Self::begin(run_dir, Entry::Begin { format: PROJECT_FORMAT, hooks, pods: None, project })
@@ -190,12 +187,10 @@ impl Journal {
         &self.hooks
     }
 
-    #[doc(hidden)]
     pub const fn pods(&self) -> Option<&Scope> {
         self.pods.as_ref()
     }
 
-    #[doc(hidden)]
     pub fn project(&self) -> Option<&str> {
         self.project.as_deref()
     }

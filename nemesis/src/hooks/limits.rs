@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cluster::NodeSpec;
+use cluster::check_health;
 use cluster::deadline::Deadline;
-use cluster::internal::check_health;
 use tokio::time::sleep;
 
 /// Time for a brief ISR change to pass. Short, because an interrupt does not cancel an injection.

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use cluster::internal::compose::{BlockedLink, Project};
-use history::internal::fault::Evidence;
+use cluster::compose::{BlockedLink, Project};
+use history::fault::Evidence;
 use serde_json::{Value, json};
 
 use super::injection::Injection;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::internal::{Part, Syntax};
+use cluster::{Part, Syntax};
 use serde::Deserialize;
 
 /// A valid template. It does not implement `Debug`, because its text may contain secrets.

@@ -8,7 +8,7 @@ use std::future::pending;
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use cluster::internal::Impairments;
+use cluster::Impairments;
 use cluster::{NodeName, NodeSpec};
 use futures_util::future::join_all;
 use history::Effect;

@@ -16,7 +16,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use history::internal::risky_state::RiskyState;
+use history::risky_state::RiskyState;
 
 use crate::catalog::FaultKind;
 use crate::program::step::{Action, Step};

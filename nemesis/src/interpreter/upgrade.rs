@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use history::internal::fault::FaultEvent;
+use history::fault::FaultEvent;
 use tokio::time::sleep;
 use tracing::warn;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use cluster::internal::kubernetes::{
+use cluster::kubernetes::{
     AGENT_ARGUMENT, ContainerState, LEASE, Order, Pod, Report, Scope, error_line,
 };
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! Adds an ephemeral container with Highwater's image to a pod.
 
-use cluster::internal::kubernetes::{KubectlError, Pod, Scope};
+use cluster::kubernetes::{KubectlError, Pod, Scope};
 use serde_json::{Value, json};
 
 /// Returns an ephemeral container that runs Highwater with one argument.

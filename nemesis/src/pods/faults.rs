@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cluster::NodeName;
 use cluster::deadline::Deadline;
-use cluster::internal::kubernetes::{BrokerPod, Budget, KubectlError, Order, Pod, PodMap, Scope};
+use cluster::kubernetes::{BrokerPod, Budget, KubectlError, Order, Pod, PodMap, Scope};
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use tracing::info;

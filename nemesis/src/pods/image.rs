@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use cluster::internal::kubernetes::{ContainerState, Pod, Scope};
+use cluster::kubernetes::{ContainerState, Pod, Scope};
 
 use super::ephemeral::{add_container, container_manifest};
 use super::wait::await_pod;

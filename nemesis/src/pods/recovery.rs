@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use cluster::internal::kubernetes::{Pod, Scope};
+use cluster::kubernetes::{Pod, Scope};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tracing::warn;

@@ -1,6 +1,6 @@
 //! Decides whether a fault would destroy data, reach beyond its pod, or exceed a disruption budget.
 
-use cluster::internal::kubernetes::{BrokerPod, Budget, Pod, Storage};
+use cluster::kubernetes::{BrokerPod, Budget, Pod, Storage};
 
 use crate::catalog::FaultKind;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use cluster::internal::kubernetes::{Pod, Scope};
+use cluster::kubernetes::{Pod, Scope};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 

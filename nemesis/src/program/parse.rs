@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, no_such};
 use history::NodeEvent;
-use history::internal::risky_state::RiskyState;
+use history::risky_state::RiskyState;
 use serde::Deserialize as _;
 
 use super::condition::{condition, duration_of, expectable_condition, offset_of};

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, Release};
-use history::internal::fault::StepKind;
-use history::internal::risky_state::RiskyState;
+use history::fault::StepKind;
+use history::risky_state::RiskyState;
 use history::{Key, NodeEvent};
 
 use super::condition::Condition;
@@ -494,7 +494,7 @@ pub enum TransactionStep {
 
 #[cfg(test)]
 mod tests {
-    use history::internal::fault::FaultEvent;
+    use history::fault::FaultEvent;
     use serde_json::json;
 
     use super::*;

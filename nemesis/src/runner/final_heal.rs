@@ -1,7 +1,7 @@
 //! Heals every fault and restarts every node, at the end of an episode or a run.
 
 use cluster::NodeName;
-use history::internal::fault::FaultEvent;
+use history::fault::FaultEvent;
 use tracing::warn;
 
 use super::NemesisRunner;
@@ -57,7 +57,6 @@ impl NemesisRunner {
 
     /// Repeats the parts of [`Self::heal_all`] that do not depend on the system under test: unblocking
     /// the links, and starting the nodes' processes. A problem that it returns is therefore the rig's.
-    #[doc(hidden)]
     pub async fn restore(&self) -> Vec<String> {
         let mut problems = self.restore_links().await;
         for node in self.cluster.nodes() {

@@ -2,15 +2,15 @@
 
 use std::path::Path;
 
-use bench::internal::{
+use bench::{
     BenchDir, BenchFile, BenchPlan, Comparison, StoredBench, baseline, changes, compare,
     differences, regressions, report, run,
 };
-use rig::internal::process::console::{Console, print};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::can_store_in;
-use rig::internal::run::{Prepared, prepare};
+use rig::process::console::{Console, print};
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::store::can_store_in;
+use rig::run::{Prepared, prepare};
 use serde::Serialize;
 use tracing::{info, warn};
 

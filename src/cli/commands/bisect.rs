@@ -2,13 +2,14 @@
 
 use std::process::ExitCode;
 
-use campaign::internal::bisect::{Conclusion, Options, Subject, bisect as search};
-use rig::internal::plan::system::SystemChoice;
-use rig::internal::process::console::Console;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::{RunDir, can_store_in};
-use rig::internal::systems::SystemFlag;
+use campaign::Conclusion;
+use campaign::bisect::{Options, Subject, bisect as search};
+use rig::plan::system::SystemChoice;
+use rig::process::console::Console;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::store::{RunDir, can_store_in};
+use rig::systems::SystemFlag;
 use tracing::info;
 
 use super::runtime;

@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use broker::config::{Config, ConfigError};
 use nix::sys::prctl::set_thp_disable;
-use rig::internal::process::exit::{Exit, Failure};
+use rig::process::exit::{Exit, Failure};
 use tokio::signal::unix::{SignalKind, signal};
 use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::layer::SubscriberExt as _;

@@ -3,20 +3,21 @@
 use std::fs;
 use std::path::Path;
 
-use campaign::internal::known::defect_of;
-use campaign::internal::replay::{Attempts, Tally, Target, headline};
-use campaign::internal::write_file;
-use report::internal::bundle::Bundle;
-use rig::internal::plan::Plan;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::system::system_text;
-use rig::internal::process::console::{print, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::process::text_file::written_text;
-use rig::internal::run::input::Input;
-use rig::internal::run::store::{RunDir, can_store_in};
-use rig::internal::scenario::Scenario;
+use campaign::Target;
+use campaign::known::defect_of;
+use campaign::replay::{Attempts, Tally, headline};
+use campaign::write_file;
+use report::bundle::Bundle;
+use rig::plan::Plan;
+use rig::plan::patch::PlanPatch;
+use rig::plan::system::system_text;
+use rig::process::console::{print, print_notice};
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::process::text_file::written_text;
+use rig::run::input::Input;
+use rig::run::store::{RunDir, can_store_in};
+use rig::scenario::Scenario;
 
 use super::runtime;
 use crate::cli::ReportArgs;

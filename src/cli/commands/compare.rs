@@ -5,19 +5,20 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use campaign::internal::comparison::{
+use campaign::comparison::{
     Column, Comparison, Sample, compare as side_by_side, directory_names, markdown, sample, text,
 };
-use campaign::internal::night::{entries, stored_report};
-use campaign::internal::{Job, Outcome, Timeout, run_one};
+use campaign::night::{entries, stored_report};
+use campaign::{Job, Outcome, Timeout, run_one};
 use checkers::Validity;
-use rig::internal::plan::fresh_seed;
-use rig::internal::plan::patch::{PlanPatch, resolve};
-use rig::internal::plan::system::parse_system;
-use rig::internal::process::console::{Console, print, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::{self, RunDir, can_store_in, write_json};
+use rig::plan::fresh_seed;
+use rig::plan::patch::PlanPatch;
+use rig::plan::resolve::resolve;
+use rig::plan::system::parse_system;
+use rig::process::console::{Console, print, print_notice};
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::store::{self, RunDir, can_store_in, write_json};
 use tracing::info;
 
 use super::runtime;

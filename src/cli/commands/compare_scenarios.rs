@@ -3,18 +3,18 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
-use campaign::internal::comparison::behavior::{Deliberate, Side, compare, compared_rounds, page};
-use campaign::internal::comparison::directory_names;
-use campaign::internal::write_file;
-use report::internal::page::leave_page;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::{ClusterPlan, Plan, fresh_seed};
-use rig::internal::process::console::Console;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::run::build::Build;
-use rig::internal::run::client_driver;
-use rig::internal::run::store::{RunDir, can_store_in, near, write_json};
-use rig::internal::scenario::{CommonShape, Scenario, find};
+use campaign::comparison::behavior::{Deliberate, Side, compare, compared_rounds, page};
+use campaign::comparison::directory_names;
+use campaign::write_file;
+use report::page::leave_page;
+use rig::plan::patch::PlanPatch;
+use rig::plan::{ClusterPlan, Plan, fresh_seed};
+use rig::process::console::Console;
+use rig::process::exit::{Exit, Failure};
+use rig::run::build::Build;
+use rig::run::client_driver;
+use rig::run::store::{RunDir, can_store_in, near, write_json};
+use rig::scenario::{CommonShape, Scenario, find};
 use tracing::{info, warn};
 
 use crate::cli::{CompareArgs, Format, given_flags};

@@ -3,22 +3,22 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use campaign::internal::findings::{Located, locate};
-use campaign::internal::known::candidates;
-use campaign::internal::night::relative_system_of;
+use campaign::findings::{Located, locate};
+use campaign::known::candidates;
+use campaign::night::relative_system_of;
 use checkers::Validity;
-use checkers::internal::diagnosis::overview::{Overview, overview};
+use checkers::diagnosis::overview::{Overview, overview};
 use history::History;
-use report::internal::explain::{
+use report::explain::{
     self, Context, Diagnosis, Explanation, Screenful, diagnose, explanation_report,
     overview_report, subjects,
 };
-use report::internal::plain_text::{sanitized, shell_path};
-use report::internal::terminal::{headline, known_issues, warnings};
-use rig::internal::process::console::print;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::run::input::Input;
-use rig::internal::run::store::{RunDir, near};
+use report::plain_text::{sanitized, shell_path};
+use report::terminal::{headline, known_issues, warnings};
+use rig::process::console::print;
+use rig::process::exit::{Exit, Failure};
+use rig::run::input::Input;
+use rig::run::store::{RunDir, near};
 use serde::Serialize;
 
 use super::stored::{notices_of, print_json};

@@ -2,13 +2,13 @@
 
 use std::path::Path;
 
-use campaign::internal::findings::Register;
-use campaign::internal::known::DEFAULT_ACCEPTANCE;
-use campaign::internal::night;
+use campaign::findings::Register;
+use campaign::known::DEFAULT_ACCEPTANCE;
+use campaign::night;
 use chrono::{NaiveDate, Utc};
-use report::internal::table::Format as TableFormat;
-use rig::internal::process::console::print;
-use rig::internal::process::exit::{Exit, Failure};
+use report::table::Format as TableFormat;
+use rig::process::console::print;
+use rig::process::exit::{Exit, Failure};
 
 use super::stored::print_json;
 use crate::cli::Format;

@@ -2,16 +2,16 @@
 
 use std::path::Path;
 
-use cluster::internal::kubernetes::Scope;
+use cluster::kubernetes::Scope;
 use nemesis::hooks::{Journal, JournalError};
-use nemesis::internal::{READY_TIMEOUT, await_restored, unrestored};
-use report::internal::plain_text::shell_path;
-use rig::internal::process::console::{print, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::quoting::sanitized;
-use rig::internal::run::hooks::HookSource;
-use rig::internal::run::leftovers::Leftovers;
-use rig::internal::run::store::{self, RunDir, near};
+use nemesis::{READY_TIMEOUT, await_restored, unrestored};
+use report::plain_text::shell_path;
+use rig::process::console::{print, print_notice};
+use rig::process::exit::{Exit, Failure};
+use rig::process::quoting::sanitized;
+use rig::run::hooks::HookSource;
+use rig::run::leftovers::Leftovers;
+use rig::run::store::{self, RunDir, near};
 
 use crate::cli::attach::parse_bootstrap;
 use crate::cli::credentials::Credentials;

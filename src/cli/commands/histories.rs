@@ -5,16 +5,16 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
-use campaign::internal::known::notices;
+use campaign::known::notices;
 use checkers::Validity;
 use import::to_jepsen;
-use report::internal::explain::{Diagnosed, diagnose_with_configs};
-use report::internal::inputs::inputs_report;
-use report::internal::terminal::{Shown, verdict_report};
-use rig::internal::process::console::{print, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::run::input::HistoryFiles;
-use rig::internal::run::store::RunDir;
+use report::explain::{Diagnosed, diagnose_with_configs};
+use report::inputs::inputs_report;
+use report::terminal::{Shown, verdict_report};
+use rig::process::console::{print, print_notice};
+use rig::process::exit::{Exit, Failure};
+use rig::run::input::HistoryFiles;
+use rig::run::store::RunDir;
 
 use super::stored::print_json;
 use crate::cli::{CheckArgs, ExportArgs, Format, ImportArgs};
@@ -25,10 +25,8 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
     let mut verdicts = Vec::new();
     for input in &inputs {
         let history = input.read()?;
-        let verdict = checkers::internal::judge_allowing(
-            &history,
-            args.allow.allow.as_deref().unwrap_or_default(),
-        );
+        let verdict =
+            checkers::judge_allowing(&history, args.allow.allow.as_deref().unwrap_or_default());
         let is_quiet = args.quiet && args.format == Format::Human;
         let run_dir = input.run_dir.as_ref().map(RunDir::path);
         let diagnoses =

@@ -3,21 +3,22 @@
 use std::path::Path;
 use std::time::Duration;
 
-use campaign::internal::hunt::{Findings, Hunt, Opening, hunt as search};
-use campaign::internal::known::{self, KnownIssues};
-use campaign::internal::notify::{Announcement, Webhook};
-use campaign::internal::reporting::Extent;
-use campaign::internal::rounds::{Search, conflicting_option};
-use campaign::internal::{CoverageFiles, Release, Timeout, cpus, default_jobs, run_flags};
-use checkers::internal::counted;
-use rig::internal::plan::patch::{PlanPatch, resolve};
-use rig::internal::plan::{ClusterPlan, fresh_seed};
-use rig::internal::process::console::Console;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::build::Build;
-use rig::internal::run::client_driver;
-use rig::internal::run::store::{RunDir, can_store_in, near, now_text, write_json};
+use campaign::hunt::{Findings, Hunt, Opening, hunt as search};
+use campaign::known::{self, KnownIssues};
+use campaign::notify::{Announcement, Webhook};
+use campaign::reporting::Extent;
+use campaign::rounds::{Search, conflicting_option};
+use campaign::{CoverageFiles, Release, Timeout, cpus, default_jobs, run_flags};
+use checkers::counted;
+use rig::plan::patch::PlanPatch;
+use rig::plan::resolve::resolve;
+use rig::plan::{ClusterPlan, fresh_seed};
+use rig::process::console::Console;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::build::Build;
+use rig::run::client_driver;
+use rig::run::store::{RunDir, can_store_in, near, now_text, write_json};
 use tracing::info;
 
 use super::runtime;

@@ -1,8 +1,8 @@
 //! `highwater image build`.
 
-use rig::internal::plan::system::{KafkaHome, SystemChoice};
-use rig::internal::process::console::{print, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
+use rig::plan::system::{KafkaHome, SystemChoice};
+use rig::process::console::{print, print_notice};
+use rig::process::exit::{Exit, Failure};
 
 use crate::cli::{ImageBuildArgs, ImageCommand};
 

@@ -2,13 +2,13 @@
 
 use std::fmt::Write as _;
 
-use nemesis::internal::{TARGETS, shape_meaning, step_syntax};
-use nemesis::{FaultKind, PartitionKind, Target, Victims};
-use report::internal::plain_text::wrapped;
-use rig::internal::plan::preflight;
-use rig::internal::plan::system::{BackendKind, SystemKind, parse_system};
-use rig::internal::process::console::print;
-use rig::internal::process::exit::{Exit, Failure};
+use nemesis::{FaultKind, NodeTarget, PartitionKind, Victims};
+use nemesis::{TARGETS, shape_meaning, step_syntax};
+use report::plain_text::wrapped;
+use rig::plan::preflight;
+use rig::plan::system::{BackendKind, SystemKind, parse_system};
+use rig::process::console::print;
+use rig::process::exit::{Exit, Failure};
 use workloads::registry::{REGISTRY, with_queue};
 
 use crate::cli::NemesesArgs;
@@ -48,7 +48,7 @@ pub(crate) fn nemeses(args: &NemesesArgs) -> Result<Exit, Failure> {
             }
         }
     }
-    let _ = writeln!(text, "\n--target (the first {} are the default)", Target::USUAL.len());
+    let _ = writeln!(text, "\n--target (the first {} are the default)", NodeTarget::USUAL.len());
     for (target, meaning) in TARGETS {
         let _ = writeln!(text, "{INDENT}{target:<24} {meaning}");
     }

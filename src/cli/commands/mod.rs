@@ -31,9 +31,9 @@ mod watch;
 use std::process::ExitStatus;
 
 use ::cluster::namespaces::sandbox;
-use rig::internal::plan::system::BackendKind;
-use rig::internal::process::console::print_notice;
-use rig::internal::process::exit::{Exit, Failure};
+use rig::plan::system::BackendKind;
+use rig::process::console::print_notice;
+use rig::process::exit::{Exit, Failure};
 
 use crate::cli::{Cli, Command};
 
@@ -117,8 +117,8 @@ where
             return sandbox::run_inside().map_err(Failure::from).and_then(ended);
         }
         BackendKind::Docker => {
-            rig::internal::plan::preflight::docker()?;
-            ::cluster::internal::isolate_mounts()?;
+            rig::plan::preflight::docker()?;
+            ::cluster::isolate_mounts()?;
         }
     }
     runtime()?.block_on(inside())

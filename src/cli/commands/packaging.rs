@@ -5,8 +5,8 @@ use std::path::Path;
 
 use clap::{Command, CommandFactory as _};
 use clap_complete::Shell;
-use rig::internal::process::console::print;
-use rig::internal::process::exit::{Exit, Failure};
+use rig::process::console::print;
+use rig::process::exit::{Exit, Failure};
 
 use crate::cli::{Cli, help};
 

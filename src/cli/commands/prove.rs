@@ -3,16 +3,16 @@
 use std::fs;
 use std::path::Path;
 
-use campaign::internal::prove::{Case, Proof, Settings, catalog, page, prove as run_proof, text};
+use campaign::prove::{Case, Proof, Settings, catalog, page, prove as run_proof, text};
 use cluster::no_such;
-use rig::internal::plan::ClusterPlan;
-use rig::internal::plan::durations::millis;
-use rig::internal::plan::fresh_seed;
-use rig::internal::plan::patch::options::{ClusterOptions, Config};
-use rig::internal::process::console::Console;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::{RunDir, can_store_in, write_json};
+use rig::plan::ClusterPlan;
+use rig::plan::durations::millis;
+use rig::plan::fresh_seed;
+use rig::plan::patch::options::{ClusterOptions, Config};
+use rig::process::console::Console;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::store::{RunDir, can_store_in, write_json};
 use tracing::info;
 
 use crate::cli::{Format, ProveArgs};
@@ -34,7 +34,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     // `--resume` must not need the files among them.
     let configs = Config::list(&ClusterPlan::from_args(&options)?.system_config);
     can_store_in(&args.results)?;
-    rig::internal::plan::preflight::namespaces()?;
+    rig::plan::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "proof")?;
     let console = Console::begin(&args.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;
@@ -56,7 +56,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     };
     info!("seed {}; results are stored in {}", settings.seed, dir.path().display());
     let stored = dir.path().join("proof.json");
-    let summary = |line: &campaign::internal::prove::BugResult, proof: &Proof| {
+    let summary = |line: &campaign::prove::BugResult, proof: &Proof| {
         let how = line.caught.as_ref().map(|catch| catch.anomalies.join(", "));
         let otherwise = if line.cut_short { "interrupted" } else { "not caught" };
         info!("{}: {}", line.bug, how.unwrap_or_else(|| otherwise.to_owned()));

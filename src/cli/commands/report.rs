@@ -3,10 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 
-use report::internal::page::{Known, page_of_input, svg_chart};
-use rig::internal::process::console::print;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::run::input::Input;
+use report::page::{Known, page_of_input, svg_chart};
+use rig::process::console::print;
+use rig::process::exit::{Exit, Failure};
+use rig::run::input::Input;
 
 use super::explain::overview_of;
 use super::stored::notices_of;

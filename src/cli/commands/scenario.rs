@@ -5,20 +5,20 @@ use std::fs;
 use std::ops::ControlFlow::Continue;
 use std::path::{Path, PathBuf};
 
-use campaign::internal::known::notices_of_run;
-use campaign::internal::{plan_job, repeat};
-use report::internal::page::leave_page;
-use report::internal::terminal::run_report;
-use rig::internal::plan::Plan;
-use rig::internal::plan::system::SystemKind;
-use rig::internal::process::console::{Console, print};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::process::quoting::sanitized;
-use rig::internal::process::text_file::written_text;
-use rig::internal::run::store::{RunDir, TestFile, can_store_in, newest, read_json};
-use rig::internal::run::{Ended, prepare, run_test};
-use rig::internal::scenario::{
+use campaign::known::notices_of_run;
+use campaign::{plan_job, repeat};
+use report::page::leave_page;
+use report::terminal::run_report;
+use rig::plan::Plan;
+use rig::plan::system::SystemKind;
+use rig::process::console::{Console, print};
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::process::quoting::sanitized;
+use rig::process::text_file::written_text;
+use rig::run::store::{RunDir, TestFile, can_store_in, newest, read_json};
+use rig::run::{Ended, prepare, run_test};
+use rig::scenario::{
     Expectation, Outcome, PlannedScenario, Scenario, compare_run, find, guide, ours, plan_all,
     problems, source_of, system_problems,
 };
@@ -135,7 +135,7 @@ fn start(args: &ScenarioArgs) -> Result<Exit, Failure> {
     let mut needed: Vec<&Plan> = Vec::new();
     for (plan, _) in plans.iter().zip(&results).filter(|(_, result)| is_supported(result)) {
         if needed.iter().all(|known| software(known) != software(plan)) {
-            rig::internal::run::client_driver::prepare(&plan.client, &plan.cluster)?;
+            rig::run::client_driver::prepare(&plan.client, &plan.cluster)?;
             needed.push(plan);
         }
     }
@@ -273,7 +273,7 @@ impl Batch<'_> {
         });
         let mut unavailable = None;
         repeat(jobs, self.args.jobs.into(), &interrupts, |index, record| {
-            if record.outcome == campaign::internal::Outcome::Unavailable {
+            if record.outcome == campaign::Outcome::Unavailable {
                 unavailable.get_or_insert_with(|| Failure::unavailable(record.last_line.clone()));
             }
             self.results[index].outcome = Outcome::Unknown(record.last_line);
@@ -323,7 +323,7 @@ impl Batch<'_> {
 
 #[cfg(test)]
 mod tests {
-    use rig::internal::plan::patch::PlanPatch;
+    use rig::plan::patch::PlanPatch;
 
     use super::*;
 

@@ -1,8 +1,8 @@
 //! `highwater serve`.
 
-use rig::internal::process::console::print_notice;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
+use rig::process::console::print_notice;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
 
 use super::runtime;
 use crate::cli::ServeArgs;

@@ -2,14 +2,14 @@
 
 use std::path::Path;
 
-use campaign::internal::rounds::Session;
-use report::internal::page::leave_page;
-use rig::internal::process::console::Console;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::shared_cluster::{SharedCluster, SharedContext};
-use rig::internal::run::store::{RunDir, TestFile, can_store_in};
-use rig::internal::run::{Ended, client_driver, prepare};
+use campaign::rounds::Session;
+use report::page::leave_page;
+use rig::process::console::Console;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::shared_cluster::{SharedCluster, SharedContext};
+use rig::run::store::{RunDir, TestFile, can_store_in};
+use rig::run::{Ended, client_driver, prepare};
 
 use crate::cli::TestArgs;
 use crate::known_issues::known_of;

@@ -3,19 +3,19 @@
 use std::fmt::Write as _;
 use std::path::Path;
 
-use campaign::internal::known::{notices, notices_of_run};
-use campaign::internal::night::stored_report;
-use campaign::internal::reporting::Extent;
-use checkers::internal::{Verdict, counted};
-use report::internal::explain::{diagnose, diagnose_run};
-use report::internal::offset_events::{PartitionOffset, events_at, offset_report};
-use report::internal::plain_text::sanitized;
-use report::internal::terminal::{Shown, run_report, verdict_report};
-use rig::internal::process::console::print;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::run::campaign_dir::CampaignDir;
-use rig::internal::run::input::Input;
-use rig::internal::run::store::{self, RunDir};
+use campaign::known::{notices, notices_of_run};
+use campaign::night::stored_report;
+use campaign::reporting::Extent;
+use checkers::{Verdict, counted};
+use report::explain::{diagnose, diagnose_run};
+use report::offset_events::{PartitionOffset, events_at, offset_report};
+use report::plain_text::sanitized;
+use report::terminal::{Shown, run_report, verdict_report};
+use rig::process::console::print;
+use rig::process::exit::{Exit, Failure};
+use rig::run::campaign_dir::CampaignDir;
+use rig::run::input::Input;
+use rig::run::store::{self, RunDir};
 use serde::Serialize;
 use serde_json::{Value, json};
 

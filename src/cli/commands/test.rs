@@ -7,29 +7,30 @@ use std::path::Path;
 use std::process::ExitStatus;
 
 use anyhow::Context as _;
-use campaign::internal::CoverageFiles;
+use campaign::CoverageFiles;
 use checkers::Validity;
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use cluster::namespaces::sandbox;
 use nemesis::hooks::Journal;
 use nix::sys::signal::Signal;
-use report::internal::explain::{Diagnosed, diagnose_run};
-use report::internal::page::leave_page;
-use report::internal::terminal::run_report;
-use rig::internal::plan::Plan;
-use rig::internal::plan::patch::resolve;
-use rig::internal::process::console::{Console, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::process::parent::PARENT;
-use rig::internal::run::crash::{Marker, Survivor, fits_wire_client};
-use rig::internal::run::extensions::Extensions;
-use rig::internal::run::hooks::{Faults, HookSource, require_healed};
-use rig::internal::run::judge::judge;
-use rig::internal::run::leftovers::Leftovers;
-use rig::internal::run::pod_logs::PodLogs;
-use rig::internal::run::store::{self, RunDir, TestFile, can_store_in};
-use rig::internal::run::{Ended, Prepared, prepare, run_test};
+use report::explain::{Diagnosed, diagnose_run};
+use report::page::leave_page;
+use report::terminal::run_report;
+use rig::plan::Plan;
+use rig::plan::resolve::resolve;
+use rig::process::console::{Console, print_notice};
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::process::parent::PARENT;
+use rig::run::compatibility::fits_wire_client;
+use rig::run::crash::{Marker, Survivor};
+use rig::run::extensions::Extensions;
+use rig::run::hooks::{Faults, HookSource, require_healed};
+use rig::run::judge::judge;
+use rig::run::leftovers::Leftovers;
+use rig::run::pod_logs::PodLogs;
+use rig::run::store::{self, RunDir, TestFile, can_store_in};
+use rig::run::{Ended, Prepared, prepare, run_test};
 use serde_json::Value as Json;
 use tracing::{info, warn};
 
@@ -169,7 +170,7 @@ fn run_plan_or(
     on_crash: impl FnOnce(&RunDir) -> Result<Exit, Failure>,
 ) -> Result<Exit, Failure> {
     can_store_in(options.results)?;
-    rig::internal::run::client_driver::prepare(&plan.client, &plan.cluster)?;
+    rig::run::client_driver::prepare(&plan.client, &plan.cluster)?;
     if options.extensions.attachment.is_some() {
         super::raise_open_file_limit();
         return super::runtime()?.block_on(run(options, plan));

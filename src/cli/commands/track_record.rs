@@ -4,16 +4,16 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use campaign::internal::track_record::{Case, Row, page, play, text};
-use campaign::internal::write_file;
+use campaign::track_record::{Case, Row, page, play, text};
+use campaign::write_file;
 use checkers::Validity;
 use cluster::no_such;
-use rig::internal::plan::fresh_seed;
-use rig::internal::process::console::Console;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::{RunDir, can_store_in, write_json};
-use rig::internal::scenario::{Scenario, find, track_record as built_in};
+use rig::plan::fresh_seed;
+use rig::process::console::Console;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::store::{RunDir, can_store_in, write_json};
+use rig::scenario::{Scenario, find, track_record as built_in};
 use tracing::info;
 
 use crate::cli::Format;
@@ -23,7 +23,7 @@ pub(super) fn track_record(args: &TrackRecordArgs) -> Result<Exit, Failure> {
     let cases = select(&args.bugs)?.iter().map(Case::new).collect::<Result<Vec<_>, _>>()?;
     args.page.as_deref().map(read_page).transpose()?;
     can_store_in(&args.results)?;
-    rig::internal::plan::preflight::namespaces()?;
+    rig::plan::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "track-record")?;
     let console = Console::begin(&args.output, Some(dir.path()))
         .map_err(|error| Failure::internal(format!("cannot write driver.log: {error}")))?;

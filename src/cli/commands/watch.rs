@@ -3,17 +3,17 @@
 use std::sync::Arc;
 
 use anyhow::Context as _;
-use cluster::internal::kubernetes::PodMap;
-use rig::internal::plan::Plan;
-use rig::internal::plan::durations::millis;
-use rig::internal::process::console::Console;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::extensions::Extensions;
-use rig::internal::run::leftovers::Leftovers;
-use rig::internal::run::pod_logs::PodLogs;
-use rig::internal::run::store::{RunDir, TestFile, can_store_in};
-use rig::internal::run::{Attachment, Prepared};
+use cluster::kubernetes::PodMap;
+use rig::plan::Plan;
+use rig::plan::durations::millis;
+use rig::process::console::Console;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::extensions::Extensions;
+use rig::run::leftovers::Leftovers;
+use rig::run::pod_logs::PodLogs;
+use rig::run::store::{RunDir, TestFile, can_store_in};
+use rig::run::{Attachment, Prepared};
 use tracing::info;
 
 use super::test::versions;

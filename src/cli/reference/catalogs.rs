@@ -2,15 +2,15 @@
 
 use std::fmt::Write as _;
 
-use checkers::internal::diagnosis::Cause;
-use checkers::internal::{clause_of, definition_of};
+use checkers::diagnosis::Cause;
 use checkers::{ANOMALIES, Class};
+use checkers::{clause_of, definition_of};
 use cluster::kafka::FAULT_FRIENDLY;
 use cluster::relay::{ClientApi, ErrorCode, Message, Side};
-use history::internal::lane::Operation;
-use history::internal::risky_state::RiskyState;
-use nemesis::internal::{TARGETS, shape_meaning, step_syntax};
-use nemesis::{FaultKind, PartitionKind, Target};
+use history::lane::Operation;
+use history::risky_state::RiskyState;
+use nemesis::{FaultKind, NodeTarget, PartitionKind};
+use nemesis::{TARGETS, shape_meaning, step_syntax};
 
 use super::{code, table};
 use crate::cli::commands::lists::scheduling;
@@ -48,7 +48,7 @@ pub(super) fn faults() -> String {
          all that fit the cluster.\n\n{}\n## Errors for reject\n\n`highwater cluster step` accepts \
          any error code. A run with a verdict accepts only those that a correct node could \
          return.\n\nBetween clients and brokers:\n\n{}\nBetween nodes:\n\n{}",
-        Target::USUAL.len(),
+        NodeTarget::USUAL.len(),
         table(["target", "selects"], targets),
         table(["shape", "separates", "minimum nodes"], shapes),
         errors(clients),
@@ -90,7 +90,7 @@ pub(super) fn anomalies() -> String {
 }
 
 pub(super) fn causes() -> String {
-    let issues = campaign::internal::known::built_in().unwrap();
+    let issues = campaign::known::built_in().unwrap();
     let rows = Cause::ALL.iter().map(|cause| {
         let id = cause.id();
         let mark = if issues.contains(&format!("signature = \"{id}\"")) { " *" } else { "" };

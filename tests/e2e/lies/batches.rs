@@ -6,7 +6,7 @@
 
 use bytes::{Buf as _, BufMut as _, Bytes};
 use kafka_protocol::records::Compression;
-use wire::internal::decompress;
+use wire::decompress;
 use wire::records::split_batch;
 
 use super::tree::{Node, Tree as _};

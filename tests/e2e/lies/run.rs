@@ -1,8 +1,8 @@
 //! One run of the rig on brokers with relays.
 
 use std::collections::BTreeMap;
-use std::process::{Command, Stdio};
 use std::fs;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 

@@ -5,14 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use client::{QueueClients, Stop};
 use history::{Draft, Function, Kind, MicroOp, Process, RebalanceKind, Record, Value};
 use libtest_mimic::Trial;
 use rdkafka::ClientConfig;
 use rdkafka::mocking::MockCluster;
 use rdkafka::producer::{BaseProducer, BaseRecord, DefaultProducerContext, Producer as _};
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
-use workloads::{Acks, ConsumerMode, ConsumerPlan, ProducerPlan, QueuePlan};
+use workloads::registry::with_queue;
+use workloads::{
+    Acks, ClientError, ClientSet, ConsumerMode, ConsumerPlan, ProducerPlan, QueueClients,
+    QueuePlan, QueueSummary, Stop,
+};
 
 struct Recorder {
     began: Instant,
@@ -56,6 +59,10 @@ impl Bench {
 
     fn events(&self) -> Vec<Draft> {
         self.recorder.events.lock().unwrap().clone()
+    }
+
+    async fn run(&self, seed: u64, stop: &Stop) -> Result<QueueSummary, ClientError> {
+        ClientSet::new(with_queue(&[])).run(&self.clients.context(), seed, stop).await
     }
 }
 
@@ -148,7 +155,7 @@ fn errors(events: &[Draft], function: &Function) -> BTreeSet<(Kind, String)> {
 async fn healthy_run_reads_back_every_acknowledged_value() {
     let bench = Bench::new(short_plan());
     let stop = Stop::new();
-    let summary = bench.clients.run(7, &stop).await.unwrap();
+    let summary = bench.run(7, &stop).await.unwrap();
     assert_eq!(summary.given_up_sends, 0);
     assert_eq!(summary.lost_consumers, 0);
     let keys = bench.plan.keys();
@@ -202,7 +209,7 @@ async fn group_members_record_their_rebalances_and_read() {
         },
         ..short_plan()
     });
-    bench.clients.run(3, &Stop::new()).await.unwrap();
+    bench.run(3, &Stop::new()).await.unwrap();
     let events = bench.events();
     assert_well_formed(&events);
     let gained = events
@@ -229,7 +236,7 @@ async fn non_integer_record_makes_poll_indeterminate_and_final_read_incomplete()
     alien.send(record).map_err(|(error, _)| error).unwrap();
     alien.flush(Duration::from_secs(10)).unwrap();
     let stop = Stop::new();
-    bench.clients.run(1, &stop).await.unwrap();
+    bench.run(1, &stop).await.unwrap();
     let keys = bench.plan.keys();
     let limit = Duration::from_secs(4);
     let closing = bench.clients.closing_writes(&keys, limit, &stop).await.unwrap();
@@ -250,7 +257,7 @@ async fn authorization_error_is_indeterminate() {
         Bench::new(QueuePlan { producers: 1, poll_share: 0.0, time_limit_ms: 500, ..short_plan() });
     let refusals = [RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED; 3];
     bench.mock.request_errors(RDKafkaApiKey::Produce, &refusals);
-    bench.clients.run(1, &Stop::new()).await.unwrap();
+    bench.run(1, &Stop::new()).await.unwrap();
     let events = bench.events();
     assert_well_formed(&events);
     let met = errors(&events, &Function::Send);
@@ -271,7 +278,7 @@ async fn indeterminate_send_error_is_info_and_retires_the_process() {
         RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_ENOUGH_REPLICAS,
     ];
     bench.mock.request_errors(RDKafkaApiKey::Produce, &errors_sent);
-    bench.clients.run(1, &Stop::new()).await.unwrap();
+    bench.run(1, &Stop::new()).await.unwrap();
     let events = bench.events();
     assert_well_formed(&events);
     assert_eq!(sends(&events, Kind::Fail), []);
@@ -292,7 +299,7 @@ async fn producer_is_replaced_after_fatal_error() {
     });
     let desync = [RDKafkaRespErr::RD_KAFKA_RESP_ERR_OUT_OF_ORDER_SEQUENCE_NUMBER];
     bench.mock.request_errors(RDKafkaApiKey::Produce, &desync);
-    bench.clients.run(1, &Stop::new()).await.unwrap();
+    bench.run(1, &Stop::new()).await.unwrap();
     let events = bench.events();
     assert_well_formed(&events);
     let met = errors(&events, &Function::Send);
@@ -310,7 +317,7 @@ async fn sends_with_acks_zero_are_info() {
         producer: ProducerPlan { acks: Acks::None, ..ProducerPlan::default() },
         ..short_plan()
     });
-    bench.clients.run(1, &Stop::new()).await.unwrap();
+    bench.run(1, &Stop::new()).await.unwrap();
     let events = bench.events();
     assert_well_formed(&events);
     assert_eq!(sends(&events, Kind::Ok), []);
@@ -326,7 +333,7 @@ async fn unreachable_cluster_does_not_fail_the_run() {
     });
     bench.mock.broker_down(-1).unwrap();
     let stop = Stop::new();
-    bench.clients.run(1, &stop).await.unwrap();
+    bench.run(1, &stop).await.unwrap();
     let keys = bench.plan.keys();
     let limit = Duration::from_millis(500);
     let closing = bench.clients.closing_writes(&keys, limit, &stop).await.unwrap();
@@ -369,7 +376,7 @@ async fn rapid_assignment_changes_do_not_abort_librdkafka() {
         }
         stopper.stop();
     });
-    bench.clients.run(1, &stop).await.unwrap();
+    bench.run(1, &stop).await.unwrap();
     let events = bench.events();
     assert_well_formed(&events);
     assert!(assigned(&events) >= ENOUGH, "{} in two minutes", assigned(&events));
@@ -384,7 +391,7 @@ async fn stop_ends_a_long_run_soon() {
         stopper.stop();
     });
     let began = Instant::now();
-    bench.clients.run(1, &stop).await.unwrap();
+    bench.run(1, &stop).await.unwrap();
     assert!(began.elapsed() < Duration::from_secs(20));
     assert_well_formed(&bench.events());
 }
@@ -399,7 +406,7 @@ fn unknown_client_config_fails_before_the_run_starts() {
     };
     let bench = Bench::new(plan);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let error = runtime.block_on(bench.clients.run(1, &Stop::new())).unwrap_err();
+    let error = runtime.block_on(bench.run(1, &Stop::new())).unwrap_err();
     assert!(error.to_string().contains("no.such.setting"), "{error}");
 }
 

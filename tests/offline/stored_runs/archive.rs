@@ -41,9 +41,19 @@ pub(crate) fn assert_contains(of: &str, now: &Value, then: &Value) {
     compare(of, now, then, |of, now, then| assert_eq!(now, then, "{of}"));
 }
 
+/// Checkers whose anomalies `visibility` reports. The anomalies themselves are still compared.
+const PARTS_OF_VISIBILITY: [&str; 4] =
+    ["committed-prefix", "early-high-watermark", "final-high-watermark", "under-replicated"];
+
 /// Like [`assert_contains`], but explanations may be reworded if they keep their numbers.
 pub(crate) fn assert_same_result(of: &str, now: &Value, then: &Value) {
-    compare(of, now, then, |of, now, then| match (now.as_str(), then.as_str()) {
+    let mut then = then.clone();
+    for field in ["checkers", "checks"] {
+        if let Some(Value::Object(results)) = then.get_mut(field) {
+            results.retain(|name, _| !PARTS_OF_VISIBILITY.contains(&name.as_str()));
+        }
+    }
+    compare(of, now, &then, |of, now, then| match (now.as_str(), then.as_str()) {
         (Some(now), Some(then)) if of.ends_with(", text") => {
             let digits = |text: &str| text.replace(|c: char| !c.is_ascii_digit(), "");
             assert_eq!(digits(now), digits(then), "{of}");

@@ -7,9 +7,9 @@ use std::env;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use checkers::internal::diagnosis::facts::{Fact, Records, Statement};
-use checkers::internal::diagnosis::{Diagnosis, diagnose, record_fate};
-use checkers::internal::judge;
+use checkers::diagnosis::facts::{Fact, Records, Statement};
+use checkers::diagnosis::{Diagnosis, diagnose, record_fate};
+use checkers::judge;
 use history::{DiskValue, History};
 
 fn recordings() -> Vec<(PathBuf, History)> {

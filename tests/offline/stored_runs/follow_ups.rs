@@ -5,8 +5,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use campaign::internal::findings::Register;
-use rig::internal::run::build::Build;
+use campaign::findings::Register;
+use rig::run::build::Build;
 use serde::Deserialize as _;
 use serde_json::json;
 

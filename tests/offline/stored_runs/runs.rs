@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use campaign::internal::comparison::behavior::different_run;
+use campaign::comparison::behavior::different_run;
 use serde_json::Value;
 
 use super::archive::{assert_contains, assert_same_result, read_json, stored_by};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use history::Key;
-use history::internal::application::{ApplicationValue, SendResult};
+use history::application::{ApplicationValue, SendResult};
 use rdkafka::ClientConfig;
 use rdkafka::error::KafkaResult;
 use rdkafka::message::{Header, OwnedHeaders};

@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{MutexGuard, PoisonError};
 use std::time::Duration;
 
-use history::internal::application::ApplicationValue;
-use history::internal::risky_state::RiskyState;
+use history::application::ApplicationValue;
+use history::risky_state::RiskyState;
 use tokio::time::{Instant, sleep};
 
 use super::Application;
@@ -107,7 +107,7 @@ impl Application {
 
 #[cfg(test)]
 mod tests {
-    use history::internal::application::Location;
+    use history::application::Location;
 
     use super::*;
 

@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use cluster::Cluster;
 use kafka_protocol::records::Record;
-use schemas::internal::{RegistryClient, Schema, schema_id, serve_registry};
+use schemas::{RegistryClient, Schema, schema_id, serve_registry};
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;

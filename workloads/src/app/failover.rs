@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cluster::BackendError;
 use history::Key;
-use history::internal::application::{ApplicationValue, Translated};
+use history::application::{ApplicationValue, Translated};
 use tokio::time::sleep;
 use tracing::{info, warn};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use cluster::deadline::Deadline;
 use futures_util::future::join_all;
 use history::Key;
-use history::internal::application::{ApplicationValue, Location};
+use history::application::{ApplicationValue, Location};
 use kafka_protocol::records::Record;
 use tokio::time::sleep;
 use wire::{TopicPartition, WireError};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cluster::deadline::Deadline;
 use futures_util::future::join_all;
 use history::Key;
-use history::internal::application::ApplicationValue;
+use history::application::ApplicationValue;
 use kafka_protocol::messages::{
     ConsumerGroupDescribeRequest, ConsumerProtocolAssignment, DescribeGroupsRequest,
     ListGroupsRequest,

@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use cluster::internal::{AuxiliaryNode, Syntax};
-use history::internal::application::ApplicationValue;
+use cluster::{AuxiliaryNode, Syntax};
+use history::application::ApplicationValue;
 use reqwest::Client;
 use reqwest::redirect::Policy;
 use tokio::sync::mpsc::UnboundedReceiver;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cluster::internal::Syntax;
+use cluster::Syntax;
 use kafka_protocol::records::Record;
 use rand::RngExt as _;
-use schemas::internal::Schema;
+use schemas::Schema;
 use wire::records::Payload;
 
 use crate::shared::clock::now_ms;

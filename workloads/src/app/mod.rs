@@ -44,12 +44,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use cluster::AuxiliaryNode;
 use cluster::Cluster;
-use cluster::internal::AuxiliaryNode;
 use cluster::node::OBSERVER_PORT;
+use history::ObserverEvent;
 use history::Record;
-use history::internal::ObserverEvent;
-use history::internal::application::ApplicationValue;
+use history::application::ApplicationValue;
 use tokio::time::{Instant, sleep};
 use wire::Router;
 

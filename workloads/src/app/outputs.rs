@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::internal::application::{ApplicationValue, Location};
+use history::application::{ApplicationValue, Location};
 use history::source::printable;
 use tracing::info;
 

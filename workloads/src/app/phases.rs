@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use cluster::deadline::Deadline;
 use cluster::{BackendError, Status};
-use history::internal::application::{ApplicationValue, Declaration, Mode, Referenced, Settled};
+use history::application::{ApplicationValue, Declaration, Mode, Referenced, Settled};
 use history::wait::Timing;
 use history::{Expiry, Key};
 use tokio::time::sleep;

@@ -6,9 +6,9 @@ use std::io::{self, Read as _, Seek as _, SeekFrom};
 use std::path::Path;
 use std::sync::PoisonError;
 
+use cluster::INCOMPLETE_LINE;
 use cluster::NodeName;
-use cluster::internal::INCOMPLETE_LINE;
-use history::internal::application::ApplicationValue;
+use history::application::ApplicationValue;
 
 use super::{Application, MAX_EVENT_IDS};
 

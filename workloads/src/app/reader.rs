@@ -2,7 +2,7 @@
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::records::Record;
-use wire::internal::fetched_batches;
+use wire::fetched_batches;
 use wire::records::decode_batches;
 use wire::requests::{self, EARLIEST, LATEST};
 use wire::{Router, TopicPartition, WireError, check_code, versions};

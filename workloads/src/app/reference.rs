@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::internal::ObserverEvent;
-use history::internal::application::{ApplicationValue, Finished};
+use history::ObserverEvent;
+use history::application::{ApplicationValue, Finished};
 use history::{Expiry, Key};
 use kafka_protocol::records::Record;
 use tokio::time::sleep;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::head_if_longer;
+use history::head_if_longer;
 use history::source::printable;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};

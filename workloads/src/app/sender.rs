@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use history::Key;
-use history::internal::application::{ApplicationValue, SendResult};
+use history::application::{ApplicationValue, SendResult};
 use kafka_protocol::records::Compression;
 use tokio::sync::mpsc::{self, UnboundedReceiver};
 use tokio::time::{Instant, sleep};

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use cluster::NodeName;
 use history::Key;
-use history::internal::application::{Guarantee, Location, Mode};
-use schemas::internal::Schema;
+use history::application::{Guarantee, Location, Mode};
+use schemas::Schema;
 use serde::Deserialize;
 use wire::TopicPartition;
 

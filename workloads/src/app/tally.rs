@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 
-use history::internal::application::Guarantee;
+use history::application::Guarantee;
 use wire::TopicPartition;
 
 use super::groups::Offsets;

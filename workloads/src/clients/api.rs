@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::internal::ClientRole;
-use history::internal::lane::AckType;
+use history::ClientRole;
+use history::lane::AckType;
 use history::{Draft, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, Value};
 use wire::TopicPartition;
 use wire::records::Payload;

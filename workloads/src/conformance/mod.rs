@@ -50,11 +50,9 @@ use tokio::runtime::Handle;
 
 use self::attempt::Attempt;
 use self::observation::Abort;
-pub(crate) use self::observation::to_answer;
 use self::sessions::Interrupted;
 pub use self::sessions::{differences, record};
 use self::suite::Suite;
-pub(crate) use self::suite::definite_mismatches;
 use crate::shared::rng::stream;
 use crate::shared::thread::on_thread;
 use crate::workload::Recovered;

@@ -2,9 +2,9 @@
 
 use std::fmt::Display;
 
+use history::Expiry;
 use history::conformance::{AttemptValue, Observation, Outcome};
-use history::internal::head_if_longer;
-use history::{AnswerValue, Expiry};
+use history::head_if_longer;
 use kafka_protocol::ResponseError;
 use wire::WireError;
 
@@ -109,16 +109,6 @@ pub(crate) fn require_success(check: &str, broker: &str, code: i16) -> Result<()
 /// Creates the event of a suite's first attempt.
 pub(crate) fn first_attempt(suite: &str, observations: Vec<Observation>) -> AttemptValue {
     AttemptValue { suite: suite.to_owned(), attempt: 1, observations, ..AttemptValue::default() }
-}
-
-/// Converts an observation to the value of the older `answer` event.
-pub(crate) fn to_answer(observation: &Observation) -> AnswerValue {
-    AnswerValue {
-        asked: format!("{} {}", observation.check, observation.subject).trim_end().to_owned(),
-        wanted: observation.expected.to_string(),
-        told: observation.actual.to_string(),
-        by: observation.broker.clone(),
-    }
 }
 
 #[cfg(test)]

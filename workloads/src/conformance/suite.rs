@@ -74,7 +74,7 @@ fn should_retry(attempts: &[AttemptValue]) -> bool {
 }
 
 /// Returns the unexpected responses that neither timing nor a disturbance explains.
-pub(crate) fn definite_mismatches(attempt: &AttemptValue) -> impl Iterator<Item = &Observation> {
+fn definite_mismatches(attempt: &AttemptValue) -> impl Iterator<Item = &Observation> {
     attempt.unexpected().filter(|seen| attempt.disturbance.is_none() && seen.actual.is_definite())
 }
 

@@ -1,13 +1,13 @@
 //! Encodes a lane's records, and decodes Fetch responses as a consumer does.
 
 use bytes::{Buf as _, Bytes};
-use history::internal::lane::{Batch, Codec, ReadRecord, RecordShape, SentRecord};
+use history::lane::{Batch, Codec, ReadRecord, RecordShape, SentRecord};
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records::{Compression, TimestampType};
 use wire::WireError;
-use wire::internal::{FetchedBatch, fetched_batches};
 use wire::records::{NO_SEQUENCE, Payload, ProducerId, decode_batches, encode_batch};
+use wire::{FetchedBatch, fetched_batches};
 
 /// Byte positions in a batch header.
 const CRC: usize = 17;

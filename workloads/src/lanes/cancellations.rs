@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::lane::Outcome;
+use history::lane::Outcome;
 
 /// The partitions whose last cancellation of a reassignment is not confirmed.
 #[derive(Default)]

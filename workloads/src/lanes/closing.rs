@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{anyhow, ensure};
 use cluster::deadline::Deadline;
-use history::internal::lane::{
+use history::lane::{
     AdminRequest, Codec, Goal, LaneEvent, Outcome, ProducerKind, RecordShape, Reply, Step,
 };
 use kafka_protocol::messages::ListPartitionReassignmentsRequest;

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use futures_util::future::try_join_all;
-use history::internal::lane::{AdminRequest, Goal, LaneEvent, Step, StepResponses};
+use history::lane::{AdminRequest, Goal, LaneEvent, Step, StepResponses};
 use kafka_protocol::ResponseError::{GroupIdNotFound, TransactionalIdNotFound};
 use kafka_protocol::messages::{DescribeGroupsRequest, DescribeTransactionsRequest};
 use wire::{WireError, check_code};

@@ -4,7 +4,7 @@
 //! segment rolls by time, and the timeouts of transactions and members. A group has one member,
 //! because the protocol leaves open which of several gets a partition.
 
-use history::internal::lane::{ConsumerConfig, ConsumerStep, LanePlan, Step};
+use history::lane::{ConsumerConfig, ConsumerStep, LanePlan, Step};
 
 use super::generator::generate_lanes;
 use super::values::MAX_TXN_TIMEOUT_MS;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::lane::{AdminRequest, Outcome, Reply, Request};
+use history::lane::{AdminRequest, Outcome, Reply, Request};
 
 use crate::shared::clock::now_ms;
 

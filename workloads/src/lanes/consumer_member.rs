@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::lane::{
+use history::lane::{
     ConsumerConfig, GroupProtocol, LEAVE_EPOCH, MemberApi, MemberOutcome, MemberRequest, Outcome,
     STATIC_LEAVE_EPOCH, TopicPartitions, TopicSelection, TopicSizes,
 };

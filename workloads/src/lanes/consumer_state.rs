@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::deadline::Deadline;
-use history::internal::lane::{MemberApi, MemberExchange, MemberOutcome, TopicSizes};
+use history::lane::{MemberApi, MemberExchange, MemberOutcome, TopicSizes};
 use tokio::task::JoinHandle;
 
 use super::consumer_member::{Consumer, Response};

@@ -9,8 +9,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use bytes::{Buf as _, Bytes};
-use history::internal::ObserverEvent;
-use history::internal::lane::{LaneEvent, LaneValue, Mismatch};
+use history::ObserverEvent;
+use history::lane::{LaneEvent, LaneValue, Mismatch};
 use kafka_protocol::messages::{self, ApiKey};
 use kafka_protocol::protocol::StrBytes;
 use wire::Api;

@@ -129,7 +129,7 @@ mod tests {
     use std::collections::BTreeSet;
     use std::fmt::Debug;
 
-    use history::internal::lane::{Batch, Codec, Producer, RecordShape};
+    use history::lane::{Batch, Codec, Producer, RecordShape};
     use kafka_protocol::messages::fetch_response::PartitionData;
 
     use super::*;

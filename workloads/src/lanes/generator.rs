@@ -10,9 +10,7 @@ mod consumers;
 mod mix;
 mod presets;
 
-use history::internal::lane::{
-    Codec, Configs, DelayedApi, LanePlan, ProducerKind, RecordShape, Step,
-};
+use history::lane::{Codec, Configs, DelayedApi, LanePlan, ProducerKind, RecordShape, Step};
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 

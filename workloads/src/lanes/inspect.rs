@@ -1,6 +1,6 @@
 //! The queries whose responses only a comparison can judge: the step `inspect`, and the API versions.
 
-use history::internal::lane::{ApiVersions, LaneEvent};
+use history::lane::{ApiVersions, LaneEvent};
 use kafka_protocol::messages::describe_user_scram_credentials_request::UserName;
 use kafka_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsTopics;
 use kafka_protocol::messages::{

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::internal::ObserverEvent;
-use history::internal::lane::{
+use history::ObserverEvent;
+use history::lane::{
     AdminRequest, Batch, Configs, DelayedApi, LaneEvent, LanePlan, LaneValue, Member, NewTopic,
     Outcome, Producer, Request, Txn, Write,
 };

@@ -8,8 +8,8 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::ObserverEvent;
-use history::internal::lane::{AdminRequest, Batch, LaneEvent, LaneValue, Outcome, Request};
+use history::ObserverEvent;
+use history::lane::{AdminRequest, Batch, LaneEvent, LaneValue, Outcome, Request};
 
 use super::lane::{Lane, Session};
 
@@ -80,7 +80,7 @@ impl Lane {
 
 #[cfg(test)]
 mod tests {
-    use history::internal::lane::LogRead;
+    use history::lane::LogRead;
 
     use super::*;
 

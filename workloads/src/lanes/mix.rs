@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::BoxFuture;
-use history::internal::lane::{LanePlan, MIX, Step};
+use history::lane::{LanePlan, MIX, Step};
 
 use super::LANE_BROKER_CONFIGS;
 use super::generator::generate_mix;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::internal::lane::Step;
+use history::lane::Step;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::lane::Lane;

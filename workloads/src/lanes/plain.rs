@@ -3,7 +3,7 @@
 //! A plain lane has one topic with default configs for its whole life, and refers to it by name. Its
 //! events have the nil topic ID, which tells the checkers that the brokers choose the replicas.
 
-use history::internal::lane::{LanePlan, Step};
+use history::lane::{LanePlan, Step};
 
 /// Keeps the steps of producers, readers and classic groups, and the first creation of the topic.
 pub fn make_plain(plan: &mut LanePlan) {

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::lane::{
+use history::lane::{
     AdminRequest, Batch, Codec, DelayedApi, Outcome, Producer, ProducerKind, RecordShape, Reply,
     Request, Txn, TxnRequest,
 };

@@ -1,7 +1,7 @@
 //! Queries a lane's logs and coordinators. A query that fails is not recorded.
 
 use anyhow::ensure;
-use history::internal::lane::{Committed, LaneEvent, LogRead, Lookup, Producer, StorageEvent};
+use history::lane::{Committed, LaneEvent, LogRead, Lookup, Producer, StorageEvent};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{ApiKey, DescribeGroupsRequest, DescribeTransactionsRequest};
 use wire::requests::{self, EARLIEST, LATEST, MAX_TIMESTAMP, Target};

@@ -4,7 +4,7 @@
 //! have left behind.
 
 use anyhow::{bail, ensure};
-use history::internal::lane::{Codec, LaneEvent, Outcome, RecordShape, Request, Traffic};
+use history::lane::{Codec, LaneEvent, Outcome, RecordShape, Request, Traffic};
 use wire::requests::NO_EPOCH;
 
 use super::closing::CLOSING_RECORD;

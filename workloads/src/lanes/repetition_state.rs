@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::lane::{Outcome, Step, Traffic};
+use history::lane::{Outcome, Step, Traffic};
 
 #[derive(Default)]
 pub(super) struct Repetition {

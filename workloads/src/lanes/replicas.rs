@@ -1,6 +1,6 @@
 //! Moves replicas, and makes a chosen one show its log, as the leader or as a follower.
 
-use history::internal::lane::{AdminRequest, LogRead, Outcome};
+use history::lane::{AdminRequest, LogRead, Outcome};
 use kafka_protocol::ResponseError;
 use wire::requests::{NO_EPOCH, Target};
 

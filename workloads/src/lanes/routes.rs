@@ -13,8 +13,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use history::internal::lane::{LanePlan, Step};
-use history::internal::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
+use history::lane::{LanePlan, Step};
+use history::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;

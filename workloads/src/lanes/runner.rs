@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::future::{BoxFuture, join_all};
-use history::internal::lane::{LaneEvent, LanePlan};
+use history::lane::{LaneEvent, LanePlan};
 use tokio::sync::{Mutex, OnceCell, OwnedMutexGuard, Semaphore};
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use history::internal::lane::{
+use history::lane::{
     AdminRequest, Committed, GroupRequest, Member, NewTopic, Outcome, Reply, Request, Step,
 };
 use wire::requests::LATEST;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use history::internal::lane::{AdminRequest, LaneEvent, Outcome, StorageEvent};
+use history::lane::{AdminRequest, LaneEvent, Outcome, StorageEvent};
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use kafka_protocol::messages::describe_log_dirs_request::DescribableLogDirTopic;
 use wire::log_dirs::{self, LogDirs};

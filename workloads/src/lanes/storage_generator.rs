@@ -1,6 +1,6 @@
 //! Adapts generated lanes to a cluster with tiered storage or several log directories.
 
-use history::internal::lane::{Configs, LanePlan, Step};
+use history::lane::{Configs, LanePlan, Step};
 use rand::RngExt as _;
 
 use super::sampler::Sampler;

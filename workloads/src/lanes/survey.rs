@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::internal::lane::{Configs, LaneEvent, TopicView, View, expires_soon};
+use history::lane::{Configs, LaneEvent, TopicView, View, expires_soon};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
 use tokio::sync::OwnedMutexGuard;

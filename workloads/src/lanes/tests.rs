@@ -2,7 +2,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use history::internal::lane::{
+use history::lane::{
     Batch, Codec, Goal, LanePlan, LogRead, Producer, ReadRecord, RecordShape, Step, Txn,
 };
 use kafka_protocol::messages::ApiKey;

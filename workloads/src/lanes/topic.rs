@@ -1,9 +1,7 @@
 //! Creates and deletes a lane's topic. An unconfirmed request is repeated by each later step that
 //! needs the topic. Deletion is by ID, so that a late request cannot delete a successor.
 
-use history::internal::lane::{
-    AdminRequest, Configs, LaneEvent, NewTopic, Outcome, Reply, Request,
-};
+use history::lane::{AdminRequest, Configs, LaneEvent, NewTopic, Outcome, Reply, Request};
 use uuid::Uuid;
 
 use super::lane::Lane;

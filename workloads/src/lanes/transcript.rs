@@ -7,7 +7,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use history::internal::lane::{Response, ResponseBody};
+use history::lane::{Response, ResponseBody};
 use kafka_protocol::messages::ApiKey;
 use wire::versions::Versions;
 use wire::{Connection, Message, WireError};

@@ -1,6 +1,6 @@
 //! The outcomes after which a lane retries a request.
 
-use history::internal::lane::Outcome;
+use history::lane::Outcome;
 
 /// The errors that a retry can cure within a lane's retry timeout.
 const TRANSIENT: &[&str] = &[

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use history::internal::lane::Codec;
+use history::lane::Codec;
 
 /// A topic config, with values in the form that `DescribeConfigs` returns.
 pub(super) type ConfigChoices = (&'static str, &'static [&'static str]);

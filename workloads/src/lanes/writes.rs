@@ -1,6 +1,6 @@
 //! Sends one [`Request`] on a connection, and extracts the error code and the reply.
 
-use history::internal::lane::{
+use history::lane::{
     AdminRequest, Batch, Committed, Configs, GroupRequest, Member, NewTopic, Producer, Reply,
     Request, Txn, TxnRequest,
 };

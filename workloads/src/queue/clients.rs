@@ -1,10 +1,10 @@
 //! The state of the `queue` topics, which all clients of a run share.
 
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{DeletedValue, Key, Record};
 use tokio::runtime::Handle;
 
@@ -23,8 +23,6 @@ use crate::shared::records::verifier::RecordVerifier;
 use crate::shared::records::writer::Variety;
 use crate::shared::thread::{ClientError, on_thread};
 use crate::shared::values::{FIRST_TRANSACTIONAL_VALUE, NextValues};
-use crate::users::ScriptedUsers;
-use crate::workload::client_set::ClientSet;
 use crate::workload::context::Context;
 
 /// Limits the values in one response of a client driver, which is one line of JSON.
@@ -38,10 +36,6 @@ pub struct QueueClients {
     /// Latest topic incarnation number. Starts at 1 and increases with each deletion.
     topics_made: AtomicU32,
     live: Arc<LiveStats>,
-    /// The clients of a program that runs its phases through this type. Highwater's runs own
-    /// theirs, and never create these.
-    pub(crate) hosted: OnceLock<ClientSet>,
-    pub(crate) hosted_users: OnceLock<tokio::sync::Mutex<ScriptedUsers>>,
 }
 
 impl QueueClients {
@@ -80,13 +74,7 @@ impl QueueClients {
             values: Arc::new(NextValues::new(keys.len())),
             next_transactional_value: Arc::new(FIRST_TRANSACTIONAL_VALUE.into()),
         };
-        Ok(Self {
-            context: RwLock::new(context),
-            topics_made: AtomicU32::new(1),
-            live,
-            hosted: OnceLock::new(),
-            hosted_users: OnceLock::new(),
-        })
+        Ok(Self { context: RwLock::new(context), topics_made: AtomicU32::new(1), live })
     }
 
     /// Runs the workload's producers and consumers in `driver`. The evidence of closing writes and
@@ -100,21 +88,18 @@ impl QueueClients {
     }
 
     /// Does the closing writes and final reads with the wire client, on `runtime`.
-    #[doc(hidden)]
     pub fn read_back_directly(&self, runtime: Handle) {
         let direct = Some(Arc::new(Direct(runtime)));
         self.context.write().unwrap_or_else(PoisonError::into_inner).direct = direct;
     }
 
     /// Runs the workload with the wire client, on `runtime`. It has no options, and no groups.
-    #[doc(hidden)]
     pub fn run_directly(&self, runtime: Handle) {
         self.context.write().unwrap_or_else(PoisonError::into_inner).driver =
             Arc::new(Direct(runtime));
     }
 
     /// Restricts lanes to what the brokers support.
-    #[doc(hidden)]
     pub fn set_lane_support(&self, support: LaneSupport) {
         self.context.write().unwrap_or_else(PoisonError::into_inner).lane_support = support.into();
     }
@@ -138,32 +123,27 @@ impl QueueClients {
     }
 
     /// Varies the keys, headers and value sizes of the records, up to `max_value_bytes`.
-    #[doc(hidden)]
     pub fn vary_records(&self, seed: u64, max_value_bytes: u32) {
         let mut context = self.context.write().unwrap_or_else(PoisonError::into_inner);
         context.variety = Some(Variety::new(seed, max_value_bytes, context.plan.send_rate_per_s()));
     }
 
     /// Sets the relative send rate of each partition, in the order of [`QueuePlan::keys`].
-    #[doc(hidden)]
     pub fn set_traffic(&self, weights: &[u32]) {
         self.context.write().unwrap_or_else(PoisonError::into_inner).traffic = weights.into();
     }
 
     /// Lets the workloads that pace themselves finish within `duration`, instead of the time limit.
-    #[doc(hidden)]
     pub fn set_expected_duration(&self, duration: Duration) {
         self.context.write().unwrap_or_else(PoisonError::into_inner).expected_duration = duration;
     }
 
     /// Returns the verifier of these clients' records.
-    #[doc(hidden)]
     pub fn verifier(&self) -> Arc<RecordVerifier> {
         self.context().verifier
     }
 
     /// Returns the context for clients that start now.
-    #[doc(hidden)]
     pub fn context(&self) -> Context {
         self.context.read().unwrap_or_else(PoisonError::into_inner).clone()
     }

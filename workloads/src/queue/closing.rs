@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use cluster::deadline::Deadline;
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{ClosingValue, Key};
 
 use super::clients::QueueClients;

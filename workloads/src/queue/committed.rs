@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{CommittedUnreadValue, CommittedValue};
 
 use super::clients::QueueClients;
@@ -12,7 +12,6 @@ use crate::clients::api::DriverError;
 use crate::shared::partitions::Target;
 use crate::shared::stop::Stop;
 use crate::shared::thread::{ClientError, on_thread};
-use crate::workload::client_set::ClientSet;
 use crate::workload::context::Context;
 
 /// Backoff after a failed `OffsetFetch`.
@@ -46,10 +45,7 @@ impl QueueClients {
         let plan = &context.plan;
         let of_queue = (0..plan.consumers).map(|number| plan.consumer.group_of(number));
         let of_queue = of_queue.filter(|_| context.journal.has_commits());
-        let groups = of_queue
-            .chain(self.hosted.get().into_iter().flat_map(ClientSet::groups))
-            .chain(others)
-            .collect();
+        let groups = of_queue.chain(others).collect();
         let stop = stop.clone();
         on_thread("committed", move || fetch_all(&context, groups, &Deadline::after(limit), &stop))?
             .joined()

@@ -133,7 +133,6 @@ impl QueueClients {
     }
 
     /// Like [`read_back`](Self::read_back), but returns the result of every partition.
-    #[doc(hidden)]
     pub async fn read_to_ends(
         &self,
         keys: &[Key],

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use history::Key;
-use history::internal::{ClientRole, LibraryClosingValue, ObserverEvent};
+use history::{ClientRole, LibraryClosingValue, ObserverEvent};
 
 use super::clients::QueueClients;
 use super::closing::{ClosingWrites, write_with_library};
@@ -21,7 +21,6 @@ use crate::workload::context::Context;
 impl QueueClients {
     /// Lets the library write to each partition that has accepted its `closing` write. Does nothing
     /// if the library made those itself.
-    #[doc(hidden)]
     pub async fn write_with_library(
         &self,
         closing: &ClosingWrites,
@@ -41,7 +40,6 @@ impl QueueClients {
 
     /// Lets the library read each partition from its log start offset to the offset in `last`. Does
     /// nothing if the library made the final reads. Returns false if it did not reach them all.
-    #[doc(hidden)]
     pub async fn read_with_library(
         &self,
         last: &BTreeMap<Key, i64>,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use history::internal::client_error::{Attempts, ErrorCode, send_outcome};
+use history::client_error::{Attempts, ErrorCode, send_outcome};
 use history::observation::{Check, Pending};
 use history::{Draft, Function, Kind, MicroOp, Process, Value};
 use kafka_protocol::messages::ProduceRequest;

@@ -5,7 +5,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use cluster::deadline::Deadline;
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{ExemptValue, Key, KeyedRecordsValue};
 
 use super::clients::QueueClients;
@@ -75,7 +75,6 @@ impl QueueClients {
 
 impl ScriptedClient {
     /// The `client.id` of its producers.
-    #[doc(hidden)]
     pub const CLIENT_ID: &str = "highwater-scripted";
 
     /// Sets the record key of the following sends.

@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use history::AnswerValue;
 use history::conformance::AttemptValue;
-use history::internal::ObserverEvent;
 
 use super::snapshot::{Since, Snapshot};
 use super::topic_creation::create_topics_without_broker;
-use crate::conformance::{definite_mismatches, to_answer};
 use crate::queue::clients::QueueClients;
 
 impl QueueClients {
@@ -42,37 +39,5 @@ impl QueueClients {
     /// Records attempts. Call it after recovery: a failure recorded during a fault is inconclusive.
     pub fn record_attempts(&self, attempts: &[AttemptValue]) {
         self.context().record_attempts(attempts);
-    }
-
-    /// Returns the state that still differs from `before` after `limit`.
-    #[deprecated(note = "use `observe_state`, which keeps every outcome")]
-    pub async fn changed(
-        &self,
-        before: &Snapshot,
-        since: &Since,
-        limit: Duration,
-    ) -> Vec<AnswerValue> {
-        let attempt = self.observe_state(before, since, limit).await;
-        definite_mismatches(&attempt).map(to_answer).collect()
-    }
-
-    /// Returns the wrong responses to topic creation while one broker is down.
-    #[deprecated(note = "use `observe_topic_creation`, which keeps every outcome")]
-    pub async fn wrong_new_topics(
-        &self,
-        since: &Since,
-        seed: u64,
-        limit: Duration,
-    ) -> Vec<AnswerValue> {
-        let attempts = self.observe_topic_creation(since, seed, limit).await;
-        attempts.last().into_iter().flat_map(definite_mismatches).map(to_answer).collect()
-    }
-
-    /// Records each value as a confirmed `wrong-answer`.
-    #[deprecated(note = "use `record_attempts`")]
-    pub fn record(&self, wrong: Vec<AnswerValue>) {
-        for answer in wrong {
-            self.context().journal.observe(ObserverEvent::Answer(answer));
-        }
     }
 }

@@ -10,7 +10,6 @@ const CODEC_CONFIG: &str = "compression.type";
 /// The compression codec for record batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
-#[non_exhaustive]
 pub enum Codec {
     None,
     Gzip,

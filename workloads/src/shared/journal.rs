@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use history::internal::{ObserverEvent, ProducerValue};
 use history::{Draft, Function, Key, Kind, MicroOp, Process, Record, Value};
+use history::{ObserverEvent, ProducerValue};
 
 use crate::shared::live::LiveStats;
 use crate::shared::plan::SendOrdering;

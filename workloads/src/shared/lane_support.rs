@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::lane::{ProducerKind, Step};
+use history::lane::{ProducerKind, Step};
 
 /// The topic configs that can hold the time of a metadata barrier, in order of preference. Each takes
 /// any 64-bit number, has no effect on an empty topic, and is none that the models depend on.
@@ -119,7 +119,7 @@ impl LaneSupport {
 
 #[cfg(test)]
 mod tests {
-    use history::internal::lane::Codec;
+    use history::lane::Codec;
 
     use super::*;
 

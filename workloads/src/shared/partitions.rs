@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use history::Key;
-use history::internal::recreated_topic;
+use history::recreated_topic;
 
 use crate::shared::records::codec::Origin;
 

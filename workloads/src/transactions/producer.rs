@@ -9,7 +9,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{
     Derived, Draft, Function, Key, Kind, MicroOp, Process, TxnEndValue, TxnInitValue,
     TxnOffsetsValue, Value,

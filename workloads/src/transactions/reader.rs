@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{
     Draft, Function, IsolationLevel, IsolationValue, Key, Kind, MicroOp, Pair, Process, Rebalance,
     RebalanceKind, Value,

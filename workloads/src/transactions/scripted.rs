@@ -18,7 +18,6 @@ const INIT_BACKOFF: Duration = Duration::from_millis(200);
 
 /// An action of a named transactional producer.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum TransactionStep {
     /// Begins a transaction. If the producer is new or has failed, first starts it with this ID.
     Begin {

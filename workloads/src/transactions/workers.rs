@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use cluster::deadline::Deadline;
 use futures_util::future::{BoxFuture, join_all};
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{TxnClosingValue, TxnWorkloadValue};
 
 use super::producer::TransactionalProducer;

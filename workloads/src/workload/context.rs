@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering};
 use std::time::Duration;
 
 use history::conformance::AttemptValue;
-use history::internal::{ConsumerGroupValue, ObserverEvent};
+use history::{ConsumerGroupValue, ObserverEvent};
 
 use crate::clients::api::{ConsumerSpec, Driver, ProducerSpec};
 use crate::clients::background_close::BackgroundClose;

@@ -11,7 +11,7 @@ pub(crate) mod results;
 use std::fmt::Write as _;
 
 use history::History;
-use history::internal::application::{Guarantee, Mode, Settled};
+use history::application::{Guarantee, Mode, Settled};
 use history::source::printable;
 
 use crate::application::model::exposure::incidents;

@@ -7,7 +7,7 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use history::internal::application::Guarantee;
+use history::application::Guarantee;
 
 use crate::application::model::fate::unconfirmed_idleness;
 use crate::application::model::observations::Observations;

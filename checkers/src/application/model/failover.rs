@@ -3,8 +3,8 @@
 //! A translated offset is safe if every record that the group had not consumed, and that was
 //! mirrored, has a copy at or after it. Records that the group reads again are only counted.
 
-use history::internal::application::Translated;
-use history::internal::fault::Moment;
+use history::application::Translated;
+use history::fault::Moment;
 
 use super::fate::{Fate, Fates};
 use super::observations::{Observations, Record, partition_of};

@@ -15,8 +15,8 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::application::{Guarantee, Location, Mode, Settled};
-use history::internal::fault::Moment;
+use history::application::{Guarantee, Location, Mode, Settled};
+use history::fault::Moment;
 use history::source::printable;
 use history::wait::Expectation;
 use history::{Expiry, History};

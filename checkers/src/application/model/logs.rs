@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::application::{ApplicationValue, Location, SendResult};
+use history::application::{ApplicationValue, Location, SendResult};
 use rustc_hash::FxHashMap;
 
 use super::observations::{FinalRead, Observations, Record, Sighting, moment, name_of};

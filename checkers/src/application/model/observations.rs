@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::application::{
+use history::application::{
     ApplicationValue, Declaration, Location, Mode, SendResult, Settled, Translated,
 };
-use history::internal::fault::Moment;
+use history::fault::Moment;
 use history::source::printable;
 use history::{At, History};
 use rustc_hash::FxHashMap;

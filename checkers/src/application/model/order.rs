@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::application::Location;
+use history::application::Location;
 
 use super::observations::{Observations, Record, Sighting, name_of};
 

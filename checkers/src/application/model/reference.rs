@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
-use history::internal::application::{ApplicationValue, Finished, Referenced};
+use history::application::{ApplicationValue, Finished, Referenced};
 use history::source::printable;
 
 /// An output's topic, or `None` for the store, and an id or a key in it.

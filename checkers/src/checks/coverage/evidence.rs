@@ -1,6 +1,6 @@
 //! Makes the verdict unknown if the history has too little evidence to check.
 
-use history::internal::fault::{FaultOutcome, StepValue};
+use history::fault::{FaultOutcome, StepValue};
 use history::{At, History, Outcome};
 
 use super::unconfirmed_faults::unconfirmed_faults;

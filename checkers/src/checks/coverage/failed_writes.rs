@@ -13,8 +13,8 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::client_error::ErrorCode;
-use history::internal::fault::StepKind;
+use history::client_error::ErrorCode;
+use history::fault::StepKind;
 use history::source::printable;
 use history::{History, NameId, OpId, Operation};
 use rustc_hash::FxHashMap;

@@ -13,8 +13,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use history::internal::{OFFSETS_TOPIC, topic_of};
 use history::{History, Operation, Outcome};
+use history::{OFFSETS_TOPIC, topic_of};
 
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;

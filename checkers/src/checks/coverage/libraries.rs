@@ -9,8 +9,8 @@
 //! them, `model/stalls.rs` must show that the library had stopped making progress.
 
 use history::client::ClientValue;
-use history::internal::{ClientRole, LibraryClosingValue};
 use history::{At, History};
+use history::{ClientRole, LibraryClosingValue};
 
 use super::client_driver::{client_name, has_failed};
 use crate::checks::checker::{Checker, overall};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::History;
-use history::internal::lane::{LaneEvent, StorageEvent};
+use history::lane::{LaneEvent, StorageEvent};
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;

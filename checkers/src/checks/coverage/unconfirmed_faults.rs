@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
-use history::internal::fault::{Fault, MessageAction};
-use history::internal::risky_state::RiskyState;
+use history::fault::{Fault, MessageAction};
+use history::risky_state::RiskyState;
 
 use crate::verdict::sentence::Sentence;
 
@@ -86,8 +86,7 @@ mod tests {
                 });
                 event.to_string() + "\n"
             });
-            let reasons =
-                crate::internal::check(lines.collect::<String>().as_bytes()).unwrap().reasons();
+            let reasons = crate::check(lines.collect::<String>().as_bytes()).unwrap().reasons();
             assert_eq!(reasons.iter().any(|it| it.contains("kill hook")), is_reported);
         }
     }

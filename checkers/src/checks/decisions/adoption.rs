@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::Probe;
-use history::internal::decision::PartitionState;
+use history::decision::PartitionState;
 
 use super::rule::example;
 use crate::checks::findings::Findings;

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::decision::MIN_ISR;
+use history::decision::MIN_ISR;
 use history::{History, ReplicaState};
 
 use super::rule::Rule;

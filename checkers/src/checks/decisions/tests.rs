@@ -5,13 +5,13 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::decision::{ELR_FEATURE, MIN_ISR, PartitionState, UNCLEAN_ELECTION};
+use history::decision::{ELR_FEATURE, MIN_ISR, PartitionState, UNCLEAN_ELECTION};
 use serde_json::{Value, json};
 
 use super::rule::Rule;
 use crate::diagnosis::diagnose;
 use crate::diagnosis::fixture::Fixture;
-use crate::internal::judge;
+use crate::judge;
 use crate::model::decisions::partition::Members;
 use crate::model::decisions::state::ElectionKind;
 use crate::model::decisions::{Decisions, Gap};

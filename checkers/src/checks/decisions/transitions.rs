@@ -4,8 +4,8 @@
 //! could have caused it. The exception is an `ElectLeaders` request for an unclean election, which no
 //! workload or fault sends.
 
-use history::internal::decision::PartitionState;
-use history::internal::{PartitionName, topic_of};
+use history::decision::PartitionState;
+use history::{PartitionName, topic_of};
 use rustc_hash::FxHashMap;
 
 use super::rule::Rule;

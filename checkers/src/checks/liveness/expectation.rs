@@ -10,7 +10,6 @@ use serde_json::{Value as Json, json};
 
 /// A difference between the expected and the observed state of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Violation {
     /// The anomaly to report if the difference is confirmed.
     pub anomaly: &'static str,

@@ -5,7 +5,7 @@
 //! code. The exit happened between the node's last response to a probe and that event. It is allowed
 //! if a permission to exit overlaps that interval.
 
-use history::internal::fault::{Fault, Moment};
+use history::fault::{Fault, Moment};
 use history::{At, Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};

@@ -1,7 +1,7 @@
 //! `stuck-shutdown`: during a rolling restart, a node did not exit in time after SIGTERM and had to
 //! be killed, although no other fault was active.
 
-use history::internal::fault::{Fault, Report};
+use history::fault::{Fault, Report};
 use history::{Effect, Expiry, History};
 
 use crate::checks::checker::{Checker, gray_box};

@@ -198,25 +198,6 @@ fn describe(At { index, value, .. }: &Attempt, observation: &Observation) -> Sen
         .then(format!("{disturbance})"))
 }
 
-/// Returns the check behind a `wrong-answer` example. For older histories, which have no check
-/// ids, returns the description of the request with each number replaced by `*`.
-#[deprecated(note = "use `Example::check`")]
-pub fn asked_in(example: &Example) -> Option<String> {
-    if let Some(id) = example.check.as_ref().filter(|id| id.starts_with("conformance.")) {
-        return Some(id.clone());
-    }
-    let request = example.text.split_once("asked to ")?.1.split(':').next()?;
-    let mut kind = String::with_capacity(request.len());
-    for letter in request.chars().filter(|letter| !['{', '"'].contains(letter)) {
-        if !letter.is_ascii_digit() {
-            kind.push(letter);
-        } else if !kind.ends_with('*') {
-            kind.push('*');
-        }
-    }
-    Some(kind)
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -251,19 +232,5 @@ mod tests {
         let passed = CheckStatus::Passed;
         assert_eq!(after(json!({"error": "InvalidRecord"})), (passed, Some(reason.to_owned())));
         assert_eq!(after(json!({"timeout": "elapsed"})), (passed, None));
-    }
-
-    #[test]
-    #[allow(deprecated, reason = "kept for compatibility")]
-    fn examples_without_check_id_are_grouped_by_request() {
-        let asked = |text: &str| asked_in(&Example::new("n1", text.to_owned()));
-        let one = "n1: asked to list group g-12 with its offsets: expected 1, got 2 (index 9).";
-        assert_eq!(asked(one).as_deref(), Some("list group g-* with its offsets"));
-        let session = "n1: asked to answer question 6 of recorded session 120, {\"move\":1}: the right answer is 1, and it was 2 (index 9).";
-        assert_eq!(
-            asked(session).as_deref(),
-            Some("answer question * of recorded session *, move")
-        );
-        assert_eq!(asked("orders-0: value 1 was lost (index 9)."), None);
     }
 }

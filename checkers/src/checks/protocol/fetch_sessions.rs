@@ -6,8 +6,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use history::internal::{SessionFetchValue, SessionPartition};
 use history::{At, Capability, History};
+use history::{SessionFetchValue, SessionPartition};
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;

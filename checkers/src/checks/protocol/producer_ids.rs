@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use history::History;
-use history::internal::lane::{AdminRequest, LaneEvent, Outcome, Reply, Request, Write};
+use history::lane::{AdminRequest, LaneEvent, Outcome, Reply, Request, Write};
 
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::ReadReplicaValue;
+use history::ReadReplicaValue;
 use history::{At, Capability, History, Probe};
 
 use crate::checks::checker::{Checker, gray_box};

@@ -13,7 +13,7 @@
 
 use std::sync::Arc;
 
-use history::internal::ProducerValue;
+use history::ProducerValue;
 use history::{At, Operation, Outcome};
 use rustc_hash::FxHashMap;
 

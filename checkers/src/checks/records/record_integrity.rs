@@ -13,7 +13,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::record_check::{
+use history::record_check::{
     ReaderTotals, RecordCheckValue, RecordDefect, RecordMismatch, RecordPosition, RecordReader,
     RecordSetup, TimestampType,
 };

@@ -8,7 +8,7 @@
 //! The observer writes the barrier as a quota for the client ID `highwater-barrier-NODE`. That
 //! needs KRaft and the quota APIs, so the in-repo broker cannot fail this check.
 
-use history::internal::DeposedLeaderValue;
+use history::DeposedLeaderValue;
 use history::{At, History};
 
 use crate::checks::checker::{Checker, gray_box};

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::PartitionName;
+use history::PartitionName;
 use history::{At, History, IsrChangeValue, SERVED};
 
 use crate::checks::checker::{Checker, gray_box};

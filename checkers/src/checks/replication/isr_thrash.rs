@@ -2,7 +2,7 @@
 //! error, instead of waiting for new metadata (R14). Detected only for errors that the nemesis
 //! injected.
 
-use history::internal::fault::MessageRule;
+use history::fault::MessageRule;
 use history::{Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};

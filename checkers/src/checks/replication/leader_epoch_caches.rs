@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::COORDINATOR_TOPICS;
+use history::COORDINATOR_TOPICS;
 use history::{Capability, History, Probe};
 
 use crate::checks::checker::{Checker, gray_box};

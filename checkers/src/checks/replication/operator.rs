@@ -18,8 +18,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::Fault;
-use history::internal::operator::{OperatorGoal, OperatorValue, Quorum, Voter};
+use history::fault::Fault;
+use history::operator::{OperatorGoal, OperatorValue, Quorum, Voter};
 use history::{At, Effect, Expiry, History};
 
 use crate::checks::checker::{Checker, gray_box};

@@ -14,8 +14,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::AssignmentValue;
-use history::internal::fault::{Fault, StartEvent};
+use history::AssignmentValue;
+use history::fault::{Fault, StartEvent};
 use history::{At, Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};

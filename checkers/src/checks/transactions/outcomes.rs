@@ -1,7 +1,7 @@
 //! Adds the outcome of every transaction to the ledger, and makes the verdict unknown if one is
 //! unverified or a transactional workload committed nothing.
 
-use history::internal::topic_of;
+use history::topic_of;
 use history::{History, OpId, Outcome, TxnWorkloadValue};
 
 use super::final_read::FinalRead;

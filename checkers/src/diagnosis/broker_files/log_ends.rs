@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::broker::BrokerChange as Change;
-use history::internal::topic_of;
+use history::topic_of;
 
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Event};

@@ -137,7 +137,7 @@ fn of_damage(damage: &Damage, offset: Option<i64>, has_later_segment: bool) -> F
                 "has an index entry that disagrees with its segment.".to_owned(),
             )
         },
-        _ => flaw(
+        Damage::Unreadable => flaw(
             Cause::LogUnreadable,
             format!("has a line or record that cannot be parsed {place}."),
         ),

@@ -12,7 +12,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::{COORDINATOR_TOPICS, OFFSETS_TOPIC, topic_of};
+use history::{COORDINATOR_TOPICS, OFFSETS_TOPIC, topic_of};
 
 use crate::Class;
 #[allow(clippy::enum_glob_use, reason = "the tables name half of the anomalies")]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::PartitionName;
+use history::PartitionName;
 
 use super::excuse::Attributed;
 use super::identity::{DefectId, Identified};

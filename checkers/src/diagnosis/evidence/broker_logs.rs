@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::broker::{BrokerChange as Change, BrokerEvent};
-use history::internal::topic_of;
 use history::source::Provenance;
+use history::topic_of;
 use history::{At, History};
 
 pub(in crate::diagnosis) type Event = At<BrokerEvent>;

@@ -4,8 +4,8 @@ use super::course::{Course, Dropped};
 use super::faults::DISK_DAMAGE;
 use super::timeline::Timeline;
 use crate::diagnosis::finding::Conclusion;
-use history::internal::decision::UNCLEAN_ELECTION;
-use history::internal::{COORDINATOR_TOPICS, topic_of};
+use history::decision::UNCLEAN_ELECTION;
+use history::{COORDINATOR_TOPICS, topic_of};
 use history::{Effect, History, NEVER, Probe};
 
 use super::broker_logs::BrokerLogs;

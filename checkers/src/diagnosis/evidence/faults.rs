@@ -1,7 +1,7 @@
 //! Queries over the faults and steps of a history.
 
-pub use history::internal::fault::Fault;
-use history::internal::fault::{MessageSide, StepValue};
+pub use history::fault::Fault;
+use history::fault::{MessageSide, StepValue};
 use history::{At, Effect, History, Probe};
 
 pub(in crate::diagnosis) use crate::model::downtime::{STOPPING, has_restarted};

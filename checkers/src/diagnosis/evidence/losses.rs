@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use crate::model::survival::expected_loss::ExpectedLosses;
 use crate::verdict::Verdict;
 use crate::{Example, LostRecord, times_of};
-use history::internal::fault::Moment;
+use history::fault::Moment;
 use history::{History, NEVER, NameId, OpId, Operation, Outcome};
 
 use super::transaction_log::{is_transaction, logged_at};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::PartitionName;
+use history::PartitionName;
 use history::{History, Probe};
 
 use super::losses::Loss;

@@ -6,7 +6,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use history::internal::ReportedConfig;
+use history::ReportedConfig;
 use serde::Serialize;
 
 /// A statement, and the indices of the events that show it.

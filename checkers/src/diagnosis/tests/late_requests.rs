@@ -4,7 +4,7 @@ use serde_json::json;
 
 use crate::diagnosis::diagnose;
 use crate::diagnosis::fixture::Fixture;
-use crate::internal::judge;
+use crate::judge;
 
 #[test]
 fn held_commit_may_overwrite_only_commits_sent_before_it_can_last_arrive() {

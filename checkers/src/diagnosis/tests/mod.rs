@@ -16,7 +16,7 @@ use super::evidence::timeline::with_partitions;
 use super::fixture::Fixture;
 use super::recognizers::anomalies::patterns::{Located, Symptom};
 use super::*;
-use crate::violations::violations;
+use crate::diagnosed_violations;
 
 /// Starts a history in which n1 leads and offset 0 is committed.
 fn start(acks: &str, unclean: bool) -> Fixture {
@@ -52,7 +52,7 @@ impl Fixture {
 
     fn diagnoses(&self) -> Vec<Diagnosis> {
         let history = self.history();
-        diagnose(&history, &crate::internal::judge(&history))
+        diagnose(&history, &crate::judge(&history))
     }
 
     /// Returns the cause of `anomaly`, assuming that the last event proves it.
@@ -557,7 +557,7 @@ fn logged_election_explains_only_the_next_truncation() {
 }
 
 fn signatures_of(fixture: &Fixture) -> BTreeSet<Option<String>> {
-    violations(&fixture.history(), &Verdict::default(), |_, _| None)
+    diagnosed_violations(&fixture.history(), &Verdict::default(), |_, _| None)
         .into_iter()
         .map(|violation| violation.signature.map(String::from))
         .collect()
@@ -580,7 +580,7 @@ fn example_of_a_loss_gives_the_total_of_several_ranges() {
         let mut fixture = Fixture::default();
         fixture.send(0, 10).send(1, 11).send(2, 12).wait_ms(pause_ms);
         fixture.send(3, 13).send(4, 14).send(5, 15).read_at(&[(0, 10), (2, 12), (5, 15)]);
-        let found = violations(&fixture.history(), &Verdict::default(), |_, _| None);
+        let found = diagnosed_violations(&fixture.history(), &Verdict::default(), |_, _| None);
         let example = &found.iter().find(|it| it.anomaly == "lost-write").unwrap().example;
         assert_eq!(
             example.split(". ").find(|it| it.contains("such ranges")),
@@ -764,7 +764,7 @@ fn election_that_drops_committed_offsets_has_its_cause_without_a_lost_write() {
         fixture.leader(1, 0, 3, &[1]).with("high_watermark", json!(3));
         fixture.leader(2, 1, start_offset, &[2]).with("epochs", json!([[0, 0], [1, start_offset]]));
         let history = fixture.history();
-        let found = violations(&history, &Verdict::default(), |_, _| None);
+        let found = diagnosed_violations(&history, &Verdict::default(), |_, _| None);
         let causes: BTreeSet<_> = found.iter().map(|it| it.cause.as_deref()).collect();
         assert_eq!(Vec::from_iter(causes), expected, "{found:?}");
     }
@@ -778,7 +778,7 @@ fn stale_leader_replaces_the_records_from_the_first_epoch_that_it_missed() {
         fixture.with("epochs", json!([[0, 0], [1, 2]]));
         fixture.leader(2, 2, 3, &[2]).with("epochs", json!([[0, 0], [2, 3]]));
         let history = fixture.history();
-        let (logs, verdict) = (BrokerLogs::new(&history), crate::internal::judge(&history));
+        let (logs, verdict) = (BrokerLogs::new(&history), crate::judge(&history));
         let cut = Diagnosed::new(&history, &logs, &verdict).incidents.remove(0);
         let example = Example::new("t-0", String::new()).offsets([offset]).lines([0, 99]);
         assert_eq!(cut.explains("replica-divergence", &example), is_explained, "{offset}");
@@ -792,7 +792,7 @@ fn truncation_below_the_high_watermark_shares_the_cause_of_the_loss_that_it_made
         fixture.commit(&[1, 2]).fail_over();
         let event = json!({ "node": "n1", "event": "truncation-below-high-watermark", "line": 7 });
         fixture.observe("node-log", event).with("partition", json!("t-0"));
-        let found = violations(
+        let found = diagnosed_violations(
             &fixture.with("offset", json!(offset)).history(),
             &Verdict::default(),
             |_, _| None,
@@ -908,7 +908,7 @@ fn early_deletion_on_a_follower_needs_an_undated_segment_on_that_node() {
             .with("log_start", json!(1))
             .with("high_watermark", json!(2));
         let history = fixture.observe("closing", json!({})).read(&[1, 2]).history();
-        let found = diagnose(&history, &crate::internal::judge(&history));
+        let found = diagnose(&history, &crate::judge(&history));
         assert_eq!(found.iter().map(|it| it.cause.as_str()).collect::<Vec<_>>(), [cause], "{node}");
     }
 }
@@ -1039,7 +1039,7 @@ fn offset_that_every_send_receives_has_a_short_example_and_few_diagnoses() {
         fixture.send(0, value);
     }
     assert_eq!(fixture.diagnoses().iter().filter(|it| it.ids.is_some()).count(), 16);
-    let verdict = crate::internal::judge(&fixture.history());
+    let verdict = crate::judge(&fixture.history());
     let example = &verdict.anomalies["inconsistent-offsets"].examples[0];
     assert_eq!(example.values, [10, 11, 12, 13, 14, 15, 16, 17]);
     assert!(example.text.ends_with(") and 92 more."), "{}", example.text);
@@ -1049,7 +1049,7 @@ fn offset_that_every_send_receives_has_a_short_example_and_few_diagnoses() {
 fn incident(fixture: &mut Fixture) -> Incident {
     fixture.fail_over();
     let history = fixture.history();
-    let (logs, verdict) = (BrokerLogs::new(&history), crate::internal::judge(&history));
+    let (logs, verdict) = (BrokerLogs::new(&history), crate::judge(&history));
     Diagnosed::new(&history, &logs, &verdict).incidents.remove(0)
 }
 

@@ -1,6 +1,6 @@
 //! What the responses to one member ID prove about its state in the coordinator.
 
-use history::internal::lane::{
+use history::lane::{
     CLASSIC_SESSION_TIMEOUT_MS, DescribedGroup, DescribedMember, LEAVE_EPOCH, MemberApi,
     MemberExchange, MemberOutcome, MemberRequest, STATIC_LEAVE_EPOCH, TopicPartitions,
     TopicSelection,

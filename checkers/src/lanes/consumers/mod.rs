@@ -25,7 +25,7 @@ mod rebalances;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::lane::{
+use history::lane::{
     AdminRequest, ConsumerEvent, DescribedGroup, GroupRequest, MemberApi, MemberExchange,
     MemberOutcome, Outcome, Request, TopicPartitions, TopicSizes, Write,
 };

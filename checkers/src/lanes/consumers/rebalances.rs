@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::lane::{
+use history::lane::{
     ConsumerEvent, MemberApi, MemberExchange, MemberOutcome, TopicPartitions, TopicSelection,
 };
 

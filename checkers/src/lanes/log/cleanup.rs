@@ -3,7 +3,7 @@
 //! They remove only records below a read's log start offset. A request covers only the records that
 //! were sent before its response, and so none that reuses a deleted offset.
 
-use history::internal::lane::{LogRead, Outcome, ReadRecord, Reply, Write};
+use history::lane::{LogRead, Outcome, ReadRecord, Reply, Write};
 
 use super::{Log, Sent, Topic};
 use crate::lanes::broken::Now;

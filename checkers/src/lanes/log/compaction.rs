@@ -11,7 +11,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::lane::{LogRead, ReadRecord};
+use history::lane::{LogRead, ReadRecord};
 
 use super::{Excuse, Log, Sent, Topic};
 use crate::lanes::broken::{Now, Subject};

@@ -8,7 +8,7 @@
 //! - The last Fetch bounds that read's `ListOffsets` results. Kafka reads its high watermark before
 //!   the records and the last stable offset, so only the next read bounds those.
 
-use history::internal::lane::{LogRead, Lookup};
+use history::lane::{LogRead, Lookup};
 
 use crate::lanes::broken::{Detail, Now, Subject};
 use crate::lanes::rule::Rule;

@@ -15,7 +15,7 @@ mod unreplicated;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use history::internal::lane::{Batch, LogRead, Outcome, ReadRecord, Reply, SentRecord, Write};
+use history::lane::{Batch, LogRead, Outcome, ReadRecord, Reply, SentRecord, Write};
 
 use self::cleanup::RecordDeletions;
 pub(crate) use self::cleanup::Removal;

@@ -9,7 +9,7 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::lane::{Batch, LogRead, Producer, ReadRecord, Write};
+use history::lane::{Batch, LogRead, Producer, ReadRecord, Write};
 
 use super::{Log, Sent, Topic};
 use crate::lanes::broken::{Now, Record, Subject};

@@ -8,7 +8,7 @@
 //! read, and of each record that was acknowledged earlier. The leader has not changed if that is
 //! still its epoch, or if it later appended another record at the offset in that epoch.
 
-use history::internal::lane::LogRead;
+use history::lane::LogRead;
 
 use super::{Log, Topic};
 use crate::lanes::broken::{Detail, Leadership, Now, Record, Subject};

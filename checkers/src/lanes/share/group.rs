@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::Moment;
-use history::internal::lane::ShareEvent;
+use history::fault::Moment;
+use history::lane::ShareEvent;
 
 use super::partition::{Conflict, Isolation, Library, SharePartition, Terms};
 use crate::lanes::broken::{Broken, Now};

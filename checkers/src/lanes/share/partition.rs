@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::lane::{AckType, AcquiredRecord, ShareDelivery};
+use history::lane::{AckType, AcquiredRecord, ShareDelivery};
 
 use crate::lanes::broken::{Now, Subject};
 use crate::lanes::cleanup_configs::CleanupConfigs;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::GapOrigin;
-use crate::internal::judge;
+use crate::judge;
 
 /// Recreates the topic on `replicas`, in a cluster of four brokers.
 pub(super) fn placed_on(replicas: &[i32]) -> Json {

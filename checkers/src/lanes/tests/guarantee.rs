@@ -3,7 +3,7 @@
 use super::excuses::placed_on;
 use super::permissions::during;
 use super::*;
-use crate::internal::judge;
+use crate::judge;
 
 const ALL: [i32; 4] = [1, 2, 3, 4];
 /// The effects that can remove a committed record, and some that cannot.

@@ -4,7 +4,7 @@
 use super::consumers::{beat, error};
 use super::share::{deliver, group, set, start};
 use super::*;
-use crate::internal::judge;
+use crate::judge;
 
 /// Surrounds `events` with a fault on `node` that has `effect`.
 pub(super) fn during(effect: &str, node: &str, events: impl Into<Json>) -> Json {

@@ -1,7 +1,7 @@
 //! Tests the scope and the end of what a lane's own requests excuse: retries, deletions and acks=1.
 
 use super::*;
-use crate::internal::judge;
+use crate::judge;
 
 fn compact() -> Json {
     configure("cleanup.policy", "compact", DONE)

@@ -4,7 +4,7 @@ use super::excuses::placed_on;
 use super::permissions::during;
 use super::scopes::{in_epoch, leader_only};
 use super::*;
-use crate::internal::judge;
+use crate::judge;
 use crate::verdict::names::VISIBILITY;
 
 /// A probe of the leader of the topic that [`placed_on`] creates.

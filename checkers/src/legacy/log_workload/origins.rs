@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::PartitionName;
+use history::PartitionName;
 
 use crate::legacy::log_workload::survival::{LogPartitions, Written};
 

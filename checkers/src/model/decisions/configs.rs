@@ -6,8 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::decision::{ConfigResource, MIN_ISR, PartitionState, UNCLEAN_ELECTION};
-use history::internal::topic_of;
+use history::decision::{ConfigResource, MIN_ISR, PartitionState, UNCLEAN_ELECTION};
+use history::topic_of;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Configs {

@@ -15,8 +15,8 @@ pub(crate) mod state;
 
 use std::collections::BTreeMap;
 
-use history::internal::METADATA_PARTITION;
-use history::internal::decision::{DecisionValue, GapReason};
+use history::METADATA_PARTITION;
+use history::decision::{DecisionValue, GapReason};
 use history::{At, Effect, History};
 
 use self::partition::PartitionRecord;

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use history::internal::decision::{
+use history::decision::{
     BrokerState, ConfigResource, ELR_FEATURE, MIN_ISR, MetadataChange as Change, PartitionState,
 };
-use history::internal::topic_of;
+use history::topic_of;
 
 use super::configs::ConfigStore;
 use super::partition::PartitionRecord;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use history::internal::decision::PartitionState;
+use history::decision::PartitionState;
 
 use super::configs::Configs;
 

@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::fault::StepKind;
+use history::fault::StepKind;
 use history::{At, ExtraValue, History};
 
 use super::permission::{Act, Permission, Scope, Size};

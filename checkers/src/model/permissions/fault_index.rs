@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::Effect;
-use history::internal::fault::{Fault, Faults, Moment};
+use history::fault::{Fault, Faults, Moment};
 
 use crate::model::downtime::STOPPING;
 

@@ -23,7 +23,7 @@
 //! - `reorder`: an epoch bump allows one producer's concurrent sends to be reordered. Without
 //!   idempotence, so do retries and any fault, until 10 s after its heal.
 
-use history::internal::fault::{Fault, FaultOutcome, Faults, StartEvent};
+use history::fault::{Fault, FaultOutcome, Faults, StartEvent};
 use history::{Effect, History};
 
 use super::fault_index::{EXIT_DELAY_NS, FAILING_DISK, FaultIndex, targets};

@@ -15,9 +15,9 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::NodeName;
-use history::internal::fault::{Fault, MessageAction, MessageRule};
-use history::internal::lane::AdminRequest;
+use history::NodeName;
+use history::fault::{Fault, MessageAction, MessageRule};
+use history::lane::AdminRequest;
 use history::{Effect, History};
 
 use super::outages::may_stop_nodes;

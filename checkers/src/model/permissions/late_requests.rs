@@ -10,7 +10,7 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use history::internal::PartitionName;
+use history::PartitionName;
 use history::{History, Outcome};
 use rustc_hash::FxHashMap;
 

@@ -36,8 +36,8 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use history::History;
-use history::internal::PartitionName;
-pub(crate) use history::internal::topic_of;
+use history::PartitionName;
+pub(crate) use history::topic_of;
 
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::assignments::Nodes;

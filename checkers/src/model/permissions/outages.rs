@@ -21,7 +21,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use history::internal::fault::{Fault, Moment};
+use history::fault::{Fault, Moment};
 use history::{Effect, History, NodeEvent, RecoveryValue};
 
 use super::guarantee::Guarantee;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::verdict::sentence::Sentence;
-use history::internal::fault::Fault;
+use history::fault::Fault;
 
 /// Something that a correct cluster does only under certain conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -14,7 +14,7 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::{CleanupConfig, topic_of};
+use history::{CleanupConfig, topic_of};
 use history::{ExtraValue, History, RunConfigValue};
 
 use super::delete_records;

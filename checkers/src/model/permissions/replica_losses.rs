@@ -19,8 +19,8 @@
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::COORDINATOR_TOPICS;
-use history::internal::fault::{Fault, Moment};
+use history::COORDINATOR_TOPICS;
+use history::fault::{Fault, Moment};
 use history::{Effect, History, Probe};
 
 use super::permission::{Act, Draft, Permission, Scope, Size};

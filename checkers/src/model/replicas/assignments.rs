@@ -8,8 +8,8 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::AssignmentValue;
-use history::internal::fault::{Fault, Moment};
+use history::AssignmentValue;
+use history::fault::{Fault, Moment};
 use history::{At, Effect, History};
 
 use super::ReplicatedLog;

@@ -8,9 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(crate) use history::internal::decision::{MIN_ISR, UNCLEAN_ELECTION as UNCLEAN};
-use history::internal::fault::Moment;
-use history::internal::lane::{AdminRequest, Configs, LaneEvent, LaneValue, NewTopic, Request};
+pub(crate) use history::decision::{MIN_ISR, UNCLEAN_ELECTION as UNCLEAN};
+use history::fault::Moment;
+use history::lane::{AdminRequest, Configs, LaneEvent, LaneValue, NewTopic, Request};
 use history::{At, History};
 
 /// The topic ID in a plain lane. Its brokers may place the replicas as they like.

@@ -18,7 +18,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::AssignmentValue;
+use history::AssignmentValue;
 use history::{At, Capability, History, Probe};
 
 use super::{ReplicatedLog, Response, Sample};

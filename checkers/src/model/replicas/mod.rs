@@ -13,7 +13,7 @@ pub(crate) mod topic_ids;
 
 use std::collections::BTreeMap;
 
-use history::internal::PartitionName;
+use history::PartitionName;
 use history::{At, Capability, FetchValue, Fetched, History, LogBoundsValue, NameId, Probe};
 
 use crate::model::capabilities::lacks;

@@ -7,8 +7,8 @@
 
 use std::collections::BinaryHeap;
 
-use history::internal::topic_of;
 use history::source::{ClientLogs, Origin};
+use history::topic_of;
 use history::{Outcome, Sent};
 
 use crate::model::order::{PartitionOrder, ValueId};

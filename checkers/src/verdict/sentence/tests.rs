@@ -3,7 +3,7 @@ use history::source::{Origin, SourceFile};
 use serde_json::{Value, json};
 
 use crate::diagnosis::fixture::Fixture;
-use crate::internal::{Verdict, judge};
+use crate::{Verdict, judge};
 
 /// Returns a history whose event 2 is an offset fetch that failed with `error`.
 fn unread_offsets(error: &str, expiry: &str) -> History {

@@ -4,8 +4,8 @@
 //! record. The edit applies where nothing earlier shows the record, and the probes before and after have
 //! one leader epoch. Each lane has its share of the sample.
 
-use checkers::internal::judge;
-use history::internal::lane::{LaneEvent, MIX, Outcome, Reply, Request, Write};
+use checkers::judge;
+use history::lane::{LaneEvent, MIX, Outcome, Reply, Request, Write};
 use history::{History, Probe};
 use libtest_mimic::Failed;
 

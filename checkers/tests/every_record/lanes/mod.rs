@@ -8,8 +8,8 @@ mod requests;
 use std::collections::BTreeMap;
 
 use checkers::Validity;
-use checkers::internal::{LaneReport, with_lane_checker};
-use history::internal::lane::{LaneValue, MIX};
+use checkers::{LaneReport, with_lane_checker};
+use history::lane::{LaneValue, MIX};
 use history::{At, History};
 use libtest_mimic::Failed;
 

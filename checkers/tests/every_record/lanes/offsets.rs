@@ -1,8 +1,6 @@
 //! The edits of one committed offset, and the rules of Kafka that allow some of them.
 
-use history::internal::lane::{
-    AdminRequest, Committed, GroupRequest, LaneEvent, Outcome, Request, Write,
-};
+use history::lane::{AdminRequest, Committed, GroupRequest, LaneEvent, Outcome, Request, Write};
 
 use super::Mutant;
 use super::requests::{Commit, Ending, Lane};

@@ -1,6 +1,6 @@
 //! The edits of one acknowledged record, and the rules of Kafka that allow some of them.
 
-use history::internal::lane::{LaneEvent, LogRead, Outcome, ReadRecord, Reply, Request};
+use history::lane::{LaneEvent, LogRead, Outcome, ReadRecord, Reply, Request};
 
 use super::requests::{Ending, Lane, Record};
 use super::{Events, Mutant};

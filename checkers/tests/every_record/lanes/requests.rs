@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use history::internal::lane::{
+use history::lane::{
     AdminRequest, Batch, Committed, GroupRequest, LaneEvent, LogRead, Outcome, ProducerKind, Reply,
     Request, SentRecord, TxnRequest, Write,
 };

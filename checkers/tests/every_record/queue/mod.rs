@@ -12,7 +12,7 @@ mod records;
 use std::cell::LazyCell;
 
 use checkers::Validity;
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use libtest_mimic::Failed;
 use rand::SeedableRng as _;
 use rand::seq::SliceRandom as _;

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::ops::Range;
 use std::rc::Rc;
 
-use checkers::internal::{Verdict, judge_without_stats};
+use checkers::{Verdict, judge_without_stats};
 use history::History;
 use serde_json::{Value as Json, json};
 

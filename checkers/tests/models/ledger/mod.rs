@@ -6,7 +6,7 @@ mod permissions;
 mod visibility;
 
 use checkers::Validity::{False, True, Unknown};
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use checkers::{Class, Validity};
 use history::History;
 use serde_json::{Value as Json, json};
@@ -90,7 +90,7 @@ impl Script {
     fn allowing(&self, names: &[&str]) -> Verdict {
         let text: String = self.0.iter().map(|event| event.to_string() + "\n").collect();
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-        checkers::internal::judge_allowing(&History::read(text.as_bytes()).unwrap(), &names)
+        checkers::judge_allowing(&History::read(text.as_bytes()).unwrap(), &names)
     }
 
     fn verdict(&self) -> Verdict {
@@ -285,7 +285,7 @@ fn client_driver_must_work_to_the_end_for_a_valid_verdict() {
         let script = Script::default().observe("client", started).send(&[0, 1]).close().read(read);
         let script = end.into_iter().fold(script, |script, end| script.observe("client", end));
         let text: String = script.0.iter().map(|event| event.to_string() + "\n").collect();
-        checkers::internal::check(text.as_bytes()).unwrap()
+        checkers::check(text.as_bytes()).unwrap()
     };
     let stopped = |successful: u64, without_offset: u64, records: u64| {
         Some(json!({

@@ -31,8 +31,6 @@ use crate::clock;
 use crate::lifecycle::Stage;
 use crate::server::services::NodeServices;
 
-pub use crate::compat::services::{Admin, serve_admin as serve};
-
 /// State shared by the HTTP handlers.
 #[derive(Clone, Debug)]
 pub(crate) struct AdminState {

@@ -4,7 +4,7 @@
 //! Loading replaces synonyms with canonical names. Each config then removes its own entry from the
 //! map and parses it, topic defaults and ignored Kafka configs are removed, and any entry that
 //! remains is unknown. Errors are collected, so one attempt reports them together. A node reads
-//! only the typed result, `NodeConfig`, which does not change while it runs.
+//! only the typed result, `Config`, which does not change while it runs.
 //!
 //! | subject | module |
 //! |---|---|
@@ -29,11 +29,11 @@ use thiserror::Error;
 
 pub use listeners::{HostPort, Listener};
 use reader::Reader;
+pub(crate) use settings::ConsumerGroupSettings;
 pub use settings::{
     Config, Durability, Fetching, GroupSettings, Limits, RackSettings, Roles, Times,
     TransactionSettings,
 };
-pub(crate) use settings::{ConsumerGroupSettings, NodeConfig};
 
 /// An error from loading the configuration.
 #[derive(Debug, Error)]

@@ -23,8 +23,6 @@ pub fn parse(file: &[u8]) -> Result<BTreeMap<String, String>, String> {
 }
 
 /// One property of a file.
-#[doc(hidden)]
-#[non_exhaustive]
 pub struct Entry {
     /// The line on which it starts, counting from 1.
     pub line: usize,
@@ -37,7 +35,6 @@ pub struct Entry {
 /// # Errors
 ///
 /// Returns the line of an invalid escape, and a description that quotes it.
-#[doc(hidden)]
 pub fn entries(text: &str) -> Result<Vec<Entry>, (usize, String)> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut entries = Vec::new();

@@ -2,9 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::ops::Deref;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use replication::types::NodeId;
@@ -92,6 +90,12 @@ settings! {
         fetching: Fetching = Fetching::take;
         /// Settings of the group coordinator.
         groups: GroupSettings = GroupSettings::take;
+        /// Consumer groups (KIP-848).
+        consumer_groups: ConsumerGroupSettings = ConsumerGroupSettings::take;
+        /// The transaction coordinator.
+        transactions: TransactionSettings = TransactionSettings::take;
+        /// Fetching from followers.
+        racks: RackSettings = RackSettings::take;
         /// `seeded.bugs`: deliberate bugs to enable, in builds that include them.
         seeded_bugs: Vec<replication::seeded::Bug> = seeded_bugs;
         /// The unmodified entries of the properties file.
@@ -207,8 +211,6 @@ settings! {
 
 settings! {
     /// Configs of consumer groups (KIP-848).
-    #[doc(hidden)]
-    #[non_exhaustive]
     ConsumerGroupSettings {
         /// session timeout in a consumer group without the group config `consumer.session.timeout.ms`
         session: Duration = "group.consumer.session.timeout.ms", millis(45_000, 1);
@@ -326,43 +328,10 @@ pub fn described() -> impl Iterator<Item = (Described, Option<String>)> {
     .map(move |setting| (*setting, defaults.get(setting.name).cloned()))
 }
 
-/// A node's complete configuration, parsed once at startup.
-///
-/// Callers can construct the public structs of this module, so those cannot gain fields. Add new
-/// groups of configs here, and to [`described`] and `Config::taken_from`.
-#[derive(Debug)]
-pub(crate) struct NodeConfig {
-    pub(crate) base: Arc<Config>,
-    pub(crate) consumer_groups: ConsumerGroupSettings,
-    pub(crate) transactions: TransactionSettings,
-    pub(crate) racks: RackSettings,
-}
-
-impl NodeConfig {
-    /// Parses the remaining configs of `base`, which [`Config::from_settings`] has validated.
-    pub(crate) fn new(base: Arc<Config>) -> Self {
-        let reader = &mut Reader::new(base.in_file.clone());
-        let transactions = TransactionSettings::take(reader);
-        let consumer_groups = ConsumerGroupSettings::take(reader);
-        Self { base, consumer_groups, transactions, racks: RackSettings::take(reader) }
-    }
-}
-
-impl Deref for NodeConfig {
-    type Target = Config;
-
-    fn deref(&self) -> &Config {
-        &self.base
-    }
-}
-
 impl Config {
     /// Consumes all broker configs from `reader`, which records invalid and missing ones.
     pub(super) fn taken_from(reader: &mut Reader) -> Self {
         let mut config = Self::take(reader);
-        ConsumerGroupSettings::take(reader);
-        TransactionSettings::take(reader);
-        RackSettings::take(reader);
         if config.advertised.is_empty() {
             config.advertised.clone_from(&config.listeners);
         }
@@ -388,14 +357,12 @@ fn seeded_bugs(reader: &mut Reader) -> Vec<replication::seeded::Bug> {
     if !cfg!(feature = "seeded-bugs") {
         return Vec::new();
     }
-    let named = |name: &str| replication::seeded::internal::Bug::named(name.trim());
-    let bugs: Vec<_> = reader.or_none("seeded.bugs", |text| {
+    let named = |name: &str| replication::seeded::Bug::named(name.trim());
+    reader.or_none("seeded.bugs", |text| {
         text.split(',')
             .map(|name| named(name).ok_or("a comma-separated list of seeded bug names"))
             .collect()
-    });
-    // The node reads the other names from `in_file`.
-    bugs.iter().filter_map(|bug| replication::seeded::Bug::named(bug.name())).collect()
+    })
 }
 
 fn roles(text: &str) -> Result<Roles, &'static str> {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use replication::controller::internal::clear_stale_elrs;
+use replication::controller::clear_stale_elrs;
 use replication::controller::sessions::Sessions;
 use replication::controller::{ClusterState, election, fencing};
 use replication::metadata::settings::Defaults;

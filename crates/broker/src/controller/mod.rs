@@ -24,9 +24,6 @@ use tokio::sync::{mpsc, oneshot};
 
 pub use active::{ActiveSettings, run};
 
-#[doc(hidden)]
-pub use crate::compat::controller::*;
-
 /// The inputs to a controller decision.
 #[derive(Debug)]
 pub struct DecisionContext<'a> {

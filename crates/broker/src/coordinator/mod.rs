@@ -76,7 +76,6 @@ use crate::log::{Marker, ProducerEpoch};
 use crate::producers::Guard;
 use shard::{Change, Record, Shard};
 
-#[doc(hidden)]
 pub use crate::config::GroupSettings;
 
 /// Maximum length of a member ID or instance ID.

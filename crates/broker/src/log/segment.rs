@@ -20,8 +20,6 @@ use crate::log::batch::{Batch, HEADER_BYTES};
 use crate::log::file_cache::{CachedFile, with_descriptor};
 use crate::log::{LogError, checkpoint, durable_dir};
 
-pub use crate::compat::segment::*;
-
 /// Size of an offset index entry: relative offset and file position.
 const INDEX_ENTRY: usize = 8;
 /// Size of a time index entry: timestamp and relative offset.

@@ -13,9 +13,6 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::wire::frame::read_frame;
 
-#[doc(hidden)]
-pub use crate::compat::connection::*;
-
 /// Maximum response size.
 const MAX_FRAME_BYTES: u32 = 256 * 1024 * 1024;
 

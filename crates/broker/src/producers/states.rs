@@ -154,7 +154,6 @@ pub struct ProducerSummary {
 
 /// A read-only view of a producer's state and transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct ProducerDescription {
     pub summary: ProducerSummary,
     /// Coordinator epoch of its last marker.

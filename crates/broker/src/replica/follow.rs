@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use replication::leader_epoch_cache::EpochEnd;
-use replication::partition::internal::follower_must_restart;
+use replication::partition::follower_must_restart;
 use replication::partition::{
     Truncation, follower_high_watermark, on_becoming_follower, on_diverging,
 };

@@ -57,9 +57,6 @@ pub(crate) use subscribers::{Slot, Subscriber};
 pub(crate) use subscription::Watchlist;
 pub(crate) use throttle::Quota;
 
-#[doc(hidden)]
-pub use crate::compat::replica::*;
-
 #[cfg(test)]
 mod simulation;
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use replication::leader_epoch_cache::EpochEnd;
-use replication::partition::internal::unverifiable;
+use replication::partition::unverifiable;
 use replication::partition::{
     EpochMismatch, FetchRefused, FollowerFetch, check_leader_epoch, diverging, latest_offset,
     visible_end,

@@ -16,10 +16,6 @@ use crate::server::listener_kind::ListenerKind;
 use crate::server::request::Origin;
 use crate::server::services::NodeServices;
 
-#[doc(hidden)]
-pub use crate::compat::listener::*;
-pub use crate::compat::services::serve_listener as serve;
-
 /// Accepts and serves connections until `stop` becomes true. Those of the metadata quorum move to
 /// `for_quorum`, if it is given.
 pub(crate) async fn accept(

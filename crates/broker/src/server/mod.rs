@@ -56,7 +56,5 @@ mod topic_creation;
 #[cfg(test)]
 mod library_check;
 
-#[doc(hidden)]
-pub use crate::compat::server::*;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::blocking;
-use crate::config::NodeConfig;
+use crate::config::Config;
 use crate::controller::{Controller, ControllerResult};
 use crate::coordinator::Coordinator;
 use crate::metrics::Metrics;
@@ -29,7 +29,6 @@ use crate::replica::{Partition, Replicas};
 use crate::server::budget::Budget;
 use crate::transactions::TransactionServices;
 
-pub use crate::compat::services::Services;
 pub use crate::replica::offsets_topic::OFFSETS_TOPIC;
 
 /// A topic identified by name or, if the name is empty, by ID.
@@ -67,7 +66,7 @@ pub struct Endpoint {
 /// The components of a running node.
 #[derive(Debug)]
 pub(crate) struct NodeServices {
-    pub(crate) config: NodeConfig,
+    pub(crate) config: Arc<Config>,
     /// The metadata log.
     pub(crate) quorum: Quorum,
     /// The metadata that this node has applied.
@@ -116,7 +115,7 @@ impl Blocks for ControllerBlocks {
 
 impl NodeServices {
     pub(crate) fn new(
-        config: NodeConfig,
+        config: Arc<Config>,
         quorum: Quorum,
         controller: Option<Controller>,
         controllers: Arc<Controllers>,

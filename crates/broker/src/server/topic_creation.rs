@@ -10,7 +10,7 @@ use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::config::NodeConfig;
+use crate::config::Config;
 use crate::replica::offsets_topic::{OFFSETS_TOPIC, TRANSACTIONS_TOPIC};
 use crate::server::services::NodeServices;
 
@@ -81,7 +81,7 @@ pub(super) fn add_own_settings(
 }
 
 /// Returns the default partition count and replication factor of `topic`.
-pub(super) fn default_layout(topic: &str, config: &NodeConfig) -> (i32, i16) {
+pub(super) fn default_layout(topic: &str, config: &Config) -> (i32, i16) {
     match topic {
         OFFSETS_TOPIC => (config.offsets_topic_partitions, config.offsets_topic_replication_factor),
         TRANSACTIONS_TOPIC => {

@@ -6,7 +6,7 @@ use super::coordinator::TransactionCoordinator;
 use super::leaders::Leaders;
 use super::markers::MarkerWriter;
 use super::verifier::Verifier;
-use crate::config::NodeConfig;
+use crate::config::Config;
 use crate::coordinator::Coordinator;
 use crate::net::metadata_view::MetadataView;
 use crate::producers::ids::ProducerIds;
@@ -24,7 +24,7 @@ pub(crate) struct TransactionServices {
 impl TransactionServices {
     /// Creates the components without starting a task.
     pub(crate) fn new(
-        config: &NodeConfig,
+        config: &Config,
         metadata: Arc<MetadataView>,
         replicas: &Arc<Replicas>,
         groups: &Arc<Coordinator>,

@@ -28,6 +28,3 @@ pub(crate) mod varint;
 pub(crate) mod library;
 
 pub use reader::FieldError;
-
-#[doc(hidden)]
-pub use crate::compat::wire::*;

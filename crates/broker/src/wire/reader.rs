@@ -7,7 +7,6 @@ const MAX_STRING_BYTES: usize = 32_767;
 
 /// The reason a frame is malformed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
 pub enum FieldError {
     /// The frame ends before the value does.
     #[error("needs {needs} bytes, {left} are left")]

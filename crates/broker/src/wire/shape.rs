@@ -22,9 +22,6 @@
 use super::field::{Field, Request, Value};
 use super::reader::{FieldError, Reader};
 
-#[doc(hidden)]
-pub use crate::compat::shape::*;
-
 /// Maximum total number of array elements and unknown tagged fields in a request.
 pub const MAX_ELEMENTS: usize = 1_000_000;
 /// Maximum memory for a decoded request in bytes, excluding its frame.

@@ -4,9 +4,9 @@ use std::ops::ControlFlow::Continue;
 use std::path::Path;
 use std::time::Instant;
 
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::{read_json, write_json};
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::store::{read_json, write_json};
 use tracing::info;
 
 use super::result::Bisection;
@@ -16,7 +16,7 @@ use crate::known::KnownIssues;
 use crate::result::bisection::{Search, Step, Trial};
 use crate::result::{Attempt, Finding, Rate, RunRecord, Target};
 use crate::runner::{Runner, cpus, default_jobs, expecting_job, repeat_on, strip};
-use checkers::internal::diagnosis::DefectId;
+use checkers::diagnosis::DefectId;
 
 const FILE: &str = "bisect.json";
 

@@ -25,7 +25,7 @@ pub(super) fn around(affected: &str, seeks_fix: bool) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use rig::internal::scenario::track_record;
+    use rig::scenario::track_record;
 
     use super::*;
 

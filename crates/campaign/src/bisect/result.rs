@@ -1,8 +1,8 @@
 //! The result of a bisection, as stored in `bisect.json`.
 
-use checkers::internal::counted;
-use report::internal::document::Document;
-use report::internal::table::{Format, Table};
+use checkers::counted;
+use report::document::Document;
+use report::table::{Format, Table};
 use serde::{Deserialize, Serialize};
 
 use crate::result::Rate;

@@ -2,22 +2,22 @@
 
 use std::path::Path;
 
-use rig::internal::plan::client::{ClientChoice, JavaVersion};
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::system::{SystemKind, parse_system};
-use rig::internal::plan::{Expectation, Plan};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::quoting::sanitized;
-use rig::internal::run::store::{self, RunDir};
-use rig::internal::scenario::{self, Scenario};
-use rig::internal::systems::SystemFlag;
+use rig::plan::client::{ClientChoice, JavaVersion};
+use rig::plan::patch::PlanPatch;
+use rig::plan::system::{SystemKind, parse_system};
+use rig::plan::{Expectation, Plan};
+use rig::process::exit::{Exit, Failure};
+use rig::process::quoting::sanitized;
+use rig::run::store::{self, RunDir};
+use rig::scenario::{self, Scenario};
+use rig::systems::SystemFlag;
 
 use super::releases;
 use crate::diagnosis::all_findings;
 use crate::findings::{FollowUp, Register, Tracked, digest, is_digest};
 use crate::result::{LOST_WRITE, Rate, Target};
 use crate::track_record;
-use checkers::internal::diagnosis::{DefectId, Identified};
+use checkers::diagnosis::{DefectId, Identified};
 
 #[derive(Debug)]
 enum Source {

@@ -5,7 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use cluster::kafka::internal::{COVERAGE_DIR, CoverageAgent};
+use cluster::kafka::{COVERAGE_DIR, CoverageAgent};
 use tracing::{info, warn};
 
 use super::methods::{Executed, Methods};

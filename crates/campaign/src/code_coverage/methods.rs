@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use cluster::kafka::internal::area_of;
+use cluster::kafka::area_of;
 use serde::Serialize;
 
 /// The contents of `methods.tsv.zst`.

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use checkers::internal::{counted, first_of};
+use checkers::{counted, first_of};
 
 use super::methods::{Branches, Changes, Executed};
 use crate::findings::minute;

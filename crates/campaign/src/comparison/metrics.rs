@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use report::internal::figures::{Figures, Latencies, UnderFault};
+use report::figures::{Figures, Latencies, UnderFault};
 
 use super::Sample;
 

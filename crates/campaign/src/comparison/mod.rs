@@ -9,15 +9,15 @@
 //! | `stored.rs` | loads a stored run as a sample | no |
 //! | `table.rs` | text and Markdown output | yes |
 
-pub(crate) mod behavior;
+pub mod behavior;
 mod metrics;
 mod stored;
 mod table;
 mod warnings;
 
 use metrics::{Metric, Unit, metrics};
-use report::internal::figures::Figures;
-use report::internal::statistics::{
+use report::figures::Figures;
+use report::statistics::{
     Experiment, Interval, Samples, Shift, median_interval, permutation_test, wilson_interval,
 };
 use serde::Serialize;
@@ -149,7 +149,7 @@ fn estimate(values: &[f64], unit: Unit) -> Option<Interval> {
 
 #[cfg(test)]
 mod tests {
-    use report::internal::figures::Latencies;
+    use report::figures::Latencies;
 
     use super::*;
 

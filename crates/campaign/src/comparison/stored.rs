@@ -2,11 +2,11 @@
 
 use std::fs::File;
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use history::History;
-use report::internal::figures::figures;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::RunDir;
+use report::figures::figures;
+use rig::process::exit::Failure;
+use rig::run::store::RunDir;
 
 use super::Sample;
 
@@ -18,7 +18,7 @@ pub fn sample(run: &RunDir) -> Result<Sample, Failure> {
     let history = History::read(file).map_err(|error| wrong(error.to_string()))?;
     let verdict: Verdict = match run.read_verdict() {
         Ok(Some(verdict)) => verdict,
-        _ => checkers::internal::judge(&history),
+        _ => checkers::judge(&history),
     };
     let mut figures = figures(&history, &verdict, test.plan.warm_up_ms);
     let requested = test.plan.nemesis.faults.iter().chain(test.plan.nemesis.left_out.keys());

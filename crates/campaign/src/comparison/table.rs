@@ -1,7 +1,7 @@
 //! Formats a comparison as text or Markdown.
 
-use report::internal::document::Document;
-use report::internal::table::{Format, Table};
+use report::document::Document;
+use report::table::{Format, Table};
 
 use super::{Comparison, Row};
 

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::{fmt, fs};
 
 use checkers::Example;
-use checkers::internal::diagnosis::CRASH_PREFIX;
+use checkers::diagnosis::CRASH_PREFIX;
 use history::{History, NodeEvent};
 
 use crate::directories::subdirectories;

@@ -4,14 +4,15 @@ mod crash;
 
 use std::fs::File;
 
-use checkers::internal::diagnosis::DefectId;
-use checkers::internal::diagnosis::{Violation, violations};
-use checkers::internal::{Verdict, judge_exhaustively};
+use checkers::diagnosed_violations;
+use checkers::diagnosis::DefectId;
+use checkers::diagnosis::Violation;
 use checkers::{Anomaly, MAX_EXAMPLES, Validity};
+use checkers::{Verdict, judge_exhaustively};
 use history::History;
-use report::internal::explain::config_citation;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::RunDir;
+use report::explain::config_citation;
+use rig::process::exit::Failure;
+use rig::run::store::RunDir;
 use tracing::warn;
 
 use crate::result::Finding;
@@ -37,7 +38,7 @@ pub(crate) fn read_history(run: &RunDir) -> History {
 pub(crate) fn diagnose(run: &RunDir, verdict: &Verdict) -> Vec<Violation> {
     let history = read_history(run);
     let crashes = Crashes::new(&history, run.path());
-    let mut found = violations(&history, verdict, |anomaly, example| {
+    let mut found = diagnosed_violations(&history, verdict, |anomaly, example| {
         crashes.identify(anomaly, example).map(DefectId::Crash)
     });
     if let Ok(test) = run.read_test() {

@@ -2,10 +2,10 @@
 
 use std::path::{Component, Path};
 
-use checkers::internal::counted;
-use report::internal::plain_text::shell_path;
-use report::internal::table::Table;
-use rig::internal::plan::system::SystemKind;
+use checkers::counted;
+use report::plain_text::shell_path;
+use report::table::Table;
+use rig::plan::system::SystemKind;
 use serde::{Deserialize, Serialize};
 
 use super::follow_up::{FollowUp, Ownership, RegressionTest, Tried};

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use nix::fcntl::{Flock, FlockArg};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::{read_json, write_json};
+use rig::process::exit::Failure;
+use rig::run::store::{read_json, write_json};
 
 use super::register::Register;
 

@@ -7,8 +7,8 @@
 
 use std::path::Path;
 
-use checkers::internal::diagnosis::DefectId;
-use rig::internal::process::exit::Failure;
+use checkers::diagnosis::DefectId;
+use rig::process::exit::Failure;
 
 use super::fingerprint::{Fingerprint, most_specific};
 use super::life::{Acceptance, State, Tracked};

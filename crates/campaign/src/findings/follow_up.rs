@@ -15,7 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use rig::internal::run::build::Build;
+use rig::run::build::Build;
 use serde::{Deserialize, Serialize};
 
 use super::fingerprint::{Fingerprint, names_of, read_all};

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use checkers::internal::diagnosis::{CRASH_PREFIX, Cause};
-use checkers::internal::{clause_of, counted};
-use report::internal::document::Document;
-use report::internal::plain_text::{sanitized, shell_path};
-use report::internal::table::{Format, Table, Text};
-use rig::internal::process::exit::Failure;
+use checkers::diagnosis::{CRASH_PREFIX, Cause};
+use checkers::{clause_of, counted};
+use report::document::Document;
+use report::plain_text::{sanitized, shell_path};
+use report::table::{Format, Table, Text};
+use rig::process::exit::Failure;
 use serde_json::{Value, json};
 
 use super::conclusions::{Conclusions, results_flag};

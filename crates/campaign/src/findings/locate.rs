@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::{self, RunDir};
+use rig::process::exit::Failure;
+use rig::run::store::{self, RunDir};
 
 use super::fingerprint::names_of;
 use super::follow_up::FollowUp;
@@ -11,7 +11,7 @@ use super::life::Tracked;
 use super::register::{Register, is_digest};
 use crate::diagnosis::all_findings;
 use crate::result::LOST_WRITE;
-use checkers::internal::diagnosis::Identified;
+use checkers::diagnosis::Identified;
 
 /// The most severe violation that a finding has in a run.
 #[derive(Clone, Debug)]

@@ -5,8 +5,8 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
-use checkers::internal::diagnosis::{DefectId, Identified};
-use report::internal::plain_text::{sanitized, shell_path};
+use checkers::diagnosis::{DefectId, Identified};
+use report::plain_text::{sanitized, shell_path};
 use serde::Serialize;
 
 use super::conclusions::Conclusions;

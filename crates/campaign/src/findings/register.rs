@@ -9,11 +9,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Class;
-use checkers::internal::LaneSignature;
-use checkers::internal::diagnosis::{Identified, are_related};
+use checkers::LaneSignature;
+use checkers::diagnosis::{Identified, are_related};
 use cluster::no_such;
 use rand::RngExt as _;
-use rig::internal::process::exit::Failure;
+use rig::process::exit::Failure;
 use serde::{Deserialize, Serialize};
 use workloads::rng::stream;
 

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use checkers::internal::Pairs;
+use checkers::Pairs;
 use checkers::{Class, Validity};
 use cluster::Crashed;
 use history::History;
-use rig::internal::run::build::Build;
+use rig::run::build::Build;
 use serde::Serialize;
 
 use crate::code_coverage::Executed;

@@ -6,9 +6,10 @@
 
 use std::time::Duration;
 
-use rig::internal::plan::Plan;
-use rig::internal::plan::flag::GivenFlag;
-use rig::internal::plan::patch::{PlanPatch, resolve};
+use rig::plan::Plan;
+use rig::plan::flag::GivenFlag;
+use rig::plan::patch::PlanPatch;
+use rig::plan::resolve::resolve;
 
 use crate::runner::Timeout;
 

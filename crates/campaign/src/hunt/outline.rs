@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use checkers::Validity;
-use checkers::internal::{counted, listed};
+use checkers::{counted, listed};
 
 use super::findings::Findings;
 use crate::reporting::{

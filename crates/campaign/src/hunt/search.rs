@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use cluster::Crashed;
 use history::History;
-use rig::internal::plan::client::ClientChoice;
-use rig::internal::plan::durations::as_millis;
-use rig::internal::plan::patch::{PlanPatch, resolve};
-use rig::internal::plan::system::SystemKind;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store;
+use rig::plan::client::ClientChoice;
+use rig::plan::durations::as_millis;
+use rig::plan::patch::PlanPatch;
+use rig::plan::resolve::resolve;
+use rig::plan::system::SystemKind;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::store;
 use tokio::task::spawn_blocking;
 use tracing::info;
 

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use checkers::internal::diagnosis::Cause;
-use checkers::internal::diagnosis::Identified;
-use checkers::internal::diagnosis::overview::{Candidate, Overview};
-use report::internal::bundle::Defect;
-use report::internal::explain::Diagnosis;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::RunDir;
-use rig::internal::scenario::{Scenario, find, track_record};
+use checkers::diagnosis::Cause;
+use checkers::diagnosis::Identified;
+use checkers::diagnosis::overview::{Candidate, Overview};
+use report::bundle::Defect;
+use report::explain::Diagnosis;
+use rig::process::exit::Failure;
+use rig::run::store::RunDir;
+use rig::scenario::{Scenario, find, track_record};
 
 use super::file::{built_in, parse};
 use super::issue::Issue;
@@ -129,7 +129,7 @@ mod tests {
         let hanging = "transaction.missing-marker";
         assert_eq!([Some("2.8"), Some("3.6"), None].map(|it| count(hanging, it)), [1, 0, 0]);
         assert_eq!(count("unclean-election", Some("3.4.0")), 0);
-        let logged = checkers::internal::diagnosis::overview::KNOWN_ERRORS.iter().map(|it| &it.1);
+        let logged = checkers::diagnosis::overview::KNOWN_ERRORS.iter().map(|it| &it.1);
         for bug in Cause::ALL.iter().flat_map(|it| it.spec().bugs).chain(logged) {
             assert!(issues.iter().any(|it| it.link.ends_with(bug)), "{bug}");
         }

@@ -7,17 +7,17 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use checkers::ANOMALIES;
-use checkers::internal::diagnosis::{CRASH_PREFIX, DefectId};
+use checkers::diagnosis::{CRASH_PREFIX, DefectId};
 use cluster::{nearest, no_such};
-use rig::internal::plan::cause_ids::{meant_cause, misspelled_cause};
-use rig::internal::plan::system::SystemKind;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::text_file::written_text;
-use rig::internal::process::toml_error;
-use rig::internal::scenario::{Bug, track_record};
+use rig::plan::cause_ids::{meant_cause, misspelled_cause};
+use rig::plan::system::SystemKind;
+use rig::process::exit::Failure;
+use rig::process::text_file::written_text;
+use rig::process::toml_error;
+use rig::scenario::{Bug, track_record};
 use serde::Deserialize;
 use toml::Spanned;
-use workloads::internal::lane_configs;
+use workloads::lane_configs;
 
 use super::issue::Issue;
 use super::versions::{numeric_version, releases};

@@ -11,8 +11,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::Class;
-use checkers::internal::LaneSignature;
-use checkers::internal::diagnosis::{Cause, DefectId, Identified};
+use checkers::LaneSignature;
+use checkers::diagnosis::{Cause, DefectId, Identified};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use checkers::internal::judge;
+use checkers::judge;
 use history::History;
-use rig::internal::run::store::RunDir;
+use rig::run::store::RunDir;
 
 use super::planted_loss_tests::{Recording, recordings};
 use super::tests::known;

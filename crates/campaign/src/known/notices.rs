@@ -2,12 +2,12 @@
 
 use std::path::Path;
 
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::{DefectId, Diagnosis, diagnose};
+use checkers::Verdict;
+use checkers::diagnosis::{DefectId, Diagnosis, diagnose};
 use checkers::{Class, Validity};
 use history::History;
-use rig::internal::plan::ClusterPlan;
-use rig::internal::run::store::RunDir;
+use rig::plan::ClusterPlan;
+use rig::run::store::RunDir;
 use serde::Deserialize as _;
 
 use super::candidates::kafka_issues;

@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
-use rig::internal::plan::Plan;
-use rig::internal::run::store::{RunDir, TestFile};
-use rig::internal::scenario::find;
+use rig::plan::Plan;
+use rig::run::store::{RunDir, TestFile};
+use rig::scenario::find;
 use serde_json::{Value as Json, json};
 use tempfile::TempDir;
 
@@ -212,7 +212,7 @@ impl Recording {
         let text = events.iter().enumerate().map(line).collect::<Vec<_>>().join("\n") + "\n";
         let run = [RunDir::open(self.directory.path().to_owned())];
         fs::write(run[0].history(), &text).unwrap();
-        run[0].write_verdict(&checkers::internal::check(text.as_bytes()).unwrap()).unwrap();
+        run[0].write_verdict(&checkers::check(text.as_bytes()).unwrap()).unwrap();
         [("as a scenario", true), ("as a random run", false)].map(|(mode, is_scenario)| {
             let mut plan = self.plan.clone();
             plan.scenario.take_if(|_| !is_scenario);

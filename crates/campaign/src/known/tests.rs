@@ -1,8 +1,8 @@
 use std::path::Path;
 
-use checkers::internal::diagnosis::Cause;
+use checkers::diagnosis::Cause;
 use checkers::{Class, GapOrigin, Validity};
-use rig::internal::scenario::{Expectation, find};
+use rig::scenario::{Expectation, find};
 
 use super::file::parse;
 use super::*;
@@ -213,7 +213,7 @@ fn context_of_an_open_built_in_issue_is_a_mechanism() {
     let issues = known(&built_in().unwrap()).issues;
     let open = issues.iter().filter(|it| it.fixed.is_none()).flat_map(Issue::signatures);
     for signature in open.filter(|it| it.starts_with("lane.") && it.split('.').count() > 2) {
-        let id = checkers::internal::diagnosis::DefectId::parse(signature);
+        let id = checkers::diagnosis::DefectId::parse(signature);
         assert!(id.is_lane_mechanism(), "{signature}");
     }
 }
@@ -316,7 +316,7 @@ fn issue_of_lanes_resembles_only_a_loss_without_a_cause() {
 #[test]
 fn every_track_record_bug_is_built_in_with_its_fixed_version() {
     let issues = parse(&built_in().unwrap(), &[]).unwrap();
-    for scenario in rig::internal::scenario::track_record().unwrap() {
+    for scenario in rig::scenario::track_record().unwrap() {
         let (id, bug) = (&scenario.source[0], scenario.bug.unwrap());
         let issue = issues.iter().find(|issue| issue.link.ends_with(id)).unwrap();
         assert!(issue.fixed.as_ref().unwrap().split(", ").any(|it| it == bug.fixed), "{id}");

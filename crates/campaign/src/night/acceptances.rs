@@ -3,8 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
-use rig::internal::process::exit::Failure;
-use rig::internal::process::quoting::shell_path;
+use rig::process::exit::Failure;
+use rig::process::quoting::shell_path;
 
 use super::store::Store;
 use crate::findings::Register;

@@ -1,10 +1,10 @@
 //! A unit of a suite, and the assignment of test cases to shards.
 
 use nemesis::Needs;
-use rig::internal::plan::ClusterPlan;
-use rig::internal::plan::client::ClientChoice;
-use rig::internal::plan::system::{BackendKind, SystemKind};
-use rig::internal::systems::SystemFlag;
+use rig::plan::ClusterPlan;
+use rig::plan::client::ClientChoice;
+use rig::plan::system::{BackendKind, SystemKind};
+use rig::systems::SystemFlag;
 use serde::{Deserialize, Serialize};
 
 use super::software::Software;

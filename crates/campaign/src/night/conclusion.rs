@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use rig::internal::process::exit::Failure;
+use rig::process::exit::Failure;
 
 use super::entry::{Entry, attempts};
 use super::executed::measure;

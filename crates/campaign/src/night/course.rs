@@ -5,9 +5,9 @@
 
 use std::path::Path;
 
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::near;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::store::near;
 
 use super::conclusion::settle;
 use super::entry::Entry;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use checkers::Class;
-use report::internal::figures::Figures;
-use rig::internal::run::store::{read_json, write_json};
+use report::figures::Figures;
+use rig::run::store::{read_json, write_json};
 use serde::{Deserialize, Serialize};
 
 use crate::directories::subdirectories;
@@ -305,7 +305,7 @@ impl Entry {
 
 #[cfg(test)]
 mod tests {
-    use checkers::internal::diagnosis::{DefectId, Identified};
+    use checkers::diagnosis::{DefectId, Identified};
 
     use super::*;
     use crate::result::fixtures::rerun;

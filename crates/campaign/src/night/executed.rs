@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Result;
-use cluster::kafka::internal::CoverageAgent;
-use rig::internal::plan::system::SystemKind;
+use cluster::kafka::CoverageAgent;
+use rig::plan::system::SystemKind;
 
 use super::case::TestCase;
 use super::store::{Manifest, Store};

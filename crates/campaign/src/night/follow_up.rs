@@ -9,9 +9,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use rig::internal::plan::durations::as_millis;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
+use rig::plan::durations::as_millis;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
 use tracing::info;
 
 use super::case::TestCase;

@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use cluster::kafka::find_java;
-use rig::internal::plan::client::ClientChoice;
-use rig::internal::plan::patch::options::ClusterOptions;
-use rig::internal::plan::system::BackendKind;
-use rig::internal::plan::{ClusterPlan, Expectation, Plan, preflight};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::run::build::Build;
-use rig::internal::run::{client_driver, download, prepare};
+use rig::plan::client::ClientChoice;
+use rig::plan::patch::options::ClusterOptions;
+use rig::plan::system::BackendKind;
+use rig::plan::{ClusterPlan, Expectation, Plan, preflight};
+use rig::process::exit::{Exit, Failure};
+use rig::run::build::Build;
+use rig::run::{client_driver, download, prepare};
 
 use super::case::{Kind, TestCase};
 use super::executed::{cover, is_covered_by_default};

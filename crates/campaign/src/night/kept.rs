@@ -12,10 +12,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use nix::fcntl::{Flock, FlockArg};
-use rig::internal::plan::ClusterPlan;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::build::Build;
-use rig::internal::run::store::{read_json, write_json};
+use rig::plan::ClusterPlan;
+use rig::process::exit::Failure;
+use rig::run::build::Build;
+use rig::run::store::{read_json, write_json};
 use serde::{Deserialize, Serialize};
 
 use crate::directories::subdirectories;

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::{near, read_json};
+use rig::process::exit::Failure;
+use rig::run::store::{near, read_json};
 
 use super::entry::{Entry, entries};
 use super::executed;

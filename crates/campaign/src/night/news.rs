@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use report::internal::figures::Figures;
-use report::internal::statistics::{Experiment, Samples, Shift, permutation_test, spread};
+use report::figures::Figures;
+use report::statistics::{Experiment, Samples, Shift, permutation_test, spread};
 use serde::Serialize;
 
 use super::entry::{Entry, Why};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use checkers::internal::{counted, first_of};
-use report::internal::document::Document;
-use report::internal::table::Format;
+use checkers::{counted, first_of};
+use report::document::Document;
+use report::table::Format;
 
 use super::entry::Entry;
 use super::news::Change;

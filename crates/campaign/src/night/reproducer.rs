@@ -4,13 +4,13 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use checkers::internal::diagnosis::Cause;
+use checkers::diagnosis::Cause;
 use cluster::deadline::hard_limit;
-use nemesis::internal::Program;
-use rig::internal::plan::durations::as_millis;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::scenario::Scenario;
+use nemesis::Program;
+use rig::plan::durations::as_millis;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::scenario::Scenario;
 use serde::Deserialize;
 use tracing::warn;
 

@@ -7,12 +7,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use checkers::Class;
-use report::internal::figures::Figures;
-use rig::internal::plan::durations::as_millis;
-use rig::internal::plan::system::SystemKind;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store;
+use report::figures::Figures;
+use rig::plan::durations::as_millis;
+use rig::plan::system::SystemKind;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::store;
 use tokio::task::spawn_blocking;
 use tracing::info;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cluster::no_such;
-use rig::internal::plan::system::parse_system;
-use rig::internal::process::exit::Failure;
+use rig::plan::system::parse_system;
+use rig::process::exit::Failure;
 use serde::Deserialize;
 
 use super::case::{Kind, Prerequisite, TestCase};

@@ -8,10 +8,10 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use rig::internal::plan::flag::GivenFlag;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::build::Build;
+use rig::plan::flag::GivenFlag;
+use rig::plan::patch::PlanPatch;
+use rig::process::exit::Failure;
+use rig::run::build::Build;
 use serde::{Deserialize, Serialize};
 
 use crate::runner::JobTemplate;

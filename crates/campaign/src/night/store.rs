@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 use nix::fcntl::{Flock, FlockArg};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::build::Build;
-use rig::internal::run::store::{RunDir, read_json, write_json};
+use rig::process::exit::Failure;
+use rig::run::build::Build;
+use rig::run::store::{RunDir, read_json, write_json};
 use serde::{Deserialize, Serialize};
 
 use super::case::TestCaseInfo;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use rig::internal::run::store::read_json;
+use rig::run::store::read_json;
 use serde::Deserialize;
 
 use super::entry::{attempts, entries};

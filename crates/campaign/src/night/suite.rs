@@ -9,15 +9,16 @@ use std::time::Duration;
 
 use cluster::no_such;
 use cluster::security::hide_secret;
-use rig::internal::plan::client::ClientChoice;
-use rig::internal::plan::flag::GivenFlag;
-use rig::internal::plan::patch::options::Config;
-use rig::internal::plan::patch::{PlanPatch, resolve};
-use rig::internal::plan::system::parse_system;
-use rig::internal::plan::{ClusterPlan, Plan, secrets};
-use rig::internal::process::exit::Failure;
-use rig::internal::process::toml_error;
-use rig::internal::scenario::{self, Expectation, Scenario};
+use rig::plan::client::ClientChoice;
+use rig::plan::flag::GivenFlag;
+use rig::plan::patch::PlanPatch;
+use rig::plan::patch::options::Config;
+use rig::plan::resolve::resolve;
+use rig::plan::system::parse_system;
+use rig::plan::{ClusterPlan, Plan, secrets};
+use rig::process::exit::Failure;
+use rig::process::toml_error;
+use rig::scenario::{self, Expectation, Scenario};
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer};
 

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
-use checkers::internal::Pairs;
+use checkers::Pairs;
 use checkers::{Class, Validity};
-use rig::internal::run::store::near;
+use rig::run::store::near;
 use serde::Serialize;
 
 use super::case::TestCaseInfo;

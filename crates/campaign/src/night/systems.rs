@@ -1,9 +1,9 @@
 //! Resolves the values of `--system` that have no test case, such as a baseline or a kept build.
 
-use rig::internal::plan::ClusterPlan;
-use rig::internal::plan::patch::options::ClusterOptions;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::build::Build;
+use rig::plan::ClusterPlan;
+use rig::plan::patch::options::ClusterOptions;
+use rig::process::exit::Failure;
+use rig::run::build::Build;
 
 /// Installs and identifies the build that the `--system` value selects. Blocks the thread.
 pub(super) fn identify(system: &str) -> Result<Build, Failure> {

@@ -8,9 +8,9 @@ use std::fs;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::build::Build;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::build::Build;
 use tokio::task::spawn_blocking;
 use tracing::info;
 

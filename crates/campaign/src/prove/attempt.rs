@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use checkers::internal::diagnosis::excused;
+use checkers::diagnosis::excused;
 use checkers::is_gray_box;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::patch::options::Config;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store;
-use rig::internal::scenario::find;
+use rig::plan::patch::PlanPatch;
+use rig::plan::patch::options::Config;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::store;
+use rig::scenario::find;
 use serde::{Deserialize, Serialize};
 
 use super::case::Case;

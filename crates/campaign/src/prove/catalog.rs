@@ -19,9 +19,9 @@ pub fn catalog() -> impl Iterator<Item = Case> {
 mod tests {
     use std::collections::BTreeSet;
 
-    use rig::internal::plan::patch::PlanPatch;
-    use rig::internal::plan::system::SystemKind;
-    use rig::internal::scenario::{Scenario, ours};
+    use rig::plan::patch::PlanPatch;
+    use rig::plan::system::SystemKind;
+    use rig::scenario::{Scenario, ours};
 
     use super::super::attempt::TestKind;
     use super::super::case::HUNT_FLAGS;

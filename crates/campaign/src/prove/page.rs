@@ -1,7 +1,7 @@
 //! The Markdown report, with one section for scenarios and one for random runs.
 
-use report::internal::document::Document;
-use report::internal::table::{Format, Text};
+use report::document::Document;
+use report::table::{Format, Text};
 
 use super::table::{Proof, list_results};
 

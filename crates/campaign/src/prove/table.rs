@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use checkers::Validity;
-use report::internal::document::Document;
-use report::internal::table::{Format, Table, Text};
+use report::document::Document;
+use report::table::{Format, Table, Text};
 use serde::{Deserialize, Serialize};
 
 use super::attempt::TestKind;

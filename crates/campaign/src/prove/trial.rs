@@ -7,11 +7,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use checkers::is_gray_box;
-use rig::internal::plan::durations::as_millis;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::newest;
+use rig::plan::durations::as_millis;
+use rig::plan::patch::PlanPatch;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::store::newest;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::info;

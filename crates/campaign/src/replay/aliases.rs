@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster::NodeName;
 use history::Key;
 use nemesis::Selector;
-use nemesis::internal::{Action, Program, Step};
+use nemesis::{Action, Program, Step};
 
 /// The time for which the workload continues after the last step.
 const FINAL_WAIT: Duration = Duration::from_secs(2);

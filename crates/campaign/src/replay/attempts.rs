@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use checkers::GapOrigin;
-use checkers::internal::diagnosis::{DefectId, Identified};
+use checkers::diagnosis::{DefectId, Identified};
 use history::History;
-use rig::internal::plan::Plan;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::{self, RunDir};
+use rig::plan::Plan;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::run::store::{self, RunDir};
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
@@ -44,7 +44,7 @@ impl Tally {
         if self.conclusive == 0 {
             return (0.0, 1.0);
         }
-        report::internal::statistics::wilson_interval(f64::from(self.reproduced) / n, n)
+        report::statistics::wilson_interval(f64::from(self.reproduced) / n, n)
     }
 }
 

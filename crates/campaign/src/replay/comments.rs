@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use cluster::relay::{ClientAction, Message, Side};
-use history::internal::lane::{LanePlan, Step as LaneStep};
-use nemesis::internal::steps::InterceptArgs;
-use nemesis::internal::{Action, Condition, Start, Step};
+use history::lane::{LanePlan, Step as LaneStep};
+use nemesis::steps::InterceptArgs;
+use nemesis::{Action, Condition, Start, Step};
 use nemesis::{FaultKind, FaultStep, Selector};
 
 use super::removal::refers_to;

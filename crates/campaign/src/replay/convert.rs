@@ -1,9 +1,9 @@
 //! Converts a run's plan to a scenario.
 
-use nemesis::internal::{Acks, Action, Program};
-use rig::internal::plan::patch::LOAD_OPTIONS;
-use rig::internal::plan::{Expectation, Plan, ScenarioPlan, system::SystemKind};
-use rig::internal::scenario::{LoadShape, Scenario};
+use nemesis::{Acks, Action, Program};
+use rig::plan::patch::LOAD_OPTIONS;
+use rig::plan::{Expectation, Plan, ScenarioPlan, system::SystemKind};
+use rig::scenario::{LoadShape, Scenario};
 
 /// Builds a scenario from `program` and the options of `plan`, for any host and seed.
 pub fn to_scenario(plan: &Plan, program: &Program) -> Scenario {
@@ -53,7 +53,7 @@ pub fn override_acks(program: &mut Program, plan: &Plan) {
 
 #[cfg(test)]
 mod tests {
-    use rig::internal::plan::patch::resolve;
+    use rig::plan::resolve::resolve;
 
     use super::super::fixtures::patch;
     use super::*;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use history::History;
-use history::internal::fault::FaultPhase;
-use nemesis::internal::{Action, Step};
+use history::fault::FaultPhase;
+use nemesis::{Action, Step};
 
 use super::aliases::Aliases;
 use super::faults::timeline;

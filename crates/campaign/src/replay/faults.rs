@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use cluster::network::Plane;
 use history::History;
-use history::internal::fault::{Fault, FaultTargets, Link};
-use nemesis::internal::steps::{self, ImpairArgs, InterceptClientsArgs, NodeFault, PartitionArgs};
-use nemesis::internal::{Action, Program, Step, to_schedule};
+use history::fault::{Fault, FaultTargets, Link};
+use nemesis::steps::{self, ImpairArgs, InterceptClientsArgs, NodeFault, PartitionArgs};
+use nemesis::{Action, Program, Step, to_schedule};
 use nemesis::{FaultKind, FaultStep, Selector};
 
 use super::aliases::Aliases;
@@ -23,7 +23,7 @@ pub(super) struct Timeline {
 
 impl Timeline {
     /// Returns the steps as a nemesis script whose time starts at `start_ns`.
-    pub(super) fn script(&self, start_ns: u64) -> Vec<nemesis::Step> {
+    pub(super) fn script(&self, start_ns: u64) -> Vec<nemesis::ScriptStep> {
         let steps = self.steps.iter().map(|(time_ns, action)| {
             Step::at(Duration::from_nanos(time_ns.saturating_sub(start_ns)), action.clone())
         });

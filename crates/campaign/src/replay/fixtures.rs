@@ -1,10 +1,10 @@
 //! Builders for the histories of unit tests.
 
-use checkers::internal::diagnosis::Diagnosis;
+use checkers::diagnosis::Diagnosis;
 use clap::{Args, Command, FromArgMatches};
 use history::History;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::scenario::Scenario;
+use rig::plan::patch::PlanPatch;
+use rig::scenario::Scenario;
 use serde_json::{Value, json};
 
 fn event(time_ms: u64, process: &str, function: &str, value: &Value) -> Value {

@@ -13,17 +13,17 @@
 //! - Anything else: repeat the shutdowns, crashes and fencings in the broker logs under load, at
 //!   most 10 s apart.
 
-use checkers::internal::diagnosis::causes::{Cause, Outage, Replay};
-use checkers::internal::diagnosis::{BrokerLogs, Diagnosis};
+use checkers::diagnosis::causes::{Cause, Outage, Replay};
+use checkers::diagnosis::{BrokerLogs, Diagnosis};
 use history::broker::BrokerChange;
 use history::{History, Key};
-use nemesis::internal::steps::{self, NodeFault, PartitionArgs};
-use nemesis::internal::{Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
+use nemesis::steps::{self, NodeFault, PartitionArgs};
+use nemesis::{Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
 use nemesis::{FaultKind, Selector};
-use rig::internal::plan::Plan;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::system::SystemKind;
-use rig::internal::process::exit::Failure;
+use rig::plan::Plan;
+use rig::plan::patch::PlanPatch;
+use rig::plan::system::SystemKind;
+use rig::process::exit::Failure;
 
 use super::outages::outage_steps;
 use super::steps::{

@@ -14,13 +14,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
-use checkers::internal::diagnosis::causes::{Cause, Outage, Weakness};
-use checkers::internal::diagnosis::{BrokerLogs, Diagnosis};
+use checkers::diagnosis::causes::{Cause, Outage, Weakness};
+use checkers::diagnosis::{BrokerLogs, Diagnosis};
 use history::broker::BrokerChange;
-use history::internal::{PartitionName, topic_of};
 use history::{Change, History};
-use rig::internal::plan::Plan;
-use rig::internal::plan::system::SystemKind;
+use history::{PartitionName, topic_of};
+use rig::plan::Plan;
+use rig::plan::system::SystemKind;
 use serde::Serialize;
 use serde_json::json;
 use workloads::{ConsumerMode, QueuePlan};
@@ -366,7 +366,7 @@ fn concurrent_consumers(history: &History) -> usize {
 fn stated_guarantee(history: &History) -> Option<&history::TopicPromise> {
     let mut topics = history.promises.first()?.value.topics.iter();
     topics
-        .find(|(topic, _)| !history::internal::COORDINATOR_TOPICS.contains(&topic.as_str()))
+        .find(|(topic, _)| !history::COORDINATOR_TOPICS.contains(&topic.as_str()))
         .map(|(_, promise)| promise)
 }
 

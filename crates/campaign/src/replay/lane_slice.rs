@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use history::History;
-use history::internal::lane::{LaneEvent, LanePlan, Step as LaneStep};
-use nemesis::internal::{Action, Step};
-use rig::internal::plan::Plan;
-use workloads::internal::mix_lanes;
+use history::lane::{LaneEvent, LanePlan, Step as LaneStep};
+use nemesis::{Action, Step};
+use rig::plan::Plan;
+use workloads::mix_lanes;
 
 /// The numbers of phases that a variation keeps.
 const PREFIXES: [usize; 4] = [1, 2, 4, 8];

@@ -1,9 +1,9 @@
 //! Decides whether a run entered an unhealthy state, from what the cluster and the clients reported.
 //! An injected fault alone never counts.
 
-use checkers::internal::diagnosis::causes::Outage;
-use history::internal::client_error::ErrorCode;
-use history::internal::topic_of;
+use checkers::diagnosis::causes::Outage;
+use history::client_error::ErrorCode;
+use history::topic_of;
 use history::wait::{Expectation, PartitionState, WaitValue};
 use history::{At, Effect, History, Outcome, Probe};
 

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use checkers::internal::diagnosis::Diagnosis;
+use checkers::diagnosis::Diagnosis;
 use history::broker::{BrokerChange, BrokerEvent};
 use history::{At, History, Key};
-use nemesis::internal::steps::NodeFault::{self, Kill, Pause, Stop};
-use nemesis::internal::{Action, Program};
+use nemesis::steps::NodeFault::{self, Kill, Pause, Stop};
+use nemesis::{Action, Program};
 
 use super::aliases::Aliases;
 use super::faults::workload_start_ns;

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use history::internal::fault::{FaultPhase, StepValue};
+use history::fault::{FaultPhase, StepValue};
 use history::{At, History, Key, Probe};
-use nemesis::internal::{Action, Condition, Program, Step};
-use rig::internal::plan::Plan;
+use nemesis::{Action, Condition, Program, Step};
+use rig::plan::Plan;
 
 use super::aliases::Aliases;
 use super::faults::{timeline, workload_start_ns};
@@ -401,7 +401,7 @@ mod tests {
             PartitionKind::all().flat_map(|shape| (0..8).map(move |seed| (shape, seed)))
         {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            let links = shape.cuts(&situation, None, &mut rng).unwrap();
+            let links = shape.links(&situation, None.into(), &mut rng).unwrap();
             let links: Vec<String> = links.iter().map(|cut| format!("\"{cut}\"")).collect();
             let recorded = steps(&[
                 probe(10, 1, true, &[1, 2, 3]),

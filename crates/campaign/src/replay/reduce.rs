@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use history::Key;
 use nemesis::Selector;
-use nemesis::internal::{Action, Program, Step};
-use rig::internal::scenario::{LoadShape, Scenario, partitions_of, selectors_of};
+use nemesis::{Action, Program, Step};
+use rig::scenario::{LoadShape, Scenario, partitions_of, selectors_of};
 
 use super::removal::is_fault;
 use super::starts::is_constructed;

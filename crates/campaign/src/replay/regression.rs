@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use checkers::internal::clause_of;
-use checkers::internal::diagnosis::{Cause, DefectId};
+use checkers::clause_of;
+use checkers::diagnosis::{Cause, DefectId};
 use nemesis::FaultKind;
-use nemesis::internal::{Action, Condition, Start, Step};
+use nemesis::{Action, Condition, Start, Step};
 
 use super::comments::capitalized;
 use super::removal::{is_fault, refers_to};
@@ -221,7 +221,7 @@ fn noun(fault: FaultKind) -> String {
 
 #[cfg(test)]
 mod tests {
-    use nemesis::internal::Program;
+    use nemesis::Program;
 
     use super::super::comments::commented;
     use super::*;

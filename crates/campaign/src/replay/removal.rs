@@ -16,9 +16,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use nemesis::internal::{Action, Condition, Program, Step};
+use nemesis::{Action, Condition, Program, Step};
 use nemesis::{HealTarget, Selector};
-use rig::internal::scenario::selectors_of;
+use rig::scenario::selectors_of;
 
 use super::trial::Decision;
 

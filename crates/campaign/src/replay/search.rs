@@ -16,11 +16,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use checkers::internal::counted;
-use history::internal::lane::{LanePlan, Step as LaneStep};
-use nemesis::internal::{Action, Program, Step};
-use rig::internal::process::exit::Failure;
-use rig::internal::scenario::Scenario;
+use checkers::counted;
+use history::lane::{LanePlan, Step as LaneStep};
+use nemesis::{Action, Program, Step};
+use rig::process::exit::Failure;
+use rig::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use tracing::info;
 

@@ -6,16 +6,16 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use checkers::Class;
-use checkers::internal::FailedLaneCheck;
-use checkers::internal::diagnosis::DefectId;
+use checkers::FailedLaneCheck;
+use checkers::diagnosis::DefectId;
 use history::History;
-use nemesis::internal::{Action, Program, Start};
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::{Expectation, Plan};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::build::Build;
-use rig::internal::run::store::{RunDir, read_json, write_json};
-use rig::internal::scenario::Scenario;
+use nemesis::{Action, Program, Start};
+use rig::plan::patch::PlanPatch;
+use rig::plan::{Expectation, Plan};
+use rig::process::exit::Failure;
+use rig::run::build::Build;
+use rig::run::store::{RunDir, read_json, write_json};
+use rig::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use tracing::info;
 

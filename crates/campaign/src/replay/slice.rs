@@ -12,14 +12,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use checkers::internal::diagnosis::{Fault, bears_on, probes_of};
+use checkers::diagnosis::{Fault, bears_on, probes_of};
 use cluster::relay::{ClientAction, Message, Side};
 use history::{History, Key, Probe};
 use nemesis::Selector;
-use nemesis::internal::steps::{InterceptArgs, intercept};
-use nemesis::internal::{Action, Condition, DEFAULT_TIMEOUT, Step};
-use rig::internal::plan::Plan;
-use rig::internal::scenario::{partitions_of, selectors_of};
+use nemesis::steps::{InterceptArgs, intercept};
+use nemesis::{Action, Condition, DEFAULT_TIMEOUT, Step};
+use rig::plan::Plan;
+use rig::scenario::{partitions_of, selectors_of};
 
 use super::aliases::Aliases;
 use super::executed::{Executed, Names, renamed};

@@ -3,21 +3,21 @@
 //! Each has one partition, one kind of traffic and the faults of one or two episodes. They come in
 //! tiers, likeliest first. The search runs a tier's scenarios side by side.
 
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::DefectId;
-use checkers::internal::diagnosis::{Cause, Diagnosis, FailedLane};
+use checkers::Verdict;
+use checkers::diagnosis::DefectId;
+use checkers::diagnosis::{Cause, Diagnosis, FailedLane};
 use checkers::{Class, times_of};
 use cluster::NodeName;
 use cluster::relay::ClientAction;
 use history::History;
-use history::internal::lane::{LanePlan, MIX};
-use history::internal::topic_of;
+use history::lane::{LanePlan, MIX};
+use history::topic_of;
 use nemesis::Selector;
-use nemesis::internal::steps::{InterceptArgs, NodeFault};
-use nemesis::internal::{Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
-use rig::internal::plan::Plan;
-use rig::internal::scenario::Scenario;
-use workloads::internal::LANE_BROKER_CONFIGS;
+use nemesis::steps::{InterceptArgs, NodeFault};
+use nemesis::{Action, Condition, DEFAULT_TIMEOUT, OffsetKind, Program, Step};
+use rig::plan::Plan;
+use rig::scenario::Scenario;
+use workloads::LANE_BROKER_CONFIGS;
 
 use super::convert::to_scenario;
 use super::executed::{Episode, Executed, episodes};

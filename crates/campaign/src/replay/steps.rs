@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use history::Key;
 use nemesis::Selector;
-use nemesis::internal::steps::NodeFault;
-use nemesis::internal::{Acks, Action, Condition, DEFAULT_TIMEOUT, Step};
-use rig::internal::plan::Plan;
+use nemesis::steps::NodeFault;
+use nemesis::{Acks, Action, Condition, DEFAULT_TIMEOUT, Step};
+use rig::plan::Plan;
 
 use super::convert::step_acks;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use rig::internal::process::exit::Failure;
-use rig::internal::scenario::Scenario;
+use rig::process::exit::Failure;
+use rig::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 
 use super::attempts::Tally;

@@ -6,17 +6,17 @@
 
 use std::time::Duration;
 
-use checkers::internal::diagnosis::Diagnosis;
-use checkers::internal::diagnosis::causes::Outage;
+use checkers::diagnosis::Diagnosis;
+use checkers::diagnosis::causes::Outage;
 use cluster::network::Plane;
 use cluster::relay::{ClientAction, ClientApi, Side};
 use history::broker::BrokerChange;
 use history::{History, Key};
 use nemesis::Selector;
-use nemesis::internal::steps::{self, InterceptClientsArgs, NodeFault, PartitionArgs};
-use nemesis::internal::{Action, Condition, Step};
-use rig::internal::plan::Plan;
-use rig::internal::plan::system::SystemKind;
+use nemesis::steps::{self, InterceptClientsArgs, NodeFault, PartitionArgs};
+use nemesis::{Action, Condition, Step};
+use rig::plan::Plan;
+use rig::plan::system::SystemKind;
 
 use super::steps::{
     FOLLOWERS, LEADER, inject, leave_out_of_sync, min_isr, named, wait, write_at_risk,

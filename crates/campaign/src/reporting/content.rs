@@ -1,7 +1,7 @@
 //! The parts of a report.
 
-use checkers::internal::counted;
-use report::internal::table::Table;
+use checkers::counted;
+use report::table::Table;
 use serde::{Deserialize, Serialize};
 
 use super::finding::{Reported, Standing};

@@ -1,6 +1,6 @@
 //! Describes risky states and known issues for the details of a report.
 
-use checkers::internal::{Pairs, counted};
+use checkers::{Pairs, counted};
 
 use super::content::{Item, Section};
 use crate::known::{Issue, IssueStatus};

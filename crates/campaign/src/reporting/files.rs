@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use maud::html;
-use report::internal::page::url_path;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::{self, RunDir, read_json, write_json};
+use report::page::url_path;
+use rig::process::exit::Failure;
+use rig::run::store::{self, RunDir, read_json, write_json};
 
 use super::content::Report;
 use super::finding_page::{FindingLinks, finding_body};

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
-use checkers::internal::{clause_of, counted, is_zero, listed};
-use report::internal::plain_text::shell_path;
+use checkers::{clause_of, counted, is_zero, listed};
+use report::plain_text::shell_path;
 use serde::{Deserialize, Serialize};
 
 use crate::findings::{Conclusions, Defects, NewFinding, State, Tracked, headline, results_flag};

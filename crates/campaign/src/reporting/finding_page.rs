@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use checkers::internal::counted;
+use checkers::counted;
 use maud::{Markup, html};
-use report::internal::table::{Table, Text};
+use report::table::{Table, Text};
 
 use super::page::commands;
 use crate::findings::{Conclusions, NightRow, State, Tracked};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use maud::{DOCTYPE, Markup, html};
-use report::internal::page::{head, inert, url_path};
+use report::page::{head, inert, url_path};
 
 use super::content::{Item, Report, RunCounts, Status};
 use super::finding::Reported;

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use report::internal::document::Document;
-use report::internal::plain_text::shell_path;
-use report::internal::table::Format;
+use report::document::Document;
+use report::plain_text::shell_path;
+use report::table::Format;
 
 use super::content::{Item, Report};
 

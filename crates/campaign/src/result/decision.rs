@@ -14,7 +14,7 @@
 
 use std::collections::BTreeMap;
 
-use checkers::internal::diagnosis::excused;
+use checkers::diagnosis::excused;
 use checkers::{Class, Validity};
 use serde::{Deserialize, Serialize};
 

@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::diagnosis::Identified;
-use checkers::internal::{LaneReport, Verdict};
+use checkers::diagnosis::Identified;
 use checkers::{Class, GapOrigin, Validity};
+use checkers::{LaneReport, Verdict};
 use serde::{Deserialize, Serialize};
 
 use super::finding::{Finding, INCONCLUSIVE, LANES};
@@ -188,7 +188,7 @@ mod tests {
             "index": 0, "time": 0, "process": "observer", "type": "info", "f": "disk-unread",
             "value": { "key": "t-0", "reason": "end index 70" },
         });
-        let verdict = checkers::internal::check(format!("{event}\n").as_bytes()).unwrap();
+        let verdict = checkers::check(format!("{event}\n").as_bytes()).unwrap();
         let mut run = Execution::default();
         run.add(&verdict, Vec::new());
         assert!(run.reasons["coverage"].contains("(line 1): end index 70"), "{:?}", run.reasons);

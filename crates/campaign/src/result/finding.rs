@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use checkers::Class;
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::history_lines::cited_by_line;
-use checkers::internal::diagnosis::{DefectId, Identified, Violation};
-use rig::internal::plan::{ClusterPlan, Plan};
+use checkers::Verdict;
+use checkers::diagnosis::history_lines::cited_by_line;
+use checkers::diagnosis::{DefectId, Identified, Violation};
+use rig::plan::{ClusterPlan, Plan};
 use serde::{Deserialize, Serialize};
 
 use super::command::plan_command;

@@ -1,6 +1,6 @@
 //! Builds the records of runs for tests.
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use checkers::{Anomaly, Class, Example, GapOrigin, Validity};
 
 use super::evidence::Gap;

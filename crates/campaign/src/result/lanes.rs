@@ -4,8 +4,8 @@
 //! - A lane's gap is open like any other, unless the host, the test or a failure of the same lane
 //!   explains it.
 
-use checkers::internal::{FailedLaneCheck, LaneReport, Verdict, first_of};
 use checkers::{Class, GapOrigin, Validity};
+use checkers::{FailedLaneCheck, LaneReport, Verdict, first_of};
 
 use super::evidence::is_open;
 use super::finding::LANES;

@@ -5,8 +5,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use checkers::internal::Pairs;
-use checkers::internal::RIG;
+use checkers::Pairs;
+use checkers::RIG;
 use checkers::{CheckReport, Class, GapOrigin, Validity};
 use serde::{Deserialize, Serialize};
 

@@ -2,7 +2,7 @@
 
 use std::ops::AddAssign;
 
-use checkers::internal::{Verdict, counted};
+use checkers::{Verdict, counted};
 use serde::{Deserialize, Serialize};
 
 /// Counts from the verdicts of some runs.

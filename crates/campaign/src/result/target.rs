@@ -3,8 +3,8 @@
 
 use std::fmt;
 
-use checkers::internal::diagnosis::causes::{Outage, Replay};
-use checkers::internal::diagnosis::{Cause, DefectId, Diagnosis, Identified};
+use checkers::diagnosis::causes::{Outage, Replay};
+use checkers::diagnosis::{Cause, DefectId, Diagnosis, Identified};
 
 use super::finding::Finding;
 

@@ -8,10 +8,10 @@
 
 use std::collections::BTreeMap;
 
-use checkers::internal::Pairs;
-use history::internal::lane::Operation;
-use history::internal::risky_state::RiskyState;
-use nemesis::internal::Aim;
+use checkers::Pairs;
+use history::lane::Operation;
+use history::risky_state::RiskyState;
+use nemesis::Aim;
 use rand::seq::SliceRandom as _;
 use serde::{Deserialize, Serialize};
 use workloads::rng::Stream;

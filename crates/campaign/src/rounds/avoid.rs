@@ -4,7 +4,7 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::lane::{LanePlan, Step};
+use history::lane::{LanePlan, Step};
 use rand::RngExt as _;
 use workloads::rng::stream;
 
@@ -34,7 +34,7 @@ pub(super) fn omit_configs(lanes: &mut [LanePlan], names: &BTreeSet<&str>) {
 
 #[cfg(test)]
 mod tests {
-    use workloads::internal::generate_lanes;
+    use workloads::generate_lanes;
 
     use super::*;
     use crate::known::built_in;

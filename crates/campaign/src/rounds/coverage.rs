@@ -6,8 +6,8 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use checkers::Validity;
-use checkers::internal::counted;
-use report::internal::plain_text::shell_path;
+use checkers::counted;
+use report::plain_text::shell_path;
 use serde::{Deserialize, Serialize};
 
 use crate::reporting::{Item, Section};

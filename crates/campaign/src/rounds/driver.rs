@@ -9,28 +9,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use checkers::internal::diagnosis::history_lines::cited_by_line;
-use checkers::internal::{FailedLaneCheck, Pairs, Verdict};
+use checkers::diagnosis::history_lines::cited_by_line;
 use checkers::{Class, GapOrigin, Validity};
-use history::internal::lane::{LaneEvent, LanePlan};
-use history::internal::risky_state::RiskyState;
-use history::internal::topic_of;
+use checkers::{FailedLaneCheck, Pairs, Verdict};
+use history::lane::{LaneEvent, LanePlan};
+use history::risky_state::RiskyState;
+use history::topic_of;
 use history::{Effect, History};
-use nemesis::internal::{Action, Aim, Condition, FaultClass, Site, least_tried};
+use nemesis::{Action, Aim, Condition, FaultClass, Site, least_tried};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
-use rig::internal::plan::Plan;
-use rig::internal::plan::rounds::{RoundFaults, RoundPlan, aims};
-use rig::internal::plan::system::SystemKind;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::Ended;
-use rig::internal::run::shared_cluster::{Finished, SavedRun, SharedCluster};
-use rig::internal::run::store::write_json;
+use rig::plan::Plan;
+use rig::plan::rounds::{RoundFaults, RoundPlan, aims};
+use rig::plan::system::SystemKind;
+use rig::process::exit::Failure;
+use rig::run::Ended;
+use rig::run::shared_cluster::{Finished, SavedRun, SharedCluster};
+use rig::run::store::write_json;
 use tracing::info;
-use workloads::internal::{
-    LASTING_LANES, add_share_steps, aim_lanes, generate_lanes, generate_lasting_lane,
-};
 use workloads::rng::stream;
+use workloads::{LASTING_LANES, add_share_steps, aim_lanes, generate_lanes, generate_lasting_lane};
 
 use super::aims::Aims;
 use super::avoid::omit_configs;

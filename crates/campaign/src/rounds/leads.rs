@@ -2,7 +2,7 @@
 //!
 //! A lead never affects a verdict. It points to a defect that no model has noticed.
 
-use history::internal::{Disposition, LogLevel, LogMessages};
+use history::{Disposition, LogLevel, LogMessages};
 
 /// Parts of the names of exceptions that reject a request or report an absent peer.
 const EXPECTED: [&str; 17] = [

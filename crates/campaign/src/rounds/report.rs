@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::time::Duration;
 
-use rig::internal::run::store::{list, read_json, write_json};
+use rig::run::store::{list, read_json, write_json};
 use serde::{Deserialize, Serialize};
 
 use super::aims::Aims;

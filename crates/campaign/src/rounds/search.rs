@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nemesis::Aim;
 use nemesis::Needs;
-use nemesis::internal::Aim;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::rounds::{aims, draw_aimed_cluster, draw_cluster, unsupported};
-use rig::internal::plan::system::SystemKind;
-use rig::internal::plan::{ClusterPlan, preflight};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::download;
-use rig::internal::run::store::newest;
+use rig::plan::patch::PlanPatch;
+use rig::plan::rounds::{aims, draw_aimed_cluster, draw_cluster, unsupported};
+use rig::plan::system::SystemKind;
+use rig::plan::{ClusterPlan, preflight};
+use rig::process::exit::Failure;
+use rig::run::download;
+use rig::run::store::newest;
 use tracing::warn;
 
 use super::avoid::describe_avoided;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use rig::internal::plan::Plan;
-use rig::internal::plan::durations::as_millis;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::read_json;
+use rig::plan::Plan;
+use rig::plan::durations::as_millis;
+use rig::process::exit::Failure;
+use rig::run::store::read_json;
 use serde::{Deserialize, Serialize};
 
 use super::aims::Aims;

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::{read_json, write_json};
+use rig::process::exit::Failure;
+use rig::run::store::{read_json, write_json};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 

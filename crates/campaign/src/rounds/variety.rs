@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use nemesis::Needs;
 use rand::RngExt as _;
-use rig::internal::plan::{ClusterPlan, Plan};
-use rig::internal::process::exit::Failure;
+use rig::plan::{ClusterPlan, Plan};
+use rig::process::exit::Failure;
 use workloads::rng::stream;
 
 const CANDIDATES: usize = 8;
@@ -84,9 +84,9 @@ impl Tried {
 
 #[cfg(test)]
 mod tests {
-    use rig::internal::plan::flag::GivenFlag;
-    use rig::internal::plan::patch::PlanPatch;
-    use rig::internal::plan::rounds::draw_cluster;
+    use rig::plan::flag::GivenFlag;
+    use rig::plan::patch::PlanPatch;
+    use rig::plan::rounds::draw_cluster;
 
     use super::*;
 

@@ -1,11 +1,11 @@
 //! Reads what a child process showed from the runs that it stored.
 
-use checkers::internal::{Pairs, Verdict};
 use checkers::{CheckStatus, Validity};
-use rig::internal::plan::ScenarioPlan;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::RunDir;
-use rig::internal::scenario::{self, Expectation};
+use checkers::{Pairs, Verdict};
+use rig::plan::ScenarioPlan;
+use rig::process::exit::Failure;
+use rig::run::store::RunDir;
+use rig::scenario::{self, Expectation};
 
 use crate::diagnosis::{complete_undecided, diagnose, first_root_exception};
 use crate::known::KnownIssues;
@@ -137,8 +137,8 @@ mod tests {
     use std::collections::BTreeMap;
 
     use checkers::Anomaly;
-    use rig::internal::plan::Plan;
-    use rig::internal::run::store::TestFile;
+    use rig::plan::Plan;
+    use rig::run::store::TestFile;
     use serde_json::{from_value, json};
 
     use super::*;

@@ -7,13 +7,13 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use checkers::internal::diagnosis::Identified;
+use checkers::diagnosis::Identified;
 use checkers::{Class, GapOrigin, Validity};
 use nix::sys::signal::Signal;
-use rig::internal::process::exit::Exit;
-use rig::internal::run::judge::judge;
-use rig::internal::run::store::RunDir;
-use rig::internal::scenario::Expectation;
+use rig::process::exit::Exit;
+use rig::run::judge::judge;
+use rig::run::store::RunDir;
+use rig::scenario::Expectation;
 use tracing::warn;
 
 use super::assess::Assessed;
@@ -140,8 +140,8 @@ mod tests {
     use std::collections::BTreeMap;
     use std::fs;
 
-    use rig::internal::plan::Plan;
-    use rig::internal::run::store::TestFile;
+    use rig::plan::Plan;
+    use rig::run::store::TestFile;
 
     use super::*;
     use crate::result::fixtures::{execution, record_of, violations, with_gap};

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use cluster::deadline::hard_limit;
-use rig::internal::plan::Plan;
-use rig::internal::plan::flag::GivenFlag;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::system::SystemKind;
-use rig::internal::scenario::Scenario;
+use rig::plan::Plan;
+use rig::plan::flag::GivenFlag;
+use rig::plan::patch::PlanPatch;
+use rig::plan::system::SystemKind;
+use rig::scenario::Scenario;
 
 /// The broker config that turns seeded bugs on.
 pub(crate) const SEEDED_BUGS: &str = "seeded.bugs";

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rig::internal::plan::ClusterPlan;
-use rig::internal::plan::client::ClientChoice;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::run::client_driver;
+use rig::plan::ClusterPlan;
+use rig::plan::client::ClientChoice;
+use rig::plan::patch::PlanPatch;
+use rig::run::client_driver;
 
 /// The drivers that a campaign has tried to set up, each with its error if that failed.
 #[derive(Debug, Default)]

@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 
 use clap::builder::Resettable;
 use clap::{CommandFactory as _, Parser};
-use rig::internal::plan::Plan;
-use rig::internal::plan::flag::{GivenFlag, flags_of};
-use rig::internal::plan::patch::{PlanPatch, resolve};
-use rig::internal::process::exit::Failure;
-use rig::internal::process::output::{Format, OutputArgs};
-use rig::internal::scenario::{Expectation, PlannedScenario, Scenario, plan_all};
+use rig::plan::Plan;
+use rig::plan::flag::{GivenFlag, flags_of};
+use rig::plan::patch::PlanPatch;
+use rig::plan::resolve::resolve;
+use rig::process::exit::Failure;
+use rig::process::output::{Format, OutputArgs};
+use rig::scenario::{Expectation, PlannedScenario, Scenario, plan_all};
 use serde_json::{Value as Json, json};
 
 use super::job::{Job, Timeout};

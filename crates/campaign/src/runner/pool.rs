@@ -5,8 +5,8 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 use tracing::info;

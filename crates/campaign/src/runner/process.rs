@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rig::internal::plan::secrets;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::process::parent::PARENT;
-use rig::internal::run::store;
+use rig::plan::secrets;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::process::parent::PARENT;
+use rig::run::store;
 use tokio::process::{Child, Command};
 use tokio::task::spawn_blocking;
 

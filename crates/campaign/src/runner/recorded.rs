@@ -12,11 +12,11 @@ use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 
 use nix::sys::signal::Signal;
-use rig::internal::plan::Plan;
-use rig::internal::process::exit::Exit;
-use rig::internal::run::judge::judge;
-use rig::internal::run::store::{RunDir, TestFile, read_json};
-use rig::internal::scenario::{Outcome, compare_run};
+use rig::plan::Plan;
+use rig::process::exit::Exit;
+use rig::run::judge::judge;
+use rig::run::store::{RunDir, TestFile, read_json};
+use rig::scenario::{Outcome, compare_run};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 

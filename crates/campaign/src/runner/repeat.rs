@@ -2,8 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
 
 use super::job::Job;
 use super::pool::Runner;

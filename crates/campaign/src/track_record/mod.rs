@@ -9,12 +9,12 @@ use std::time::Duration;
 use tracing::info;
 
 pub use self::table::{Row, page, text};
-use rig::internal::plan::Plan;
-use rig::internal::plan::client::{ClientChoice, JavaVersion};
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::scenario::{Bug, Expectation, Scenario};
+use rig::plan::Plan;
+use rig::plan::client::{ClientChoice, JavaVersion};
+use rig::plan::patch::PlanPatch;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
+use rig::scenario::{Bug, Expectation, Scenario};
 
 use crate::runner::{plan_job, repeat};
 
@@ -90,7 +90,7 @@ pub async fn play(
 
 #[cfg(test)]
 mod tests {
-    use rig::internal::scenario::track_record;
+    use rig::scenario::track_record;
 
     use super::*;
 

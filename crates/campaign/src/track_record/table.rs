@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use checkers::Validity;
-use report::internal::document::Document;
-use report::internal::table::{Format, Table, Text};
-use rig::internal::scenario::{Bug, Scenario};
+use report::document::Document;
+use report::table::{Format, Table, Text};
+use rig::scenario::{Bug, Scenario};
 use serde::Serialize;
 
 use crate::result::{Attempt, Outcome, RunRecord, Target};

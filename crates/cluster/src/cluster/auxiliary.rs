@@ -14,7 +14,6 @@ use crate::nodes::node::NodeName;
 /// Timeout for each step of the startup of an application's instances.
 const INSTANCE_TIMEOUT: Duration = Duration::from_secs(120);
 
-#[doc(hidden)]
 impl Cluster {
     /// Returns the instances and the services.
     pub fn auxiliary(&self) -> &[AuxiliaryNode] {

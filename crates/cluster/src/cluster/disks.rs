@@ -7,30 +7,18 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use history::Key;
-use history::internal::fault::Evidence;
+use history::fault::Evidence;
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 
 use super::{Cluster, KILL_TIMEOUT};
 use crate::backend::{BackendError, Status};
-use crate::faults::storage::corruption::{Corruption, Damage};
+use crate::faults::storage::corruption::Corruption;
 use crate::faults::storage::disk::{DiskFault, Disks};
 use crate::faults::storage::lost_tail::lose_tails;
 use crate::mechanisms::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::nodes::node::{NodeName, NodeSpec};
 use crate::shared::deadline::hard_limit;
-
-impl Damage {
-    /// Like [`Cluster::corrupt_replica`].
-    pub async fn apply(
-        self,
-        cluster: &Cluster,
-        node: NodeName,
-        key: &Key,
-    ) -> Result<Value, BackendError> {
-        cluster.corrupt_files(node, |spec| self.apply_to(spec, key)).await
-    }
-}
 
 impl Cluster {
     /// Gives every node a dedicated disk for power loss faults. If `slowed` is set, the disks also
@@ -192,7 +180,6 @@ impl Cluster {
 
     /// Damages the unsynced end of each log that the stopped `node` has of the run's partitions.
     /// Returns the first lost offset of each.
-    #[doc(hidden)]
     pub async fn lose_tails(&self, node: NodeName) -> Result<BTreeMap<String, i64>, BackendError> {
         self.corrupt_files(node, |spec| lose_tails(spec, self.keys())).await
     }

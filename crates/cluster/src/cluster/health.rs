@@ -69,7 +69,6 @@ impl Cluster {
     ///
     /// # Errors
     /// Either wait took longer than `timeout`.
-    #[doc(hidden)]
     pub async fn await_new_partitions(
         &self,
         keys: &[Key],
@@ -102,7 +101,6 @@ impl Cluster {
     }
 
     /// Waits for a full recovery, which is impossible once a node has crashed. Returns early then.
-    #[doc(hidden)]
     pub async fn await_recovery(&self, budget: Duration) -> RecoveryWait {
         let has_crashed = AtomicBool::new(false);
         let mut wait = pin!(self.watch_recovery(budget, |_, report| {
@@ -121,7 +119,6 @@ impl Cluster {
     }
 
     /// Returns a watched node that has exited with a code that neither SIGKILL nor SIGTERM causes.
-    #[doc(hidden)]
     pub async fn crashed(&self, is_watched: impl Fn(NodeName) -> bool) -> Option<(NodeName, i32)> {
         for node in &self.nodes {
             if is_watched(node.name)
@@ -146,6 +143,6 @@ impl Cluster {
 
     /// Like [`Cluster::quick_view`], but queries only leaders and ISRs.
     pub async fn glance(&self) -> View {
-        probe::glance(&self.nodes, &self.observed_keys()).await
+        probe::partition_view(&self.nodes, &self.observed_keys()).await
     }
 }

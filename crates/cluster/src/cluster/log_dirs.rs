@@ -88,7 +88,6 @@ impl Cluster {
     /// Kills a running broker with several log directories, unless it reports all of them as online.
     /// It survives an I/O error in one, which then stays offline until a restart. Returns true if it
     /// was killed.
-    #[doc(hidden)]
     pub async fn kill_if_log_dir_is_offline(&self, node: NodeName) -> Result<bool, BackendError> {
         let spec = self.spec(node)?;
         if !spec.role.is_broker() || spec.numbered_log_dirs().count() < 2 {

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use history::Key;
-use history::internal::fault::CrashedValue;
+use history::fault::CrashedValue;
 use serde_json::{Value, json};
 use tracing::{debug, info, warn};
 use wire::security::{HIDDEN, is_secret};
@@ -84,7 +84,6 @@ impl Cluster {
     }
 
     /// Like [`Cluster::create`], with auxiliary nodes on the same network.
-    #[doc(hidden)]
     pub async fn create_with(
         mut system: Box<dyn System>,
         backend: Arc<dyn Backend>,
@@ -184,7 +183,6 @@ impl Cluster {
 
     /// Like [`Self::start_all`], but starts the other nodes only once the controllers have committed
     /// a record, one of them has exited, or `timeout` has passed.
-    #[doc(hidden)]
     pub async fn start_controllers_first(&self, timeout: Duration) -> Result<(), SystemError> {
         self.prepare_all().await?;
         self.start_where(Role::is_controller).await?;
@@ -268,25 +266,21 @@ impl Cluster {
 
     /// Replaces the partitions, for the next run on this cluster. The list is never freed, because
     /// tasks of the previous run may still borrow theirs.
-    #[doc(hidden)]
     pub fn replace_keys(&self, keys: Vec<Key>) {
         *self.later_keys.lock().unwrap_or_else(PoisonError::into_inner) = Some(keys.leak());
     }
 
     /// Adds the partitions of an application to the views and to the waits for recovery. They are
     /// not among [`Cluster::keys`], to which the workloads write. Only the first call has an effect.
-    #[doc(hidden)]
     pub fn set_application_keys(&self, keys: Vec<Key>) {
         self.application_keys.get_or_init(|| keys);
     }
 
-    #[doc(hidden)]
     pub fn application_keys(&self) -> &[Key] {
         self.application_keys.get().map_or(&[], Vec::as_slice)
     }
 
     /// Returns the partitions of the workloads and of the application.
-    #[doc(hidden)]
     pub fn observed_keys(&self) -> Vec<Key> {
         [self.keys(), self.application_keys()].concat()
     }
@@ -322,7 +316,6 @@ impl Cluster {
     }
 
     /// Sends SIGTERM or SIGKILL to a node. No supervisor restarts it before [`Cluster::start`].
-    #[doc(hidden)]
     pub async fn terminate(&self, node: NodeName, signal: Signal) -> Result<(), BackendError> {
         if node.is_auxiliary() {
             self.auxiliary.terminate(node, signal).await
@@ -344,7 +337,6 @@ impl Cluster {
     }
 
     /// Like [`Self::ensure_running`], but returns the previous state as a history event.
-    #[doc(hidden)]
     pub async fn start_or_resume(
         &self,
         node: NodeName,

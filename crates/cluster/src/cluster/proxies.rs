@@ -38,7 +38,6 @@ impl Cluster {
     }
 
     /// Returns the collector of Produce errors, which sees only proxied client connections.
-    #[doc(hidden)]
     pub fn produce_errors(&self) -> &ProduceErrors {
         self.proxies.produce_errors()
     }
@@ -67,7 +66,6 @@ impl Cluster {
     }
 
     /// Like [`Cluster::intercept`], with any action.
-    #[doc(hidden)]
     pub fn add_node_rule(&self, id: u64, rule: ProxyRule) -> Result<(), BackendError> {
         self.proxies.rules_for(&rule)?.insert(id, rule);
         Ok(())

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::{join_all, select_ok};
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataResponse};
-use wire::internal::{OpenError, OpenStage, endpoint};
 use wire::versions::Versions;
 use wire::{Connection, Timeout, WireError, requests, security};
+use wire::{OpenError, OpenStage, endpoint};
 
 use super::features::SupportedApis;
 use crate::nodes::advertised;
@@ -18,11 +18,9 @@ use crate::shared::not_done::NotDone;
 
 /// The live brokers of a cluster.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Brokers {
     pub cluster_id: Option<String>,
     pub nodes: Vec<NodeSpec>,
-    #[doc(hidden)]
     pub apis: SupportedApis,
 }
 

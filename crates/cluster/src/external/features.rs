@@ -10,7 +10,6 @@ use crate::probe::versions;
 
 /// A part of a run that not every cluster supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Feature {
     /// What every run needs.
     Basics,
@@ -96,7 +95,6 @@ impl Feature {
 
 /// What the brokers that the rig has started say about themselves.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct Discovery {
     pub apis: SupportedApis,
     pub ids: BTreeMap<NodeName, i32>,
@@ -104,7 +102,6 @@ pub struct Discovery {
 
 /// The versions that each broker supports, by API key.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct SupportedApis(BTreeMap<NodeName, BTreeMap<i16, Versions>>);
 
 impl SupportedApis {

@@ -15,13 +15,8 @@ pub(crate) mod unmanaged;
 pub(crate) mod visibility;
 
 pub use discovery::{Brokers, discover};
+pub use features::{Discovery, Feature, SupportedApis};
 pub use groups::{await_coordinator, delete_groups};
 pub use topics::{TopicDescription, describe_topic, require_empty, topic_configs};
+pub use unmanaged::DiscoveredSystem;
 pub use unmanaged::ExternalSystem;
-
-/// Items that only Highwater's own crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::features::{Discovery, Feature, SupportedApis};
-    pub use super::unmanaged::DiscoveredSystem;
-}

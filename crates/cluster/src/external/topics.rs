@@ -24,7 +24,6 @@ const DESCRIBE: i32 = 1 << 8;
 
 /// The replicas of a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct TopicDescription {
     /// The broker IDs of each partition's replicas.
     pub replicas: BTreeMap<Key, Vec<i32>>,

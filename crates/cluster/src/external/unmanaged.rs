@@ -61,7 +61,6 @@ impl System for ExternalSystem {
 
 /// An [`ExternalSystem`] whose brokers may lack the API versions that some checkers need.
 #[derive(Clone, Debug, Default)]
-#[non_exhaustive]
 pub struct DiscoveredSystem {
     pub base: ExternalSystem,
     /// The reason why each of those checkers has no evidence.

@@ -5,5 +5,4 @@ pub(crate) mod file_calls;
 pub(crate) mod impairer;
 pub(crate) mod local_nodes;
 pub(crate) mod netlink;
-#[doc(hidden)]
 pub mod trace;

@@ -1,6 +1,6 @@
 //! Gives auxiliary nodes the names from which backends derive addresses.
 
-pub use history::internal::NodeName;
+pub use history::NodeName;
 
 /// The highest node id that has an address on the subnet.
 const MAX_ID: u32 = 244;

@@ -43,7 +43,6 @@ pub trait System: Send + Sync {
     fn prepare(&self, node: &NodeSpec, all: &[NodeSpec]) -> Vec<Launch>;
 
     /// Like [`System::prepare`], for a controller that joins a running quorum with a new disk.
-    #[doc(hidden)]
     fn prepare_replacement(&self, node: &NodeSpec, all: &[NodeSpec]) -> Vec<Launch> {
         self.prepare(node, all)
     }
@@ -83,13 +82,11 @@ pub trait System: Send + Sync {
     }
 
     /// Returns true if a healthy broker may be a standby, which serves no client.
-    #[doc(hidden)]
     fn has_standbys(&self) -> bool {
         false
     }
 
     /// Passes the placeholders for the addresses of services, before any config is written.
-    #[doc(hidden)]
     fn set_service_addresses(&mut self, _placeholders: &BTreeMap<String, String>) {}
 
     /// Describes the system for the history.
@@ -106,7 +103,6 @@ pub trait System: Send + Sync {
 
 /// A condition that shows that a node has started.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ReadyCheck {
     /// The node has printed this text.
     Log(String),

@@ -58,12 +58,6 @@ impl Operation {
         until_accepted(nodes, timeout, |node| self.attempt(node, topic, index)).await
     }
 
-    #[doc(hidden)]
-    #[deprecated(note = "use `execute`")]
-    pub async fn ask(&self, nodes: &[NodeSpec], key: &Key, limit: Duration) -> Result<(), NotDone> {
-        self.execute(nodes, key, limit).await
-    }
-
     /// Sends the request to one broker and returns the error codes in its response.
     async fn attempt(
         &self,
@@ -159,7 +153,6 @@ pub async fn unregister_broker(
 ///
 /// # Errors
 /// Fails on a non-retriable error or after `timeout`.
-#[doc(hidden)]
 pub async fn add_partitions(
     nodes: &[NodeSpec],
     topic: &str,

@@ -16,7 +16,6 @@ use crate::nodes::node::{NodeName, NodeSpec};
 
 /// A kind of coordinator. The discriminant is the key type in `FindCoordinator`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[non_exhaustive]
 pub enum CoordinatorKind {
     Group = 0,
     Transaction = 1,

@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use history::internal::{PartitionRead, SessionFetchValue, SessionPartition};
 use history::{FetchValue, Key};
+use history::{PartitionRead, SessionFetchValue, SessionPartition};
 use kafka_protocol::messages::fetch_request::ForgottenTopic;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use wire::requests::topic_name;

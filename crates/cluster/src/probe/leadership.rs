@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use history::Key;
-use history::internal::{AssignmentValue, DeposedLeaderValue, ObserverEvent};
+use history::{AssignmentValue, DeposedLeaderValue, ObserverEvent};
 use kafka_protocol::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use kafka_protocol::messages::describe_client_quotas_request::ComponentData;
 use kafka_protocol::messages::{

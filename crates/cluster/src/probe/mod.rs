@@ -4,7 +4,6 @@ mod admin_page;
 mod by_protocol;
 pub(crate) mod client;
 mod compacted_offset;
-pub(crate) mod compat;
 mod configs;
 mod coordinator;
 mod epoch_bumps;
@@ -35,21 +34,28 @@ mod zookeeper;
 pub(crate) use admin_page::admin_page;
 pub use by_protocol::replicas_by_protocol;
 pub use client::send_once;
-#[doc(hidden)]
-pub use compat::*;
+pub use compacted_offset::check_compacted;
+pub use configs::topic_configs;
 pub use configs::{EffectiveConfig, effective_configs};
 pub use coordinator::{CoordinatorKind, committed_offsets, coordinator};
 pub use epoch_bumps::epoch_bumps;
+pub use fetch_session::FetchSession;
+pub use leadership::LeadershipProbe;
 pub use log_bounds::log_bounds;
+pub use log_scan::scan_log;
+pub use metadata_log::{applied_entries, fetch_metadata_log};
 pub use offsets::{LogOffset, Offsets, offsets};
 pub use quorum::{QuorumView, quorum_view};
 pub use raw_consumer::RawConsumer;
+pub use read_replicas::read_replicas;
 pub(crate) use ready::log_tail;
 pub use ready::{await_brokers, await_full_isr, await_leaders, await_open_replicas};
 pub use recovery::{RecoveryReport, RecoveryWait, StuckHw, await_recovery, watch_recovery};
 pub use replicas::{EpochStart, Replica, replicas};
+pub use topics::create_assigned_topics;
 pub use topics::{Placement, TopicSpec, create_topics, create_topics_with, delete_topic};
 pub(crate) use topics::{broker_ids, round_robin};
+pub use topics_on_demand::{create_on_demand, existing_topics};
 pub use transactions::{stable_offsets, transactional_batches};
 pub(crate) use view::all_partitions;
 pub use view::{
@@ -57,17 +63,3 @@ pub use view::{
     partition_view, quick_view,
 };
 pub use wire::WireError as ProbeError;
-
-/// Items that only Highwater's own crates use. They may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::compacted_offset::check_compacted;
-    pub use super::configs::topic_configs;
-    pub use super::fetch_session::FetchSession;
-    pub use super::leadership::LeadershipProbe;
-    pub use super::log_scan::scan_log;
-    pub use super::metadata_log::{applied_entries, fetch_metadata_log};
-    pub use super::read_replicas::read_replicas;
-    pub use super::topics::create_assigned_topics;
-    pub use super::topics_on_demand::{create_on_demand, existing_topics};
-}

@@ -69,7 +69,6 @@ impl RawConsumer {
     }
 
     /// Like [`Self::fetch`], and also returns the bytes of each partition's batches.
-    #[doc(hidden)]
     pub async fn fetch_with_records(
         &mut self,
         node: &NodeSpec,

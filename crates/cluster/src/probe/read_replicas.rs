@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use history::internal::ReadReplicaValue;
+use history::ReadReplicaValue;
 use history::{FetchValue, Key};
 use wire::{WireError, requests, versions};
 

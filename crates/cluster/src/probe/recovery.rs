@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::wait::{Expectation, ObservedState, Timing, WaitValue};
 use history::{Draft, Key};
 use serde::Serialize;
@@ -62,7 +62,6 @@ impl RecoveryReport {
     }
 
     /// Describes the first few problems.
-    #[doc(hidden)]
     pub fn describe(&self) -> String {
         const MAX_PROBLEMS: usize = 4;
         let silent = self.silent.iter().map(|node| format!("{node} does not respond"));
@@ -96,7 +95,6 @@ pub async fn await_recovery(
 
 /// The result of [`watch_recovery`].
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct RecoveryWait {
     /// A summary of the last sample.
     pub report: RecoveryReport,

@@ -75,7 +75,6 @@ pub struct View {
 
 /// What a system reveals about its replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum Replication {
     /// Metadata reports ISRs, and replicas report their log end offsets.
     Isr,

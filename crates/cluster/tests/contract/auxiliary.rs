@@ -7,8 +7,8 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use cluster::highwater::{Highwater, Program};
-use cluster::internal::{AuxiliarySpec, CommandLine, INCOMPLETE_LINE, NodeDefinition, Ready};
 use cluster::network::Cut;
+use cluster::{AuxiliarySpec, CommandLine, INCOMPLETE_LINE, NodeDefinition, Ready};
 use cluster::{Backend, BackendError, Cluster, NodeName, Signal, Status, SystemOptions};
 
 const TIMEOUT: Duration = Duration::from_secs(60);

@@ -75,7 +75,6 @@ impl Observation {
 /// The outcome of a request, or of a wait for a condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Outcome {
     /// A response without an error code.
     Success,
@@ -127,7 +126,6 @@ impl fmt::Display for Outcome {
 /// An event after which a correct cluster may respond differently than a suite expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Disturbance {
     /// A broker was fenced, so leaders and coordinators may have moved.
     BrokerFenced,

@@ -9,7 +9,6 @@ use crate::note::Note;
 /// Something that a fault may do to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Effect {
     /// Kills `nodes`, which stay down until the heal.
     Crash,

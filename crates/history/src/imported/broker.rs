@@ -29,7 +29,6 @@ pub struct BrokerEvent {
 /// The content of a [`BrokerEvent`]. Optional fields are absent from some Kafka versions' messages.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum BrokerChange {
     /// The broker process is starting.
     Started,
@@ -38,50 +37,98 @@ pub enum BrokerChange {
     /// A graceful shutdown began.
     ShuttingDown,
     /// The node logged its Kafka version.
-    Version { version: String },
+    Version {
+        version: String,
+    },
     /// The controller fenced `broker` because its session expired.
-    Fenced { broker: i32 },
+    Fenced {
+        broker: i32,
+    },
     /// The controller unfenced `broker`.
-    Unfenced { broker: i32 },
+    Unfenced {
+        broker: i32,
+    },
     /// A config that affects replication or retention. `topic` is `None` for a broker config.
     /// `value` is empty if an override was removed.
-    Config { topic: Option<String>, name: String, value: String },
+    Config {
+        topic: Option<String>,
+        name: String,
+        value: String,
+    },
     /// The partition is assigned to these brokers.
-    Assigned { replicas: Vec<i32> },
+    Assigned {
+        replicas: Vec<i32>,
+    },
     /// The controller elected `leader`. `KRaft` controllers log only unclean elections by default.
-    Elected { leader: i32, epoch: i32, previous_isr: Option<Vec<i32>>, election: Election },
+    Elected {
+        leader: i32,
+        epoch: i32,
+        previous_isr: Option<Vec<i32>>,
+        election: Election,
+    },
     /// The node became leader. `epoch` starts at `log_end`.
-    Leader { epoch: i32, log_end: i64, high_watermark: Option<i64>, isr: Option<Vec<i32>> },
+    Leader {
+        epoch: i32,
+        log_end: i64,
+        high_watermark: Option<i64>,
+        isr: Option<Vec<i32>>,
+    },
     /// The node became leader in the `RECOVERING` state, which follows an unclean election.
     LeaderRecovering,
     /// The node became a follower. The offsets are those before any truncation. `leader` is `None`
     /// if the message names none.
-    Follower { epoch: i32, log_end: i64, high_watermark: Option<i64>, leader: Option<i32> },
+    Follower {
+        epoch: i32,
+        log_end: i64,
+        high_watermark: Option<i64>,
+        leader: Option<i32>,
+    },
     /// The leader proposed a smaller ISR, which the controller may never have accepted.
-    IsrShrinkRequested { isr: Vec<i32>, high_watermark: Option<i64>, log_end: Option<i64> },
+    IsrShrinkRequested {
+        isr: Vec<i32>,
+        high_watermark: Option<i64>,
+        log_end: Option<i64>,
+    },
     /// An ISR change was committed.
-    Isr { isr: Vec<i32> },
+    Isr {
+        isr: Vec<i32>,
+    },
     /// The node removed `offset` and all later records. `high_watermark` is set if it exceeded
     /// `offset`, which means that committed records were removed.
-    Truncated { offset: i64, high_watermark: Option<i64> },
+    Truncated {
+        offset: i64,
+        high_watermark: Option<i64>,
+    },
     /// The node loaded the log at startup.
-    Loaded { log_end: i64 },
+    Loaded {
+        log_end: i64,
+    },
     /// Log recovery discarded a segment and all later ones.
     RecoveryTruncated,
     /// The log start offset advanced. `reason` is empty if the message states none.
-    LogStart { offset: i64, reason: String },
+    LogStart {
+        offset: i64,
+        reason: String,
+    },
     /// The node deleted its replica.
     Deleted,
     /// The replica fetcher marked the partition as failed.
     FetcherFailed,
     /// The batches of one log segment. `damaged` has the base offsets of those with a bad CRC.
-    Contents { batches: Vec<BatchMark>, damaged: Vec<i64> },
+    Contents {
+        batches: Vec<BatchMark>,
+        damaged: Vec<i64>,
+    },
     /// The partition has no leader until its next election.
-    Offline { epoch: Option<i32> },
+    Offline {
+        epoch: Option<i32>,
+    },
     /// The node created an empty replica.
     LogCreated,
     /// The follower discarded its whole log, and continues at `offset`.
-    LogReset { offset: i64 },
+    LogReset {
+        offset: i64,
+    },
     /// Retention deleted a segment, because the topic config called `config` was `limit`.
     SegmentDeleted {
         base_offset: i64,
@@ -90,9 +137,14 @@ pub enum BrokerChange {
         largest_timestamp_ms: Option<i64>,
     },
     /// The replica's high watermark moved backwards.
-    HighWatermarkDecreased { from: i64, to: i64 },
+    HighWatermarkDecreased {
+        from: i64,
+        to: i64,
+    },
     /// The node stopped serving the replicas in `dir` after an I/O error.
-    LogDirFailed { dir: String },
+    LogDirFailed {
+        dir: String,
+    },
     /// A graceful shutdown completed.
     Stopped,
     /// `ZooKeeper` rejected the leader's preceding ISR change, because its state was stale.
@@ -101,19 +153,37 @@ pub enum BrokerChange {
     SessionExpired,
     /// A consumer abandoned its position `from`. `to` is an offset, `earliest`, `latest`, or empty
     /// if the message does not state it.
-    OffsetReset { from: Option<i64>, to: String },
+    OffsetReset {
+        from: Option<i64>,
+        to: String,
+    },
     /// A consumer at `position` found that the leader's log diverges from `offset` on.
-    TruncationDetected { position: Option<i64>, offset: Option<i64> },
+    TruncationDetected {
+        position: Option<i64>,
+        offset: Option<i64>,
+    },
     /// The transactional producers of one log segment, and its largest record timestamp.
-    Transactions { producers: Vec<SegmentProducer>, max_timestamp_ms: Option<i64> },
+    Transactions {
+        producers: Vec<SegmentProducer>,
+        max_timestamp_ms: Option<i64>,
+    },
     /// The node's next events about the partition concern the topic with this ID.
-    TopicId { id: String },
+    TopicId {
+        id: String,
+    },
     /// The controller deleted a topic.
-    TopicDeleted { topic: String, id: Option<String> },
+    TopicDeleted {
+        topic: String,
+        id: Option<String>,
+    },
     /// The node belongs to the cluster with this ID.
-    ClusterId { id: String },
+    ClusterId {
+        id: String,
+    },
     /// A controller learned that `broker`, which may be the controller itself, shuts down gracefully.
-    ShutdownRequested { broker: i32 },
+    ShutdownRequested {
+        broker: i32,
+    },
     /// The `KRaft` controller in the process is starting.
     ControllerStarted,
     /// The node completed its startup.
@@ -121,23 +191,34 @@ pub enum BrokerChange {
     /// The ISR in the same message is below `min.insync.replicas`.
     UnderMinIsr,
     /// The replica started a new segment at `offset`.
-    Rolled { offset: i64 },
+    Rolled {
+        offset: i64,
+    },
     /// The segment that the same message deletes had already expired when it was last written.
-    SegmentBackdated { modified_ms: i64 },
+    SegmentBackdated {
+        modified_ms: i64,
+    },
     /// The node's logs end here.
     LastLine,
     /// The import omitted the next events of the partition, or of whole nodes, to bound its memory.
     Omitted,
-    #[doc(hidden)]
     Complaint(Box<Complaint>),
-    #[doc(hidden)]
     Messages(Box<LogMessages>),
     /// A log segment: the offset in its name, its largest timestamp, and the zeros at its end.
-    Segment { base_offset: Option<i64>, max_timestamp_ms: Option<i64>, padding_bytes: u64 },
+    Segment {
+        base_offset: Option<i64>,
+        max_timestamp_ms: Option<i64>,
+        padding_bytes: u64,
+    },
     /// A part of a segment or dump that is neither valid nor padding. `offset` was expected next.
-    SegmentDamage { offset: Option<i64>, damage: Damage },
+    SegmentDamage {
+        offset: Option<i64>,
+        damage: Damage,
+    },
     /// The replica's entry in `replication-offset-checkpoint`.
-    Checkpoint { high_watermark: i64 },
+    Checkpoint {
+        high_watermark: i64,
+    },
     /// A row of `kafka-consumer-groups --describe`. `has_consumer` is `None` without that column.
     GroupOffset {
         group: String,
@@ -146,32 +227,41 @@ pub enum BrokerChange {
         has_consumer: Option<bool>,
     },
     /// A state of `group` that `kafka-consumer-groups --describe` printed.
-    GroupState { group: String, is_rebalancing: bool },
+    GroupState {
+        group: String,
+        is_rebalancing: bool,
+    },
     /// A replica in `kafka-metadata-quorum describe`. Without `id`, it is the slowest voter.
     /// `lag_ms` is `None` if it has not caught up with the current leader.
-    QuorumReplica { id: Option<i32>, is_voter: bool, lag: i64, lag_ms: Option<i64> },
+    QuorumReplica {
+        id: Option<i32>,
+        is_voter: bool,
+        lag: i64,
+        lag_ms: Option<i64>,
+    },
     /// The state before the role change, or skipped change, in the same message. `epoch` is -1
     /// after a restart.
-    #[doc(hidden)]
-    PreviousRole { epoch: i32, leader: Option<i32> },
+    PreviousRole {
+        epoch: i32,
+        leader: Option<i32>,
+    },
     /// The `broker` that the controller has just fenced had already completed a graceful shutdown.
-    #[doc(hidden)]
-    HadShutDown { broker: i32 },
+    HadShutDown {
+        broker: i32,
+    },
     /// The follower's log ends at `log_end`, beyond that of its leader.
-    #[doc(hidden)]
-    AheadOfLeader { log_end: i64, leader_end: i64 },
-    #[doc(hidden)]
+    AheadOfLeader {
+        log_end: i64,
+        leader_end: i64,
+    },
     ClientComplaint(Box<ClientComplaint>),
-    #[doc(hidden)]
     ClientMessages(Box<LogMessages>),
-    #[doc(hidden)]
     OtherLines(Box<OtherLines>),
 }
 
 /// The kind of a [`BrokerChange::SegmentDamage`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Damage {
     /// These bytes are not a valid batch. `resumes_at` is the offset of the segment's next one.
     InvalidBytes { bytes: u64, resumes_at: Option<i64> },
@@ -191,7 +281,6 @@ pub enum Damage {
 
 /// The state of a transactional producer at the end of a log segment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct SegmentProducer {
     pub id: i64,
     pub epoch: i16,
@@ -215,7 +304,6 @@ impl BrokerChange {
     }
 
     /// Returns true if the change comes from a broker, a controller or one of their files.
-    #[doc(hidden)]
     pub const fn is_from_cluster(&self) -> bool {
         !self.is_from_client() && !matches!(self, Self::OtherLines(_))
     }
@@ -224,7 +312,6 @@ impl BrokerChange {
 /// The kind of election that a controller logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Election {
     /// The message does not mark the election as unclean.
     Unmarked,

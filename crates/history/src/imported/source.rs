@@ -44,10 +44,8 @@ pub struct SourceInfo {
 impl SourceFile {
     /// The format of a file that was skipped. Its only reason for skipped rows applies to the file, and
     /// has a first line if the file is text.
-    #[doc(hidden)]
     pub const SKIPPED: &str = "skipped";
 
-    #[doc(hidden)]
     pub fn is_skipped(&self) -> bool {
         self.format == Self::SKIPPED
     }
@@ -188,7 +186,6 @@ impl Provenance {
     }
 
     /// Rewrites only the surrogate values, for a text that may quote `index N`.
-    #[doc(hidden)]
     pub fn with_ids(&self, text: &str) -> String {
         self.rewrite(text, |_| None)
     }

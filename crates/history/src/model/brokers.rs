@@ -43,7 +43,6 @@ impl Brokers {
     }
 
     /// Returns the name of the node with this broker or controller ID, which is its number by default.
-    #[doc(hidden)]
     pub fn name(&self, id: i32) -> String {
         self.node(id).map_or_else(|| NodeName::new(id.cast_unsigned()).to_string(), str::to_owned)
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::brokers::Brokers;
 use crate::History;
-use crate::internal::lane::{AdminRequest, LaneEvent, Request};
+use crate::lane::{AdminRequest, LaneEvent, Request};
 
 impl History {
     /// Sets [`History::brokers`] and [`History::lane_partitions`].

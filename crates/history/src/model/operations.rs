@@ -289,7 +289,6 @@ pub struct History {
     pub setups: BTreeMap<u32, Vec<Setup>>,
     /// Fault injections and heals.
     pub nemesis: Vec<Note>,
-    #[doc(hidden)]
     pub fault_cache: FaultCache,
     /// `recovery` events: the cluster's state after healing.
     pub recovery: Vec<At<RecoveryValue>>,
@@ -298,7 +297,6 @@ pub struct History {
     /// `shortage` events: resource exhaustion on the host.
     pub shortages: Vec<At<ShortageValue>>,
     /// `rig-failure` events.
-    #[doc(hidden)]
     pub rig_failures: Vec<At<RigFailureValue>>,
     /// `client` events. Empty unless a client driver ran the workload.
     pub client: Vec<At<ClientValue>>,
@@ -342,13 +340,9 @@ pub struct History {
     pub fetches: Vec<Fetched>,
     /// `follower-fetch` events: followers' responses to the same requests.
     pub follower_fetches: Vec<Fetched>,
-    #[doc(hidden)]
     pub session_fetches: Vec<At<SessionFetchValue>>,
-    #[doc(hidden)]
     pub read_replicas: Vec<At<ReadReplicaValue>>,
-    #[doc(hidden)]
     pub assignments: Vec<At<AssignmentValue>>,
-    #[doc(hidden)]
     pub deposed_leaders: Vec<At<DeposedLeaderValue>>,
     /// `node-log` events.
     pub node_logs: Vec<At<NodeLogValue>>,
@@ -380,24 +374,18 @@ pub struct History {
     /// Requested changes to the retention of topics.
     pub retention: Vec<RetentionValue>,
     /// The event of each entry of `retention`.
-    #[doc(hidden)]
     pub retention_requests: Vec<Moment>,
     /// `decision` events.
-    #[doc(hidden)]
     pub decisions: Vec<At<DecisionValue>>,
     /// `cleanup-config` events.
-    #[doc(hidden)]
     pub cleanup_configs: Vec<At<CleanupValue>>,
     /// The entries of `reported-configs` events.
-    #[doc(hidden)]
     pub reported_configs: Vec<At<ReportedConfig>>,
     /// Whether each kind of episode of a steered run has run to its end.
-    #[doc(hidden)]
     pub episodes: BTreeMap<String, bool>,
     /// Outcomes of the closing writes. The final reads follow the last one.
     pub closing: Vec<At<ClosingValue>>,
     /// `library-closing` events.
-    #[doc(hidden)]
     pub library_closings: Vec<At<LibraryClosingValue>>,
     /// The offsets that leaders reported around the final reads.
     pub log_bounds: Vec<At<LogBoundsValue>>,
@@ -405,46 +393,32 @@ pub struct History {
     /// Error counts by `f` and error code.
     pub errors: BTreeMap<(NameId, String), u64>,
     /// The completions that have an error, in order.
-    #[doc(hidden)]
     pub client_errors: Vec<ClientError>,
-    #[doc(hidden)]
     pub error_texts: Names,
     /// `consumer-group` events, by the file's process number.
-    #[doc(hidden)]
     pub consumer_groups: BTreeMap<u64, String>,
     /// `producer` events.
-    #[doc(hidden)]
     pub producers: Vec<At<ProducerValue>>,
     /// `record-check` events.
-    #[doc(hidden)]
     pub record_checks: Vec<At<RecordCheckValue>>,
     /// `application` events.
-    #[doc(hidden)]
     pub application: Vec<At<ApplicationValue>>,
     /// `lane` events.
-    #[doc(hidden)]
     pub lanes: Vec<At<LaneValue>>,
     /// The partitions that lanes wrote or read, as brokers name them.
-    #[doc(hidden)]
     pub lane_partitions: BTreeSet<String>,
     /// The nodes of the broker IDs in the `discovery` and `lane` events.
-    #[doc(hidden)]
     pub brokers: super::brokers::Brokers,
     /// `operator` events.
-    #[doc(hidden)]
     pub operator: Vec<At<OperatorValue>>,
     /// The nodes that lost power during an earlier run on the same cluster.
-    #[doc(hidden)]
     pub earlier_power_losses: Vec<At<String>>,
     /// Set for a run on a system that is not built in.
-    #[doc(hidden)]
     pub discovery: Option<DiscoveryValue>,
     /// The position of every known observer event, except `txn-end` and those that describe the
     /// disks of stopped nodes, whose time says nothing about when a state arose.
-    #[doc(hidden)]
     pub observed_at: Vec<Moment>,
     /// Observer events that this release does not know, by name.
-    #[doc(hidden)]
     pub unknown_events: BTreeMap<String, UnknownEvents>,
     /// The files, lines and record ids of an imported history.
     pub source: Provenance,
@@ -455,14 +429,12 @@ pub struct History {
     /// Warnings about the file for the user, one sentence each.
     pub warnings: Vec<String>,
     /// The event that a warning cites, by its position in `warnings`. Those warnings quote nothing.
-    #[doc(hidden)]
     pub warning_events: BTreeMap<usize, u64>,
 }
 
 impl History {
     /// Returns the faults of the cluster. Those that hit only an application's instances and
     /// services are left out, because they excuse nothing that the cluster does.
-    #[doc(hidden)]
     pub fn faults(&self) -> &Faults {
         match self.declared_application() {
             Some(application) => self.fault_cache.without(application, &self.nemesis),
@@ -471,13 +443,11 @@ impl History {
     }
 
     /// Returns the faults that [`History::nemesis`] describes at the time of the first call.
-    #[doc(hidden)]
     pub fn all_faults(&self) -> &Faults {
         self.fault_cache.all(&self.nemesis)
     }
 
     /// Returns the application under test, if any.
-    #[doc(hidden)]
     pub fn declared_application(&self) -> Option<&Declaration> {
         self.application.iter().find_map(|event| match &event.value {
             ApplicationValue::Declared(declaration) => Some(declaration),

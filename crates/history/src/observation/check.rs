@@ -6,7 +6,6 @@ macro_rules! checks {
     ($($(#[$doc:meta])* $name:ident = $id:literal,)*) => {
         /// A check of the admin, group and log clients.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-        #[non_exhaustive]
         pub enum Check {
             $($(#[$doc])* #[serde(rename = $id)] $name,)*
         }

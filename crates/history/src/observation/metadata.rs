@@ -20,7 +20,6 @@ pub enum WriteOutcome {
 /// A piece of cluster metadata.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Metadata {
     /// The user or topic does not exist.
     Absent,

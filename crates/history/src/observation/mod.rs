@@ -40,7 +40,6 @@ pub struct Observation {
 /// An operation and its outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Observed {
     /// The check does not apply, for this reason.
     Skipped(String),
@@ -102,7 +101,6 @@ pub enum Observed {
 /// A request that tests one behaviour of a broker, and its response.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Sample {
     /// A record was produced to a topic with limits.
     Produce {

@@ -19,7 +19,6 @@ pub struct Unmet {
 /// The reason why a condition does not hold yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Pending {
     /// A request failed.
     Error(RequestError),
@@ -59,7 +58,6 @@ pub struct RequestError {
 /// The category of a failed request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum ErrorKind {
     /// The client timed out.
     Timeout,

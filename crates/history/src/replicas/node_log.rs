@@ -10,7 +10,6 @@ pub const NODE_LOG: &str = "node-log";
 /// Something that a node reports in its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum NodeEvent {
     /// The node became a partition's leader. `offset` is its log end offset.
     Election,
@@ -34,26 +33,26 @@ pub enum NodeEvent {
     FatalFault,
     Panic,
     /// Retention deleted the segment at `offset`, because its largest timestamp was 0.
-    UndatedSegmentDeletion = 12,
+    UndatedSegmentDeletion,
     /// An I/O error kept the replica from becoming a follower.
-    FollowerIoError = 13,
+    FollowerIoError,
     /// The broker failed to apply a change of its topics or partitions, and kept running.
-    TopicChangeError = 14,
+    TopicChangeError,
     /// The node became the active controller.
-    ControllerElection = 15,
+    ControllerElection,
     /// The active controller resigned, because its state was inconsistent when a broker registered.
-    RegistrationFault = 16,
+    RegistrationFault,
     /// The broker began to delete the remote segments of a deleted partition.
-    RemoteDeletion = 17,
+    RemoteDeletion,
     /// The broker stopped tracking the remote segments of a partition, which ends their deletion.
-    RemoteStop = 18,
+    RemoteStop,
     /// The share coordinator rejected an initialization with `FENCED_STATE_EPOCH`.
-    FencedShareState = 19,
+    FencedShareState,
     /// The transaction coordinator sent the partition no marker, because it knew no leader.
-    SkippedMarker = 20,
-    /// An event recorded by a later release. It keeps its released discriminant.
+    SkippedMarker,
+    /// An event recorded by a later release.
     #[serde(other)]
-    Unknown = 11,
+    Unknown,
 }
 
 impl NodeEvent {

@@ -79,7 +79,6 @@ pub struct Probe {
 impl Probe {
     /// Returns true if the replica reported its whole state at one instant. Such a probe has a
     /// partition epoch, whereas one through the Kafka protocol combines several responses.
-    #[doc(hidden)]
     pub const fn is_atomic(&self) -> bool {
         self.state.partition_epoch >= 0
     }

@@ -14,7 +14,6 @@ pub const SYSTEM: &str = "system";
 /// An interface or feature that only some Kafka-compatible systems have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
-#[non_exhaustive]
 pub enum Capability {
     /// Partitions have an ISR, and each replica reports its offsets and leader epochs to Fetch and
     /// `ListOffsets` requests with the debugging replica id.
@@ -40,14 +39,14 @@ pub enum Capability {
     /// A broker keeps running if one of its log directories fails (KIP-858).
     MultipleLogDirs,
     /// Nodes can load an agent that injects faults at the entry or exit of their methods.
-    Failpoints = 12,
+    Failpoints,
     /// Share groups (KIP-932).
-    ShareGroups = 13,
+    ShareGroups,
     /// The voters of the metadata quorum can change at run time (KIP-853).
-    DynamicQuorum = 14,
-    /// A capability recorded by a later release. It keeps its released discriminant.
+    DynamicQuorum,
+    /// A capability recorded by a later release.
     #[serde(other)]
-    Unknown = 11,
+    Unknown,
 }
 
 impl fmt::Display for Capability {
@@ -68,7 +67,6 @@ pub struct LogPattern {
 /// The condition that a [`LogPattern`] indicates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", tag = "kind")]
-#[non_exhaustive]
 pub enum LogMeaning {
     /// The host ran out of a resource.
     Exhausted { resource: Resource },

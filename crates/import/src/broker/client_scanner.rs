@@ -6,8 +6,8 @@
 use std::io;
 
 use history::broker::BrokerChange as Change;
-use history::internal::{Disposition, LogLevel};
 use history::source::SourceFile;
+use history::{Disposition, LogLevel};
 use rustc_hash::FxHashMap;
 
 use super::client_log::assembly::Assembly;

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::METADATA_PARTITION;
 use history::broker::{BrokerChange, BrokerEvent, Damage};
-use history::internal::METADATA_PARTITION;
 
 use super::Evidence;
 use super::fields::split_path;

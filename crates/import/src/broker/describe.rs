@@ -5,7 +5,7 @@
 //! output has no time, so its events describe the state at the end of the incident.
 
 use history::broker::{BrokerChange as Change, BrokerEvent};
-use history::internal::{Disposition, LogLevel, LogMessages, METADATA_PARTITION};
+use history::{Disposition, LogLevel, LogMessages, METADATA_PARTITION};
 
 use super::fields::{after, exception_class, ids, is_terminal_noise, name, number, plain};
 use super::messages::configs::pairs;

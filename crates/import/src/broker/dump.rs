@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
+use history::METADATA_PARTITION;
 use history::broker::Damage;
-use history::internal::METADATA_PARTITION;
 
 use super::Evidence;
 use super::dump_lines::{self, Batch, starts_like_batch};

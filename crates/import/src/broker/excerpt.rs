@@ -1,7 +1,7 @@
 //! Decides whether a text has lines that only a broker or controller writes.
 
+use history::Symptom;
 use history::broker::BrokerChange as Change;
-use history::internal::Symptom;
 
 use super::entry_text::Exception;
 use super::messages::{self, Meaning, node, symptoms};

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use history::internal::PartitionName;
+use history::PartitionName;
 
 /// Removes the color codes, non-breaking spaces and line endings that terminals and tickets add.
 pub(super) fn plain(text: &str) -> String {

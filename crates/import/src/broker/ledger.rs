@@ -16,7 +16,7 @@ use std::{io, mem};
 
 use history::Names;
 use history::broker::BrokerChange as Change;
-use history::internal::{Complaint, Disposition, LogLevel, LogMessages, Symptom};
+use history::{Complaint, Disposition, LogLevel, LogMessages, Symptom};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::client_log::{Embedded, Episodes};

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use history::broker::BrokerChange;
-use history::internal::{Disposition, LogLevel, LogMessages};
+use history::{Disposition, LogLevel, LogMessages};
 use proptest::prelude::*;
 
 use super::entry_text::quote;

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
+use history::Symptom;
 use history::broker::{BrokerChange as Change, BrokerEvent};
-use history::internal::Symptom;
 use history::source::printable;
 use rustc_hash::{FxHashMap, FxHashSet};
 

@@ -83,7 +83,6 @@ const AUXILIARY_NAMES: &[&str] = &[
 
 /// The format of a file that comes from a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum FileKind {
     /// `server.log`, `state-change.log`, `controller.log` or a broker's standard output.
     ServerLog,

@@ -7,8 +7,8 @@ use std::hash::BuildHasher as _;
 use std::sync::LazyLock;
 
 use aho_corasick::AhoCorasick;
-use history::internal::{OtherLines, OtherMessage};
 use history::source::printable;
+use history::{OtherLines, OtherMessage};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::entry_text::{quote, write_template};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use history::METADATA_PARTITION;
 use history::broker::{BrokerChange, BrokerEvent, Damage, SegmentProducer};
-use history::internal::METADATA_PARTITION;
 
 use super::Evidence;
 use super::batches::{Part, Scan};

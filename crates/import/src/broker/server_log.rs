@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::{io, mem};
 
 use history::broker::{BrokerChange as Change, Election};
-use history::internal::{LogLevel, LogMessages};
 use history::source::{SkippedRows, SourceFile};
+use history::{LogLevel, LogMessages};
 use history::{NameId, Names};
 use rustc_hash::{FxHashMap, FxHashSet};
 

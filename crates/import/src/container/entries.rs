@@ -1,6 +1,6 @@
 //! Restores the text of a broker's log entry from the cells of a log platform or a JSON layout.
 
-use history::internal::LogLevel;
+use history::LogLevel;
 
 use super::csv::{HEADER_LINES, Header, SEPARATORS};
 use super::members::{Columns, Members};

@@ -8,7 +8,7 @@ use std::borrow::Cow;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::{mem, panic, thread};
 
-use history::internal::LogLevel;
+use history::LogLevel;
 
 use super::cells::{Cells, Object, find_object};
 use super::csv::{self, Part};

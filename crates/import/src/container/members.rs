@@ -3,7 +3,7 @@
 //! A column is known by the last component of its name, as in `_source.message`, or by the last two,
 //! as in `host.name`. The members of an exception or a payload are never parts of the entry itself.
 
-use history::internal::LogLevel;
+use history::LogLevel;
 use rustc_hash::FxHashMap;
 
 use super::cells::Cells;

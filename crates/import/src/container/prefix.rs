@@ -6,7 +6,7 @@
 //! identifies the source.
 
 use chrono::NaiveDate;
-use history::internal::LogLevel;
+use history::LogLevel;
 
 use super::members::numbered_level;
 use crate::times::{SECOND_NS, Timestamp, timestamp, zone_offset_s};

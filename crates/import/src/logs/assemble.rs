@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::client_error::Attempts;
+use history::client_error::Attempts;
 use history::source::{FIRST_SURROGATE, Origin, Provenance, printable};
 use history::{Key, Kind, NameId};
 use rustc_hash::FxHashMap;

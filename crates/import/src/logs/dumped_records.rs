@@ -8,7 +8,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::PartitionName;
+use history::PartitionName;
 use history::source::SourceFile;
 use rustc_hash::FxHashSet;
 

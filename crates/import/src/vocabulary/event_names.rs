@@ -1,7 +1,7 @@
 //! Interprets the event names and error messages that applications log.
 
 use history::Kind;
-use history::internal::client_error::{Attempts, ErrorCode, send_outcome};
+use history::client_error::{Attempts, ErrorCode, send_outcome};
 
 use crate::text::normalize;
 

@@ -5,9 +5,6 @@ use crate::controller::{ClusterState, ControllerError, ErrorKind, reassignment};
 use crate::metadata::{PartitionState, Record};
 use crate::types::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, PartitionId, Recovery};
 
-#[doc(hidden)]
-pub use crate::compat::alter_partition::*;
-
 /// First request version that supports `INELIGIBLE_REPLICA` (KIP-841).
 const FIRST_WITH_INELIGIBLE: i16 = 2;
 

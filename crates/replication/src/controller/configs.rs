@@ -122,7 +122,8 @@ fn value_after(
     operation: &Operation,
 ) -> Result<Option<String>, ControllerError> {
     let invalid = |reason: String| ControllerError::new(ErrorKind::InvalidConfig, reason);
-    let is_list = setting.is_some_and(|setting| matches!(setting.kind, Kind::SomeOf(_)));
+    let is_list =
+        setting.is_some_and(|setting| matches!(setting.kind, Kind::SomeOf(_) | Kind::Replicas));
     let now = || {
         let default = setting.map_or("", |setting| setting.default);
         let value = cluster.image.setting(resource, name).unwrap_or(default);

@@ -7,9 +7,6 @@ use crate::metadata::settings::effective_flag;
 use crate::metadata::{PartitionChange, PartitionState, Record};
 use crate::types::{NodeId, PartitionId, Recovery};
 
-#[doc(hidden)]
-pub use crate::compat::election::*;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
     /// Keeps the current leader if possible, otherwise elects an active ISR or ELR member.

@@ -39,15 +39,8 @@ use thiserror::Error;
 use crate::metadata::Image;
 use crate::metadata::settings::Defaults;
 
-#[doc(hidden)]
-pub use crate::compat::controller::*;
-
-/// Items for the broker, which may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::lowest_min_isr::MIN_ISR;
-    pub use super::min_isr::{clear_stale_elrs, with_static_min_isr};
-}
+pub use lowest_min_isr::MIN_ISR;
+pub use min_isr::{clear_stale_elrs, with_static_min_isr};
 
 /// The cluster state that is the input to every controller decision.
 #[derive(Clone, Copy, Debug)]

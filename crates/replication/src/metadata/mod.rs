@@ -10,7 +10,6 @@
 pub mod image;
 pub mod record;
 pub mod settings;
-#[doc(hidden)]
 pub mod throttles;
 pub mod without_effect;
 

@@ -18,6 +18,8 @@ pub enum Kind {
     OneOf(&'static [&'static str]),
     /// A comma-separated subset of the listed values.
     SomeOf(&'static [&'static str]),
+    /// `*`, or a comma-separated list of `PARTITION:BROKER`.
+    Replicas,
     /// The only supported value, and the reason why others are unsupported.
     Only(&'static str, &'static str),
 }
@@ -32,38 +34,33 @@ pub struct Setting {
     /// Kafka's default.
     pub default: &'static str,
     pub kind: Kind,
+    /// True if Kafka's type of the config is INT.
+    pub is_int: bool,
+    /// False if Kafka takes the broker's default from a config in another unit, and lists no
+    /// synonym for it.
+    pub has_own_default: bool,
     pub doc: &'static str,
 }
 
-/// The configs with only one supported value whose type is INT.
-const ONLY_INTS: [&str; 1] = ["compression.lz4.level"];
-/// Kafka takes these defaults from configs in other units, and lists no synonym for them.
-const WITHOUT_OWN_DEFAULT: [&str; 4] =
-    ["log.flush.interval.ms", "log.retention.ms", "log.roll.jitter.ms", "log.roll.ms"];
-
-// These are not fields, because released programs construct a `Setting`.
-#[doc(hidden)]
-impl Setting {
-    /// Returns true if Kafka's type of the config is INT.
-    pub fn is_int(&self) -> bool {
-        matches!(self.kind, Kind::Number { most, .. } if most <= i64::from(i32::MAX))
-            || ONLY_INTS.contains(&self.name)
-    }
-
-    /// Returns false if Kafka derives the broker's default from another config.
-    pub fn has_own_default(&self) -> bool {
-        !WITHOUT_OWN_DEFAULT.contains(&self.broker_name)
-    }
+const fn setting(
+    name: &'static str,
+    broker_name: &'static str,
+    default: &'static str,
+    kind: Kind,
+    doc: &'static str,
+) -> Setting {
+    let is_int = matches!(kind, Kind::Number { most, .. } if most <= i32::MAX as i64);
+    Setting { name, broker_name, default, kind, is_int, has_own_default: true, doc }
 }
 
-const fn number(
+pub(super) const fn number(
     name: &'static str,
     broker_name: &'static str,
     default: &'static str,
     least: i64,
     doc: &'static str,
 ) -> Setting {
-    Setting { name, broker_name, default, kind: Kind::Number { least, most: i64::MAX }, doc }
+    setting(name, broker_name, default, Kind::Number { least, most: i64::MAX }, doc)
 }
 
 const fn int(
@@ -74,7 +71,7 @@ const fn int(
     doc: &'static str,
 ) -> Setting {
     let kind = Kind::Number { least, most: i32::MAX as i64 };
-    Setting { name, broker_name, default, kind, doc }
+    setting(name, broker_name, default, kind, doc)
 }
 
 /// Defines a config of an unsupported feature, which accepts only its default.
@@ -84,18 +81,16 @@ const fn only(
     default: &'static str,
     doc: &'static str,
 ) -> Setting {
-    Setting { name, broker_name, default, kind: Kind::Only(default, doc), doc }
+    setting(name, broker_name, default, Kind::Only(default, doc), doc)
 }
 
 /// Marks a config without a broker-level name.
 pub const NO_NAME: &str = "";
 const NOT_TIERED: &str = "tiered storage is not supported";
 const NOT_SHARED: &str = "share groups are not supported";
-/// The kind of a list of replicas. [`Kind`] cannot gain a variant, so [`Setting::check`] knows it.
-const REPLICAS: Kind = Kind::SomeOf(&["*"]);
 
 const fn replicas(name: &'static str, doc: &'static str) -> Setting {
-    Setting { name, broker_name: NO_NAME, default: "", kind: REPLICAS, doc }
+    setting(name, NO_NAME, "", Kind::Replicas, doc)
 }
 
 /// Parses `PARTITION:BROKER`.
@@ -106,40 +101,43 @@ pub(super) fn replica(text: &str) -> Option<(i32, NodeId)> {
 
 /// All topic configs, with Kafka's defaults.
 pub const SETTINGS: &[Setting] = &[
-    Setting {
-        name: "cleanup.policy",
-        broker_name: "log.cleanup.policy",
-        default: "delete",
-        kind: Kind::SomeOf(&["compact", "delete"]),
-        doc: "delete removes old segments; compact retains the latest record of each key",
-    },
-    Setting {
-        name: "compression.gzip.level",
-        broker_name: "compression.gzip.level",
-        default: "-1",
-        kind: Kind::Number { least: -1, most: 9 },
-        doc: "gzip compression level; -1 selects the default",
-    },
-    only(
-        "compression.lz4.level",
-        "compression.lz4.level",
-        "9",
-        "LZ4 compression levels are not supported",
+    setting(
+        "cleanup.policy",
+        "log.cleanup.policy",
+        "delete",
+        Kind::SomeOf(&["compact", "delete"]),
+        "delete removes old segments; compact retains the latest record of each key",
+    ),
+    setting(
+        "compression.gzip.level",
+        "compression.gzip.level",
+        "-1",
+        Kind::Number { least: -1, most: 9 },
+        "gzip compression level; -1 selects the default",
     ),
     Setting {
-        name: "compression.type",
-        broker_name: "compression.type",
-        default: "producer",
-        kind: Kind::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
-        doc: "compression codec of stored batches; producer retains the original codec",
+        is_int: true,
+        ..only(
+            "compression.lz4.level",
+            "compression.lz4.level",
+            "9",
+            "LZ4 compression levels are not supported",
+        )
     },
-    Setting {
-        name: "compression.zstd.level",
-        broker_name: "compression.zstd.level",
-        default: "3",
-        kind: Kind::Number { least: -131_072, most: 22 },
-        doc: "Zstandard compression level",
-    },
+    setting(
+        "compression.type",
+        "compression.type",
+        "producer",
+        Kind::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]),
+        "compression codec of stored batches; producer retains the original codec",
+    ),
+    setting(
+        "compression.zstd.level",
+        "compression.zstd.level",
+        "3",
+        Kind::Number { least: -131_072, most: 22 },
+        "Zstandard compression level",
+    ),
     number(
         "delete.retention.ms",
         "log.cleaner.delete.retention.ms",
@@ -162,13 +160,16 @@ pub const SETTINGS: &[Setting] = &[
         1,
         "number of appended records that triggers an fsync",
     ),
-    number(
-        "flush.ms",
-        "log.flush.interval.ms",
-        "9223372036854775807",
-        0,
-        "time after which appended records are fsynced",
-    ),
+    Setting {
+        has_own_default: false,
+        ..number(
+            "flush.ms",
+            "log.flush.interval.ms",
+            "9223372036854775807",
+            0,
+            "time after which appended records are fsynced",
+        )
+    },
     replicas(
         "follower.replication.throttled.replicas",
         "followers that follower.replication.throttled.rate limits",
@@ -215,20 +216,20 @@ pub const SETTINGS: &[Setting] = &[
         0,
         "maximum time by which a record's timestamp may be behind the broker's clock",
     ),
-    Setting {
-        name: "message.timestamp.type",
-        broker_name: "log.message.timestamp.type",
-        default: "CreateTime",
-        kind: Kind::OneOf(&["CreateTime", "LogAppendTime"]),
-        doc: "whether the producer or the broker sets record timestamps",
-    },
-    Setting {
-        name: "min.cleanable.dirty.ratio",
-        broker_name: "log.cleaner.min.cleanable.ratio",
-        default: "0.5",
-        kind: Kind::Share,
-        doc: "minimum fraction of the log that must be uncompacted before the cleaner runs",
-    },
+    setting(
+        "message.timestamp.type",
+        "log.message.timestamp.type",
+        "CreateTime",
+        Kind::OneOf(&["CreateTime", "LogAppendTime"]),
+        "whether the producer or the broker sets record timestamps",
+    ),
+    setting(
+        "min.cleanable.dirty.ratio",
+        "log.cleaner.min.cleanable.ratio",
+        "0.5",
+        Kind::Share,
+        "minimum fraction of the log that must be uncompacted before the cleaner runs",
+    ),
     number(
         "min.compaction.lag.ms",
         "log.cleaner.min.compaction.lag.ms",
@@ -243,13 +244,13 @@ pub const SETTINGS: &[Setting] = &[
         1,
         "minimum ISR size for acks=all writes (R19)",
     ),
-    Setting {
-        name: "preallocate",
-        broker_name: "log.preallocate",
-        default: "false",
-        kind: Kind::Flag,
-        doc: "preallocate disk space for new segments",
-    },
+    setting(
+        "preallocate",
+        "log.preallocate",
+        "false",
+        Kind::Flag,
+        "preallocate disk space for new segments",
+    ),
     only("remote.copy.lag.bytes", "log.remote.copy.lag.bytes", "-1", NOT_TIERED),
     only("remote.copy.lag.ms", "log.remote.copy.lag.ms", "0", NOT_TIERED),
     only("remote.log.copy.disable", NO_NAME, "false", NOT_TIERED),
@@ -262,13 +263,16 @@ pub const SETTINGS: &[Setting] = &[
         -1,
         "log size above which old segments are deleted",
     ),
-    number(
-        "retention.ms",
-        "log.retention.ms",
-        "604800000",
-        -1,
-        "age after which segments are deleted",
-    ),
+    Setting {
+        has_own_default: false,
+        ..number(
+            "retention.ms",
+            "log.retention.ms",
+            "604800000",
+            -1,
+            "age after which segments are deleted",
+        )
+    },
     int("segment.bytes", "log.segment.bytes", "1073741824", 14, "maximum size of a segment"),
     int(
         "segment.index.bytes",
@@ -277,27 +281,33 @@ pub const SETTINGS: &[Setting] = &[
         4,
         "maximum size of a segment's index",
     ),
-    number(
-        "segment.jitter.ms",
-        "log.roll.jitter.ms",
-        "0",
-        0,
-        "maximum jitter subtracted from segment.ms, so that logs do not all roll at once",
-    ),
-    number(
-        "segment.ms",
-        "log.roll.ms",
-        "604800000",
-        1,
-        "age at which the active segment is rolled",
-    ),
     Setting {
-        name: "unclean.leader.election.enable",
-        broker_name: "unclean.leader.election.enable",
-        default: "false",
-        kind: Kind::Flag,
-        doc: "as a last resort, elect a replica that may lack committed records (R29)",
+        has_own_default: false,
+        ..number(
+            "segment.jitter.ms",
+            "log.roll.jitter.ms",
+            "0",
+            0,
+            "maximum jitter subtracted from segment.ms, so that logs do not all roll at once",
+        )
     },
+    Setting {
+        has_own_default: false,
+        ..number(
+            "segment.ms",
+            "log.roll.ms",
+            "604800000",
+            1,
+            "age at which the active segment is rolled",
+        )
+    },
+    setting(
+        "unclean.leader.election.enable",
+        "unclean.leader.election.enable",
+        "false",
+        Kind::Flag,
+        "as a last resort, elect a replica that may lack committed records (R29)",
+    ),
 ];
 
 /// Group configs. They apply to consumer groups (KIP-848).
@@ -365,7 +375,7 @@ impl Setting {
             Kind::Flag => matches!(value, "true" | "false"),
             Kind::Share => value.parse::<f64>().is_ok_and(|share| (0.0..=1.0).contains(&share)),
             Kind::OneOf(values) => values.contains(&value),
-            Kind::SomeOf(_) if self.kind == REPLICAS => {
+            Kind::Replicas => {
                 matches!(value, "" | "*") || value.split(',').all(|part| replica(part).is_some())
             }
             Kind::SomeOf(values) => {
@@ -385,7 +395,7 @@ impl Setting {
             Kind::Share => {
                 value.parse::<f64>().map_or_else(|_| value.to_owned(), |share| format!("{share:?}"))
             }
-            Kind::SomeOf(_) => {
+            Kind::SomeOf(_) | Kind::Replicas => {
                 let mut parts: Vec<&str> = Vec::new();
                 for part in value.split(',').map(str::trim) {
                     if !parts.contains(&part) {
@@ -409,7 +419,7 @@ impl std::fmt::Display for Setting {
             Kind::Flag => write!(f, "true or false"),
             Kind::Share => write!(f, "a number from 0 to 1"),
             Kind::OneOf(values) => write!(f, "one of {}", values.join(", ")),
-            Kind::SomeOf(_) if self.kind == REPLICAS => {
+            Kind::Replicas => {
                 write!(f, "* or a comma-separated list of PARTITION:BROKER")
             }
             Kind::SomeOf(values) => write!(f, "a comma-separated list of {}", values.join(", ")),

@@ -1,12 +1,11 @@
 //! The configs of replication throttling (KIP-73).
 
-use crate::metadata::settings::{Kind, NO_NAME, Setting};
+use crate::metadata::settings::{NO_NAME, Setting, number};
 use crate::metadata::{Image, Resource};
 use crate::types::NodeId;
 
 /// The configs that throttle the leader's or the follower's side of replication.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Side {
     /// The topic config that lists the throttled replicas.
     replicas: &'static str,
@@ -15,9 +14,7 @@ pub struct Side {
 }
 
 const fn side(replicas: &'static str, rate: &'static str) -> Side {
-    let (kind, doc) = (Kind::Number { least: 0, most: i64::MAX }, "bytes per second");
-    let default = "9223372036854775807";
-    Side { replicas, rate: Setting { name: rate, broker_name: NO_NAME, default, kind, doc } }
+    Side { replicas, rate: number(rate, NO_NAME, "9223372036854775807", 0, "bytes per second") }
 }
 
 pub static LEADER: Side =

@@ -166,7 +166,6 @@ impl Leader {
 
     /// Counts only the records below `stored_end` as stored on a newly elected leader, until
     /// [`Self::appended`] reports more. The epoch still starts at the log end offset.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_stored_end(self, stored_end: Offset) -> Self {
         Self { log_end: stored_end.max(self.high_watermark).min(self.log_end), ..self }
@@ -249,7 +248,6 @@ impl Leader {
 
     /// R8: records that a follower's session has repeated its last fetch at `now`. The log end
     /// offset must have been that fetch's offset until then.
-    #[doc(hidden)]
     pub fn fetched_again(&mut self, follower: NodeId, now: Millis) {
         if let Some(progress) = self.followers.get_mut(&follower) {
             progress.fetched_again(now);

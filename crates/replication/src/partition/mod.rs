@@ -30,6 +30,7 @@ use std::collections::BTreeMap;
 use crate::metadata::Broker;
 use crate::types::{BrokerEpoch, NodeId};
 
+pub use deleted_epochs::{follower_must_restart, unverifiable};
 pub use high_watermark::{FollowerHighWatermark, follower_high_watermark};
 pub use isr_change::{AlterPartitionError, AlterPartitionOk, IsrProposal, ProposalKind};
 pub use leader::{
@@ -39,12 +40,6 @@ pub use leader::{
 pub use leader_epoch::{EpochMismatch, Fenced, check_leader_epoch, on_fenced};
 pub use truncation::{Truncation, diverging, on_becoming_follower, on_diverging};
 pub use visibility::{OffsetNotAvailable, latest_offset, visible_end};
-
-/// Items for the broker, which may change in any release.
-#[doc(hidden)]
-pub mod internal {
-    pub use super::deleted_epochs::{follower_must_restart, unverifiable};
-}
 
 /// A broker's state in the local metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::internal::Bug;
+use super::bug::Bug;
 
 /// Process-wide switches, indexed like [`Bug::ALL`].
 static ON: [AtomicBool; Bug::ALL.len()] = [const { AtomicBool::new(false) }; Bug::ALL.len()];
@@ -71,6 +71,7 @@ mod tests {
     #[test]
     fn guard_enables_only_its_own_bug_until_dropped() {
         for bug in Bug::ALL {
+            assert!(!bug.is_on());
             let on = bug.on_here();
             assert_eq!(Bug::ALL.into_iter().filter(|bug| bug.is_on()).collect::<Vec<_>>(), [bug]);
             drop(on);

@@ -4,7 +4,7 @@
 //! those lead to a state that none of them changes.
 #![allow(clippy::print_stdout, reason = "the state counts are a result")]
 
-use replication::seeded::internal::Bug;
+use replication::seeded::Bug;
 use stateright::{Checker, Model, Property};
 
 use crate::bounds::{self, Bound, MAX_BUDGETS};

@@ -1,6 +1,6 @@
 //! A broker with its replica. It calls the rules as `broker::replica` does, on a log in memory.
 
-use replication::controller::internal::MIN_ISR;
+use replication::controller::MIN_ISR;
 use replication::leader_epoch_cache::{EpochEnd, LeaderEpochCache};
 use replication::metadata::Image;
 use replication::metadata::settings::{Defaults, effective_number};

@@ -7,9 +7,9 @@ use std::sync::LazyLock;
 use replication::controller::alter_partition::{self, IsrChangeRequest};
 use replication::controller::configs::{self, Operation};
 use replication::controller::heartbeat::{self, Heartbeat};
-use replication::controller::internal::{self as min_isr, MIN_ISR};
 use replication::controller::sessions::Sessions;
 use replication::controller::topics::{self, Layout, NewTopic};
+use replication::controller::{self as min_isr, MIN_ISR};
 use replication::controller::{
     ClusterState, ErrorKind, election, features, fencing, producer_ids, reassignment, registration,
 };

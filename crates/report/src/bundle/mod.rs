@@ -23,13 +23,13 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use rig::internal::plan::Plan;
-use rig::internal::plan::client::ClientChoice;
-use rig::internal::plan::system::{SystemKind, system_text};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::input::Input;
-use rig::internal::run::store::TestFile;
-use rig::internal::scenario::{Expectation, Scenario};
+use rig::plan::Plan;
+use rig::plan::client::ClientChoice;
+use rig::plan::system::{SystemKind, system_text};
+use rig::process::exit::Failure;
+use rig::run::input::Input;
+use rig::run::store::TestFile;
+use rig::scenario::{Expectation, Scenario};
 
 pub use self::defect::Defect;
 use self::defect::Page;

@@ -8,10 +8,10 @@ use std::cmp::Reverse;
 use std::path::Path;
 
 use cluster::security::{Secret, is_secret};
-use rig::internal::plan::client::ClientChoice;
-use rig::internal::plan::system::{SystemKind, system_text};
-use rig::internal::plan::{Plan, is_portable_config, secrets};
-use rig::internal::run::store::TestFile;
+use rig::plan::client::ClientChoice;
+use rig::plan::system::{SystemKind, system_text};
+use rig::plan::{Plan, is_portable_config, secrets};
+use rig::run::store::TestFile;
 
 const HIDDEN: &str = "HIDDEN";
 const PATH: &str = "PATH";

@@ -1,6 +1,6 @@
 //! Describes a scenario's steps to a reader who knows Kafka, but not their syntax.
 
-use nemesis::internal::{Acks, Action, Start, Step, TransactionStep};
+use nemesis::{Acks, Action, Start, Step, TransactionStep};
 use nemesis::{FaultKind, HealTarget, Selector};
 
 /// Returns a sentence with code in backticks, or `None` for a step that only serves the rig.
@@ -19,7 +19,7 @@ fn nodes(selectors: &[Selector]) -> String {
 }
 
 fn records(count: usize) -> String {
-    checkers::internal::counted(count as u64, "record")
+    checkers::counted(count as u64, "record")
 }
 
 fn action(step: &Action) -> Option<String> {
@@ -93,7 +93,7 @@ fn transaction(step: &TransactionStep) -> String {
 
 #[cfg(test)]
 mod tests {
-    use nemesis::internal::Program;
+    use nemesis::Program;
 
     use super::*;
 

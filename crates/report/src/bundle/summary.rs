@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::{counted, definition_of};
-use nemesis::internal::Program;
-use rig::internal::plan::{Plan, is_portable_config};
+use checkers::{counted, definition_of};
+use nemesis::Program;
+use rig::plan::{Plan, is_portable_config};
 
 use super::Bundle;
 use super::defect::Page;

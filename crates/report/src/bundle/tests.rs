@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
-use rig::internal::plan::ScenarioPlan;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::run::store::RunDir;
+use rig::plan::ScenarioPlan;
+use rig::plan::patch::PlanPatch;
+use rig::run::store::RunDir;
 use serde_json::json;
 
 use super::*;
@@ -46,7 +46,7 @@ fn run_with_markers(root: &Path) -> Input {
     let mut fixture = Fixture::default();
     fixture.send(0, 10).fault("kill", "n1").heal().send(0, 11).read(&[11]);
     let history = fixture.history();
-    let verdict = checkers::internal::judge(&history);
+    let verdict = checkers::judge(&history);
     Input { name: "run".into(), path: run.history(), history, verdict, run_dir: Some(run) }
 }
 
@@ -99,7 +99,7 @@ fn only_an_invalid_run_directory_can_be_bundled() {
     let run = || run_with_markers(root.path());
     for (input, expected) in [
         (Input { run_dir: None, ..run() }, "not a run directory"),
-        (Input { verdict: checkers::internal::Verdict::default(), ..run() }, "no violation"),
+        (Input { verdict: checkers::Verdict::default(), ..run() }, "no violation"),
     ] {
         assert!(Bundle::new(&input).is_err_and(|error| error.message.contains(expected)));
     }

@@ -1,9 +1,9 @@
 //! Describes imported broker events for a timeline.
 
-use checkers::internal::diagnosis::{node_list, offset_range};
+use checkers::diagnosis::{node_list, offset_range};
 use history::BatchMark;
+use history::ClientSymptom;
 use history::broker::{BrokerChange as Change, Damage, Election};
-use history::internal::ClientSymptom;
 
 /// Old releases log every config of a topic, not only its overrides.
 const SHOWN_CONFIGS: [&str; 3] =
@@ -34,7 +34,7 @@ pub(super) fn describe(change: &Change) -> Option<String> {
                 Election::Unclean => " in an unclean election",
                 Election::Elr => " from the ELR",
                 Election::LastKnownLeader => " as the last known leader",
-                _ => "",
+                Election::Unmarked => "",
             };
             format!("elects n{leader} for epoch {epoch}{kind}")
         }

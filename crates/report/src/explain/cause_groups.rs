@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 
-use checkers::internal::counted;
-use checkers::internal::diagnosis::Diagnosis;
+use checkers::counted;
+use checkers::diagnosis::Diagnosis;
 
 /// The diagnoses of one cause, and those of its ancestors that the same elections explain.
 pub(crate) struct CauseGroup<'a> {

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use checkers::internal::counted;
-use checkers::internal::diagnosis::overview::{ClientFinding, Impact, Overview};
-use history::internal::OtherMessage;
+use checkers::counted;
+use checkers::diagnosis::overview::{ClientFinding, Impact, Overview};
+use history::OtherMessage;
 
 use super::citation::place;
 

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checkers::internal::describe_decision;
+use checkers::describe_decision;
 use history::History;
-use history::internal::decision::{DecisionValue, MetadataChange};
+use history::decision::{DecisionValue, MetadataChange};
 
 use crate::timeline_event::OffsetEvent;
 

@@ -3,8 +3,8 @@
 //! They state only what the files show. They reassure only if the tables of offsets are complete, and
 //! then only about the recognized lines. What no file can show belongs in `limits.rs`.
 
-use checkers::internal::diagnosis::overview::{Examined, Impact, Missing, Overview};
-use checkers::internal::diagnosis::{Condition, Period, Severity};
+use checkers::diagnosis::overview::{Examined, Impact, Missing, Overview};
+use checkers::diagnosis::{Condition, Period, Severity};
 use history::source::printable;
 
 use super::clients;

@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use checkers::internal::diagnosis::overview::{LogEntries, Overview, Unexplained};
-use checkers::internal::diagnosis::{Condition, Period, Severity};
+use checkers::diagnosis::overview::{LogEntries, Overview, Unexplained};
+use checkers::diagnosis::{Condition, Period, Severity};
 
 use super::citation::place;
 use super::clients;
@@ -16,7 +16,7 @@ const MAX_LEAD_NS: i64 = 3_600_000_000_000;
 const MAX_NAMES: usize = 9;
 
 pub(super) fn counted(count: usize, noun: &str) -> String {
-    checkers::internal::counted(count as u64, noun)
+    checkers::counted(count as u64, noun)
 }
 
 pub(super) fn names(nodes: &BTreeSet<String>) -> String {

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use checkers::internal::counted;
+use checkers::counted;
 use history::History;
-use history::internal::head_if_longer;
-use history::internal::lane::{
+use history::head_if_longer;
+use history::lane::{
     GroupRequest, LaneEvent, LogRead, Outcome, Reply, Request, TxnRequest, View, Write,
 };
 use serde::Serialize;

@@ -42,13 +42,13 @@ use std::fs::File;
 
 pub(crate) use cause_groups::cause_groups;
 use checkers::Validity;
-use checkers::internal::Verdict;
-pub use checkers::internal::diagnosis::{Basis, Diagnosis, diagnose};
-use checkers::internal::diagnosis::{application_record_fate, record_fate};
+use checkers::Verdict;
+pub use checkers::diagnosis::{Basis, Diagnosis, diagnose};
+use checkers::diagnosis::{application_record_fate, record_fate};
 use history::History;
 pub use overview::overview_report;
 pub(crate) use overview::{Limits, Screen};
-use rig::internal::run::store::RunDir;
+use rig::run::store::RunDir;
 pub use screen::Screenful;
 use serde::Serialize;
 pub(crate) use subject::Subject;

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use checkers::internal::diagnosis::causes::Cause;
-use checkers::internal::diagnosis::overview::{
+use checkers::diagnosis::causes::Cause;
+use checkers::diagnosis::overview::{
     Advice, AtRisk, Candidate, Examined, Overview, PartitionSummary,
 };
-use checkers::internal::diagnosis::{
+use checkers::diagnosis::{
     Basis, Comparison, Condition, OpenTransaction, Period, Severity, duration, offset_range,
 };
 use chrono::DateTime;

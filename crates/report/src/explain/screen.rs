@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use checkers::Validity;
-use checkers::internal::diagnosis::Diagnosis;
-use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::diagnosis::history_lines::cited_by_line;
-use checkers::internal::{Verdict, clause_of};
-use history::internal::head_if_longer;
+use checkers::diagnosis::Diagnosis;
+use checkers::diagnosis::anomaly_order::rank;
+use checkers::diagnosis::history_lines::cited_by_line;
+use checkers::{Verdict, clause_of};
+use history::head_if_longer;
 
 use super::Explanation;
 use super::cause_groups::{CauseGroup, cause_groups};

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use checkers::Example;
-use checkers::internal::diagnosis::causes::Cause;
-use checkers::internal::diagnosis::transaction_log::samples;
-use checkers::internal::diagnosis::{Diagnosis, probes_of};
-use checkers::internal::{Verdict, is_of_commits};
+use checkers::diagnosis::causes::Cause;
+use checkers::diagnosis::transaction_log::samples;
+use checkers::diagnosis::{Diagnosis, probes_of};
+use checkers::{Verdict, is_of_commits};
 use history::{History, Sent};
 use serde::Serialize;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use checkers::internal::diagnosis::history_lines::cited_by_line;
-use checkers::internal::diagnosis::{Basis, Diagnosis};
+use checkers::diagnosis::history_lines::cited_by_line;
+use checkers::diagnosis::{Basis, Diagnosis};
 use chrono::DateTime;
 
 use super::Explanation;

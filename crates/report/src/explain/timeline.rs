@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use checkers::internal::diagnosis::history_lines::source_of;
-use checkers::internal::diagnosis::{Basis, Diagnosis, bears_on, events_of, probes_of};
-use checkers::internal::{Verdict, is_of_commits};
+use checkers::diagnosis::history_lines::source_of;
+use checkers::diagnosis::{Basis, Diagnosis, bears_on, events_of, probes_of};
 use checkers::{FaultWindow, times_of};
+use checkers::{Verdict, is_of_commits};
 use history::source::Origin;
 use history::{CommitPhase, History};
-use rig::internal::run::input::Input;
-use rig::internal::run::store::RunDir;
+use rig::run::input::Input;
+use rig::run::store::RunDir;
 use serde::Serialize;
 
 use super::decision_events::decision_events;

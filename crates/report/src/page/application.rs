@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use history::History;
-use history::internal::application::{ApplicationValue, Location, SendResult};
+use history::application::{ApplicationValue, Location, SendResult};
 use serde::Serialize;
 
 use super::rates::rounded;

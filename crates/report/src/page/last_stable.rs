@@ -1,6 +1,6 @@
 //! Time series of a partition's last stable offset and transaction markers.
 
-use checkers::internal::diagnosis::transaction_log::samples;
+use checkers::diagnosis::transaction_log::samples;
 use history::{History, TxnBatchKind};
 use serde::Serialize;
 

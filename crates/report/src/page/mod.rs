@@ -31,15 +31,15 @@ mod terms;
 use std::collections::{BTreeMap, BTreeSet};
 
 use application::{Application, application};
-use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::diagnosis::history_lines::source_of;
+use checkers::diagnosis::anomaly_order::rank;
+use checkers::diagnosis::history_lines::source_of;
 use checkers::{CheckReport, Example, SHORTAGE, SituationReport, Validity, times_of};
-use cluster::internal::Syntax;
-use history::internal::risky_state::RiskyState;
+use cluster::Syntax;
+use history::risky_state::RiskyState;
 use known::Description;
 use lanes::{Lanes, lanes};
 use nemesis::FaultKind;
-use nemesis::internal::{describe_traffic, display_name};
+use nemesis::{describe_traffic, display_name};
 use partitions::{Partition, chart_of, partitions};
 use rates::{Rates, rates, rounded};
 use serde::Serialize;
@@ -380,7 +380,7 @@ mod tests {
             "\n",
         );
         let history = history::History::read(text.as_bytes()).unwrap();
-        let verdict = checkers::internal::judge(&history);
+        let verdict = checkers::judge(&history);
         let header = Header { title: "{{data}} <i>".to_owned(), ..Header::default() };
         let context = Context {
             history: &history,
@@ -397,7 +397,7 @@ mod tests {
 
     #[test]
     fn only_a_failure_outside_the_lanes_falls_back_to_the_most_affected_partition() {
-        use checkers::internal::diagnosis::FailedLane;
+        use checkers::diagnosis::FailedLane;
         let charted = [Partition { key: "t-0".to_owned(), ..Partition::default() }];
         let lane = FailedLane { topic: "lane-a".into(), partition: None, signature: String::new() };
         let first = |lane| first_partition(&[Diagnosis { lane, ..Diagnosis::default() }], &charted);
@@ -421,7 +421,7 @@ mod tests {
     fn page_and_terminal_keep_an_index_that_a_reason_quotes() {
         let failed = serde_json::json!({ "key": "t-0", "reason": "end index 70" });
         let history = crate::fixture::Fixture::default().observe("disk-unread", failed).history();
-        let verdict = checkers::internal::judge(&history);
+        let verdict = checkers::judge(&history);
         let context = Context {
             history: &history,
             verdict: &verdict,

@@ -3,13 +3,13 @@
 use std::fs::{self, File};
 
 use checkers::Validity;
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::overview::Overview;
+use checkers::Verdict;
+use checkers::diagnosis::overview::Overview;
 use history::History;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::parent::is_one_of_many;
-use rig::internal::run::input::Input;
-use rig::internal::run::store::{RunDir, TestFile, near};
+use rig::process::exit::Failure;
+use rig::process::parent::is_one_of_many;
+use rig::run::input::Input;
+use rig::run::store::{RunDir, TestFile, near};
 use tracing::warn;
 use workloads::Acks;
 

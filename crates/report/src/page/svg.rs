@@ -1,6 +1,6 @@
 //! An SVG chart of a run's throughput and faults, for use in documents.
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use history::History;
 use maud::html;
 

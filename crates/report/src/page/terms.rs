@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use checkers::internal::{Verdict, clause_of};
+use checkers::{Verdict, clause_of};
 
 const LANE: &str = "a sequence of requests on a topic of its own, which runs beside any other load. \
                     The lane NAME has the topic lane-NAME, whose partitions are lane-NAME-0 and so on";

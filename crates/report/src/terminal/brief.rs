@@ -7,7 +7,7 @@
 use std::fmt::Write as _;
 
 use checkers::Class;
-use checkers::internal::Verdict;
+use checkers::Verdict;
 
 use super::rows::{Named, list_row, risky_state_rows, row};
 use super::stats::{by_kind, fault_table, operation_table, stalls};

@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use checkers::internal::diagnosis::Cause;
-use checkers::internal::diagnosis::anomaly_order::rank;
-use checkers::internal::{HOST_CHECKERS, Verdict};
+use checkers::diagnosis::Cause;
+use checkers::diagnosis::anomaly_order::rank;
 use checkers::{Anomaly, Example, Validity};
+use checkers::{HOST_CHECKERS, Verdict};
 
 use super::rows::{list_row, row};
 use super::{example_line, headline, known_issues};

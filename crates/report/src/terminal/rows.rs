@@ -1,6 +1,6 @@
 //! The labelled rows of a terminal report.
 
-use checkers::internal::{Pairs, Verdict};
+use checkers::{Pairs, Verdict};
 
 use crate::plain_text::sanitized;
 

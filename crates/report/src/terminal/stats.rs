@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 
 use checkers::{FaultWindow, Latency, Stats};
 use cluster::NodeName;
-use nemesis::internal::display_name;
+use nemesis::display_name;
 
 use crate::fault_context;
 use crate::plain_text::sanitized;

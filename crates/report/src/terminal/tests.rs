@@ -1,5 +1,5 @@
 use checkers::{FaultWindow, SHORTAGE};
-use rig::internal::plan::Plan;
+use rig::plan::Plan;
 use serde_json::json;
 
 use super::*;
@@ -10,8 +10,7 @@ const LINKS: &str = "n1->clients, clients->n1, n1->n2, n2->n1, n1->n3, n3->n1";
 /// Returns a valid verdict with ten faults of each of the first `kinds` kinds, and 200 stalled
 /// partitions.
 fn verdict(kinds: usize) -> Verdict {
-    let mut verdict =
-        checkers::internal::judge(&Fixture::default().send(0, 10).read(&[10]).history());
+    let mut verdict = checkers::judge(&Fixture::default().send(0, 10).read(&[10]).history());
     verdict.valid = Validity::True;
     let faults = FaultKind::all().take(kinds).flat_map(|kind| [kind; 10]);
     let window = |kind: FaultKind| FaultWindow {

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use cluster::NodeName;
-use cluster::internal::Protocol;
+use cluster::Protocol;
 use history::Capability;
-use nemesis::internal::{
+use nemesis::{
     BlackBoxConfig, Program, Rotation, SERVICE_FAULTS, Step, black_box_episodes,
     with_service_faults, without_roles,
 };
@@ -102,7 +102,6 @@ impl Plan {
 
     /// Makes the faults of a Compose project episodes, as in a default run, unless `patch` chooses
     /// them. Its own timeouts stay, so the limit for a recovery follows them.
-    #[doc(hidden)]
     pub fn steer_project(&mut self, patch: &PlanPatch) {
         let Some(project) = self.cluster.project() else { return };
         if patch.nemesis.recovery_limit.is_none() {

@@ -1,8 +1,8 @@
 //! Finds the cause that a user meant by a name that is not valid where it was given.
 
-use checkers::internal::diagnosis::causes::{Cause, FAMILIES};
+use checkers::diagnosis::causes::{Cause, FAMILIES};
 use checkers::{ANOMALIES, Class};
-use cluster::internal::misspelled;
+use cluster::misspelled;
 use cluster::nearest;
 
 /// Iterates over the IDs of the causes and of their families.

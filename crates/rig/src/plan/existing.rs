@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cluster::NodeName;
-use cluster::internal::compose::Project;
+use cluster::compose::Project;
 use serde::{Deserialize, Serialize};
 
 use super::durations::as_millis;
@@ -25,7 +25,6 @@ pub struct ExistingPlan {
     pub pods: BTreeMap<NodeName, String>,
     /// Set if the run used `--compose`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub project: Option<ProjectPlan>,
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use broker::topic_settings::find;
 use history::Key;
 use nemesis::Rhythm;
-use nemesis::internal::{
+use nemesis::{
     Action, ApplicationConfig, ApplicationStep, EPISODE_SHAPES, EpisodeConfig, NodeTarget, Program,
     Start, Step, Trigger, application_episodes, episodes, pause_track, rotation_track,
     steered_episodes, under_load, upgrade_track, with_instance_faults, with_trigger,
@@ -53,7 +53,6 @@ impl Plan {
     ///
     /// # Errors
     /// Fails if the plan has a scenario with invalid steps.
-    #[doc(hidden)]
     pub fn program(&self) -> Result<Program, Failure> {
         match &self.scenario {
             Some(scenario) => scenario.steps.parse().map_err(Failure::bad_data),
@@ -85,7 +84,6 @@ impl Plan {
     }
 
     /// Returns the steps of a run whose faults are driven by cluster state instead of time.
-    #[doc(hidden)]
     pub fn steps(&self) -> Option<String> {
         match &self.scenario {
             Some(scenario) => Some(scenario.steps.clone()),
@@ -93,7 +91,6 @@ impl Plan {
         }
     }
 
-    #[doc(hidden)]
     pub fn has_episodes(&self) -> bool {
         self.nemesis.rhythm == Rhythm::Incidents && !self.nemesis.faults.is_empty()
     }

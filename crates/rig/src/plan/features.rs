@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use cluster::kafka::internal::{DYNAMIC_QUORUM, FAULTY_REMOTE_STORAGE, KafkaBuild};
+use cluster::kafka::{DYNAMIC_QUORUM, FAULTY_REMOTE_STORAGE, KafkaBuild};
 use cluster::kafka::{TIERED_TOPIC_CONFIGS, apache_release};
 use cluster::{NodeName, log_dir_configs};
 use history::{Capability, Effect};
@@ -110,12 +110,10 @@ impl UpgradePlan {
 
 impl ClusterPlan {
     /// Returns true if this release of the system declares `capability`.
-    #[doc(hidden)]
     pub fn supports(&self, capability: Capability) -> bool {
         self.system.definition().capabilities_of(&self.version).contains(&capability)
     }
 
-    #[doc(hidden)]
     pub fn has_dynamic_quorum(&self) -> bool {
         self.has_config(DYNAMIC_QUORUM) && self.supports(Capability::DynamicQuorum)
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cluster::Cluster;
-use history::internal::COORDINATOR_TOPICS;
+use history::COORDINATOR_TOPICS;
 use history::{Key, PromiseValue, TopicPromise};
 
 use crate::plan::Plan;

@@ -7,7 +7,7 @@
 
 use cluster::NodeName;
 use cluster::probe::TopicSpec;
-use nemesis::internal::Focus;
+use nemesis::Focus;
 
 use super::{ClusterPlan, Plan};
 
@@ -51,7 +51,6 @@ impl ClusterPlan {
 
 impl Plan {
     /// Returns the replicas of `partition` in the order of election, if the plan assigns them.
-    #[doc(hidden)]
     pub fn assigned_replicas(&self, partition: &str) -> Option<Vec<NodeName>> {
         let index = self.queue.keys().iter().position(|key| key.as_str() == partition)?;
         let count = self.replication_factor as usize;

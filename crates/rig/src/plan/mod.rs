@@ -3,37 +3,37 @@
 pub(crate) mod app;
 mod backend;
 mod black_box;
-pub(crate) mod cause_ids;
-pub(crate) mod client;
-pub(crate) mod config_file;
+pub mod cause_ids;
+pub mod client;
+pub mod config_file;
 pub(crate) mod config_validation;
-pub(crate) mod durations;
+pub mod durations;
 mod env_file;
 pub(crate) mod existing;
 mod expectation;
 pub(crate) mod fault_schedule;
 pub(crate) mod features;
 pub(crate) mod final_steps;
-pub(crate) mod flag;
+pub mod flag;
 mod groups;
-pub(crate) mod guarantee;
+pub mod guarantee;
 mod layout;
-pub(crate) mod patch;
+pub mod patch;
 mod portable;
-pub(crate) mod preflight;
+pub mod preflight;
 mod prerequisites;
-pub(crate) mod probing;
-pub(crate) mod resolve;
-pub(crate) mod rounds;
-pub(crate) mod run_config;
-pub(crate) mod scope;
-pub(crate) mod secrets;
+pub mod probing;
+pub mod resolve;
+pub mod rounds;
+pub mod run_config;
+pub mod scope;
+pub mod secrets;
 pub(crate) mod share_groups;
 pub(crate) mod slo;
 mod steered;
 pub(crate) mod swarm;
-pub(crate) mod system;
-pub(crate) mod text;
+pub mod system;
+pub mod text;
 pub(crate) mod transactions;
 pub(crate) mod validate;
 
@@ -44,7 +44,7 @@ use std::sync::Arc;
 use cluster::probe::{Placement, TopicSpec};
 use cluster::security::{Secret, hide_secret};
 use cluster::{NodeName, Role, SystemOptions};
-use history::internal::lane::LanePlan;
+use history::lane::LanePlan;
 use history::{NodeEvent, SloLimit};
 use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
 use serde::{Deserialize, Serialize};
@@ -65,7 +65,6 @@ use crate::systems::{Installation, Setup, Software};
 
 /// The system under test, its topology and its backend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 #[allow(clippy::struct_excessive_bools, reason = "independent options, stored by name")]
 pub struct ClusterPlan {
     pub system: SystemKind,
@@ -85,11 +84,9 @@ pub struct ClusterPlan {
     pub stock_jvm: bool,
     /// Assign replicas round-robin, so that the nodes have the same roles in every run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub fixed_placement: bool,
     /// Give the partitions different replica orders and traffic.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub varied_partitions: bool,
     /// Path of a Kafka distribution, its archive, or a checkout.
     pub kafka_home: Option<PathBuf>,
@@ -100,55 +97,43 @@ pub struct ClusterPlan {
     pub node_log: Option<String>,
     /// Further options for the JVM of each node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub jvm_options: Vec<String>,
     /// The user's name for the build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub build_label: Option<String>,
     /// Timeout for cluster startup.
     pub ready_limit_ms: u64,
     /// Node capabilities that the planned faults require. Serialized as `fittings` for
     /// compatibility with stored runs.
     #[serde(default, rename = "fittings")]
-    #[doc(hidden)]
     pub node_needs: BTreeSet<Needs>,
     /// Proxy the client connections, so that faults can intercept their messages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub client_proxies: bool,
     /// Load the agent that implements failpoints into every node.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub failpoints: bool,
     /// Record which of Kafka's code the nodes execute.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub coverage: bool,
     /// Set if the run used `--bootstrap-server`. The other fields then describe the cluster that a
     /// replay starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub existing: Option<ExistingPlan>,
     #[serde(flatten)]
-    #[doc(hidden)]
     pub features: Features,
     /// The executable with the in-repo broker, or `None` for this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub program: Option<PathBuf>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub upgrade: Option<UpgradePlan>,
     /// The application whose instances and services run on the cluster's network.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub app: Option<AppPlan>,
 }
 
 /// The complete description of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
 #[allow(clippy::struct_excessive_bools, reason = "independent options, stored by name")]
 pub struct Plan {
     /// Name under which the run is stored.
@@ -161,7 +146,6 @@ pub struct Plan {
     /// Client and load parameters.
     pub queue: QueuePlan,
     #[serde(default, skip_serializing_if = "ClientChoice::is_built_in")]
-    #[doc(hidden)]
     pub client: ClientChoice,
     /// Vary the records' keys, headers and value sizes, up to this size.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -197,25 +181,20 @@ pub struct Plan {
     pub time_limit_ms: u64,
     /// Duration of the workload before the time limit and the fault schedule start.
     #[serde(default)]
-    #[doc(hidden)]
     pub warm_up_ms: u64,
     /// Replica probe interval and jitter.
     #[serde(flatten)]
-    #[doc(hidden)]
     pub probing: Probing,
     /// Record each broker's partition states while the steps of a scenario run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub record_states: bool,
     /// After the last step, record the states until they have not changed for this long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub hold_states_ms: Option<u64>,
     /// Timeout for recovery after all faults are healed.
     pub recovery_limit_ms: u64,
     /// Optional steps between the last fault and the final read.
     #[serde(flatten)]
-    #[doc(hidden)]
     pub last_steps: LastSteps,
     /// Performance objectives.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -227,23 +206,18 @@ pub struct Plan {
     pub keep_data: bool,
     /// The options that `--swarm` chose, in command-line syntax.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub drawn: Vec<String>,
     /// The origins of the configs that `@FILE` set. A run does not read these files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub config_files: Vec<ConfigFile>,
     /// The scenario that replaces the generated workload and fault schedule.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub scenario: Option<ScenarioPlan>,
     /// The lanes that the scenario's `lanes` steps run.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[doc(hidden)]
     pub lanes: Vec<LanePlan>,
     /// Restrict all lanes to what a broker without Kafka's replication can do.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    #[doc(hidden)]
     pub plain_lanes: bool,
 }
 
@@ -263,7 +237,6 @@ impl ClusterPlan {
     }
 
     /// Names the system and version, or the existing cluster, for reports.
-    #[doc(hidden)]
     pub fn label(&self) -> String {
         match (&self.existing, &self.upgrade) {
             (Some(existing), _) => format!("cluster at {}", existing.bootstrap),
@@ -275,7 +248,6 @@ impl ClusterPlan {
     }
 
     /// Returns the name and role of each node: brokers first, then dedicated controllers.
-    #[doc(hidden)]
     pub fn roles(&self) -> Vec<(NodeName, Role)> {
         if let Some(existing) = &self.existing {
             return existing.brokers.keys().map(|name| (*name, Role::Broker)).collect();
@@ -316,7 +288,6 @@ impl ClusterPlan {
 
     /// Returns true if installing the system may need a download, and fails if this host cannot do
     /// that.
-    #[doc(hidden)]
     pub fn check_download(&self) -> Result<bool, Failure> {
         let own = self.system.definition().check_download(self.software())?;
         let upgrade =
@@ -352,7 +323,6 @@ impl ClusterPlan {
     }
 
     /// Sets a broker config, unless the user has set it or the nodes would not receive it.
-    #[doc(hidden)]
     pub fn add_default_config(&mut self, name: &str, value: &str) {
         if self.system.definition().receives_config(name) {
             self.system_config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
@@ -444,14 +414,12 @@ impl Default for Plan {
 }
 
 impl Plan {
-    #[doc(hidden)]
     #[must_use]
     pub fn with_seed(&self, seed: u64) -> Self {
         Self { seed, ..self.clone() }
     }
 
     /// Returns the workloads that run beside `queue`, including those selected by an alias.
-    #[doc(hidden)]
     pub fn workloads(&self) -> Vec<&'static dyn Workload> {
         let mut names: Vec<&str> = self.workload.split(',').collect();
         if self.queue.extra_topics {
@@ -462,7 +430,6 @@ impl Plan {
     }
 
     /// Returns the workloads of `--workload`, followed by those that other options add.
-    #[doc(hidden)]
     pub fn workload_names(&self) -> Vec<&str> {
         let mut names: Vec<&str> = self.workload.split(',').collect();
         for added in self.workloads().into_iter().map(Workload::name) {
@@ -474,13 +441,11 @@ impl Plan {
     }
 
     /// Returns the duration of the workload, including the warm-up.
-    #[doc(hidden)]
     pub const fn duration_ms(&self) -> u64 {
         self.time_limit_ms.saturating_add(self.warm_up_ms)
     }
 
     /// Returns the topics of the `queue` workload.
-    #[doc(hidden)]
     pub fn topics(&self) -> Vec<TopicSpec> {
         let spec = |name: &String| TopicSpec {
             name: name.clone(),
@@ -492,7 +457,6 @@ impl Plan {
     }
 
     /// Adds the broker configs that `workloads` need, keeping the user's overrides.
-    #[doc(hidden)]
     pub fn add_broker_configs(&mut self, workloads: &[&dyn Workload]) {
         for &(name, value) in workloads.iter().flat_map(|workload| workload.broker_configs()) {
             self.cluster.add_default_config(name, value);
@@ -500,7 +464,6 @@ impl Plan {
     }
 
     /// Fills in the fields that derive from others, and validates the plan.
-    #[doc(hidden)]
     pub fn resolve(mut self) -> Result<Self, Failure> {
         self.queue.time_limit_ms = self.duration_ms();
         self.add_workload_topics();

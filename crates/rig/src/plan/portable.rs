@@ -32,7 +32,6 @@ pub fn is_portable_config(name: &str, value: &str) -> bool {
 
 impl Plan {
     /// Returns the plan without credentials and host-specific settings.
-    #[doc(hidden)]
     #[must_use]
     pub fn portable(mut self) -> Self {
         let original = self.cluster;

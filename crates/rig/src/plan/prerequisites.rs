@@ -1,9 +1,9 @@
 //! Derives what a cluster must be created with from the faults of its run. `preflight.rs` checks that
 //! the host can provide it.
 
-use cluster::kafka::internal::FAULTY_REMOTE_STORAGE;
-use nemesis::internal::{Program, Step};
+use cluster::kafka::FAULTY_REMOTE_STORAGE;
 use nemesis::{FaultKind, Needs};
+use nemesis::{Program, Step};
 
 use super::{ClusterPlan, Plan};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cluster::NodeSpec;
 use cluster::probe::Replica;
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{Draft, ProbeValue};
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,6 @@ pub(crate) const fn default_jitter_percent() -> u8 {
 
 impl Probing {
     /// Returns a jittered interval, given a random `chance` between 0 and 1.
-    #[doc(hidden)]
     pub fn next(&self, chance: f64) -> Duration {
         let jitter = f64::from(self.jitter_percent) / 100.0;
         Duration::from_millis(self.interval_ms).mul_f64(1.0 - jitter + 2.0 * jitter * chance)

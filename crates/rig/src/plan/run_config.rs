@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::CleanupConfig;
-use history::internal::record_check::{RecordSetup, TimestampType};
+use history::CleanupConfig;
+use history::record_check::{RecordSetup, TimestampType};
 use history::{Key, Retention, RetentionValue, RunConfigValue};
-use nemesis::internal::{Action, Program};
-use workloads::internal::MAX_STAMP_BYTES;
+use nemesis::{Action, Program};
+use workloads::MAX_STAMP_BYTES;
 
 use crate::plan::Plan;
 

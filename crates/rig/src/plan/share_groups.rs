@@ -2,7 +2,7 @@
 
 use cluster::kafka::{DEFAULT_VERSION, apache_release};
 use history::Capability;
-use workloads::internal::SHARE;
+use workloads::SHARE;
 
 use super::client::{ClientChoice, JavaVersion};
 use super::{ClusterPlan, Plan};
@@ -17,7 +17,6 @@ pub(crate) fn has_share_groups(version: &str) -> bool {
 
 impl ClusterPlan {
     /// Returns true if share groups are enabled, also after an upgrade or downgrade.
-    #[doc(hidden)]
     pub fn has_share_groups(&self) -> bool {
         self.supports(Capability::ShareGroups)
             && self.system_config.get("metadata.version").is_none_or(|it| has_share_groups(it))

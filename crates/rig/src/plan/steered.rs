@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use cluster::kafka::apache_release;
-use history::internal::application::Guarantee;
-use history::internal::lane::MIX;
+use history::application::Guarantee;
+use history::lane::MIX;
 use history::{Capability, Key};
-use nemesis::internal::{APPLICATION_FAULTS, ApplicationConfig, STEERED_FAULTS, SteeredConfig};
+use nemesis::{APPLICATION_FAULTS, ApplicationConfig, STEERED_FAULTS, SteeredConfig};
 use nemesis::{FaultKind, Needs};
 
 use super::fault_schedule::FETCH_SIZE_CONFIGS;
@@ -73,13 +73,11 @@ impl Plan {
     }
 
     /// Returns true if the run continues beyond its time limit until its cycle is complete.
-    #[doc(hidden)]
     pub fn completes_cycle(&self) -> bool {
         self.whole_cycle && self.is_steered()
     }
 
     /// Returns the usual duration of the workload.
-    #[doc(hidden)]
     pub fn expected_ms(&self) -> u64 {
         if !self.completes_cycle() || self.is_black_box() {
             return self.duration_ms();
@@ -89,7 +87,6 @@ impl Plan {
     }
 
     /// Returns the longest duration of the workload.
-    #[doc(hidden)]
     pub fn longest_ms(&self) -> u64 {
         self.duration_ms().saturating_add(self.overtime_ms())
     }
@@ -107,7 +104,6 @@ impl Plan {
     }
 
     /// Returns true if the run's faults are steered episodes.
-    #[doc(hidden)]
     pub fn is_steered(&self) -> bool {
         self.steered
             && self.has_episodes()
@@ -179,7 +175,6 @@ impl Plan {
         })
     }
 
-    #[doc(hidden)]
     pub fn has_fast_nodes(&self) -> bool {
         self.cluster.system.tuning().tolerates_short_timeouts && !self.slow_nodes
     }

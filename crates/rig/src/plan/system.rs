@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use cluster::kafka::internal::KafkaBuild;
+use cluster::kafka::KafkaBuild;
 use cluster::kafka::{Distribution, apache_release};
 use cluster::no_such;
 

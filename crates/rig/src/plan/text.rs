@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use checkers::internal::counted;
-use nemesis::internal::{Action, Injection, Program, Start, Step};
+use checkers::counted;
+use nemesis::{Action, Injection, Program, Start, Step};
 
 use crate::plan::Plan;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cluster::probe::CoordinatorKind;
 use cluster::{NodeName, no_such};
 use history::{Capability, Key};
-use nemesis::internal::{Action, NodeTarget, Program, Step, check_auxiliary_targets};
+use nemesis::{Action, NodeTarget, Program, Step, check_auxiliary_targets};
 use nemesis::{FaultKind, Known, Rhythm, Selector};
 use workloads::QueuePlan;
 use workloads::registry::{REGISTRY, with_queue};
@@ -28,7 +28,6 @@ impl ClusterPlan {
     pub(crate) const MAX_BROKERS: u32 = 60;
     pub(crate) const MAX_CONTROLLERS: u32 = 15;
 
-    #[doc(hidden)]
     pub fn validate(&self) -> Result<(), Failure> {
         for (flag, value, min, max) in [
             ("--brokers", self.brokers, 1, Self::MAX_BROKERS),

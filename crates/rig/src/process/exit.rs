@@ -52,38 +52,32 @@ pub struct Failure {
 
 impl Failure {
     /// Creates a failure for invalid arguments.
-    #[doc(hidden)]
     pub fn usage(message: impl Into<String>) -> Self {
         Self { exit: Exit::Usage, message: message.into() }
     }
 
     /// Creates a failure for unreadable or malformed input.
-    #[doc(hidden)]
     pub fn bad_data(message: impl Into<String>) -> Self {
         Self { exit: Exit::BadData, message: message.into() }
     }
 
     /// Creates a failure for a missing host capability or an unavailable cluster.
-    #[doc(hidden)]
     pub fn unavailable(message: impl Into<String>) -> Self {
         Self { exit: Exit::Unavailable, message: message.into() }
     }
 
-    #[doc(hidden)]
     pub fn interrupted_before_start() -> Self {
         let message = "interrupted before the cluster was ready: nothing to check".into();
         Self { exit: Exit::Unknown, message }
     }
 
     /// Creates the failure of a run in `run_dir` that the user aborted before its verdict.
-    #[doc(hidden)]
     pub fn aborted(run_dir: &Path) -> Self {
         let message = format!("no verdict; `highwater check` can read {}", run_dir.display());
         Self { exit: Exit::Unknown, message }
     }
 
     /// Creates a failure for an error in the rig itself.
-    #[doc(hidden)]
     pub fn internal(message: impl Into<String>) -> Self {
         Self { exit: Exit::Internal, message: message.into() }
     }

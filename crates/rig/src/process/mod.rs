@@ -1,12 +1,12 @@
 //! The rig's process interface: console output, signals and exit codes.
 
-pub(crate) mod console;
-pub(crate) mod exit;
-pub(crate) mod interrupt;
+pub mod console;
+pub mod exit;
+pub mod interrupt;
 pub(crate) mod log_line;
-pub(crate) mod output;
-pub(crate) mod parent;
-pub(crate) mod quoting;
-pub(crate) mod screen;
-pub(crate) mod text_file;
-pub(crate) mod toml_error;
+pub mod output;
+pub mod parent;
+pub mod quoting;
+pub mod screen;
+pub mod text_file;
+pub mod toml_error;

@@ -1,6 +1,6 @@
 //! Ties a run to the campaign that started it.
 
-pub use cluster::internal::PARENT;
+pub use cluster::PARENT;
 use cluster::namespaces::sandbox;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};

@@ -9,7 +9,7 @@ use cluster::probe::{self, TopicSpec};
 use history::Record;
 use nemesis::Ending;
 use workloads::ClusterControl as _;
-use workloads::internal::{Application, Interrupted, Replay};
+use workloads::{Application, Interrupted, Replay};
 
 use super::recovery::Recovery;
 use crate::plan::Plan;

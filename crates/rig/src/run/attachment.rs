@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cluster::external::internal::{DiscoveredSystem, Feature, SupportedApis};
 use cluster::external::{self, ExternalSystem};
+use cluster::external::{DiscoveredSystem, Feature, SupportedApis};
 use cluster::{Cluster, NodeSpec, NotDone, System, probe, security};
 use history::{Capability, Key};
 use tracing::{info, warn};

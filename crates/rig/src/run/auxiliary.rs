@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use cluster::AuxiliarySpec;
 use cluster::docker::{Engine, ImageChoice, Lifetime, ensure_image};
-use cluster::internal::AuxiliarySpec;
 use cluster::kafka::DEFAULT_VERSION;
 use cluster::{BackendError, Cluster, NodeName};
 use tracing::info;

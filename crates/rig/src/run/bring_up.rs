@@ -6,12 +6,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use checkers::GapOrigin;
-use checkers::internal::counted;
+use checkers::counted;
+use cluster::AuxiliarySpec;
 use cluster::deadline::Stopwatch;
 use cluster::docker::{
     Docker, Engine, ImageChoice, Lifetime, Sweep, ensure_image, image_date, remove_leftovers,
 };
-use cluster::internal::AuxiliarySpec;
 use cluster::namespaces::Namespaces;
 use cluster::probe::{self, TopicSpec};
 use cluster::{Backend, BackendError, Cluster, NotReady};
@@ -195,7 +195,7 @@ impl Startup<'_> {
 /// Returns the effective configs that each node reports, or the error for that node.
 async fn effective_settings(cluster: &Cluster) -> serde_json::Value {
     let requests = cluster.nodes().iter().map(|node| async move {
-        let configs = match probe::effective_settings(node, DESCRIBE_CONFIGS_TIMEOUT).await {
+        let configs = match probe::effective_configs(node, DESCRIBE_CONFIGS_TIMEOUT).await {
             Ok(settings) => json!(settings),
             Err(error) => json!({ "unknown": error.to_string() }),
         };
@@ -407,7 +407,7 @@ async fn await_ready(
         match plan.assignments(topics) {
             _ if are_created => {}
             Some(all) => {
-                probe::internal::create_assigned_topics(nodes, topics, &all, limit).await?;
+                probe::create_assigned_topics(nodes, topics, &all, limit).await?;
             }
             None => probe::create_topics_with(nodes, topics, plan.placement(), limit).await?,
         }

@@ -26,11 +26,9 @@ pub struct Build {
     pub image: Option<String>,
     /// The commit that the software records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub commit: Option<String>,
     /// The value of `--build-label`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[doc(hidden)]
     pub label: Option<String>,
     #[serde(skip)]
     pub(super) files: Vec<PathBuf>,
@@ -57,26 +55,22 @@ impl Build {
 
     /// Returns the version and the hashes, which campaigns store to recognize the build. Unlike the
     /// displayed form, it does not change with a label.
-    #[doc(hidden)]
     pub fn identity(&self) -> String {
         Self { commit: None, label: None, ..self.clone() }.to_string()
     }
 
     /// Returns the name by which Git may know the build's source.
-    #[doc(hidden)]
     pub fn revision(&self) -> Option<&str> {
         self.commit.as_deref().or(self.label.as_deref())
     }
 
     /// Returns each file that a copy of the build needs, and its path below the copy's. Empty for a
     /// release, an image or a `system.toml`.
-    #[doc(hidden)]
     pub fn files_to_copy(&self) -> &[(PathBuf, PathBuf)] {
         &self.files_to_copy
     }
 
     /// Like [`Self::is_same`] for a build of which only the [identity](Self::identity) was stored.
-    #[doc(hidden)]
     pub fn is_shown_as(&self, shown: &str) -> bool {
         let files = Self { image: None, ..self.clone() }.identity();
         let has_same_files = shown.strip_prefix(&files).is_some_and(|image| {
@@ -91,7 +85,6 @@ impl Build {
     }
 
     /// Returns the executables or jars, unless the build was read from a file or is an image.
-    #[doc(hidden)]
     pub fn files(&self) -> &[PathBuf] {
         &self.files
     }

@@ -10,7 +10,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use cluster::kafka::internal::cache_dir;
+use cluster::kafka::cache_dir;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 

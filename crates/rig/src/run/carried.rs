@@ -19,16 +19,16 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use cluster::deadline::Deadline;
-use cluster::probe::internal::scan_log;
 use cluster::probe::log_bounds;
-use history::internal::ObserverEvent;
+use cluster::probe::scan_log;
+use history::ObserverEvent;
 use history::{
     Draft, Effect, Function, History, Key, Kind, LogBoundsValue, MicroOp, Outcome, Pair, Process,
     PromiseValue, Record, Retention, TopicPromise, Value,
 };
-use nemesis::internal::{Action, Step};
+use nemesis::{Action, Step};
 use tokio::time::sleep;
-use workloads::internal::values_in;
+use workloads::values_in;
 
 /// History processes that no client of a round reaches.
 const WRITER: Process = Process::Client(1_000_000);
@@ -179,7 +179,7 @@ fn durable_records(history: &History, partition: &str) -> BTreeMap<i64, i64> {
 #[cfg(test)]
 mod tests {
     use history::{At, KeyedRecordsValue, RetentionValue};
-    use nemesis::internal::parse_steps;
+    use nemesis::parse_steps;
     use serde_json::json;
 
     use super::*;

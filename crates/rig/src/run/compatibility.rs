@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use checkers::internal::LIBRDKAFKA_FEATURE;
+use checkers::LIBRDKAFKA_FEATURE;
 use cluster::NodeSpec;
-use cluster::external::internal::{Feature, SupportedApis};
+use cluster::external::{Feature, SupportedApis};
 use cluster::security::Security;
-use history::internal::LEADER_PROBES;
+use history::LEADER_PROBES;
 use serde_json::Value;
-use workloads::internal::{Codec, take_codec};
+use workloads::{Codec, take_codec};
 use workloads::{ConsumerMode, ConsumerPlan, ProducerPlan};
 
 use crate::plan::Plan;

@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 use cluster::namespaces::sandbox;
 use history::Event;
+use history::ObserverEvent;
 use history::client::ClientValue;
-use history::internal::ObserverEvent;
 use serde::Deserialize;
 
 use super::store::{self, RunDir};

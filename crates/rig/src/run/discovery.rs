@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::external::internal::{Feature, SupportedApis};
+use cluster::external::{Feature, SupportedApis};
 use cluster::probe::TopicSpec;
-use cluster::probe::internal::{create_on_demand, existing_topics};
+use cluster::probe::{create_on_demand, existing_topics};
 use cluster::{Cluster, NodeSpec};
-use history::internal::{DiscoveryValue, OMITTED_PREFIX, ObserverEvent, TrailingBytesValue};
 use history::{Capability, Record};
+use history::{DiscoveryValue, OMITTED_PREFIX, ObserverEvent, TrailingBytesValue};
 use nemesis::FaultKind;
-use nemesis::internal::{Program, Step};
+use nemesis::{Program, Step};
 use tokio::runtime::Handle;
 use tracing::{info, warn};
 use workloads::QueueClients;
-use workloads::internal::{LaneFeature, LaneSupport, Setback, TrialLane, try_lanes};
+use workloads::{LaneFeature, LaneSupport, Setback, TrialLane, try_lanes};
 
 use super::compatibility::{self, Adaptation, FETCH_PROBE_CHECKS, TOO_OLD};
 use super::host::Host;

@@ -8,11 +8,11 @@ use std::time::Duration;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeSpec, ReplicaLog, Signal};
 use futures_util::future::join_all;
-use history::internal::ObserverEvent;
-use history::internal::record_check::RecordReader;
+use history::ObserverEvent;
+use history::record_check::RecordReader;
 use history::{BatchMark, DiskValue, Key, LogValue, Record, UnreadValue};
 use tracing::{info, warn};
-use workloads::internal::RecordVerifier;
+use workloads::RecordVerifier;
 
 /// Timeout for a graceful shutdown, after which the node is killed and its disk is read anyway. The
 /// last node of a Kafka quorum cannot complete a controlled shutdown, and would wait for minutes.

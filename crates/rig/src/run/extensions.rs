@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use checkers::CustomChecker;
-use cluster::internal::kubernetes::PodMap;
+use cluster::kubernetes::PodMap;
 use workloads::Workload;
 
 use super::attachment::Attachment;

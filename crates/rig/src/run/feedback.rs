@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use futures_util::future::join_all;
-use history::internal::risky_state::RiskyState;
+use history::risky_state::RiskyState;
 use tokio::time::Instant;
 use workloads::async_trait;
 

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::compose::Project;
 use cluster::deadline::Deadline;
-use cluster::internal::compose::Project;
-use cluster::internal::kubernetes::{PodMap, Scope};
+use cluster::kubernetes::{PodMap, Scope};
 use nemesis::hooks::{HookFile, Hooks, Journal, JournalError};
-use nemesis::internal::{Limits, PodFaults};
+use nemesis::{Limits, PodFaults};
 use tracing::{info, warn};
 
 use crate::process::exit::Failure;

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use cluster::{Cluster, NodeSpec};
 use history::{History, Key, Record, ShortageValue};
-use nemesis::internal::Step;
+use nemesis::Step;
 use tokio::sync::OnceCell;
 use tracing::warn;
-use workloads::internal::{LaneTrial, PastEvents};
+use workloads::{LaneTrial, PastEvents};
 
 use super::carried::Carried;
 use super::node_logs::NodeLogs;

@@ -23,7 +23,6 @@ impl Build {
     }
 
     /// Like [`Self::of`], on a host that need not be able to run a cluster.
-    #[doc(hidden)]
     pub fn installed(plan: &ClusterPlan) -> Result<Self, Failure> {
         Self::of_prepared(plan, &install(plan)?)
     }

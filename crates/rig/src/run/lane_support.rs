@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use cluster::external::internal::{Feature, SupportedApis};
-use history::internal::lane::{LanePlan, MIX};
-use workloads::internal::{LaneFeature, LaneSupport, PRESETS, make_plain};
+use cluster::external::{Feature, SupportedApis};
+use history::lane::{LanePlan, MIX};
 use workloads::registry::QUEUE;
+use workloads::{LaneFeature, LaneSupport, PRESETS, make_plain};
 
 use crate::plan::Plan;
 use crate::process::exit::Failure;

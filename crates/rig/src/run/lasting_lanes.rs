@@ -5,11 +5,11 @@
 
 use std::collections::BTreeSet;
 
+use checkers::LaneReport;
 use checkers::Validity;
-use checkers::internal::LaneReport;
-use history::internal::lane::{LaneEvent, LanePlan, Outcome, Request, Write};
+use history::lane::{LaneEvent, LanePlan, Outcome, Request, Write};
 use history::{Effect, History};
-use workloads::internal::{PastEvents, events_to_carry};
+use workloads::{PastEvents, events_to_carry};
 
 /// The faults whose consequences a later run may be the first to see. A power loss can damage an
 /// index without any effect until retention next runs, and a lane does not record an operator's moves.
@@ -54,7 +54,7 @@ pub(super) fn count_in(history: &History) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use history::internal::lane::Step;
+    use history::lane::Step;
     use serde_json::{from_value, json};
 
     use super::*;

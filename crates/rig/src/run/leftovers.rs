@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::internal::list_groups;
+use cluster::list_groups;
 use cluster::{NodeSpec, external, probe};
 use futures_util::future::{join_all, try_join_all};
 use history::Key;

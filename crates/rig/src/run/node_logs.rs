@@ -3,11 +3,11 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use cluster::internal::{external_kills, take_final_shortages, take_shortages};
 use cluster::{Cluster, LogTail, NodeName, NodeSpec, log_patterns};
-use history::internal::ObserverEvent;
+use cluster::{external_kills, take_final_shortages, take_shortages};
+use history::ObserverEvent;
 use history::{LogPattern, NodeEvent, Record, ShortageValue};
-use import::internal::kafka_node_events;
+use import::kafka_node_events;
 use tokio::sync::broadcast::{Receiver, Sender};
 use tracing::debug;
 

@@ -4,19 +4,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::probe::internal::{FetchSession, LeadershipProbe, read_replicas};
+use cluster::probe::{FetchSession, LeadershipProbe, read_replicas};
 use cluster::probe::{ProbeError, RawConsumer, Replica, replicas, replicas_by_protocol};
 use cluster::{Cluster, NodeSpec};
 use futures_util::future::OptionFuture;
-use history::internal::record_check::RecordReader;
-use history::internal::{COORDINATOR_TOPICS, ObserverEvent};
+use history::record_check::RecordReader;
 use history::{BusyValue, Capability, FetchValue, Key, Record};
+use history::{COORDINATOR_TOPICS, ObserverEvent};
 use rand::RngExt as _;
 use tokio::sync::{broadcast, mpsc};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::{debug, trace, warn};
-use workloads::internal::RecordVerifier;
+use workloads::RecordVerifier;
 use workloads::rng::Stream;
 
 use super::attachment::Assignment;

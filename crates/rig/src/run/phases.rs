@@ -27,19 +27,19 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use cluster::Cluster;
 use cluster::probe::CoordinatorKind;
-use history::internal::{ObserverEvent, RigFailureValue};
+use history::{ObserverEvent, RigFailureValue};
 use history::{PromiseValue, Record};
-use nemesis::internal::{Interpreter, Mode, Program, RemainingUpgrade};
 use nemesis::{ActiveFaults, NemesisRunner};
+use nemesis::{Interpreter, Mode, Program, RemainingUpgrade};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::warn;
-use workloads::internal::{Application, ClientSet};
 use workloads::registry::with_queue;
+use workloads::{Application, ClientSet};
 use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Workload};
 
 use super::application;

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat, Utc};
 use cluster::deadline::timeout;
-use cluster::internal::kubernetes::{PodMap, Scope, error_line};
+use cluster::kubernetes::{PodMap, Scope, error_line};
 use cluster::security;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::sync::watch;

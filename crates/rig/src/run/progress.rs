@@ -11,20 +11,20 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::internal::ObserverKind;
-use history::internal::fault::FaultEvent;
-use history::internal::lane::{AdminRequest, LaneEvent, LaneValue, Outcome, Request, Write};
+use history::ObserverKind;
+use history::fault::FaultEvent;
+use history::lane::{AdminRequest, LaneEvent, LaneValue, Outcome, Request, Write};
 use history::{
     COMMIT, CommitPhase, CommitValue, Draft, Function, Kind, MicroOp, Process, Record, TXN_INIT,
     TxnInitValue, Value,
 };
-use nemesis::internal::{Action, Program};
+use nemesis::{Action, Program};
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 use workloads::Acks;
-use workloads::internal::PRESETS;
+use workloads::PRESETS;
 
 use crate::plan::Plan;
 

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use checkers::internal::counted;
-use history::internal::{AssignmentValue, ObserverKind};
+use checkers::counted;
+use history::{AssignmentValue, ObserverKind};
 use history::{Draft, Record, Value};
 use serde::Deserialize as _;
 use tokio::sync::Notify;

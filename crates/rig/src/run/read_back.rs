@@ -10,10 +10,10 @@ use cluster::Cluster;
 use cluster::deadline::Deadline;
 use cluster::probe::{epoch_bumps, log_bounds};
 use futures_util::{StreamExt as _, stream};
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{Capability, Key, LogBoundsValue, Record};
 use tracing::{info, warn};
-use workloads::internal::ClientSet;
+use workloads::ClientSet;
 use workloads::{QueueClients, Stop};
 
 use super::transactions;

@@ -11,8 +11,8 @@ use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use checkers::internal::RiskyStateTracker;
-use history::internal::risky_state::RiskyState;
+use checkers::RiskyStateTracker;
+use history::risky_state::RiskyState;
 use history::{Draft, Event, MicroOp, Process, Record, Value};
 
 /// Interval between batch writes. Waking the writer for each event would cost more than the write.

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use nemesis::internal::Program;
+use nemesis::Program;
 use workloads::QueueClients;
-use workloads::internal::RecordVerifier;
+use workloads::RecordVerifier;
 
 use crate::plan::Plan;
 use crate::plan::run_config::{compacted_topics, record_setup};

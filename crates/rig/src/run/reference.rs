@@ -8,7 +8,7 @@ use cluster::Cluster;
 use cluster::docker::Lifetime;
 use history::{Draft, Record};
 use tracing::info;
-use workloads::internal::Replay;
+use workloads::Replay;
 
 use super::application;
 use super::bring_up::{BringUp, Prepared, bring_up};

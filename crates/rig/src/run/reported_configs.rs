@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cluster::Cluster;
-use cluster::probe::internal::topic_configs;
+use cluster::probe::topic_configs;
 use futures_util::future::join_all;
 use history::Record;
-use history::internal::{ObserverEvent, ReportedConfig};
+use history::{ObserverEvent, ReportedConfig};
 use tracing::debug;
 
 use crate::plan::Plan;

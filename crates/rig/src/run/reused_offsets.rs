@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use checkers::Validity;
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 use tracing::warn;

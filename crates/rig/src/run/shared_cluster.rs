@@ -13,12 +13,12 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use checkers::Validity;
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use cluster::trace::Traced;
 use cluster::{NodeName, NodeSpec};
 use history::History;
-use history::internal::LogMessages;
-use nemesis::internal::{Round, Site};
+use history::LogMessages;
+use nemesis::{Round, Site};
 use tracing::{info, warn};
 
 use super::bring_up::Prepared;
@@ -194,7 +194,7 @@ impl<'a> SharedCluster<'a> {
             let parsed =
                 read_from(&path, position).map_err(anyhow::Error::from).and_then(|bytes| {
                     let input = import::Input { name: node.name.to_string(), bytes };
-                    Ok(import::internal::log_messages(&input)?)
+                    Ok(import::log_messages(&input)?)
                 });
             match parsed {
                 Ok(found) => messages.extend(found),

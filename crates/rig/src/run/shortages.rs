@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use cluster::scan_log_for_exhaustion;
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{Record, Resource, ShortageValue};
 use tracing::debug;
 

@@ -6,13 +6,13 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use cluster::internal::file_kind;
+use cluster::file_kind;
 use cluster::network::Endpoint;
 use cluster::relay::Side;
 use cluster::trace::Traced;
 use cluster::{NodeName, NodeSpec};
 use history::History;
-use nemesis::internal::{Point, Round, Site};
+use nemesis::{Point, Round, Site};
 
 /// The start of the names of the lanes' topics.
 const LANE_TOPICS: &str = "lane-";

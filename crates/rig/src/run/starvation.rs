@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use cluster::deadline::Stopwatch;
+use history::ObserverEvent;
 use history::Record;
-use history::internal::ObserverEvent;
 use history::wait::StarvedValue;
 use tokio::time::sleep;
 use tracing::warn;

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use checkers::GapOrigin;
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use chrono::{DateTime, SecondsFormat, Utc};
 use cluster::security::is_secret;
 use cluster::{CallSeen, NodeName};

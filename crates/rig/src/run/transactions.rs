@@ -7,7 +7,7 @@ use std::time::Duration;
 use cluster::Cluster;
 use cluster::deadline::Deadline;
 use cluster::probe::{CoordinatorKind, coordinator, stable_offsets, transactional_batches};
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{Key, LogBoundsValue, LsoValue, LsoWaitValue, Record, TxnLogValue};
 use tokio::time::sleep;
 use tracing::warn;

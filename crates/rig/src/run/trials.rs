@@ -14,11 +14,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cluster::Cluster;
-use cluster::external::internal::{Feature, SupportedApis};
-use cluster::probe::internal::create_on_demand;
+use cluster::external::{Feature, SupportedApis};
+use cluster::probe::create_on_demand;
 use cluster::probe::{RawConsumer, TopicSpec, await_leaders, create_topics};
 use history::Key;
-use workloads::internal::{PromptFetches, Setback, set_fetch_wait_ms, try_direct_client};
+use workloads::{PromptFetches, Setback, set_fetch_wait_ms, try_direct_client};
 
 use crate::plan::Plan;
 

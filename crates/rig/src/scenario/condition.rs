@@ -7,7 +7,7 @@ use cluster::NodeName;
 use cluster::probe::{PartitionView, View};
 use history::Key;
 use history::wait::{ObservedState, Response};
-use nemesis::internal::{Condition, OffsetKind};
+use nemesis::{Condition, OffsetKind};
 
 /// A replica's offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::lane::LanePlan;
+use history::lane::LanePlan;
 use include_dir::{Dir, include_dir};
-use nemesis::internal::{Step, parse_steps};
+use nemesis::{Step, parse_steps};
 use serde::{Deserialize, Serialize};
 use workloads::ConsumerMode;
 
@@ -276,7 +276,7 @@ impl Scenario {
 /// Returns the guide to writing scenarios, followed by the reference for steps.
 pub fn guide() -> String {
     let page = BUILT_IN.get_file("README.md").and_then(include_dir::File::contents_utf8);
-    format!("{}\n{}", page.unwrap_or_default(), nemesis::internal::step_reference())
+    format!("{}\n{}", page.unwrap_or_default(), nemesis::step_reference())
 }
 
 /// Returns the built-in scenarios, sorted by name.

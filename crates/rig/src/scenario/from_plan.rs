@@ -1,8 +1,8 @@
 //! Converts a run plan into a scenario. `plan.rs` is the inverse.
 
 use serde_json::{Value as Json, json};
-use workloads::internal::take_codec;
 use workloads::registry::TRANSACTIONAL;
+use workloads::take_codec;
 
 use super::file::{ClusterShape, LoadShape, Scenario, TopicShape};
 use super::plan::defaults;

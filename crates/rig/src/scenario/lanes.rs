@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
-use history::internal::lane::{LanePlan, Step as LaneStep};
-use nemesis::internal::{Action, Step};
+use history::lane::{LanePlan, Step as LaneStep};
+use nemesis::{Action, Step};
 use toml::Value;
 
 /// Leaves room for suffixes in a topic's name.

@@ -36,7 +36,7 @@ mod play;
 mod poll;
 mod problems;
 mod shape;
-pub(crate) mod states;
+pub mod states;
 mod support;
 mod unknown_name;
 mod validate;

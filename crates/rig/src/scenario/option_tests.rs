@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::{Args as _, Command};
-use nemesis::internal::Program;
+use nemesis::Program;
 
 use super::Scenario;
 use crate::plan::Plan;

@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::path::Path;
 
-use checkers::internal::diagnosis::{Violation, violations};
-use checkers::internal::{SCENARIO_STEPS, Verdict, counted};
+use checkers::diagnosed_violations;
+use checkers::diagnosis::Violation;
 use checkers::{Class, Validity};
+use checkers::{SCENARIO_STEPS, Verdict, counted};
 use history::History;
 use serde::Serialize;
 
@@ -35,7 +36,9 @@ pub fn compare_run(expected: &Expectation, verdict: &Verdict, path: &Path) -> Ou
         return outcome;
     }
     match File::open(path).map_err(Into::into).and_then(History::read) {
-        Ok(history) => compare_causes(expected, &violations(&history, verdict, |_, _| None)),
+        Ok(history) => {
+            compare_causes(expected, &diagnosed_violations(&history, verdict, |_, _| None))
+        }
         Err(error) => Outcome::Unknown(format!("cannot read {}: {error}", path.display())),
     }
 }
@@ -116,9 +119,9 @@ fn unread_writes(verdict: &Verdict) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use checkers::Anomaly;
+    use history::DiscoveryValue;
     use history::Event;
-    use history::internal::DiscoveryValue;
-    use history::internal::fault::{FaultEvent, StepValue};
+    use history::fault::{FaultEvent, StepValue};
 
     use super::*;
 
@@ -148,8 +151,7 @@ mod tests {
         let outcome = |step: FaultEvent| {
             let mut line = Vec::new();
             Event { index: 0, time_ns: 0, body: step.into() }.write_line(&mut line).unwrap();
-            let stored =
-                serde_json::to_string(&checkers::internal::check(line.as_slice()).unwrap());
+            let stored = serde_json::to_string(&checkers::check(line.as_slice()).unwrap());
             let reworded = stored.unwrap().replace("the condition of step", "reworded");
             let Verdict { checkers, sentences, .. } = serde_json::from_str(&reworded).unwrap();
             let lost = verdict(Validity::False, &[("lost-write", Validity::False)]);
@@ -167,7 +169,7 @@ mod tests {
     fn scenario_with_omitted_steps_is_incomplete_even_if_its_anomaly_occurred() {
         let omitted_steps = [("commit".to_owned(), "no API".to_owned())].into();
         let discovery = Some(DiscoveryValue { omitted_steps, ..DiscoveryValue::default() });
-        let checks = checkers::internal::judge(&History { discovery, ..History::default() }).checks;
+        let checks = checkers::judge(&History { discovery, ..History::default() }).checks;
         let lost =
             Verdict { checks, ..verdict(Validity::False, &[("lost-write", Validity::False)]) };
         let outcome = compare(&Expectation::anomalies(vec!["lost-write".into()]), &lost);

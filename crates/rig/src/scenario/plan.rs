@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 use std::time::Duration;
 
 use nemesis::Known;
-use nemesis::internal::{Action, Program, Step};
+use nemesis::{Action, Program, Step};
 use serde::{Deserialize, Serialize};
 use workloads::ProducerPlan;
 
@@ -238,7 +238,6 @@ impl Scenario {
 
 impl Plan {
     /// Replaces the fault schedule and the time limit with the steps of `scenario`.
-    #[doc(hidden)]
     pub fn with_scenario(mut self, scenario: ScenarioPlan) -> Result<Self, Failure> {
         let program: Program = scenario.steps.parse().map_err(Failure::bad_data)?;
         let steps = &program.steps;

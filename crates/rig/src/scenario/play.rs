@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
-use cluster::internal::ProduceFilter;
+use cluster::ProduceFilter;
 use cluster::probe::{Placement, TopicSpec};
-use history::internal::ObserverEvent;
-use history::internal::risky_state::RiskyState;
+use history::ObserverEvent;
+use history::risky_state::RiskyState;
 use history::{Key, PromiseValue, Record};
 use nemesis::NemesisRunner;
-use nemesis::internal::{
+use nemesis::{
     Acks, Action, RecordKey, Scope, Step, StepError, StepOutput, TransactionStep, Workload,
 };
 use serde_json::json;
@@ -20,11 +20,11 @@ use tokio::sync::{Mutex, watch};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
-use workloads::internal::{ClientSet, Lanes, PastEvents, ScriptedUsers};
 use workloads::{
     ClientError, Clients, QueueClients, QueueSummary, Recovered, ScriptedClient,
     ScriptedTransactions, Sent, Stop, async_trait,
 };
+use workloads::{ClientSet, Lanes, PastEvents, ScriptedUsers};
 
 use self::cleanup_configs::AlteredTopics;
 use super::states::Sampler;

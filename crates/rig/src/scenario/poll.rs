@@ -5,13 +5,13 @@ use std::slice;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use cluster::deadline::Deadline;
-use cluster::probe::internal::check_compacted;
+use cluster::probe::check_compacted;
 use cluster::probe::{LogOffset, Replication, offsets, replicas_by_protocol};
 use cluster::{Cluster, NodeName, NodeSpec};
 use futures_util::future::join_all;
 use history::wait::Timing;
 use history::{Key, Record};
-use nemesis::internal::{Condition, StepError};
+use nemesis::{Condition, StepError};
 use tokio::time::sleep;
 
 use super::condition::{Backlog, ReplicaOffsets, Sample, closeness, mismatch};

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use nemesis::internal::{Step, numbered_steps};
+use nemesis::{Step, numbered_steps};
 
 use super::file::{Expectation, Scenario};
 use super::validate;

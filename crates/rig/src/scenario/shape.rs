@@ -3,7 +3,7 @@
 //! A scenario means the same with any number of brokers if nothing in it depends on a second replica:
 //! no step names a node or expects a failover, and no config counts replicas.
 
-use nemesis::internal::{Action, Condition, Step, parse_steps};
+use nemesis::{Action, Condition, Step, parse_steps};
 use nemesis::{FaultKind, Selector};
 
 use super::file::Scenario;

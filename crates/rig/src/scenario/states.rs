@@ -14,7 +14,7 @@ use cluster::deadline::{Deadline, Stopwatch, timeout};
 use cluster::probe::{LogOffset, offsets, partition_view, stable_offsets};
 use cluster::{Cluster, NodeName, NodeSpec};
 use futures_util::future::join_all;
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{Key, Record};
 use serde::{Deserialize, Serialize};
 use serde_json::json;

@@ -1,9 +1,9 @@
 //! Decides whether a system has the nodes, configs and capabilities that a scenario uses.
 
-use history::internal::lane;
+use history::lane;
 use history::{Capability, Effect};
 use nemesis::Selector;
-use nemesis::internal::{Action, Condition, Step, parse_steps};
+use nemesis::{Action, Condition, Step, parse_steps};
 
 use super::file::Scenario;
 use super::validate::selectors_of;

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::no_such;
-use history::internal::{COORDINATOR_TOPICS, METADATA_PARTITION, topic_of};
+use history::{COORDINATOR_TOPICS, METADATA_PARTITION, topic_of};
 use history::{Effect, Key};
-use nemesis::internal::{
+use nemesis::{
     Acks, Action, ApplicationStep, Condition, Injection, LOGGER, NodeTarget, Start, Step,
     TransactionStep,
 };

@@ -60,7 +60,7 @@ fn remove_defaults(table: &mut Table, defaults: &Table) {
 
 #[cfg(test)]
 mod tests {
-    use nemesis::internal::{Start, numbered_steps};
+    use nemesis::{Start, numbered_steps};
 
     use super::super::file::{ours, source_of, track_record};
     use super::*;

@@ -5,12 +5,12 @@ use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _};
 use std::path::{Component, Path, PathBuf};
 
-use cluster::internal::{
+use cluster::kafka::ApplicationJars;
+use cluster::kafka::find_java;
+use cluster::{
     AuxiliaryPlan, AuxiliarySpec, MAX_INSTANCES, NODE_PLACEHOLDERS, NodeDefinition,
     SCHEMA_REGISTRY, SERVICE_PREFIX, start_order,
 };
-use cluster::kafka::find_java;
-use cluster::kafka::internal::ApplicationJars;
 use cluster::{NodeName, is_executable};
 
 use super::kafka::report_progress;

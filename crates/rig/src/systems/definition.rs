@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cluster::AuxiliaryPlan;
 use cluster::docker::{ImageChoice, ImageInfo};
-use cluster::internal::AuxiliaryPlan;
 use cluster::{NodeName, Role, System, SystemOptions};
 use history::Capability;
 use nemesis::Needs;

@@ -13,7 +13,7 @@ use broker::config::Config;
 use broker::topic_settings::{SETTINGS, find};
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_broker_images};
 use cluster::highwater::{Highwater, Program};
-use cluster::kafka::internal::output_within;
+use cluster::kafka::output_within;
 use cluster::{BackendError, NodeName, NodeSpec, Role, System, SystemOptions, no_such};
 use history::Capability;
 use nemesis::Needs;

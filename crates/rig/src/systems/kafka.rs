@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use cluster::docker::{Engine, ImageChoice, ImageInfo, build_images};
-use cluster::kafka::internal::{CoverageAgent, FailpointAgent, JvmOptions, KafkaBuild};
+use cluster::kafka::{CoverageAgent, FailpointAgent, JvmOptions, KafkaBuild};
 use cluster::kafka::{
     DEFAULT_VERSION, Distribution, DistributionError, Kafka, TieredStorage, apache_release,
     check_clock_support, find_java,

@@ -71,7 +71,7 @@ fn has_valid_type(config: &Setting, value: &str) -> bool {
         Kind::Number { .. } => value.parse::<i64>().is_ok(),
         Kind::Share => value.parse::<f64>().is_ok(),
         Kind::Flag => ["true", "false"].contains(&value.to_lowercase().as_str()),
-        Kind::OneOf(_) | Kind::SomeOf(_) | Kind::Only(..) => true,
+        Kind::OneOf(_) | Kind::SomeOf(_) | Kind::Replicas | Kind::Only(..) => true,
     }
 }
 

@@ -11,7 +11,7 @@ use std::sync::{Mutex, PoisonError};
 
 use cluster::BackendError;
 use cluster::docker::{Engine, ImageChoice, ImageFiles, ImageInfo, ensure_image, inspect_image};
-use cluster::kafka::internal::{IMAGE_JAR_DIRS, KafkaBuild, add_jar};
+use cluster::kafka::{IMAGE_JAR_DIRS, KafkaBuild, add_jar};
 use tokio::runtime::Runtime;
 
 use crate::process::console::print_notice;

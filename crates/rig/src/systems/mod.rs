@@ -19,8 +19,8 @@ mod tuning;
 use std::collections::BTreeSet;
 use std::fmt;
 
+use cluster::AuxiliaryPlan;
 use cluster::NodeName;
-use cluster::internal::AuxiliaryPlan;
 use history::Capability;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
@@ -29,6 +29,7 @@ pub(crate) use self::definition::{Definition, Installation, Setup};
 pub use self::directory::SystemDir;
 pub use self::highwater::set_own_commit;
 pub(crate) use self::kafka::own_build as own_kafka_build;
+pub use self::kafka_image::allow_pulls_for_plans;
 pub use self::software::BackendKind;
 pub(crate) use self::software::Software;
 pub(crate) use self::tuning::Tuning;
@@ -38,7 +39,6 @@ macro_rules! systems {
     ($($(#[$attribute:meta])* $variant:ident($name:literal) => $definition:expr,)*) => {
         /// A system under test.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-        #[non_exhaustive]
         pub enum SystemKind {
             $($(#[$attribute])* $variant,)*
             /// A system that a `system.toml` describes.
@@ -47,7 +47,6 @@ macro_rules! systems {
 
         impl SystemKind {
             /// The built-in systems.
-            #[doc(hidden)]
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$variant),*];
 
             /// Returns the name used on the command line and in stored runs.
@@ -58,7 +57,6 @@ macro_rules! systems {
                 }
             }
 
-            #[doc(hidden)]
             pub fn definition(self) -> &'static dyn Definition {
                 match self {
                     $(Self::$variant => &$definition,)*
@@ -92,7 +90,6 @@ impl SystemKind {
     }
 
     /// Returns the name in histories and scenario files, which is `./NAME` for a directory.
-    #[doc(hidden)]
     pub fn portable_name(self) -> String {
         match self {
             Self::Directory(_) => format!("./{self}"),
@@ -101,7 +98,6 @@ impl SystemKind {
     }
 
     /// Removes the location of a system's directory, without which it cannot be run.
-    #[doc(hidden)]
     #[must_use]
     pub fn portable(self) -> Self {
         match self {
@@ -110,12 +106,10 @@ impl SystemKind {
         }
     }
 
-    #[doc(hidden)]
     pub fn tuning(self) -> Tuning {
         self.definition().tuning()
     }
 
-    #[doc(hidden)]
     pub fn accepts(self, flag: SystemFlag) -> bool {
         self.definition().flags().contains(&flag)
     }

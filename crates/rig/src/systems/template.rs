@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use cluster::internal::{Part, Syntax};
 use cluster::no_such;
+use cluster::{Part, Syntax};
 use serde::Deserialize;
 use thiserror::Error;
 

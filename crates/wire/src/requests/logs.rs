@@ -38,7 +38,6 @@ const ACKS_ALL: i16 = -1;
 static FETCH_WAIT_MS: AtomicI32 = AtomicI32::new(0);
 
 /// Gives every later [`fetch`] a wait, for brokers that serve nothing without one.
-#[doc(hidden)]
 pub fn set_fetch_wait_ms(wait_ms: i32) {
     FETCH_WAIT_MS.store(wait_ms, Ordering::Relaxed);
 }

@@ -27,7 +27,6 @@ use std::sync::OnceLock;
 pub use self::properties::{ClientProperties, PropertyError, is_security_property};
 use self::sasl::Sasl;
 pub use self::secrets::{HIDDEN, hide_secret, is_secret};
-#[doc(hidden)]
 pub use self::secrets::{Secret, redact};
 use self::tls::Tls;
 use self::token::Token;
@@ -120,26 +119,22 @@ impl Security {
     }
 
     /// Returns true if the SASL mechanism is OAUTHBEARER.
-    #[doc(hidden)]
     pub fn uses_tokens(&self) -> bool {
         self.tokens().is_some()
     }
 
     /// Returns the current token without waiting, or the reason why there is none.
-    #[doc(hidden)]
     pub fn token(&self) -> Result<Token, String> {
         self.tokens().ok_or("sasl.mechanism is not OAUTHBEARER")?.current()
     }
 
     /// Waits for the first token, if the mechanism needs one.
-    #[doc(hidden)]
     pub async fn await_token(&self) -> Result<(), String> {
         let Some(tokens) = self.tokens() else { return Ok(()) };
         tokens.get().await.map(drop)
     }
 
     /// Returns true if the broker's certificate must be valid for its host.
-    #[doc(hidden)]
     pub fn verifies_host(&self) -> bool {
         self.tls.as_ref().is_some_and(Tls::verifies_host)
     }

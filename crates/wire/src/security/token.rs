@@ -14,7 +14,6 @@ const MAX_ERROR_CODE_LENGTH: usize = 40;
 
 /// A token for SASL OAUTHBEARER.
 #[derive(Clone, Debug)]
-#[non_exhaustive]
 pub struct Token {
     pub value: Secret,
     expires_at: SystemTime,

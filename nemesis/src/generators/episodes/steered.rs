@@ -34,8 +34,8 @@ use std::time::Duration;
 use cluster::NodeName;
 use cluster::relay::Message;
 use history::Key;
-use history::internal::lane::CriticalMoment;
-use history::internal::risky_state::RiskyState;
+use history::lane::CriticalMoment;
+use history::risky_state::RiskyState;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;
 

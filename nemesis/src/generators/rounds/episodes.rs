@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use cluster::NodeName;
 use cluster::relay::{ClientAction, Message, Side};
-use history::internal::lane::CriticalMoment;
+use history::lane::CriticalMoment;
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand_chacha::ChaCha8Rng;

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use cluster::NodeName;
 use history::Key;
-use history::internal::lane::Announcements;
+use history::lane::Announcements;
 
 pub use self::episodes::generate_round;
 use super::episodes::EpisodeConfig;

@@ -7,8 +7,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fs, io};
 
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
 
 use super::state::{ClusterState, Holder};
 use crate::cli::commands::runtime;

@@ -10,11 +10,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cluster::Cluster;
-use history::internal::fault::Evidence;
+use history::fault::Evidence;
 use history::{Draft, Record};
 use nemesis::{ActiveFaults, FaultStep, HealStep, Names, NemesisRunner, Outcome, Status, spaced};
-use rig::internal::process::console::print;
-use rig::internal::process::exit::{Exit, Failure};
+use rig::process::console::print;
+use rig::process::exit::{Exit, Failure};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::UnixListener;
 use tokio::time::timeout;

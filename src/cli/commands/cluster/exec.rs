@@ -6,8 +6,8 @@ use std::process::Command;
 
 use cluster::NodeName;
 use cluster::namespaces::{sandbox, visit};
-use rig::internal::plan::system::BackendKind;
-use rig::internal::process::exit::{Exit, Failure};
+use rig::plan::system::BackendKind;
+use rig::process::exit::{Exit, Failure};
 
 use super::state::{ClusterState, NodeState};
 use crate::cli::ClusterExecArgs;

@@ -10,12 +10,12 @@ use cluster::docker::Lifetime;
 use cluster::namespaces::sandbox;
 use cluster::probe::TopicSpec;
 use nemesis::Needs;
-use rig::internal::plan::ClusterPlan;
-use rig::internal::plan::system::BackendKind;
-use rig::internal::process::console::Console;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::{BringUp, bring_up, prepare, run_id};
+use rig::plan::ClusterPlan;
+use rig::plan::system::BackendKind;
+use rig::process::console::Console;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::{BringUp, bring_up, prepare, run_id};
 use tracing::info;
 
 use super::control;

@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 use cluster::docker::{Engine, Sweep, remove_leftovers};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-use rig::internal::process::console::{print, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
+use rig::process::console::{print, print_notice};
+use rig::process::exit::{Exit, Failure};
 
 use self::state::ClusterState;
 use crate::cli::ClusterCommand;

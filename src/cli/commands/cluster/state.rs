@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use cluster::{NodeSpec, start_ticks};
-use rig::internal::plan::system::BackendKind;
+use rig::plan::system::BackendKind;
 use serde::{Deserialize, Serialize};
 
 /// The stored description of a running cluster.

@@ -4,9 +4,9 @@ use std::fmt::Write as _;
 
 use cluster::NodeSpec;
 use cluster::probe::cluster_view;
-use rig::internal::plan::system::BackendKind;
-use rig::internal::process::console::print;
-use rig::internal::process::exit::{Exit, Failure};
+use rig::plan::system::BackendKind;
+use rig::process::console::print;
+use rig::process::exit::{Exit, Failure};
 use tokio::runtime::Builder;
 
 use super::control;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use chrono::Utc;
-use rig::internal::plan::system::BackendKind;
-use rig::internal::process::console::{print, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::run::prepare;
+use rig::plan::system::BackendKind;
+use rig::process::console::{print, print_notice};
+use rig::process::exit::{Exit, Failure};
+use rig::run::prepare;
 
 use super::state::ClusterState;
 use super::{background, hold};
@@ -33,7 +33,7 @@ pub(super) fn up(args: &ClusterUpArgs) -> Result<Exit, Failure> {
     }
     let plan = hold::manual_plan(args)?;
     if plan.backend == BackendKind::Docker {
-        rig::internal::plan::preflight::docker()?;
+        rig::plan::preflight::docker()?;
     }
     prepare(&plan)?;
     let dir = fresh_dir(&args.dir)?;

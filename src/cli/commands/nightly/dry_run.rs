@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use campaign::internal::night::Night;
-use report::internal::plain_text::{sanitized, wrapped};
-use rig::internal::process::console::print;
-use rig::internal::process::exit::Failure;
+use campaign::night::Night;
+use report::plain_text::{sanitized, wrapped};
+use rig::process::console::print;
+use rig::process::exit::Failure;
 use serde::Serialize;
 
 use crate::cli::Format;

@@ -8,21 +8,21 @@ use std::io::{self, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
-use campaign::internal::night::{
+use campaign::night::{
     self, FollowUpPlan, FollowUps, Frame, Manifest, Night, Store, Suite, TestCase, cases_of_shard,
     conclude, entries, explain_findings, label_builds, prepare_cases, progress, summary,
 };
-use campaign::internal::{Outcome, Shard, default_jobs, known};
+use campaign::{Outcome, Shard, default_jobs, known};
 use chrono::{Datelike as _, Utc};
-use rig::internal::plan::durations::{as_millis, millis};
-use rig::internal::plan::fresh_seed;
-use rig::internal::plan::system::SystemKind;
-use rig::internal::process::console::{print, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::process::quoting::shell_path;
-use rig::internal::process::text_file::written_text;
-use rig::internal::run::store::{can_store_in, now_text};
+use rig::plan::durations::{as_millis, millis};
+use rig::plan::fresh_seed;
+use rig::plan::system::SystemKind;
+use rig::process::console::{print, print_notice};
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::process::quoting::shell_path;
+use rig::process::text_file::written_text;
+use rig::run::store::{can_store_in, now_text};
 use tokio::sync::watch;
 use tracing::info;
 

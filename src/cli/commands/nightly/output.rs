@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::Path;
 
-use campaign::internal::Outcome;
-use campaign::internal::findings::Register;
-use campaign::internal::night::{SUMMARY_FILE, Summary, junit, trend};
-use campaign::internal::notify::Webhook;
-use campaign::internal::reporting::{Extent, Report};
-use rig::internal::process::console::Console;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::run::store::write_json;
+use campaign::Outcome;
+use campaign::findings::Register;
+use campaign::night::{SUMMARY_FILE, Summary, junit, trend};
+use campaign::notify::Webhook;
+use campaign::reporting::{Extent, Report};
+use rig::process::console::Console;
+use rig::process::exit::{Exit, Failure};
+use rig::run::store::write_json;
 
 use crate::cli::commands::runtime;
 use crate::cli::commands::stored::print_json;

@@ -1,11 +1,11 @@
 //! Compares the build that recorded an incident with the one that replays it.
 
-use campaign::internal::command_line;
-use rig::internal::plan::Plan;
-use rig::internal::process::console::print_notice;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::quoting::sanitized;
-use rig::internal::run::build::Build;
+use campaign::command_line;
+use rig::plan::Plan;
+use rig::process::console::print_notice;
+use rig::process::exit::Failure;
+use rig::process::quoting::sanitized;
+use rig::run::build::Build;
 
 use super::incident::Incident;
 use crate::cli::GivenFlag;

@@ -2,28 +2,28 @@
 
 use std::collections::BTreeSet;
 
-use campaign::internal::findings::Located;
-use campaign::internal::replay::{
-    Hypothesis, Parameter, Target, infer, override_acks, recorded_steps, suspected_episodes,
-    to_scenario,
+use campaign::Target;
+use campaign::findings::Located;
+use campaign::replay::{
+    Hypothesis, Parameter, infer, override_acks, recorded_steps, suspected_episodes, to_scenario,
 };
-use campaign::internal::{cpus, default_jobs};
+use campaign::{cpus, default_jobs};
 use history::Key;
 use history::source::printable;
-use nemesis::internal::Program;
-use report::internal::explain::{Diagnosis, diagnose};
-use rig::internal::plan::client::ClientChoice;
-use rig::internal::plan::patch::PlanPatch;
-use rig::internal::plan::scope::Scope;
-use rig::internal::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
-use rig::internal::plan::{Plan, ScenarioPlan};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::input::Input;
-use rig::internal::scenario::{Expectation, Scenario};
+use nemesis::Program;
+use report::explain::{Diagnosis, diagnose};
+use rig::plan::client::ClientChoice;
+use rig::plan::patch::PlanPatch;
+use rig::plan::scope::Scope;
+use rig::plan::system::{KafkaHome, SystemChoice, SystemKind, parse_system, system_text};
+use rig::plan::{Plan, ScenarioPlan};
+use rig::process::exit::Failure;
+use rig::run::input::Input;
+use rig::scenario::{Expectation, Scenario};
 
 use super::selection::{no_hypothesis, select};
 use crate::cli::{By, GivenFlag, IncidentArgs, given_flags};
-use checkers::internal::diagnosis::DefectId;
+use checkers::diagnosis::DefectId;
 
 /// The flags that apply only to a timed fault schedule.
 const SCHEDULE_FLAGS: [&str; 7] = [

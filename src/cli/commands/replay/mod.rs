@@ -8,15 +8,15 @@ mod shrink;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use campaign::internal::replay::{Attempts, Parameter, Summary, Tally, commented};
-use campaign::internal::write_file;
-use checkers::internal::diagnosis::overview::overview;
-use checkers::internal::listed;
-use rig::internal::process::console::{Console, print, print_notice};
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::store::{RunDir, can_store_in};
-use rig::internal::scenario::Expectation;
+use campaign::replay::{Attempts, Parameter, Summary, Tally, commented};
+use campaign::write_file;
+use checkers::diagnosis::overview::overview;
+use checkers::listed;
+use rig::process::console::{Console, print, print_notice};
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::run::store::{RunDir, can_store_in};
+use rig::scenario::Expectation;
 use serde_json::json;
 use tracing::info;
 

@@ -1,14 +1,14 @@
 //! Selects the finding that `replay` or `shrink` reproduces.
 
-use campaign::internal::replay::Target;
+use campaign::Target;
 use checkers::ANOMALIES;
-use checkers::internal::diagnosis::DefectId;
-use checkers::internal::diagnosis::Diagnosis;
-use checkers::internal::diagnosis::causes::{Cause, FAMILIES, Outage, family_of};
+use checkers::diagnosis::DefectId;
+use checkers::diagnosis::Diagnosis;
+use checkers::diagnosis::causes::{Cause, FAMILIES, Outage, family_of};
 use cluster::no_such;
-use rig::internal::plan::cause_ids::meant_cause;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::input::Input;
+use rig::plan::cause_ids::meant_cause;
+use rig::process::exit::Failure;
+use rig::run::input::Input;
 
 /// The `anomaly` of a diagnosis of records that broker logs show to be lost or at risk.
 const LOGGED_LOSSES: [&str; 4] = ["log-end-decrease", "truncation", "election", "early-deletion"];

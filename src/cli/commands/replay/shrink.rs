@@ -3,20 +3,21 @@
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use campaign::internal::replay::{
-    Attempts, ClusterTrials, Criteria, Minimized, Recording, Tally, Target, Trials as _, Undecided,
+use campaign::Target;
+use campaign::replay::{
+    Attempts, ClusterTrials, Criteria, Minimized, Recording, Tally, Trials as _, Undecided,
     commented, headline, minimize, title,
 };
-use campaign::internal::write_file;
-use checkers::internal::diagnosis::Diagnosis;
-use checkers::internal::{counted, listed};
-use rig::internal::plan::Plan;
-use rig::internal::process::console::print_notice;
-use rig::internal::process::exit::{Exit, Failure};
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::process::quoting::shell_path;
-use rig::internal::run::store::{RunDir, can_store_in, near};
-use rig::internal::scenario::{Expectation, Scenario};
+use campaign::write_file;
+use checkers::diagnosis::Diagnosis;
+use checkers::{counted, listed};
+use rig::plan::Plan;
+use rig::process::console::print_notice;
+use rig::process::exit::{Exit, Failure};
+use rig::process::interrupt::Interrupts;
+use rig::process::quoting::shell_path;
+use rig::run::store::{RunDir, can_store_in, near};
+use rig::scenario::{Expectation, Scenario};
 use serde_json::json;
 
 use super::builds::Builds;
@@ -320,7 +321,7 @@ fn as_regression_test(scenario: &Scenario, target: &Target, tally: Tally) -> Sce
 
 #[cfg(test)]
 mod tests {
-    use rig::internal::plan::system::SystemKind;
+    use rig::plan::system::SystemKind;
 
     use super::*;
 

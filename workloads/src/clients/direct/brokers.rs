@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::GroupId;
-use wire::internal::endpoint;
+use wire::endpoint;
 use wire::versions::{self, Versions};
 use wire::{Api, Pool, TopicPartition, WireError, broker_addresses, error_name, requests};
 
@@ -90,7 +90,7 @@ pub(super) async fn coordinator(bootstrap: &str, group: &GroupId) -> Result<Stri
 
 #[cfg(test)]
 mod tests {
-    use history::internal::client_error::ErrorCode;
+    use history::client_error::ErrorCode;
 
     use super::*;
 

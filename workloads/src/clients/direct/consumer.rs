@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::internal::record_check::RecordReader;
+use history::record_check::RecordReader;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, GroupId};
 use tokio::runtime::Handle;
-use wire::internal::{FetchedBatch, fetched_batches};
 use wire::requests::{self, EARLIEST, LATEST, Target};
 use wire::versions::{self, Versions};
+use wire::{FetchedBatch, fetched_batches};
 use wire::{TopicPartition, error_name};
 
 use super::brokers::{OMITTED, check, coordinator, leader, send, unsupported};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::deadline::Deadline;
+use history::client_error::ErrorCode;
 use history::conformance::{AttemptValue, CONFIRMING_ATTEMPTS, Observation, Outcome};
-use history::internal::client_error::ErrorCode;
 use wire::TopicPartition;
 use wire::records::Payload;
 use wire::requests::{self, EARLIEST, Target};

@@ -8,9 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use history::ClientRole;
 use history::Record;
 use history::client::ClientValue;
-use history::internal::ClientRole;
 
 use super::process::{excerpt, hide_secrets};
 use super::protocol::{Config, Feature, Handshake, Request, VERSION};
@@ -27,7 +27,6 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A failure to start a client driver.
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum StartError {
     #[error("cannot run `{program}`: {source}")]
     Spawn { program: String, source: io::Error },
@@ -100,7 +99,6 @@ impl ClientDriver {
     }
 
     /// Returns true if the driver can run the `share` workload.
-    #[doc(hidden)]
     pub fn has_share_consumers(&self) -> bool {
         self.supports(&Feature::Share)
     }

@@ -1,6 +1,6 @@
 //! Converts plans to the configs of a client driver.
 
-use history::internal::client_error::Attempts;
+use history::client_error::Attempts;
 use rdkafka::ClientConfig;
 
 use super::protocol::{Config, ConfigNames};

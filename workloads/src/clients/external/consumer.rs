@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use history::internal::ObserverEvent;
-use history::internal::record_check::{RecordReader, TimestampType};
+use history::ObserverEvent;
+use history::record_check::{RecordReader, TimestampType};
 use history::{CommitPhase, CommitValue, Key, Rebalance, RebalanceKind};
 use wire::TopicPartition;
 

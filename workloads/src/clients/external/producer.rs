@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use history::Kind;
-use history::internal::client_error::{Attempts, ErrorCode, reported_failure};
+use history::client_error::{Attempts, ErrorCode, reported_failure};
 
 use super::protocol::{Headers, Partition, Request, Response, Status};
 use super::session::{Failure, Session};

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use history::internal::lane::AckType;
-use history::internal::record_check::TimestampType;
+use history::lane::AckType;
+use history::record_check::TimestampType;
 use serde::{Deserialize, Serialize};
 use wire::TopicPartition;
 

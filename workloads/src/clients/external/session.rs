@@ -11,9 +11,9 @@ use std::thread;
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
+use history::ObserverEvent;
 use history::Record;
 use history::client::{ClientCounts, ClientValue};
-use history::internal::ObserverEvent;
 
 use super::process::{Pipes, Process, excerpt, lines};
 use super::protocol::{Envelope, InvalidResponse, Request, Response, Status};

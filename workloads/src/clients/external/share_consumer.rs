@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::internal::lane::AckType;
+use history::lane::AckType;
 use wire::records::Payload;
 
 use super::protocol::{ConsumedRecord, Headers, Request};

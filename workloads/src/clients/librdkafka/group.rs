@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::{CommitPhase, CommitValue, CommittedValue, Rebalance, RebalanceKind};
 use rdkafka::client::OAuthToken;
 use rdkafka::config::RDKafkaLogLevel;

@@ -12,7 +12,7 @@ mod producer;
 
 use std::sync::Arc;
 
-use history::internal::ClientRole;
+use history::ClientRole;
 use rdkafka::error::KafkaError;
 
 use super::api::{

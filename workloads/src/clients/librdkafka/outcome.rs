@@ -12,7 +12,7 @@
 //!   `fail`. If the position is lost, the poll is `info`. The client is then replaced and the
 //!   process retired, so that later reads are not compared with the old position.
 
-use history::internal::client_error::{Attempts, ErrorCode, send_outcome};
+use history::client_error::{Attempts, ErrorCode, send_outcome};
 use rdkafka::error::{KafkaError, RDKafkaErrorCode as Code};
 
 pub use crate::clients::api::{Aftermath, Outcome};

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cluster::deadline::Deadline;
 use history::Expiry;
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::observation::{
     Check, ErrorKind, Observation, Observed, Pending, RequestError, Unmet, WriteOutcome,
 };

@@ -4,8 +4,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use history::ObserverEvent;
 use history::conformance::AttemptValue;
-use history::internal::ObserverEvent;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use tokio::time::timeout;
 use wire::requests::config_op;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use history::internal::lane::{
+use history::lane::{
     CLASSIC_SESSION_TIMEOUT_MS, ConsumerConfig, DescribedGroup, DescribedMember, GroupProtocol,
     MemberApi, MemberOutcome, MemberRequest, TopicPartitions, TopicSelection,
 };

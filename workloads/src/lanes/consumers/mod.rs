@@ -10,7 +10,7 @@ mod settle;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use history::internal::lane::{
+use history::lane::{
     ConsumerConfig, ConsumerEvent, ConsumerStep, LaneEvent, Member, MemberApi, MemberExchange,
     MemberOutcome, MemberRequest, SubscribedTopic, Subscription, TopicSelection, TopicSizes,
 };

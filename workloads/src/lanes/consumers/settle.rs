@@ -11,7 +11,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use cluster::deadline::Deadline;
 use history::Expiry;
-use history::internal::lane::{
+use history::lane::{
     ConsumerConfig, ConsumerEvent, LEAVE_EPOCH, MemberApi, MemberRequest, SubscribedTopic,
     Subscription,
 };

@@ -12,7 +12,7 @@
 //! After the recovery, lanes make each replica prove itself: they elect it, read its log, and send
 //! their last batches again. A divergence of its producer state shows in no other way.
 
-use history::internal::lane::{
+use history::lane::{
     Announcements, Configs, CriticalMoment, DelayedApi, LanePlan, Operation, ProducerKind,
     RecordShape, Step,
 };

@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::lane::SubscribedTopic::{Missing, Own, Shared};
-use history::internal::lane::{
+use history::lane::SubscribedTopic::{Missing, Own, Shared};
+use history::lane::{
     Configs, ConsumerConfig, ConsumerStep, DelayedApi, GroupProtocol, Step, SubscribedTopic,
     Subscription,
 };

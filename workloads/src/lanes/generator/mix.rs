@@ -15,9 +15,7 @@
 //! | no request of a transaction is delayed, and one that overlaps ends its producer epoch | `delayed-end-txn` |
 //! | the members of a group agree on their protocol and assignor | `migration-during-rebalance`, `endless-rebalance` |
 
-use history::internal::lane::{
-    Codec, DelayedApi, GroupProtocol, LanePlan, ProducerKind, RecordShape, Step,
-};
+use history::lane::{Codec, DelayedApi, GroupProtocol, LanePlan, ProducerKind, RecordShape, Step};
 use rand::RngExt as _;
 
 use super::presets::{

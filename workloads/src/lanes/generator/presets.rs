@@ -5,7 +5,7 @@
 //! keep apart what only triggers a known defect of Kafka: a lookup never follows the deletion of a
 //! whole segment, and a reassignment is cancelled before the next one starts.
 
-use history::internal::lane::{Configs, DelayedApi, GroupProtocol, LanePlan, Step};
+use history::lane::{Configs, DelayedApi, GroupProtocol, LanePlan, Step};
 use rand::RngExt as _;
 
 use super::{Generator, MAX_PARTITIONS, StepType};

@@ -1,6 +1,6 @@
 //! Generates the steps of share groups, by swarm testing like the other steps.
 
-use history::internal::lane::{
+use history::lane::{
     AckType, Codec, Configs, LanePlan, ProducerKind, RecordShape, ShareLimits, ShareStep, Step,
 };
 use rand::RngExt as _;

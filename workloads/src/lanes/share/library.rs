@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use history::internal::lane::{AckType, AcquiredRecord, ShareDelivery, ShareEvent};
+use history::lane::{AckType, AcquiredRecord, ShareDelivery, ShareEvent};
 
 use crate::clients::api::{SHARE_REQUEST_TIMEOUT_MS, SharedRecord};
 use crate::lanes::batches::{digest, record_id};

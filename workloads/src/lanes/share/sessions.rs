@@ -7,9 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use history::internal::lane::{
-    AckType, AcquiredRecord, ReadRecord, ShareDelivery, ShareEvent, ShareLimits,
-};
+use history::lane::{AckType, AcquiredRecord, ReadRecord, ShareDelivery, ShareEvent, ShareLimits};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::share_acknowledge_request::{
     self, AcknowledgePartition, AcknowledgeTopic,
@@ -19,7 +17,7 @@ use kafka_protocol::messages::share_fetch_request::{
 };
 use kafka_protocol::messages::share_fetch_response::PartitionData;
 use kafka_protocol::messages::{ShareAcknowledgeRequest, ShareFetchRequest, fetch_response};
-use wire::internal::ShareFetchV2;
+use wire::ShareFetchV2;
 use wire::requests::Target;
 use wire::{Connection, WireError, check_code};
 

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use history::internal::lane::{
-    AckType, Codec, LaneEvent, ProducerKind, ShareEvent, ShareLimits, ShareStep,
-};
+use history::lane::{AckType, Codec, LaneEvent, ProducerKind, ShareEvent, ShareLimits, ShareStep};
 use wire::WireError;
 
 use super::coordinator::Reset;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use history::internal::lane::{Codec, Configs, GroupRequest, NewTopic, ProducerKind, Request};
+use history::lane::{Codec, Configs, GroupRequest, NewTopic, ProducerKind, Request};
 use wire::{WireError, check_code, requests, versions};
 
 use super::responses::setback;

@@ -21,7 +21,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::Record;
-use history::internal::lane::{LaneEvent, LanePlan};
+use history::lane::{LaneEvent, LanePlan};
 use tokio::sync::Mutex;
 
 use super::brokers::Brokers;

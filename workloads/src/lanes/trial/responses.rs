@@ -1,6 +1,6 @@
 //! Decides from the responses to an unsuccessful attempt whether it was refused.
 
-use history::internal::lane::{Outcome, Response, ResponseBody};
+use history::lane::{Outcome, Response, ResponseBody};
 use serde_json::Value as Json;
 
 use crate::lanes::transient::is_transient;

@@ -4,7 +4,7 @@
 //! it would hide some alterations.
 
 use bytes::{Buf as _, Bytes};
-use history::internal::record_check::TimestampType;
+use history::record_check::TimestampType;
 use kafka_protocol::records::Compression;
 
 use super::codec::ReadRecord;
@@ -76,7 +76,7 @@ fn parse(base: i64, mut bytes: &[u8], mut visit: impl FnMut(&ReadRecord<'_>)) ->
         4 => Some(Compression::Zstd),
         _ => return None,
     };
-    let decompress = |codec| wire::internal::decompress(&mut Bytes::copy_from_slice(bytes), codec);
+    let decompress = |codec| wire::decompress(&mut Bytes::copy_from_slice(bytes), codec);
     let decompressed = codec.map(decompress).transpose().ok()?;
     let mut records = decompressed.as_deref().unwrap_or(bytes);
     for _ in 0..count {

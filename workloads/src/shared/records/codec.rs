@@ -12,7 +12,7 @@
 
 use std::sync::LazyLock;
 
-use history::internal::record_check::{RecordDefect, TimestampType};
+use history::record_check::{RecordDefect, TimestampType};
 use wire::records::Payload;
 
 use super::stamp::{Body, Sealed, Stamp, key_tag, leading_number, prefix, topic_tag};

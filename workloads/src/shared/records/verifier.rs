@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use history::Key;
-use history::internal::ObserverEvent;
-use history::internal::record_check::{
+use history::ObserverEvent;
+use history::record_check::{
     ReaderTotals, RecordCheckValue, RecordDefect, RecordMismatch, RecordPosition, RecordReader,
     RecordSetup, TimestampType,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use history::internal::client_error::ErrorCode;
+use history::client_error::ErrorCode;
 use history::{History, NameId, Outcome};
 
 use super::is_unmanaged;

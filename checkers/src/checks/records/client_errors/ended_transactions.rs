@@ -14,8 +14,8 @@
 
 use std::sync::Arc;
 
-use history::internal::client_error::{ClientError, ErrorCode};
-use history::internal::fault::MessageAction;
+use history::client_error::{ClientError, ErrorCode};
+use history::fault::MessageAction;
 use history::{At, History, OpId, Operation, Outcome, TxnInitValue};
 use rustc_hash::FxHashMap;
 

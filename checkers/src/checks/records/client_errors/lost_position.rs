@@ -16,7 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use history::internal::client_error::ErrorCode;
+use history::client_error::ErrorCode;
 use history::{At, History, LogBoundsValue, NameId, Sent};
 
 use super::is_unmanaged;

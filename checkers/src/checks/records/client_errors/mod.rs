@@ -19,7 +19,7 @@ mod treatment;
 
 use std::collections::BTreeMap;
 
-use history::internal::client_error::{ClientError, ErrorCode};
+use history::client_error::{ClientError, ErrorCode};
 use history::source::printable;
 use history::{Function, History};
 

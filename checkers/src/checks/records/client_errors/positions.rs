@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use history::internal::client_error::{ClientError, ErrorCode};
+use history::client_error::{ClientError, ErrorCode};
 use history::source::printable;
 use history::{Change, History, NameId, OpId, Operation};
 

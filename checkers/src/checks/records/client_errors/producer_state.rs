@@ -16,8 +16,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use history::internal::PartitionName;
-use history::internal::client_error::{ClientError, ErrorCode};
+use history::PartitionName;
+use history::client_error::{ClientError, ErrorCode};
 use history::source::printable;
 use history::{History, OpId, Operation, Outcome, Sent};
 use rustc_hash::FxHashMap;

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::client_error::ErrorCode;
+use history::client_error::ErrorCode;
 use history::{History, Outcome};
 
 use super::is_unmanaged;

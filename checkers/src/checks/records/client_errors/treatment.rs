@@ -1,7 +1,7 @@
 //! The treatment of every error of every client operation.
 
 use history::Function;
-use history::internal::client_error::ErrorCode;
+use history::client_error::ErrorCode;
 
 /// What the checkers do about an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

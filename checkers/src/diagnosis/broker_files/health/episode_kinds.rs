@@ -1,7 +1,7 @@
 //! Maps each symptom in a broker's log to a condition, its course and its severity.
 
+use history::Symptom;
 use history::broker::BrokerChange as Change;
-use history::internal::Symptom;
 
 use super::period::Condition;
 use crate::diagnosis::finding::Severity;

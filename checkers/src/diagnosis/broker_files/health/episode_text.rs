@@ -2,7 +2,7 @@
 //! the health of the node that logs them.
 
 use history::broker::BrokerEvent;
-use history::internal::{Complaint, OFFSETS_TOPIC, Symptom, TRANSACTIONS_TOPIC};
+use history::{Complaint, OFFSETS_TOPIC, Symptom, TRANSACTIONS_TOPIC};
 
 use super::period::subject;
 

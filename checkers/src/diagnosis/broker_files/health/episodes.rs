@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::broker::BrokerChange as Change;
-use history::internal::{Complaint, Symptom, topic_of};
+use history::{Complaint, Symptom, topic_of};
 
 use super::episode_kinds::{Course, Kind, kind_of};
 use super::episode_text;

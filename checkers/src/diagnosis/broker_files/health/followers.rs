@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::broker::BrokerChange as Change;
-use history::internal::{Complaint, Symptom};
+use history::{Complaint, Symptom};
 
 use super::nodes::Nodes;
 use super::period::{Condition, End, MINUTE_NS, Period, SECOND_NS, Span, later, subject};

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use history::broker::{BrokerChange as Change, METADATA_LOG};
-use history::internal::{Complaint, Symptom};
+use history::{Complaint, Symptom};
 
 use super::period::{
     Condition, End, MAX_RESTART_NS, MINUTE_NS, Period, SECOND_NS, Span, elapsed_ns, later, subject,

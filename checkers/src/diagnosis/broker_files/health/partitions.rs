@@ -9,8 +9,8 @@
 
 use std::fmt::Write as _;
 
+use history::Symptom;
 use history::broker::{BrokerChange as Change, METADATA_LOG};
-use history::internal::Symptom;
 
 use super::nodes::{Absence, Nodes};
 use super::period::{

@@ -1,6 +1,6 @@
 //! Classifies the root exception of a node's failure, which decides the remedy.
 
-use history::internal::Complaint;
+use history::Complaint;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RootCause {

@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::Symptom;
 use history::broker::BrokerChange as Change;
-use history::internal::Symptom;
 
 use super::period::{Condition, Period, SECOND_NS, Span, elapsed_ns, subject};
 use super::root_cause::RootCause;

@@ -9,7 +9,6 @@ use crate::diagnosis::evidence::faults::broker_id;
 
 /// An offset without which the files cannot rule out a loss.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Missing {
     pub partition: String,
     /// The node whose log has the offset, if that is known.

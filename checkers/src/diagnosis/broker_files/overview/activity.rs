@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::broker::BrokerChange as Change;
-use history::internal::topic_of;
+use history::topic_of;
 use serde::Serialize;
 
 use crate::diagnosis::broker_files::health::{Condition, Period};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use history::History;
 use history::broker::BrokerChange;
-use history::internal::decision::UNCLEAN_ELECTION;
+use history::decision::UNCLEAN_ELECTION;
 use serde::Serialize;
 
 use super::activity::Activity;

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 
 use history::History;
 use history::broker::BrokerChange as Change;
-use history::internal::topic_of;
+use history::topic_of;
 
 use super::client_finding::{ClientFinding, Impact};
 use crate::diagnosis::broker_files::health::{Condition, Period};

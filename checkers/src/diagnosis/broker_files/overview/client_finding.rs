@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use history::ClientComplaint;
 use history::History;
-use history::internal::ClientComplaint;
 use serde::Serialize;
 
 use crate::diagnosis::evidence::broker_logs::Event;

@@ -9,10 +9,10 @@ use history::History;
 use history::broker::BrokerChange as Change;
 
 use super::client_finding::{ClientFinding, Impact};
+use crate::counted;
 use crate::diagnosis::broker_files::offset_resets::{Reset, resets};
 use crate::diagnosis::evidence::broker_logs::{BrokerLogs, Event};
 use crate::diagnosis::finding::{Severity, offset_range};
-use crate::internal::counted;
 
 /// `groups` has the group of each client whose log names one.
 pub(super) fn findings(

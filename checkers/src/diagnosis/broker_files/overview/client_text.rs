@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use history::internal::ClientSymptom as Symptom;
+use history::ClientSymptom as Symptom;
 
 use super::client_finding::{ClientFinding, Episode};
+use crate::counted;
 use crate::diagnosis::finding::duration;
-use crate::internal::counted;
 
 /// The number of partitions, brokers or clients that are spelled out.
 const MAX_NAMES: usize = 3;

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
 use history::broker::BrokerChange as Change;
-use history::internal::{ClientSymptom as Symptom, topic_of};
+use history::{ClientSymptom as Symptom, topic_of};
 
 use super::client_context::Context;
 use super::client_finding::{ClientFinding, Episode, Impact};

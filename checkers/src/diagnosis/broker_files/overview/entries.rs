@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
 use history::broker::BrokerChange;
-use history::internal::{Disposition, LogLevel};
+use history::{Disposition, LogLevel};
 use serde::Serialize;
 
 use crate::diagnosis::finding::history_lines::source_of;

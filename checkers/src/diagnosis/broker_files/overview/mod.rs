@@ -32,7 +32,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::History;
 use history::broker::{BrokerChange as Change, METADATA_LOG};
-use history::internal::{LogLevel, OtherLines};
+use history::{LogLevel, OtherLines};
 use serde::Serialize;
 
 pub use self::activity::Activity;

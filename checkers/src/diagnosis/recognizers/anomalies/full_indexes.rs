@@ -1,7 +1,7 @@
 //! Recognizes a segment with more batches than its indexes can hold.
 
 use history::At;
-use history::internal::fault::StartEvent;
+use history::fault::StartEvent;
 use history::wait::WaitValue;
 
 use super::patterns::{Symptom, inferred};

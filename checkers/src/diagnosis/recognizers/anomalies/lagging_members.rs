@@ -1,7 +1,7 @@
 //! Recognizes the defects of `delayed_metadata.rs` when the member that lacks records is not elected,
 //! so that nothing is lost.
 
-use history::internal::fault::{MessageAction, MessageRule};
+use history::fault::{MessageAction, MessageRule};
 
 use super::patterns::{Symptom, inferred};
 use crate::diagnosis::causes::Cause;

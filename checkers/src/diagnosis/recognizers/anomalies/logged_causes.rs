@@ -2,9 +2,9 @@
 //!
 //! Each rule requires the message and, on the same node and before it, the defect's trigger.
 
+use history::PartitionName;
 use history::conformance::Outcome;
-use history::internal::PartitionName;
-use history::internal::fault::FaultOutcome;
+use history::fault::FaultOutcome;
 use history::wait::Response;
 use history::{At, Effect, ExtraValue, History, NodeEvent, NodeLogValue, ReadFrom};
 

@@ -1,7 +1,7 @@
 //! Recognizes the defects of timestamp lookups. Those with a logged trigger are in
 //! `logged_causes.rs`.
 
-use history::internal::fault::StepKind;
+use history::fault::StepKind;
 use history::wait::Response;
 use history::{At, ExtraValue, ReadFrom};
 

@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
-use history::internal::fault::MessageRule;
-use history::internal::lane::DelayedApi;
-use history::internal::{OFFSETS_TOPIC, skipped_transactional_id, topic_of};
+use history::fault::MessageRule;
+use history::lane::DelayedApi;
 use history::{History, NodeEvent, NodeLogValue};
+use history::{OFFSETS_TOPIC, skipped_transactional_id, topic_of};
 
 use super::patterns::{Symptom, inferred, logged};
 use crate::diagnosis::causes::Cause;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use history::conformance::Observation;
-use history::internal::topic_of;
+use history::topic_of;
 use history::wait::{PartitionState, WaitValue};
 use history::{At, History, NodeEvent, NodeLogValue, Probe};
 

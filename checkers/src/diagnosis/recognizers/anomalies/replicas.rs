@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use history::Effect;
-use history::internal::fault::MessageAction;
+use history::fault::MessageAction;
 
 use super::divergence::untruncated_follower;
 use super::patterns::{Symptom, inferred};

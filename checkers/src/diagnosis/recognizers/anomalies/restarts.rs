@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use history::PartitionName;
 use history::conformance::Outcome;
-use history::internal::PartitionName;
 use history::observation::{Check, Metadata, Observed};
 
 use super::patterns::{Symptom, inferred};

@@ -10,7 +10,7 @@ use std::cell::OnceCell;
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeMap;
 
-use history::internal::fault::Moment;
+use history::fault::Moment;
 use history::{Effect, History};
 
 use crate::application::checks::results::{self, Difference};

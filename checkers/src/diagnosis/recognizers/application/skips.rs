@@ -8,8 +8,8 @@
 //!   another range shows that, and otherwise it ignored the failure.
 
 use history::Effect;
-use history::internal::application::Mode;
-use history::internal::fault::{Fault, MessageAction};
+use history::application::Mode;
+use history::fault::{Fault, MessageAction};
 
 use super::{BUFFER_NS, Run, describe, is_soon_after};
 use crate::application::checks::{idle_time, lacking_output};

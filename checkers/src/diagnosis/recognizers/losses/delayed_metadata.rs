@@ -4,7 +4,7 @@
 //! Probes sample only brokers, and so can miss the controller's ISR and ELR. These rules infer the
 //! cause from the intercepted messages instead.
 
-use history::internal::fault::{MessageAction, MessageRule};
+use history::fault::{MessageAction, MessageRule};
 
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::case::Case;

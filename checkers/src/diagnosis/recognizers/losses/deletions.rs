@@ -2,7 +2,7 @@
 
 use history::RetentionValue;
 use history::broker::BrokerChange;
-use history::internal::{original_topic, topic_of};
+use history::{original_topic, topic_of};
 
 use super::early_deletions::logged_deletion;
 use crate::diagnosis::causes::Cause;

@@ -1,7 +1,7 @@
 //! Attributes a loss to the disk of the new leader, or to its log recovery.
 
 use history::Effect;
-use history::internal::METADATA_PARTITION;
+use history::METADATA_PARTITION;
 
 use crate::diagnosis::causes::Cause;
 use crate::diagnosis::evidence::case::Case;

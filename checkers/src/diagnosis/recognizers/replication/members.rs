@@ -3,7 +3,7 @@
 //! The record was committed at an unknown moment between two bounds, so several of the controller's
 //! states can apply. A rule is named only if it was broken whichever of them was current.
 
-use history::internal::fault::{MessageAction, MessageSide};
+use history::fault::{MessageAction, MessageSide};
 use history::{NodeEvent, Probe};
 
 use super::exposure::{Exposed, Exposure, blame_controller};

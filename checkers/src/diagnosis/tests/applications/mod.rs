@@ -6,10 +6,10 @@ use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 
+use crate::diagnosed_violations;
 use crate::diagnosis::diagnose;
 use crate::diagnosis::fixture::Fixture;
-use crate::internal::judge;
-use crate::violations::violations;
+use crate::judge;
 use crate::{ApplicationLedger, Validity};
 
 fn processor(guarantee: &str) -> Fixture {
@@ -98,7 +98,7 @@ fn commit_before_output_names_the_instance_the_offset_and_the_records() {
     let expected = "app1 committed offset 3 before it delivered offsets 1 to 2 (ids 1 to 2), \
                     and then was killed.";
     assert!(summary.starts_with(expected), "{summary}");
-    let found = violations(&history, &crate::verdict::Verdict::default(), |_, _| None);
+    let found = diagnosed_violations(&history, &crate::verdict::Verdict::default(), |_, _| None);
     let signatures: Vec<_> = found.iter().map(|it| it.signature.as_deref()).collect();
     assert_eq!(signatures, [Some("application.commit-before-output")]);
 }
@@ -142,7 +142,7 @@ fn record_that_the_group_has_not_passed_is_a_stall_and_not_a_loss() {
     run.inputs(1..2).idle().with("exited", json!({ "app1": "exited with code 1" }));
     assert_eq!(run.result(), "application.exited");
     assert_eq!((run.ledger().pending, run.ledger().lost()), (1, 0));
-    let allowing = crate::internal::judge_allowing(&run.history(), &["liveness".to_owned()]);
+    let allowing = crate::judge_allowing(&run.history(), &["liveness".to_owned()]);
     assert_eq!(allowing.valid, Validity::Unknown);
 }
 

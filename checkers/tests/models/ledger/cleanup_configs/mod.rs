@@ -6,7 +6,7 @@ const SHORT: (&str, &str) = ("retention.ms", "200");
 const UNLIMITED: (&str, &str) = ("retention.ms", "-1");
 
 fn config((name, value): (&str, &str)) -> Json {
-    json!(history::internal::CleanupConfig::parse(name, value).unwrap())
+    json!(history::CleanupConfig::parse(name, value).unwrap())
 }
 
 impl Script {

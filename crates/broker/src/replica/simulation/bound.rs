@@ -1,6 +1,6 @@
 //! The failure bound of `replication/README.md`. A run skips each step that would exceed it.
 
-use replication::controller::internal::MIN_ISR;
+use replication::controller::MIN_ISR;
 use replication::metadata::PartitionState;
 
 use super::steps::{Crash, Setup, Step};

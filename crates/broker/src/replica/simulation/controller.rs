@@ -6,12 +6,12 @@ use kafka_protocol::messages::alter_partition_response::PartitionData;
 use replication::controller::alter_partition::{self, IsrChangeRequest};
 use replication::controller::configs::{self, Operation};
 use replication::controller::heartbeat::{self, Heartbeat, Reply};
-use replication::controller::internal::{MIN_ISR, clear_stale_elrs, with_static_min_isr};
 use replication::controller::sessions::Sessions;
 use replication::controller::topics::{self, Layout, NewTopic};
 use replication::controller::{
     ClusterState, ControllerError, election, features, fencing, reassignment, registration,
 };
+use replication::controller::{MIN_ISR, clear_stale_elrs, with_static_min_isr};
 use replication::metadata::settings::Defaults;
 use replication::metadata::{BrokerRegistration, Image, PartitionState, Record, Resource};
 use replication::partition::IsrProposal;

@@ -114,7 +114,7 @@ fn time_for_coordinator_bugs() {
 /// Prints how long fresh seeds need to find each of the requested bugs.
 #[cfg(feature = "seeded-bugs")]
 fn measure<S: Simulation>() {
-    use replication::seeded::internal::Bug;
+    use replication::seeded::Bug;
 
     let names = env::var("SIMULATION_BUGS").expect("SIMULATION_BUGS names the bugs");
     let named = |name| Bug::named(name).unwrap_or_else(|| panic!("unknown seeded bug `{name}`"));

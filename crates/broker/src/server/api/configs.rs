@@ -64,11 +64,11 @@ pub(super) const fn source_number(source: Source) -> i8 {
 /// Returns the wire value of a config type.
 fn kind_number(setting: &Setting) -> i8 {
     match setting.kind {
-        _ if setting.is_int() => 3,
+        _ if setting.is_int => 3,
         Kind::Flag | Kind::Only("true" | "false", _) => 1,
         Kind::OneOf(_) => 2,
         Kind::Share => 6,
-        Kind::SomeOf(_) | Kind::Only("", _) => 7,
+        Kind::SomeOf(_) | Kind::Replicas | Kind::Only("", _) => 7,
         Kind::Number { .. } | Kind::Only(..) => 5,
     }
 }
@@ -166,7 +166,7 @@ fn describe_one(
             .collect();
         let nearest = synonyms.first().cloned().unwrap_or_default();
         synonyms.retain(|synonym| requested.include_synonyms && !synonym.name.is_empty());
-        if !setting.has_own_default() {
+        if !setting.has_own_default {
             synonyms.retain(|synonym| synonym.source != source_number(Source::Default));
         }
         DescribeConfigsResourceResult::default()

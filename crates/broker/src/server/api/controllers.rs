@@ -16,7 +16,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use replication::controller::alter_partition::{self, IsrChangeRequest};
 use replication::controller::heartbeat::{self, Heartbeat};
-use replication::controller::internal::{MIN_ISR, with_static_min_isr};
+use replication::controller::{MIN_ISR, with_static_min_isr};
 use replication::controller::{producer_ids as ids, registration};
 use replication::metadata::{BrokerRegistration, Listener};
 use replication::types::{

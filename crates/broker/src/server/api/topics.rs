@@ -26,7 +26,7 @@ use super::configs::source_number;
 use super::controller_decision::{decide, message};
 use super::controllers::code;
 use super::duplicates::duplicates;
-use crate::config::NodeConfig;
+use crate::config::Config;
 use crate::controller::ControllerResult;
 use crate::server::request::IncomingRequest;
 use crate::server::served_api::{ServedApi, error_codes, handled_by};
@@ -201,7 +201,7 @@ fn effective(
 }
 
 /// Returns the requested replica layout, with broker defaults for unspecified values.
-fn layout(topic: &CreatableTopic, config: &NodeConfig) -> Layout {
+fn layout(topic: &CreatableTopic, config: &Config) -> Layout {
     if !topic.assignments.is_empty() {
         let explicit = topic.assignments.iter().map(|assignment| {
             let replicas = assignment.broker_ids.iter().map(|id| NodeId(id.0)).collect();

@@ -15,8 +15,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use nemesis::internal::{Action, Step};
-use rig::internal::scenario::states::PartitionState;
+use nemesis::{Action, Step};
+use rig::scenario::states::PartitionState;
 
 use super::cell::{AlignedStep, Cell, Field, Status};
 use super::roles::Roles;

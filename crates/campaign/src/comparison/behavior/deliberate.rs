@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use rig::internal::process::exit::Failure;
-use rig::internal::process::text_file::written_text;
-use rig::internal::process::toml_error;
+use rig::process::exit::Failure;
+use rig::process::text_file::written_text;
+use rig::process::toml_error;
 use serde::Deserialize;
 
 use super::cell::{Cell, Field};

@@ -44,8 +44,8 @@ pub use self::report::different_run;
 pub use deliberate::Deliberate;
 pub use page::page;
 pub use responses::rounds::compared_rounds;
-use rig::internal::process::exit::Failure;
-use rig::internal::scenario::Scenario;
+use rig::process::exit::Failure;
+use rig::scenario::Scenario;
 pub use side::Side;
 
 use self::play::{Player, play_missing};

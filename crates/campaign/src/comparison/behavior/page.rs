@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use maud::{DOCTYPE, Markup, html};
-use report::internal::page::{head, inert, url_path};
-use report::internal::table::Text;
-use rig::internal::process::exit::Exit;
+use report::page::{head, inert, url_path};
+use report::table::Text;
+use rig::process::exit::Exit;
 
 use super::cell::{AlignedStep, Field, Status};
 use super::compared::Compared;

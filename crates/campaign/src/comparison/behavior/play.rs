@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::ops::ControlFlow::Continue;
 
-use rig::internal::plan::Plan;
-use rig::internal::process::exit::Failure;
-use rig::internal::process::interrupt::Interrupts;
+use rig::plan::Plan;
+use rig::process::exit::Failure;
+use rig::process::interrupt::Interrupts;
 use tracing::info;
 
 use super::deliberate::Deliberate;

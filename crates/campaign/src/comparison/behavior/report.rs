@@ -4,12 +4,12 @@ use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
 use checkers::Validity;
-use report::internal::document::Document;
-use report::internal::plain_text::shell_path;
-use report::internal::table::{Format, Text};
-use rig::internal::process::exit::Exit;
-use rig::internal::run::build::Build;
-use rig::internal::run::store::{RunDir, read_json};
+use report::document::Document;
+use report::plain_text::shell_path;
+use report::table::{Format, Text};
+use rig::process::exit::Exit;
+use rig::run::build::Build;
+use rig::run::store::{RunDir, read_json};
 use serde::Serialize;
 use toml::Value;
 

@@ -10,8 +10,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use nemesis::internal::{Action, Program, Step};
-use rig::internal::plan::Plan;
+use nemesis::{Action, Program, Step};
+use rig::plan::Plan;
 
 use super::align::AT_LIMIT;
 use super::cell::{AlignedStep, Cell, Field, Status};

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cluster::NodeName;
-use nemesis::internal::{Action, Step};
+use nemesis::{Action, Step};
 
 use super::timeline::Timeline;
 

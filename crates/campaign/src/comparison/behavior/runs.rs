@@ -5,15 +5,15 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
 use checkers::Validity;
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::Identified;
-use history::internal::lane::LanePlan;
-use nemesis::internal::{Action, Step, parse_steps};
-use report::internal::explain::diagnose_run;
-use rig::internal::plan::Plan;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::RunDir;
-use rig::internal::scenario::{self, Expectation, compare_run};
+use checkers::Verdict;
+use checkers::diagnosis::Identified;
+use history::lane::LanePlan;
+use nemesis::{Action, Step, parse_steps};
+use report::explain::diagnose_run;
+use rig::plan::Plan;
+use rig::process::exit::Failure;
+use rig::run::store::RunDir;
+use rig::scenario::{self, Expectation, compare_run};
 
 use super::align::{align, extend_differences};
 use super::cell::{Cell, Field, Status};

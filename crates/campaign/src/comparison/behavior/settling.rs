@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use rig::internal::scenario::states::PENDING_QUIET_TIME;
+use rig::scenario::states::PENDING_QUIET_TIME;
 use serde_json::Value as Json;
 
 use super::timeline::Checkpoint;

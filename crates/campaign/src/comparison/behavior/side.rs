@@ -6,11 +6,11 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use checkers::Validity;
 use history::Event;
-use nemesis::internal::{Action, Step};
-use rig::internal::plan::{ClusterPlan, Plan};
-use rig::internal::process::exit::Failure;
-use rig::internal::run::build::Build;
-use rig::internal::run::store::{self, RunDir, TestFile, read_json};
+use nemesis::{Action, Step};
+use rig::plan::{ClusterPlan, Plan};
+use rig::process::exit::Failure;
+use rig::run::build::Build;
+use rig::run::store::{self, RunDir, TestFile, read_json};
 use serde_json::json;
 
 use super::timeline::Timeline;

@@ -1,10 +1,10 @@
 use std::time::Duration;
 
 use history::Event;
-use nemesis::internal::{Program, parse_steps};
-use rig::internal::plan::system::SystemKind;
-use rig::internal::process::exit::Exit;
-use rig::internal::scenario::{Expectation, find};
+use nemesis::{Program, parse_steps};
+use rig::plan::system::SystemKind;
+use rig::process::exit::Exit;
+use rig::scenario::{Expectation, find};
 use serde_json::{Value as Json, json};
 
 use super::align::align;
@@ -62,7 +62,7 @@ fn timeline_of(steps: &str, states: &[&str]) -> Timeline {
             _ => json!({ "refused": words.get(3), "broker_errors": words.get(4..) }),
         };
         events.push((now, "step", json!({ "number": number, "phase": "done", "found": found })));
-        if steps.get(number).is_none_or(nemesis::internal::Step::acts) {
+        if steps.get(number).is_none_or(nemesis::Step::acts) {
             let mark = json!({ "after_step": number });
             events.push(sample(now + MS, leader, leaders.len(), &mark));
             // n9 is a deposed leader that never learns of a newer epoch.

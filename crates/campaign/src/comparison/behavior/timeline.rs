@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cluster::NodeName;
-use history::internal::fault::{FaultEvent, StepResult, StepValue};
+use history::fault::{FaultEvent, StepResult, StepValue};
 use history::{Event, Process, Value};
-use nemesis::internal::{Action, Condition, Step};
-use rig::internal::scenario::states::{BROKER_STATE, BrokerState, PartitionState};
+use nemesis::{Action, Condition, Step};
+use rig::scenario::states::{BROKER_STATE, BrokerState, PartitionState};
 use serde::Deserialize;
 use serde_json::Value as Json;
 

@@ -103,7 +103,7 @@ fn text(events: &Events) -> String {
 }
 
 fn violations(events: &Events) -> Json {
-    let verdict = checkers::internal::check(text(events).as_bytes()).unwrap();
+    let verdict = checkers::check(text(events).as_bytes()).unwrap();
     json!([verdict.broken().map(|it| &verdict.anomalies[it]).collect::<Vec<_>>()])
 }
 

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use rig::internal::process::interrupt::Interrupts;
-use rig::internal::run::build::Build;
-use rig::internal::run::store::{now_text, write_json};
+use rig::process::interrupt::Interrupts;
+use rig::run::build::Build;
+use rig::run::store::{now_text, write_json};
 use tempfile::TempDir;
 
 use crate::findings::Register;

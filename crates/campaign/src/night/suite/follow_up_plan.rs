@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use rig::internal::plan::system::SystemChoice;
-use rig::internal::process::exit::Failure;
+use rig::plan::system::SystemChoice;
+use rig::process::exit::Failure;
 
 /// The share of a suite that has a baseline, but does not set one.
 const DEFAULT_SHARE: f64 = 0.25;

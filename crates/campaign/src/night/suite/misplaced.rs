@@ -1,6 +1,6 @@
 //! Finds the keys that a user has added at the end of a suite, where TOML puts them into the last table.
 
-use rig::internal::process::exit::Failure;
+use rig::process::exit::Failure;
 use toml::{Table, Value};
 
 /// The keys of a suite that no selector has.

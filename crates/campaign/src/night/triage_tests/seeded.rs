@@ -9,8 +9,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::{env, thread};
 
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::violations;
+use checkers::Verdict;
+use checkers::diagnosed_violations;
 use history::History;
 
 use super::{Entry, Finding, Nights, Report, Status, entry, execution, record_of};
@@ -21,7 +21,7 @@ const ACCEPTED_RUNS: usize = 2;
 
 fn diagnosed(path: &Path) -> Vec<Finding> {
     let history = History::read(File::open(path).unwrap()).unwrap();
-    let found = violations(&history, &Verdict::default(), |_, _| None);
+    let found = diagnosed_violations(&history, &Verdict::default(), |_, _| None);
     found.iter().map(|it| Finding::of(it, &kafka("4.4.0"))).collect()
 }
 

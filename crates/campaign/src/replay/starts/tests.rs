@@ -1,5 +1,5 @@
-use checkers::internal::diagnosis::facts::{Fact, Statement};
-use rig::internal::plan::patch::resolve;
+use checkers::diagnosis::facts::{Fact, Statement};
+use rig::plan::resolve::resolve;
 use serde_json::{Value, json};
 
 use super::super::fixtures::{fault, history, patch, probe};
@@ -127,7 +127,7 @@ fn long_pause_becomes_a_wait_for_the_change_during_it() {
 #[test]
 fn variations_of_every_lane_of_the_mix_are_valid_and_start_with_one_partition() {
     let slice = "try kill n1\nthen try await n1 is fenced\nheal".parse::<Program>().unwrap().steps;
-    for lane in workloads::internal::mix_lanes(1, 60_000) {
+    for lane in workloads::mix_lanes(1, 60_000) {
         let all = [lane.clone()];
         for (steps, lane) in
             [without_faults(&all), around(&all, &slice), with_faults(&lane, &slice)]

@@ -2,8 +2,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use checkers::GapOrigin;
-use checkers::internal::Verdict;
-use checkers::internal::diagnosis::Identified;
+use checkers::Verdict;
+use checkers::diagnosis::Identified;
 use rand::RngExt as _;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use workloads::rng::{Stream, stream};

@@ -1,6 +1,6 @@
 use checkers::Anomaly;
 use checkers::GapOrigin::{Cluster, Host, Test, Unexplained};
-use checkers::internal::LaneGap;
+use checkers::LaneGap;
 use serde_json::{from_value, json};
 
 use super::*;

@@ -9,10 +9,10 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use history::internal::lane::{LanePlan, Step};
-use rig::internal::plan::Plan;
-use rig::internal::plan::rounds::RoundFaults;
-use rig::internal::scenario::Scenario;
+use history::lane::{LanePlan, Step};
+use rig::plan::Plan;
+use rig::plan::rounds::RoundFaults;
+use rig::scenario::Scenario;
 use tracing::info;
 
 use super::super::coverage::Reduced;

@@ -85,14 +85,12 @@ impl Engine {
     }
 
     /// Returns the variable that tells a child process that this one has found an engine, if it has.
-    #[doc(hidden)]
     pub fn environment() -> Option<(&'static str, &'static str)> {
         WAS_FOUND.load(Ordering::Relaxed).then_some((FOUND_VARIABLE, "1"))
     }
 
     /// Waits until the engine that the parent process has found responds, or `limit` has passed. An
     /// upgrade of its package restarts it.
-    #[doc(hidden)]
     pub async fn await_restart(limit: Duration) {
         let is_down = |error: EngineError| !matches!(error, EngineError::Unsuitable { .. });
         let polling = async {

@@ -71,7 +71,6 @@ pub async fn inspect_image(
 }
 
 /// Returns the date on which a local image was created, if it records one.
-#[doc(hidden)]
 pub async fn image_date(engine: &Engine, id: &str) -> Option<String> {
     let image: serde_json::Value = engine.find(&format!("/images/{id}/json")).await.ok()??;
     Some(image["Created"].as_str()?.split_once('T')?.0.to_owned())

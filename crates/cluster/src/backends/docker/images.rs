@@ -36,7 +36,6 @@ pub enum ImageChoice {
 
 impl ImageChoice {
     /// Returns the image with only Debian and Java, for nodes whose software is mounted.
-    #[doc(hidden)]
     pub fn base() -> Self {
         Self::Named(BASE_TAG.to_owned())
     }

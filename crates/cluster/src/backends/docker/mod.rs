@@ -44,18 +44,14 @@ mod subnet;
 pub use base::{BASE_IMAGE_VARIABLE, BASE_TAG, BaseSource, ensure_base};
 pub use engine::{Engine, EngineInfo};
 pub use engine_error::EngineError;
-#[doc(hidden)]
 pub use image_build::image_date;
 pub use image_build::{ImageInfo, Progress, inspect_image};
-#[doc(hidden)]
 pub use image_files::ImageFiles;
 pub use images::{ImageChoice, build_broker_images, build_images, ensure_image};
 pub use labels::Lifetime;
-#[doc(hidden)]
 pub use launcher::run_launcher_if_requested;
 pub use leftovers::{Removed, Sweep, remove_leftovers};
 pub use nodes::Docker;
-#[doc(hidden)]
 pub use reaper::run_reaper_if_requested;
 
 use crate::backend::BackendError;

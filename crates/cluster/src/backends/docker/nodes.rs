@@ -119,7 +119,6 @@ impl Docker {
 
     /// Enables fault injection at file system calls. The program's `main` must call
     /// `run_launcher_if_requested`.
-    #[doc(hidden)]
     pub fn watching_file_calls(mut self) -> Result<Self, BackendError> {
         let launcher = Launcher::current()
             .map_err(|error| BackendError::cannot("locate the current executable", &error))?;
@@ -128,7 +127,6 @@ impl Docker {
     }
 
     /// Sets the image that upgraded nodes run.
-    #[doc(hidden)]
     #[must_use]
     pub fn upgrading_to(mut self, image: &str) -> Self {
         self.upgrade_image = Some(image.to_owned());
@@ -136,7 +134,6 @@ impl Docker {
     }
 
     /// Creates `dir`, and lets all nodes write to it.
-    #[doc(hidden)]
     pub fn sharing(mut self, dir: PathBuf) -> Result<Self, BackendError> {
         fs::create_dir_all(&dir)
             .map_err(|error| BackendError::cannot(&format!("create {}", dir.display()), &error))?;

@@ -19,7 +19,6 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_ERROR_CHARS: usize = 500;
 
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum KubectlError {
     /// The API server did not apply the request.
     #[error("{0}")]

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
 
-use history::internal::fault::{Link, LinkEnd};
+use history::fault::{Link, LinkEnd};
 use serde::{Deserialize, Serialize};
 
 pub use crate::nodes::link::Endpoint;

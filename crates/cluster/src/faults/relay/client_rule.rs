@@ -22,9 +22,7 @@ impl ClientApi {
     pub const PRODUCE: Self = Self(Api::Key(ApiKey::Produce));
     pub const FETCH: Self = Self(Api::Key(ApiKey::Fetch));
     pub const OFFSET_COMMIT: Self = Self(Api::Key(ApiKey::OffsetCommit));
-    #[doc(hidden)]
     pub const END_TXN: Self = Self(Api::Key(ApiKey::EndTxn));
-    #[doc(hidden)]
     pub const ANY: Self = Self(Api::Any);
 
     /// Returns the APIs for which the proxy can build an error response.

@@ -58,7 +58,6 @@ use service::ServiceLink;
 
 pub use client_rule::{ClientApi, ClientRule};
 pub use node_rule::{Message, Refusal, RelayAction, Rule};
-#[doc(hidden)]
 pub use rule::ProxyRule;
 pub use rule::{ClientAction, ErrorCode, Side};
 pub use rule_set::{ClientRules, Released, Stopped};

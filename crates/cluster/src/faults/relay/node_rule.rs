@@ -29,14 +29,12 @@ const REFUSALS: [Refusal; 6] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Message(Api);
 
-#[doc(hidden)]
 impl Message {
     pub const ANY: Self = Self(Api::Any);
     pub const QUORUM: Self = Self(Api::Quorum);
     pub const FETCH: Self = Self(Api::Key(ApiKey::Fetch));
     pub const ALTER_PARTITION: Self = Self(Api::Key(ApiKey::AlterPartition));
     pub const BROKER_HEARTBEAT: Self = Self(Api::Key(ApiKey::BrokerHeartbeat));
-    #[doc(hidden)]
     pub const BROKER_REGISTRATION: Self = Self(Api::Key(ApiKey::BrokerRegistration));
 
     /// Returns true for an HTTP method, which only the requests to a service have.
@@ -54,7 +52,6 @@ impl Message {
     }
 
     /// Returns the APIs for which the proxy can build an error response.
-    #[doc(hidden)]
     pub fn rejectable() -> impl Iterator<Item = Self> {
         error_response::FOR_NODES.iter().map(|(api, _)| Self(Api::Key(*api)))
     }
@@ -62,7 +59,6 @@ impl Message {
     /// Returns the errors that a correct node may return: without executing the request for
     /// [`Side::Requests`], and after executing it for [`Side::Answers`]. The sender must retry after
     /// the first one.
-    #[doc(hidden)]
     pub fn plausible_errors(self, side: Side) -> Vec<ErrorCode> {
         use {ApiKey as A, ResponseError as E};
         let (Api::Key(api), true) = (self.0, Self::rejectable().any(|it| it == self)) else {

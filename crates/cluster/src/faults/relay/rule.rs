@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
-use history::internal::fault::{MessageAction, MessageRule, MessageSide};
+use history::fault::{MessageAction, MessageRule, MessageSide};
 use kafka_protocol::ResponseError;
 use wire::error_name;
 
@@ -18,7 +18,6 @@ use crate::nodes::node::NodeName;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErrorCode(pub(super) ResponseError);
 
-#[doc(hidden)]
 impl ErrorCode {
     pub const UNKNOWN_SERVER_ERROR: Self = Self(ResponseError::UnknownServerError);
     pub const INELIGIBLE_REPLICA: Self = Self(ResponseError::IneligibleReplica);
@@ -61,7 +60,6 @@ impl FromStr for ErrorCode {
 
 /// The fault to apply to a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
 pub enum ClientAction {
     /// Forwards the message when the rule is removed, even if the client has disconnected.
     Hold,

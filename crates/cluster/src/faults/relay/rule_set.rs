@@ -50,7 +50,6 @@ pub struct Stopped {
 
 /// The counters of a removed rule.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
 pub struct Released {
     pub intercepted: u64,
     /// Released requests to which the broker has not responded yet.
@@ -81,7 +80,6 @@ impl ClientRules {
         self.insert(id, rule.into());
     }
 
-    #[doc(hidden)]
     pub fn insert(&self, id: u64, rule: ProxyRule) {
         let released = watch::Sender::new(false);
         self.entries().insert(id, Entry { rule, matches: 0, repeated: 0, released });
@@ -94,7 +92,6 @@ impl ClientRules {
     }
 
     /// Returns true if any active rule has intercepted a message.
-    #[doc(hidden)]
     pub fn has_intercepted(&self) -> bool {
         self.entries().values().any(|entry| entry.is_active() && entry.counters().stopped > 0)
     }

@@ -1,6 +1,5 @@
 //! Corrupts the log segments and checkpoint files of a stopped node's replicas.
 
-use std::fmt;
 use std::fs::{self, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -25,6 +24,12 @@ pub enum Corruption {
     StaleEpochs(usize),
     /// Overwrites the checkpointed high watermark.
     SetHighWatermark(i64),
+    /// Empties the segment before the active one, as a power loss before its fsync can.
+    EmptySegment,
+    /// Removes the partition's directory, and leaves the rest of the log directory as it is.
+    MissingDirectory,
+    /// Overwrites the first 512 bytes of the last segment that has records with zeros.
+    ZeroedSector,
 }
 
 impl Corruption {
@@ -70,40 +75,9 @@ impl Corruption {
                 Ok(json!({ "before": before, "now": now }))
             }
             Self::SetHighWatermark(offset) => set_high_watermark(node, key, offset),
-        }
-    }
-}
-
-/// Extends [`Corruption`], which is released and cannot gain variants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Damage {
-    Corruption(Corruption),
-    /// Empties the segment before the active one, as a power loss before its fsync can.
-    EmptySegment,
-    /// Removes the partition's directory, and leaves the rest of the log directory as it is.
-    MissingDirectory,
-    /// Overwrites the first 512 bytes of the last segment that has records with zeros.
-    ZeroedSector,
-}
-
-impl Damage {
-    pub(crate) fn apply_to(self, spec: &NodeSpec, key: &Key) -> io::Result<Value> {
-        match self {
-            Self::Corruption(corruption) => corruption.apply(spec, key),
-            Self::EmptySegment => empty_segment(&spec.log_dir_of(key).join(key.as_str())),
-            Self::MissingDirectory => remove_directory(&spec.log_dir_of(key).join(key.as_str())),
-            Self::ZeroedSector => zero_sector(&spec.log_dir_of(key).join(key.as_str())),
-        }
-    }
-}
-
-impl fmt::Display for Damage {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Corruption(corruption) => write!(f, "{corruption:?}"),
-            Self::EmptySegment => f.write_str("EmptySegment"),
-            Self::MissingDirectory => f.write_str("MissingDirectory"),
-            Self::ZeroedSector => f.write_str("ZeroedSector"),
+            Self::EmptySegment => empty_segment(&dir),
+            Self::MissingDirectory => remove_directory(&dir),
+            Self::ZeroedSector => zero_sector(&dir),
         }
     }
 }
@@ -230,7 +204,7 @@ mod tests {
         assert_eq!(fs::read(&log).unwrap(), b"abce");
         Corruption::CutTail(3).apply(&node, &key).unwrap();
         assert_eq!(fs::read(&log).unwrap(), b"a");
-        Damage::ZeroedSector.apply_to(&node, &key).unwrap();
+        Corruption::ZeroedSector.apply(&node, &key).unwrap();
         assert_eq!(fs::read(&log).unwrap(), [0]);
         assert!(Corruption::CutTail(3).apply(&node, &key).is_err());
         assert!(Corruption::EmptyEpochs.apply(&node, &key).is_err(), "the checkpoint is missing");

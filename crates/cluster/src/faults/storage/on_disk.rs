@@ -71,7 +71,6 @@ impl ReplicaLog {
     }
 
     /// Returns the bytes of the batch that [`Self::next_batch`] has just returned.
-    #[doc(hidden)]
     pub fn last_batch(&self) -> &[u8] {
         &self.last_batch
     }

@@ -61,7 +61,6 @@ impl LogTail {
     }
 
     /// Recognizes messages with `parser` first, and with the patterns only if it finds no event.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_parser(self, parser: Parser) -> Self {
         Self { parser: Some(parser), ..self }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kafka_protocol::messages::{ApiKey, MetadataResponse};
-use wire::internal::tolerate_trailing_bytes;
+use wire::tolerate_trailing_bytes;
 use wire::versions::Versions;
 use wire::{Connection, WireError, requests};
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::net::TcpStream;
 use tokio::time::sleep;
-use wire::internal::{TrailingBytes, noted_trailing_bytes};
+use wire::{TrailingBytes, noted_trailing_bytes};
 
 use super::description::{Description, any_port};
 use super::readiness::check_hosts;
@@ -26,7 +26,6 @@ struct Serving<'a> {
     port: i32,
 }
 
-#[doc(hidden)]
 impl Cluster {
     /// Queries the brokers, which have passed their ready checks. From then on, probes translate
     /// their IDs, and clients can connect to the ports that they advertise.

@@ -20,7 +20,6 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The reason why a node did not pass a [`ReadyCheck`].
 #[derive(Debug, Error)]
-#[non_exhaustive]
 pub enum NotReady {
     #[error("{node} is not ready after {waited_ms} ms: {reason}{log_tail}")]
     TimedOut { node: NodeName, waited_ms: u128, reason: String, log_tail: String },

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures_util::future::select_ok;
 use history::Key;
-use history::internal::fault::FaultEvent;
-use history::internal::operator::OperatorValue;
+use history::fault::FaultEvent;
+use history::operator::OperatorValue;
 use kafka_protocol::ResponseError;
 use wire::{requests, versions};
 

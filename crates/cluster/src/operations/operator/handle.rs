@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use history::internal::ObserverEvent;
-use history::internal::operator::{OperatorGoal, OperatorValue};
+use history::ObserverEvent;
+use history::operator::{OperatorGoal, OperatorValue};
 use history::{Expiry, Record};
 
 use crate::cluster::Cluster;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 use history::Key;
-use history::internal::operator::OperatorGoal;
+use history::operator::OperatorGoal;
 use kafka_protocol::messages::DescribeLogDirsRequest;
 use wire::log_dirs::{self, LogDirs};
 

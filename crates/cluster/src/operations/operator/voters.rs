@@ -10,7 +10,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, bail, ensure};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use history::internal::operator::{OperatorGoal, OperatorValue, Quorum, Voter};
+use history::operator::{OperatorGoal, OperatorValue, Quorum, Voter};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::{AddRaftVoterRequest, RemoveRaftVoterRequest};

@@ -70,7 +70,6 @@ impl Distribution {
     }
 
     /// Like [`Self::resolve`], for containers that mount the jars and have a `java` of their own.
-    #[doc(hidden)]
     pub fn mounted(
         version: &str,
         kafka_home: Option<&Path>,
@@ -87,7 +86,6 @@ impl Distribution {
     }
 
     /// Like [`Self::resolve_libs`], but only checks that Maven is installed if a download is needed.
-    #[doc(hidden)]
     pub fn check_available(
         version: &str,
         kafka_home: Option<&Path>,
@@ -145,7 +143,6 @@ impl Distribution {
     }
 
     /// Like [`Self::in_image`], with the jars in one of [`IMAGE_JAR_DIRS`].
-    #[doc(hidden)]
     pub fn in_image_dir(version: &str, dir: &str) -> Self {
         Self {
             version: version.to_owned(),

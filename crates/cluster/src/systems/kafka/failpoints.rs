@@ -194,7 +194,6 @@ impl NodeSpec {
     }
 }
 
-#[doc(hidden)]
 impl Cluster {
     /// Arms `failpoint` under `id`, and waits until the node has instrumented the method. A stopped
     /// node is started, with the failpoint armed before its own code runs.

@@ -92,21 +92,18 @@ impl Kafka {
     }
 
     /// Gives the nodes the user's JVM flags and log levels.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_jvm(self, jvm: JvmOptions) -> Self {
         Self { jvm, ..self }
     }
 
     /// Makes the nodes load `agent`, if there is one.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_agent(self, agent: Option<FailpointAgent>) -> Self {
         Self { agent, ..self }
     }
 
     /// Makes the nodes record their coverage, if there is an agent for that.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_coverage(self, coverage: Option<CoverageAgent>) -> Self {
         Self { coverage, ..self }

@@ -31,7 +31,6 @@ pub struct JavaProgram {
 
 /// A failure to build a [`JavaProgram`].
 #[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
 pub enum ProgramError {
     #[error(transparent)]
     Java(#[from] DistributionError),
@@ -85,7 +84,6 @@ impl JavaProgram {
     }
 
     /// Like [`Self::build`], with Kafka's jars from `build`.
-    #[doc(hidden)]
     pub fn build_with(
         &self,
         build: &KafkaBuild,

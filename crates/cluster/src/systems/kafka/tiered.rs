@@ -61,7 +61,6 @@ impl TieredStorage {
 
     /// Takes the plugin from `build`. Without one there, it comes from the release with the same major
     /// and minor version, or from the default one if that is older. Blocks.
-    #[doc(hidden)]
     pub fn of_build(build: &KafkaBuild, progress: &mut dyn FnMut(&str)) -> Result<Self, String> {
         let jars: Vec<_> =
             build.storage_test_jars().iter().map(|it| it.display().to_string()).collect();
@@ -74,7 +73,6 @@ impl TieredStorage {
     }
 
     /// Adds the plugin that injects faults, compiling it on first use. Blocks.
-    #[doc(hidden)]
     pub fn with_faults(
         self,
         version: &str,
@@ -90,7 +88,6 @@ impl TieredStorage {
     }
 
     /// Returns the directories and jars that the brokers must be able to read.
-    #[doc(hidden)]
     pub fn files(&self) -> impl Iterator<Item = PathBuf> {
         self.class_path.split(':').map(|entry| entry.strip_suffix("/*").unwrap_or(entry).into())
     }

@@ -8,7 +8,7 @@
 
 use std::mem;
 
-use history::internal::LogLevel;
+use history::LogLevel;
 use rustc_hash::FxHashMap;
 
 use super::collector::{self, Collected};

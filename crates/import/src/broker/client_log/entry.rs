@@ -1,6 +1,6 @@
 //! One entry of an application's log, in whatever layout it was written.
 
-use history::internal::LogLevel;
+use history::LogLevel;
 
 use super::exception::Thrown;
 use super::fields::Fields;

@@ -8,7 +8,7 @@ use std::io;
 
 use history::Names;
 use history::broker::BrokerChange as Change;
-use history::internal::{ClientComplaint, ClientSymptom as Symptom};
+use history::{ClientComplaint, ClientSymptom as Symptom};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::meaning::Sign;

@@ -5,7 +5,7 @@
 
 use std::sync::LazyLock;
 
-use history::internal::ClientSymptom as Symptom;
+use history::ClientSymptom as Symptom;
 
 use super::phrases::Phrases;
 

@@ -8,7 +8,7 @@
 //! Three layouts whose fields have no spaces between them are known by their form: those of
 //! librdkafka, glog and Python's `basicConfig`.
 
-use history::internal::LogLevel;
+use history::LogLevel;
 
 use super::{exception, timestamps};
 use crate::broker::messages::CONTEXTS;

@@ -9,7 +9,7 @@
 //!
 //! A write has failed only if a warning or error reports it for good; see [`Wording::is_final`].
 
-use history::internal::{ClientSymptom as Symptom, LogLevel};
+use history::{ClientSymptom as Symptom, LogLevel};
 
 use super::codes::{self, Code, Fault};
 use super::entry::{Author, Entry, Role};

@@ -28,7 +28,7 @@ pub(super) mod wording;
 use std::sync::LazyLock;
 
 use aho_corasick::AhoCorasick;
-use history::internal::LogLevel;
+use history::LogLevel;
 
 use self::assembly::Assembly;
 use self::entry::{Author, Entry};

@@ -1,6 +1,6 @@
 //! Tests each stage on single entries. `crates/report/src/explain/log_tests/` has whole logs.
 
-use history::internal::{ClientSymptom as Symptom, LogLevel};
+use history::{ClientSymptom as Symptom, LogLevel};
 
 use super::assembly::Assembly;
 use super::entry::{Author, Entry};

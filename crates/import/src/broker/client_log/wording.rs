@@ -1,6 +1,6 @@
 //! Reads from the words of any message what was attempted, how it ended, and whether Kafka took part.
 
-use history::internal::LogLevel;
+use history::LogLevel;
 
 use super::entry::{Author, Entry, Role};
 use super::exception::is_panic;

@@ -1,8 +1,8 @@
 //! The configs that brokers and controllers log. Only those that affect replication or retention
 //! are imported, since others may contain secrets.
 
+use history::PartitionName;
 use history::broker::BrokerChange as Change;
-use history::internal::PartitionName;
 
 use super::{Meaning, Message, Rule, of, of_node, partition, routine};
 use crate::broker::fields::{after, name};

@@ -6,7 +6,7 @@
 use std::sync::LazyLock;
 
 use aho_corasick::AhoCorasick;
-use history::internal::LogLevel;
+use history::LogLevel;
 
 use super::automaton;
 use crate::broker::fields::number;

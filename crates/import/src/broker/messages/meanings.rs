@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use history::internal::Symptom;
+use history::Symptom;
 
 use crate::broker::entry_text::quote;
 use crate::broker::fields::{after, ids, number};

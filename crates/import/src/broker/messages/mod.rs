@@ -23,7 +23,7 @@ use std::sync::LazyLock;
 use aho_corasick::{AhoCorasick, AhoCorasickKind, MatchKind};
 use history::NodeEvent;
 use history::broker::BrokerChange;
-use history::internal::{Complaint, Symptom};
+use history::{Complaint, Symptom};
 
 use super::entry_text::UUID_CHARS;
 use super::fields::{after, is_partition, name, number};

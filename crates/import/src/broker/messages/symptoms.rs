@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use aho_corasick::AhoCorasick;
 use history::NodeEvent;
-use history::internal::{LogLevel, Symptom};
+use history::{LogLevel, Symptom};
 
 use super::{automaton, meanings, partition};
 use crate::broker::fields::{after, is_partition, name, number, split_path};

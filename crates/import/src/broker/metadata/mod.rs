@@ -23,8 +23,8 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use history::METADATA_PARTITION;
 use history::broker::{BrokerChange as Change, BrokerEvent, METADATA_LOG};
-use history::internal::METADATA_PARTITION;
 use rustc_hash::FxHashSet;
 
 use self::image::{Image, Scope};

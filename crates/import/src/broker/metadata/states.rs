@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use history::internal::PartitionName;
-use history::internal::decision::{
+use history::PartitionName;
+use history::decision::{
     BrokerState, ConfigResource, ELR_FEATURE, MetadataChange as Change, PartitionState,
     RECORDED_CONFIGS,
 };

@@ -1,7 +1,7 @@
 //! Tests what is inferred from an application's entries, and how it is worded.
 
+use import::LogKind;
 use import::Options;
-use import::internal::LogKind;
 
 use super::{assert_has, explain, overview_with, screen};
 
@@ -39,8 +39,7 @@ fn log_is_an_applications_unless_a_broker_wrote_it() {
 #[test]
 fn stated_kind_of_a_log_overrides_the_detected_one() {
     for (kind, files) in [(LogKind::Client, "Client logs"), (LogKind::Broker, "Broker files")] {
-        let mut options = Options::default();
-        options.log_kind = Some(kind);
+        let options = Options { log_kind: Some(kind), ..Options::default() };
         let text = screen(&overview_with("a", b"ERROR [KafkaApi-1] Odd\nERROR Odd too", &options));
         assert!(text.starts_with(files), "{text}");
     }

@@ -5,7 +5,7 @@ mod clients;
 mod recorded;
 mod subsets;
 
-use checkers::internal::diagnosis::overview::{Overview, overview};
+use checkers::diagnosis::overview::{Overview, overview};
 use import::{Input, Options, Source, convert};
 
 use super::overview_report;

@@ -5,8 +5,8 @@
 use std::path::PathBuf;
 use std::{env, fs};
 
-use checkers::internal::diagnosis::Severity;
-use checkers::internal::diagnosis::overview::{ClientFinding, Impact, Overview};
+use checkers::diagnosis::Severity;
+use checkers::diagnosis::overview::{ClientFinding, Impact, Overview};
 use import::Options;
 
 use super::{overview_with, screen};

@@ -7,8 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::{env, fs};
 
-use checkers::internal::diagnosis::overview::{Overview, overview};
-use checkers::internal::diagnosis::{Condition, Period, Severity};
+use checkers::diagnosis::overview::{Overview, overview};
+use checkers::diagnosis::{Condition, Period, Severity};
 use chrono::NaiveDateTime;
 use import::{Input, Options, Source, convert};
 use rand::rngs::Xoshiro256PlusPlus;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::anyhow;
-use workloads::internal::{Destination, Input, MAX_ID_BYTES, Output, RecordPart, Schema};
+use workloads::{Destination, Input, MAX_ID_BYTES, Output, RecordPart, Schema};
 
 use super::ids::IdKey;
 use super::tables::{File, InputTable, TopicEntry};

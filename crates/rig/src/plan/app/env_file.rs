@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use cluster::internal::{Part, Syntax};
+use cluster::{Part, Syntax};
 
 use crate::plan::env_file::{Assignment, EXPECTED_FORM, Value, assignments};
 use crate::plan::secrets;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use cluster::NodeName;
-use cluster::internal::{AuxiliaryPlan, NodeDefinition, Ready, SCHEMA_REGISTRY};
+use cluster::{AuxiliaryPlan, NodeDefinition, Ready, SCHEMA_REGISTRY};
 use toml::de::{DeTable, DeValue};
-use workloads::internal::{AppSpec, BUILT_IN_REGISTRY, Failover};
+use workloads::{AppSpec, BUILT_IN_REGISTRY, Failover};
 
 use super::endpoints::Topic;
 use super::env_file;

@@ -3,12 +3,12 @@
 use std::fmt;
 use std::sync::Arc;
 
-use import::internal::json_ids;
+use import::json_ids;
 use regex_lite::Regex;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{self, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
-use workloads::internal::{Extract, IdRule, RecordPart};
+use workloads::{Extract, IdRule, RecordPart};
 
 const FORMS: &str =
     r#""key", "value", { json = "PATH" }, { regex = 'PATTERN' } or { header = "NAME" }"#;

@@ -16,10 +16,10 @@ mod validate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use cluster::AuxiliaryPlan;
 use cluster::NodeName;
-use cluster::internal::AuxiliaryPlan;
 use history::Key;
-use history::internal::application::Guarantee;
+use history::application::Guarantee;
 use nemesis::Selector;
 use serde::{Deserialize, Serialize};
 use workloads::Setup;

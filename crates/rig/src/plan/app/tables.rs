@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use cluster::internal::{CommandLine, NodeDefinition, OneOrMany, Ready};
-use history::internal::application::Guarantee;
+use cluster::{CommandLine, NodeDefinition, OneOrMany, Ready};
+use history::application::Guarantee;
 use serde::{Deserialize, Deserializer, de};
-use workloads::internal::{Reference, Require, WHOLE_VALUE};
+use workloads::{Reference, Require, WHOLE_VALUE};
 
 use super::ids::{IdKey, dotted};
 use crate::plan::durations;

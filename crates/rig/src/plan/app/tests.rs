@@ -1,6 +1,6 @@
 use std::fs;
 
-use cluster::internal::Syntax;
+use cluster::Syntax;
 
 use super::*;
 use crate::plan::patch::PlanPatch;

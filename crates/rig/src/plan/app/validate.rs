@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cluster::internal::{MAX_INSTANCES, Part, SERVICE_PREFIX, Syntax};
 use cluster::no_such;
-use workloads::internal::{INPUT_PLACEHOLDERS, IdRule, RecordPart};
+use cluster::{MAX_INSTANCES, Part, SERVICE_PREFIX, Syntax};
+use workloads::{INPUT_PLACEHOLDERS, IdRule, RecordPart};
 
 use super::tables::{Configs, File, InputTable, OutputTable, ReferenceKey};
 use crate::systems::template::LITERAL_BRACES;

@@ -11,7 +11,6 @@ const INTERNAL_FACTORS: [&str; 2] =
 
 impl Plan {
     /// Returns the configs from files that govern the test topics and their clients.
-    #[doc(hidden)]
     pub fn effective_file_configs(&self) -> impl Iterator<Item = (&ConfigFile, &Applied)> {
         self.file_configs(ConfigFile::configs)
             .filter(|(file, config)| self.is_in_effect(file.scope, config))
@@ -44,7 +43,6 @@ impl Plan {
     }
 
     /// Describes where the run differs from what its files suggest.
-    #[doc(hidden)]
     pub fn config_file_caveats(&self) -> Vec<String> {
         let mut caveats = Vec::new();
         let replicas = self.replication_factor;

@@ -9,7 +9,6 @@ use crate::plan::scope::Scope;
 
 /// The properties of one file, and what became of them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct ConfigFile {
     /// The path as the user gave it, for messages only.
     pub path: String,
@@ -26,7 +25,6 @@ pub struct ConfigFile {
 
 /// A config that a file sets, in the spelling that the run uses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Applied {
     pub line: usize,
     pub name: String,

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
-use nemesis::{Rhythm, Step};
+use nemesis::{Rhythm, ScriptStep};
 use workloads::ProducerPlan;
-use workloads::internal::set_codec;
+use workloads::set_codec;
 
 use super::PlanPatch;
 use super::options::{
@@ -108,7 +108,6 @@ impl PlanPatch {
 
 impl ClusterPlan {
     /// Builds and validates the plan of a cluster without a workload.
-    #[doc(hidden)]
     pub fn from_args(options: &ClusterOptions) -> Result<Self, Failure> {
         let mut cluster = Self::default();
         options.apply(&mut cluster)?;
@@ -283,7 +282,7 @@ impl NemesisOptions {
 }
 
 /// Parses the value of `--nemesis-script`: steps, or `@FILE`.
-fn read_script(script: &str) -> Result<Vec<Step>, Failure> {
+fn read_script(script: &str) -> Result<Vec<ScriptStep>, Failure> {
     let text = match script.strip_prefix('@') {
         Some(path) => written_text(Path::new(path))
             .map_err(|error| Failure::usage(format!("--nemesis-script {script}: {error}")))?,

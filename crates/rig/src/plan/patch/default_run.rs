@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
-use cluster::internal::Protocol;
+use cluster::Protocol;
 use history::Capability;
-use history::internal::lane::MIX;
+use history::lane::MIX;
 use nemesis::{FaultKind, Rhythm};
 use workloads::registry::QUEUE;
 

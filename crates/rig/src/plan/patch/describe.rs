@@ -6,9 +6,9 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use nemesis::{Inject, Rhythm, Step, StepAction};
+use nemesis::{Inject, Rhythm, ScriptStep, StepAction};
 use workloads::ProducerPlan;
-use workloads::internal::{Codec, take_codec};
+use workloads::{Codec, take_codec};
 
 use super::PlanPatch;
 use super::options::{
@@ -155,9 +155,9 @@ fn nemesis(plan: &Plan) -> NemesisOptions {
 }
 
 /// Formats steps for [`nemesis::parse_script`].
-fn script_text(steps: &[Step]) -> String {
+fn script_text(steps: &[ScriptStep]) -> String {
     let mut text = String::new();
-    for Step { at_ms, id, action } in steps {
+    for ScriptStep { at_ms, id, action } in steps {
         let words = match action {
             StepAction::Inject(Inject { fault, target, partition, .. }) => {
                 let shape = partition.map(|shape| format!(" {shape}")).unwrap_or_default();

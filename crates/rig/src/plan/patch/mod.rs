@@ -23,7 +23,7 @@ mod apply;
 mod default_run;
 mod describe;
 mod files;
-pub(crate) mod options;
+pub mod options;
 mod software;
 #[cfg(test)]
 pub(crate) mod tests;

@@ -11,7 +11,7 @@ use history::{NodeEvent, SloLimit};
 use nemesis::Rhythm;
 use serde::de::DeserializeOwned;
 use tracing_subscriber::filter::Targets;
-use workloads::internal::Codec;
+use workloads::Codec;
 use workloads::{Acks, ConsumerMode};
 
 pub use super::value::Config;

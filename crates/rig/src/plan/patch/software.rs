@@ -1,6 +1,6 @@
 //! Applies the options that select a system, its build and its backend.
 
-use cluster::kafka::internal::JvmOptions;
+use cluster::kafka::JvmOptions;
 use cluster::security::is_secret;
 
 use super::PlanPatch;
@@ -136,7 +136,6 @@ impl PlanPatch {
 
 impl ClusterPlan {
     /// Returns false for a release that the rig downloads.
-    #[doc(hidden)]
     pub fn has_own_build(&self) -> bool {
         !self.system.accepts(SystemFlag::Version)
             || self.kafka_home.is_some()
@@ -144,7 +143,6 @@ impl ClusterPlan {
     }
 
     /// Returns the `--system` value that selects this system and build on this host.
-    #[doc(hidden)]
     pub fn system_value(&self) -> String {
         let release = system_text(self.system, &self.version);
         match (&self.kafka_image, self.program.as_ref().or(self.kafka_home.as_ref())) {

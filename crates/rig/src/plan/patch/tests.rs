@@ -130,7 +130,7 @@ fn option_for_faults_is_unused_without_them() {
 #[test]
 fn compression_flag_replaces_any_codec() {
     let zstd = plan("--seed 1 --compression zstd").unwrap();
-    assert_eq!(PlanPatch::of(&zstd).producer.compression, Some(workloads::internal::Codec::Zstd));
+    assert_eq!(PlanPatch::of(&zstd).producer.compression, Some(workloads::Codec::Zstd));
     let lz4 = overridden(zstd.clone(), "--compression lz4");
     assert_eq!(lz4, plan("--seed 1 --compression lz4").unwrap());
     assert_eq!(overridden(lz4, "--compression zstd"), zstd);

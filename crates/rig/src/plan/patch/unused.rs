@@ -5,7 +5,7 @@
 //! scenario.
 
 use nemesis::PartitionKind;
-use nemesis::internal::{Action, EPISODE_FAULTS, NodeTarget, Program};
+use nemesis::{Action, EPISODE_FAULTS, NodeTarget, Program};
 use toml::Value;
 
 use super::PlanPatch;

@@ -13,7 +13,7 @@ use nemesis::Rhythm;
 use serde::de::DeserializeOwned;
 use toml::Value;
 use tracing_subscriber::filter::Targets;
-use workloads::internal::Codec;
+use workloads::Codec;
 use workloads::{Acks, ConsumerMode};
 
 use crate::plan::client::ClientChoice;

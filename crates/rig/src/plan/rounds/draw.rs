@@ -3,15 +3,15 @@
 //! Each choice has its own random stream, and keeps its default in most clusters, because short
 //! timers also hide bugs. The user's configs take precedence. No choice permits data loss.
 
+use cluster::kafka::DYNAMIC_QUORUM;
 use cluster::kafka::apache_release;
-use cluster::kafka::internal::DYNAMIC_QUORUM;
 use history::Capability;
 use nemesis::{FaultKind, Needs};
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
-use workloads::internal::{LANE_BROKER_CONFIGS, SHARE_BROKER_CONFIGS};
 use workloads::registry::QUEUE;
 use workloads::rng::stream;
+use workloads::{LANE_BROKER_CONFIGS, SHARE_BROKER_CONFIGS};
 
 use crate::plan::patch::PlanPatch;
 use crate::plan::resolve::resolve;

@@ -12,12 +12,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use history::Capability;
-use history::internal::lane::LanePlan;
-use nemesis::internal::{
-    Aim, FaultClass, PowerLoss, Program, Round, RoundConfig, Site, generate_round,
-};
+use history::lane::LanePlan;
+use nemesis::{Aim, FaultClass, PowerLoss, Program, Round, RoundConfig, Site, generate_round};
 use nemesis::{FaultKind, Needs};
-use workloads::internal::LaneStorage;
+use workloads::LaneStorage;
 use workloads::rng::stream;
 
 pub use self::draw::{draw_aimed_cluster, draw_cluster, unsupported};

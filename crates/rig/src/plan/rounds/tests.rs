@@ -1,4 +1,4 @@
-use workloads::internal::generate_lanes;
+use workloads::generate_lanes;
 
 use super::*;
 use crate::plan::patch::tests::patch;
@@ -57,7 +57,7 @@ fn operator_episodes_occur_only_on_clusters_that_support_them() {
             for number in 0..8 {
                 let program =
                     generate_round(&config, None, &mut stream(seed, &number.to_string())).program();
-                faults.extend(program.steps.iter().filter_map(nemesis::internal::Step::fault));
+                faults.extend(program.steps.iter().filter_map(nemesis::Step::fault));
             }
             assert_eq!(base.cluster.has_remote_faults(), base.cluster.features.tiered_storage);
         }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use cluster::kafka::DEFAULT_VERSION;
 use history::NodeEvent;
-use nemesis::internal::NodeTarget;
+use nemesis::NodeTarget;
 use nemesis::{FaultKind, Rhythm};
+use workloads::Codec;
 use workloads::ConsumerMode;
-use workloads::internal::Codec;
 use workloads::registry::EXTRA_TOPICS;
 
 use crate::plan::client::{ClientChoice, JavaVersion};

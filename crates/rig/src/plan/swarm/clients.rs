@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use cluster::probe::CoordinatorKind;
 use history::Capability;
-use nemesis::internal::NodeTarget;
+use nemesis::NodeTarget;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
 use workloads::registry::{QUEUE, TRANSACTIONAL};

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use cluster::NodeName;
 use nemesis::FaultKind;
-use nemesis::internal::NodeTarget;
+use nemesis::NodeTarget;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
+use workloads::Codec;
 use workloads::ConsumerMode;
-use workloads::internal::Codec;
 
 use super::choice::Choice;
 use super::draw::Draw;

@@ -1,7 +1,7 @@
 //! Removes the choices that the user has overridden or that the system cannot run.
 
 use history::Capability;
-use nemesis::internal::NodeTarget;
+use nemesis::NodeTarget;
 use nemesis::{Needs, Rhythm};
 
 use super::choice::Choice;

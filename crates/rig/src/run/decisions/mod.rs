@@ -16,9 +16,9 @@ use std::time::Duration;
 use cluster::deadline::Deadline;
 use cluster::{Cluster, NodeSpec};
 use futures_util::future::join_all;
+use history::ObserverEvent;
 use history::Record;
-use history::internal::ObserverEvent;
-use history::internal::decision::{
+use history::decision::{
     ConfigResource, DecisionValue, GapReason, MetadataChange, RECORDED_CONFIGS,
 };
 use tokio::task::JoinSet;

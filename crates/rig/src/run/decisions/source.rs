@@ -1,10 +1,10 @@
 //! Requests the metadata log in the protocol of the system under test.
 
-use cluster::probe::internal::{applied_entries, fetch_metadata_log};
+use cluster::probe::{applied_entries, fetch_metadata_log};
 use cluster::{Cluster, NodeSpec};
 use history::Capability;
-use history::internal::decision::GapReason;
-use import::internal::{AppliedEntries, MetadataBatch};
+use history::decision::GapReason;
+use import::{AppliedEntries, MetadataBatch};
 
 use super::tail::{Content, Position, Request, Response};
 

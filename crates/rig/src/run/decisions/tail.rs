@@ -13,8 +13,8 @@
 use std::collections::BTreeMap;
 
 use cluster::NodeName;
-use history::internal::decision::{DecisionValue, GapReason, MetadataChange};
-use import::internal::{MetadataBatch, MetadataStates};
+use history::decision::{DecisionValue, GapReason, MetadataChange};
+use import::{MetadataBatch, MetadataStates};
 
 /// The offset of a record, and the quorum epoch in which it was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Tests the order and the bounds of decisions, with pages of the in-repo broker.
 
 use cluster::NodeName;
-use history::internal::decision::{DecisionValue, GapReason};
+use history::decision::{DecisionValue, GapReason};
 use serde_json::json;
 
 use super::source::of_page;

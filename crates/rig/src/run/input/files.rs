@@ -6,7 +6,7 @@ use std::io::{self, Read, Seek as _};
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::{Path, PathBuf};
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use import::Source;
 
 use crate::process::exit::Failure;

@@ -7,9 +7,9 @@ mod tests;
 
 use std::path::{Path, PathBuf};
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use history::{Event, History};
-use import::internal::convert_with_progress;
+use import::convert_with_progress;
 use import::{Conversion, Options, Source};
 
 use self::files::{InputFile, bad_data};
@@ -43,7 +43,7 @@ pub fn load(paths: &[PathBuf], results: &Path, options: &Options) -> Result<Inpu
     let history = files.read()?;
     let run_dir = files.run_dir.clone();
     let stored = run_dir.as_ref().and_then(|run| run.read_verdict().ok().flatten());
-    let verdict = stored.unwrap_or_else(|| checkers::internal::judge(&history));
+    let verdict = stored.unwrap_or_else(|| checkers::judge(&history));
     let (name, path) = (files.name.clone(), files.files[0].path.clone());
     Ok(Input { name, path, history, verdict, run_dir })
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use checkers::internal::Verdict;
+use checkers::Verdict;
 use import::Options;
 
 /// Checks rows of `SECOND EVENT PARTITION OFFSET VALUE [KEY [CLIENT [TXN]]]`, separated by commas.

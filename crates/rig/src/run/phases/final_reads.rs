@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::Cluster;
-use cluster::internal::Operator;
+use cluster::Operator;
 use history::Capability;
 use tracing::warn;
 use workloads::QueueClients;
-use workloads::internal::{ClientSet, RecordVerifier};
+use workloads::{ClientSet, RecordVerifier};
 
 use super::Run;
 use crate::process::exit::Failure;

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use cluster::Cluster;
 use cluster::probe::Replication;
-use history::internal::ObserverEvent;
-use history::internal::lane::MIX;
+use history::ObserverEvent;
+use history::lane::MIX;
 use history::{Key, Record};
-use nemesis::internal::supervise;
+use nemesis::supervise;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 use tracing::warn;
-use workloads::internal::{RecordVerifier, lasting_mix_topics};
+use workloads::{RecordVerifier, lasting_mix_topics};
 
 use super::Run;
 use crate::process::quoting::sanitized;

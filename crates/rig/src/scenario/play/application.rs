@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cluster::deadline::Deadline;
-use nemesis::internal::{ApplicationStep, Scope, StepError};
+use nemesis::{ApplicationStep, Scope, StepError};
 use tokio::time::sleep;
 
 use super::Player;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::probe::internal::topic_configs;
+use cluster::probe::topic_configs;
 use futures_util::future::try_join_all;
 use history::Key;
-use history::internal::{CleanupConfig, CleanupValue, ObserverEvent, topic_of};
+use history::{CleanupConfig, CleanupValue, ObserverEvent, topic_of};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

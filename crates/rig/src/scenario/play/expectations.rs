@@ -6,10 +6,10 @@ use std::time::Duration;
 use checkers::{Violation, violations};
 use cluster::NodeName;
 use cluster::deadline::Deadline;
-use history::internal::ObserverEvent;
+use history::ObserverEvent;
 use history::wait::{Expectation, ObservedState, PartitionCondition, Response, Timing, WaitValue};
 use history::{Draft, Key, Process, RECOVERY};
-use nemesis::internal::{Condition, OffsetKind, Scope, Step, StepError, StepOutput};
+use nemesis::{Condition, OffsetKind, Scope, Step, StepError, StepOutput};
 use serde_json::{Value as Json, json};
 use tokio::time::sleep;
 

@@ -3,15 +3,15 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use cluster::internal::{elect_preferred_leaders_of, unregister_broker};
 use cluster::probe::{TopicSpec, create_topics_with, delete_topic};
 use cluster::{NodeName, NotDone, Operation};
-use history::internal::fault::FaultEvent;
-use history::internal::{CleanupConfig, ObserverEvent};
+use cluster::{elect_preferred_leaders_of, unregister_broker};
+use history::fault::FaultEvent;
 use history::wait::Response;
+use history::{CleanupConfig, ObserverEvent};
 use history::{ExtraValue, Key, PromiseValue};
 use nemesis::NemesisRunner;
-use nemesis::internal::{Action, Scope, Step, StepError, StepOutput};
+use nemesis::{Action, Scope, Step, StepError, StepOutput};
 use serde_json::json;
 use tracing::{debug, warn};
 

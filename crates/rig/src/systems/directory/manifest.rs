@@ -6,10 +6,10 @@ use std::path::{Component, Path, PathBuf};
 use std::time::Duration;
 
 use cluster::highwater::Highwater;
-use cluster::internal::{AuxiliaryPlan, NodeDefinition};
 use cluster::kafka::Kafka;
 use cluster::no_such;
 use cluster::node::{BROKER_PORT, CLIENT_PORT, CONTROLLER_PORT, OBSERVER_PORT};
+use cluster::{AuxiliaryPlan, NodeDefinition};
 use history::Capability;
 use serde::{Deserialize, Deserializer, de};
 

@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 use std::{env, fmt};
 
-use cluster::internal::AuxiliaryPlan;
+use cluster::AuxiliaryPlan;
 use cluster::node::{BROKER_PORT, CONTROLLER_PORT};
 use history::Capability;
 use nemesis::Needs;
@@ -47,7 +47,6 @@ impl SystemDir {
     }
 
     /// Opens the directory, or its `system.toml`, that the user named.
-    #[doc(hidden)]
     pub fn open(text: &str) -> Result<&'static Self, Failure> {
         let path = Path::new(text);
         let dir = if path.ends_with(FILE) { path.with_file_name(".") } else { path.to_owned() };
@@ -59,7 +58,6 @@ impl SystemDir {
     }
 
     /// Returns true if `dir` describes a system.
-    #[doc(hidden)]
     pub fn exists(dir: &str) -> bool {
         Path::new(dir).join(FILE).is_file()
     }

@@ -1,8 +1,8 @@
 //! Steered episodes about elections, leader epochs and truncation.
 
 use cluster::relay::ErrorCode;
-use history::internal::lane::CriticalMoment::{Away, Elected, Returned, Tail};
-use history::internal::risky_state::RiskyState as S;
+use history::lane::CriticalMoment::{Away, Elected, Returned, Tail};
+use history::risky_state::RiskyState as S;
 
 use super::super::faults::{block, isr_requests, on};
 use super::{

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use cluster::relay::{ErrorCode, Message};
-use history::internal::lane::CriticalMoment::{Away, Elected, Returned, Tail};
-use history::internal::risky_state::RiskyState as S;
+use history::lane::CriticalMoment::{Away, Elected, Returned, Tail};
+use history::risky_state::RiskyState as S;
 
 use super::super::faults::{Nodes as _, isr_requests, isr_responses, on, requests, responses};
 use super::super::sleep;

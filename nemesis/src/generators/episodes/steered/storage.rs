@@ -4,7 +4,7 @@
 //! power by themselves.
 
 use cluster::relay::Message;
-use history::internal::risky_state::RiskyState as S;
+use history::risky_state::RiskyState as S;
 
 use super::super::faults::{Nodes, block, on, requests};
 use super::{

@@ -7,8 +7,8 @@ use std::slice;
 
 use cluster::NodeName;
 use cluster::relay::{ClientAction, Message, Side};
-use history::internal::lane::CriticalMoment;
-use history::internal::risky_state::RiskyState as S;
+use history::lane::CriticalMoment;
+use history::risky_state::RiskyState as S;
 use rand::RngExt as _;
 use rand::seq::SliceRandom as _;
 

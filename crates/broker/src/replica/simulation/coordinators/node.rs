@@ -14,7 +14,6 @@ use super::super::controller::Controller;
 use super::super::machine::Process;
 use super::steps::Lag;
 use super::wire::{Connection, Handling, Wire};
-use crate::config::NodeConfig;
 use crate::coordinator::Coordinator;
 use crate::net::metadata_view::MetadataView;
 use crate::producers::ids::ProducerIds;
@@ -38,7 +37,7 @@ impl Node {
         let runtime =
             Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
         let context = runtime.enter();
-        let config = NodeConfig::new(Arc::clone(&replicas.context().config));
+        let config = Arc::clone(&replicas.context().config);
         let view = watch::Sender::new(Applied { state: Arc::default(), index: -1 });
         let metadata = MetadataView::new(view.subscribe(), Arc::<Wire>::clone(wire));
         let offsets = ReplicatedOffsets::new(Arc::clone(replicas), config.offsets_commit_limit);

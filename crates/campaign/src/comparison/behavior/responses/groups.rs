@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-use history::internal::lane::ApiVersions;
+use history::lane::ApiVersions;
 use serde::Serialize;
 
 use super::super::outcome::Outcome;

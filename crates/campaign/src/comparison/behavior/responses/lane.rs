@@ -8,8 +8,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use history::internal::head_if_longer;
-use history::internal::lane::{LanePlan, Response, ResponseBody, StepResponses};
+use history::head_if_longer;
+use history::lane::{LanePlan, Response, ResponseBody, StepResponses};
 use serde::Serialize;
 use serde_json::{Value as Json, json};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use history::internal::OFFSETS_TOPIC;
-use history::internal::lane::{Response, ResponseBody, StepResponses};
+use history::OFFSETS_TOPIC;
+use history::lane::{Response, ResponseBody, StepResponses};
 use serde_json::Value as Json;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

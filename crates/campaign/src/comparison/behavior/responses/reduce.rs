@@ -6,10 +6,10 @@
 //!
 //! The candidates depend only on the earlier results, so `--resume` and `--stored` find the same runs.
 
-use history::internal::lane::{LanePlan, Step};
-use nemesis::internal::{Action, Program, parse_steps};
-use rig::internal::process::exit::Failure;
-use rig::internal::scenario::Scenario;
+use history::lane::{LanePlan, Step};
+use nemesis::{Action, Program, parse_steps};
+use rig::process::exit::Failure;
+use rig::scenario::Scenario;
 use tracing::info;
 
 use super::super::deliberate::Deliberate;

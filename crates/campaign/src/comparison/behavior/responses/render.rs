@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use maud::{Markup, html};
-use report::internal::document::Document;
-use report::internal::page::url_path;
-use report::internal::table::{Format, Table, Text};
-use rig::internal::run::store::near;
+use report::document::Document;
+use report::page::url_path;
+use report::table::{Format, Table, Text};
+use rig::run::store::near;
 
 use super::super::outcome::Outcome;
 use super::groups::{Group, Responses, Shrunk};

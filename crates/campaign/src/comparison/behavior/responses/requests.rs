@@ -1,6 +1,6 @@
 //! Describes a lane as the requests that a plain client would send.
 
-use history::internal::lane::{ProducerKind, Step};
+use history::lane::{ProducerKind, Step};
 use serde_json::{Value as Json, json};
 
 /// Returns one line for each step of `phases`, and one for the restart between two phases.

@@ -1,8 +1,8 @@
 //! Generates the rounds that `compare --rounds` plays on several systems.
 
-use rig::internal::process::exit::Failure;
-use rig::internal::scenario::{CommonShape, Scenario};
-use workloads::internal::{generate_compared_lanes, make_plain};
+use rig::process::exit::Failure;
+use rig::scenario::{CommonShape, Scenario};
+use workloads::{generate_compared_lanes, make_plain};
 
 use crate::rounds::round_seed;
 
@@ -48,7 +48,7 @@ mod tests {
             let round =
                 &compared_rounds(1, 0, CommonShape { max_brokers, has_replication }).unwrap()[0];
             assert_eq!((round.cluster.brokers, round.plain_lanes), expected);
-            round.plan(&rig::internal::plan::patch::PlanPatch::default()).unwrap();
+            round.plan(&rig::plan::patch::PlanPatch::default()).unwrap();
         }
     }
 }

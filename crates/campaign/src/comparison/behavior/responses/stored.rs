@@ -6,10 +6,10 @@ use std::fs::File;
 use anyhow::Context as _;
 use checkers::Validity;
 use history::History;
-use history::internal::lane::{ApiVersions, LaneEvent, Request, Write};
-use rig::internal::plan::Plan;
-use rig::internal::process::exit::Failure;
-use rig::internal::run::store::RunDir;
+use history::lane::{ApiVersions, LaneEvent, Request, Write};
+use rig::plan::Plan;
+use rig::process::exit::Failure;
+use rig::run::store::RunDir;
 
 use super::super::deliberate::Deliberate;
 use super::super::side::{Side, names};

@@ -1,5 +1,5 @@
-use history::internal::lane::{LanePlan, Response, ResponseBody, Step, StepResponses};
-use rig::internal::plan::patch::PlanPatch;
+use history::lane::{LanePlan, Response, ResponseBody, Step, StepResponses};
+use rig::plan::patch::PlanPatch;
 use serde_json::{Value as Json, json};
 
 use super::super::deliberate::Deliberate;
@@ -226,7 +226,7 @@ fn brokers_text_stays_text_in_the_page() {
 
 #[test]
 fn rounds_depend_only_on_their_seed_and_have_valid_plans() {
-    let shape = rig::internal::scenario::CommonShape { max_brokers: 3, has_replication: true };
+    let shape = rig::scenario::CommonShape { max_brokers: 3, has_replication: true };
     let rounds = compared_rounds(2, 1, shape).unwrap();
     assert_eq!(compared_rounds(1, 1, shape).unwrap(), rounds[..1]);
     assert_ne!(rounds[0].lane, rounds[1].lane);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-use wire::internal::endpoint;
+use wire::endpoint;
 
 use super::member::Member;
 use crate::nodes::node::NodeName;

@@ -85,7 +85,7 @@ fn listed<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
         (1..=120).contains(&name.len())
             && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-/".contains(c))
     };
-    checkers::internal::listed(
+    checkers::listed(
         names.into_iter().map(|name| if is_identifier(name) { name } else { "?" }),
         MAX_NAMES,
     )

@@ -1,4 +1,4 @@
-//! All seeded bugs. Only Highwater's own crates use this list, which may change in any release.
+//! The list of seeded bugs, which the build script generates.
 
 macro_rules! bugs {
     ($($variant:ident $name:literal $description:literal)*) => {
@@ -34,13 +34,12 @@ impl Bug {
 
 #[cfg(test)]
 mod tests {
-    use crate::seeded::Bug;
+    use super::Bug;
 
     #[test]
-    fn bugs_have_unique_names_and_are_off_by_default() {
+    fn bugs_have_unique_names() {
         for bug in Bug::ALL {
             assert_eq!(Bug::named(bug.name()), Some(bug));
-            assert!(!bug.is_on());
         }
         assert_eq!(Bug::named("r99-none"), None);
     }
