@@ -54,6 +54,7 @@ pub(crate) fn trials() -> Vec<Trial> {
         settings::unsupported_configs_are_rejected,
         stored::data_written_by_earlier_releases_is_readable,
         stored::gap_limit_and_static_min_isr_of_8f52f42c_are_kept,
+        stored::transactions_and_offsets_of_86e889a5_are_kept,
         stored::consumer_group_of_8f52f42c_keeps_its_assignment_epochs,
     ];
     cases.map(|(name, case)| trial(name, &[], case)).into()

@@ -132,6 +132,20 @@ pub(crate) fn consumer_group_of_8f52f42c_keeps_its_assignment_epochs() {
     }
 }
 
+/// The broker was stopped after three transactions, of which the second was aborted.
+pub(crate) fn transactions_and_offsets_of_86e889a5_are_kept() {
+    let cluster = start_on_stored("86e889a5/stopped");
+    let client = Client::of(&cluster);
+    assert_eq!(client.ends("t"), (0, 6));
+    let visible = ["first", "last"].map(|it| (it.to_owned(), Some(it.to_owned())));
+    assert_eq!(client.contents("t"), visible);
+    let group = client.consumer("stored", &[]);
+    let found = eventually("an offset", || {
+        group.committed_offsets(committed("t", 0), Duration::from_secs(5)).ok()
+    });
+    assert_eq!(found.elements()[0].offset(), Offset::Offset(2));
+}
+
 /// Sends a request that librdkafka cannot be made to send.
 fn call<R: Request>(cluster: &Cluster, version: i16, request: &R) -> R::Response {
     let header =

@@ -1,5 +1,5 @@
-//! Reads every file of `8f52f42c.tar.gz`, `877d77e4.tar.gz` and `c4ee98d0.tar.gz` in `tests/stored/`
-//! completely. Never edit those archives. Each has only the formats added after the previous one.
+//! Reads every file of the archives `8f52f42c`, `877d77e4`, `c4ee98d0` and `86e889a5` in
+//! `tests/stored/` completely. Never edit those archives.
 //!
 //! | directory | origin |
 //! |---|---|
@@ -96,7 +96,7 @@ const UNREAD: &str = concat!(
 
 #[test]
 fn every_archived_file_is_read_completely() {
-    let directories = ["8f52f42c", "877d77e4", "c4ee98d0"].map(stored_by);
+    let directories = ["8f52f42c", "877d77e4", "c4ee98d0", "86e889a5"].map(stored_by);
     let files: Vec<_> = directories.iter().flat_map(|it| files_in(it.path())).collect();
     let name = |path: &Path| {
         let relative = directories.iter().find_map(|it| path.strip_prefix(it.path()).ok());

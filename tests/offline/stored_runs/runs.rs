@@ -126,6 +126,17 @@ fn night_stored_by_8f52f42c_is_listed_and_shown() {
 }
 
 #[test]
+fn night_stored_by_86e889a5_keeps_its_finding() {
+    let directory = stored_by("86e889a5");
+    let results = directory.path().join("results");
+    let night = stdout_of(&["show"], &results.join("nightly/latest/summary.json"), 0);
+    assert!(night.contains("FAILED: 1 new finding"), "{night}");
+    assert!(night.contains("30 acknowledged, 25 exposed to faults, 25 lost"), "{night}");
+    let shown = stdout_of(&["findings", "show", "cf02f6d8", "--results"], &results, 0);
+    assert!(shown.contains("isr.member-lost-records"), "{shown}");
+}
+
+#[test]
 fn finding_accepted_by_877d77e4_stays_accepted() {
     let directory = stored_by("877d77e4");
     let results = directory.path().join("results");
