@@ -52,11 +52,14 @@ mod tests {
                     sasl.jaas.config=M required \\\n  username=\"a\" password=\"hunteré\"; \n";
         let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         let utf_16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let latin_1: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
-        for bytes in [text.as_bytes(), windows.as_bytes(), &utf_16, &latin_1] {
+        let commented = [b"# caf\xe9\n", text.as_bytes()].concat();
+        for bytes in [text.as_bytes(), windows.as_bytes(), &utf_16, &commented] {
             let properties = read_bytes(bytes).unwrap().librdkafka_properties();
             assert_eq!(properties["sasl.password"], "hunteré");
         }
+        let latin_1: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
+        let error = read_bytes(&latin_1).unwrap_err().message;
+        assert!(error.contains("line 4 is not UTF-8") && !error.contains("hunt"), "{error}");
         for (from, to, line) in [("\\", "", "line 4: "), ("hunt", "\\uhunt", "line 3: ")] {
             let error = read_bytes(text.replace(from, to).as_bytes()).unwrap_err().message;
             assert!(error.contains(line) && !error.contains("hunt"), "{error}");

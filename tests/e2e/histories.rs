@@ -26,11 +26,17 @@ pub(crate) fn application_records_are_checked() {
         "read,orders,0,11,2\n2026-12-20T10:00:08Z,Read,orders,0,12,3",
     );
     let wide: Vec<u8> = LOST.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let windows_1252 = |letter: u8| {
+        let sent = b"event,topic,partition,offset,value\nacknowledged,orders,0,0,caf\xe9\n";
+        [&sent[..], b"read,orders,0,0,caf", &[letter], b"\n"].concat()
+    };
     for (bytes, code, printed) in [
         (LOST.as_bytes().to_vec(), 1, "lost-write"),
         (LOST.replace(',', ";").replace('\n', "\r\n").into_bytes(), 1, "lost-write"),
         ([b"\xff\xfe".to_vec(), wide].concat(), 1, "lost-write"),
         (whole.into_bytes(), 0, "VALID"),
+        (windows_1252(0xe9), 0, "VALID"),
+        (windows_1252(0xe8), 1, "lost-write"),
         (LOST.replace("0,11,2", "0,eleven,2").into_bytes(), 65, "line 5: invalid offset `eleven`"),
     ] {
         fs::write(&*path, bytes).expect("a file");

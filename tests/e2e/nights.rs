@@ -85,7 +85,10 @@ pub(crate) fn killed_nightly_resumes() {
     }
     assert_eq!(summary["classes"]["safety"], true, "{summary}");
     let junit = fs::read_to_string(dir.join("junit.xml")).expect("a file");
-    assert!(junit.contains(r#"tests="3" failures="0" errors="0""#), "{junit}");
+    assert!(
+        junit.contains(r#"tests="3""#) && junit.contains(r#"failures="0" errors="0""#),
+        "{junit}"
+    );
 }
 
 /// Shards that test nothing merge into a night that names the missing shard and each test case.
@@ -116,7 +119,8 @@ pub(crate) fn untested_shards_do_not_merge_into_a_passing_night() {
     assert!(nightly("merge a b", 2).contains("not completed: did not fit the budget"));
     nightly("merge a b --seed=8", 65);
     let junit = fs::read_to_string(test_dir.path().join("results/nightly/latest/junit.xml"));
-    assert!(junit.expect("a file").contains(r#"tests="5" failures="0" errors="3""#));
+    let junit = junit.expect("a file");
+    assert!(junit.contains(r#"failures="0" errors="3""#) && junit.contains(r#"tests="5""#));
 }
 
 /// A scenario runs the suite's program instead of the built-in broker, and the summary names it.

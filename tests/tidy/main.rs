@@ -18,25 +18,39 @@ use regex_lite::Regex;
 
 /// Allowed dependencies between workspace crates. See `ARCHITECTURE.md`.
 const EDGES: &[(&str, &[&str])] = &[
-    ("history", &[]),
+    ("encoding", &[]),
+    ("history", &["encoding"]),
     ("checkers", &["history"]),
-    ("import", &["history"]),
-    ("workloads", &["cluster", "history", "schemas", "wire"]),
+    ("import", &["encoding", "history"]),
+    ("workloads", &["cluster", "encoding", "history", "schemas", "wire"]),
     ("client", &["cluster", "history", "wire", "workloads"]),
-    ("cluster", &["history", "wire"]),
+    ("cluster", &["encoding", "history", "wire"]),
     ("nemesis", &["cluster", "history"]),
     ("replication", &[]),
     ("schemas", &[]),
     ("seeded-bugs", &[]),
-    ("wire", &[]),
-    ("broker", &["replication"]),
-    ("rig", &["broker", "checkers", "cluster", "history", "import", "nemesis", "workloads"]),
+    ("wire", &["encoding"]),
+    ("broker", &["encoding", "replication"]),
+    (
+        "rig",
+        &["broker", "checkers", "cluster", "encoding", "history", "import", "nemesis", "workloads"],
+    ),
     ("report", &["checkers", "cluster", "history", "import", "nemesis", "rig", "workloads"]),
     (
         "campaign",
-        &["checkers", "cluster", "history", "nemesis", "report", "rig", "seeded-bugs", "workloads"],
+        &[
+            "checkers",
+            "cluster",
+            "encoding",
+            "history",
+            "nemesis",
+            "report",
+            "rig",
+            "seeded-bugs",
+            "workloads",
+        ],
     ),
-    ("bench", &["client", "cluster", "history", "report", "rig"]),
+    ("bench", &["client", "cluster", "encoding", "history", "report", "rig"]),
     (
         "highwater",
         &[
@@ -143,7 +157,7 @@ fn build_features_has_the_dependencies_of_every_crate() {
 
 #[test]
 fn pure_crates_have_no_io_dependencies_and_forbid_unsafe_code() {
-    for name in ["history", "checkers", "import", "replication"] {
+    for name in ["encoding", "history", "checkers", "import", "replication"] {
         let manifest = fs::read_to_string(crate_dir(name).join("Cargo.toml")).expect("a manifest");
         for impure in ["tokio", "rdkafka", "reqwest", "nix"] {
             assert!(!manifest.contains(&format!("\n{impure}")), "{name} must not need {impure}");

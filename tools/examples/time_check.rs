@@ -27,10 +27,8 @@ fn main() -> Result<(), Box<dyn Error>> {
             println!("{name}: {reason}");
         }
     }
-    // VmHWM is the peak resident set size on Linux.
-    let process = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    for line in process.lines().filter(|line| line.starts_with("VmHWM")) {
-        println!("{line}");
+    if let Some(kib) = procfs::process::Process::myself()?.status()?.vmhwm {
+        println!("VmHWM: {kib} kB");
     }
     Ok(())
 }

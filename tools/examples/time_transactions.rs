@@ -9,17 +9,15 @@ mod model_txn;
 mod simulation;
 
 use std::error::Error;
-use std::fs;
 
 use checkers::Validity;
+use procfs::process::Process;
 
 const DEFAULT_COUNT: u64 = 1_000_000;
 const MAX_RATIO: f64 = 3.0;
 const MAX_MEMORY_MIB: u64 = 2_048;
 /// The two histories are checked alternately, so that a change in the host's load affects both.
 const ROUNDS: u32 = 5;
-/// `USER_HZ`, the unit of the CPU times in `/proc`.
-const TICKS_PER_SECOND: f64 = 100.0;
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
 
@@ -71,15 +69,10 @@ fn check(text: &[u8]) -> Fallible<f64> {
 
 /// Returns the user and system time of all threads, including those that have exited.
 fn cpu_seconds() -> Fallible<f64> {
-    let stat = fs::read_to_string("/proc/self/stat")?;
-    let (_, fields) = stat.rsplit_once(')').ok_or("/proc/self/stat has no command name")?;
-    let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<f64>);
-    Ok(ticks.sum::<Result<f64, _>>()? / TICKS_PER_SECOND)
+    let stat = Process::myself()?.stat()?;
+    Ok((stat.utime + stat.stime) as f64 / procfs::ticks_per_second() as f64)
 }
 
 fn peak_memory_mib() -> Fallible<u64> {
-    let status = fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let kib = line.and_then(|line| line.split_whitespace().next()).ok_or("no VmHWM")?;
-    Ok(kib.parse::<u64>()? >> 10)
+    Ok(Process::myself()?.status()?.vmhwm.ok_or("no VmHWM")? >> 10)
 }

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use history::head_if_longer;
+use report::table::{Format, Table};
 
 use super::compare::{Change, Comparison, Failures, Finding, Origin};
 use super::conditions::Difference;
@@ -83,37 +84,26 @@ fn table(rows: &[Change]) -> String {
     if rows.is_empty() {
         return "\nno metric was measured in both\n".to_owned();
     }
-    let cells = |row: &Change| {
-        [
+    let mut table = Table::default().columns([""]).numbers(["old", "new", "change"]).columns([""]);
+    for row in rows {
+        table.row([
             format!("  {}", row.label),
             number(row.old.median),
             number(row.new.median),
             row.difference_percent.map_or_else(|| "-".to_owned(), percent),
-        ]
-    };
-    let heading = ["", "old", "new", "change"].map(str::to_owned);
-    let lines: Vec<[String; 4]> = rows.iter().map(cells).collect();
-    let width = |column: usize| {
-        let all = std::iter::once(&heading).chain(&lines).map(|line| line[column].chars().count());
-        all.max().unwrap_or_default()
-    };
-    let widths = [0, 1, 2, 3].map(width);
-    let line = |[label, old, new, change]: &[String; 4], word: &str| {
-        let [first, second, third, fourth] = widths;
-        let text =
-            format!("{label:<first$}  {old:>second$}  {new:>third$}  {change:>fourth$}  {word}");
-        format!("{}\n", text.trim_end())
-    };
-    let mut text = format!("\n{}", line(&heading, ""));
+            format!("{:<6}  n={}/{}", word(row.finding), row.old.values, row.new.values),
+        ]);
+    }
+    let mut lines = table.lines(Format::Terminal).into_iter();
+    let mut text = format!("\n{}\n", lines.next().unwrap_or_default());
     let mut shown = None;
-    for (row, cells) in rows.iter().zip(&lines) {
+    for (row, line) in rows.iter().zip(lines) {
         let case = (&row.system, row.measure, &row.case);
         if shown != Some(case) {
             let _ = writeln!(text, "{}, {} {}", row.system, row.measure.name(), row.case);
             shown = Some(case);
         }
-        let note = format!("{:<6}  n={}/{}", word(row.finding), row.old.values, row.new.values);
-        text.push_str(&line(cells, &note));
+        let _ = writeln!(text, "{line}");
     }
     text.push_str(&legend(rows));
     text

@@ -1,11 +1,11 @@
 //! Measures the CPU time of the nodes, and that of their JIT compilers. Compilation competes with
 //! the benchmark for CPU, and means that some code is not yet optimized.
 
-use std::fs;
 use std::time::{Duration, Instant};
 
 use cluster::{Cluster, Status};
 use cluster::{cpu_time, pids_in_namespace_of};
+use procfs::process::{Process, Task};
 use tracing::warn;
 
 /// Substring that identifies JIT compiler threads by name.
@@ -60,16 +60,10 @@ impl Compilers {
 }
 
 fn spent_ns(processes: &[i32]) -> u64 {
-    let threads = processes.iter().filter_map(|pid| fs::read_dir(format!("/proc/{pid}/task")).ok());
-    let compile = threads.flatten().flatten().filter(|thread| {
-        fs::read_to_string(thread.path().join("comm")).is_ok_and(|name| name.contains(NAME))
-    });
-    // schedstat fields: ns on CPU, ns waiting on a run queue, number of time slices.
-    let spent = compile.filter_map(|thread| {
-        let text = fs::read_to_string(thread.path().join("schedstat")).ok()?;
-        text.split(' ').next()?.parse::<u64>().ok()
-    });
-    spent.sum()
+    let threads = processes.iter().filter_map(|pid| Process::new(*pid).ok()?.tasks().ok());
+    let is_compiler = |thread: &Task| thread.stat().is_ok_and(|stat| stat.comm.contains(NAME));
+    let compilers = threads.flatten().flatten().filter(is_compiler);
+    compilers.filter_map(|thread| Some(thread.schedstat().ok()?.sum_exec_runtime)).sum()
 }
 
 #[cfg(test)]

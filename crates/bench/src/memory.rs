@@ -1,14 +1,12 @@
 //! Memory of the brokers' processes.
 
-use std::fs;
-
 use cluster::pids_in_namespace_of;
 use cluster::{Cluster, NodeName};
+use procfs::process::Process;
 use serde::Serialize;
 use serde_json::json;
 use tokio::task::spawn_blocking;
 
-use super::machine::{field, kib};
 use super::metric::{PSS_MAX_MIB, PSS_SUM_MIB, RSS_MAX_MIB, RSS_SUM_MIB};
 use super::record::Numbers;
 
@@ -72,12 +70,11 @@ fn of_node(node: NodeName, pid: i32) -> Result<NodeMemory, String> {
 }
 
 fn of_process(pid: i32) -> Result<(u64, u64), String> {
-    let read = |file: &str, name: &str| {
-        let path = format!("/proc/{pid}/{file}");
-        let text = fs::read_to_string(&path).map_err(|error| format!("{path}: {error}"))?;
-        field(&text, name).and_then(kib).ok_or_else(|| format!("{path} has no field {name}"))
-    };
-    Ok((read("status", "VmRSS")?, read("smaps_rollup", "Pss")?))
+    let read = Process::new(pid).and_then(|it| Ok((it.status()?, it.smaps_rollup()?)));
+    let (status, rollup) = read.map_err(|error| error.to_string())?;
+    let pss = rollup.memory_map_rollup.iter().find_map(|all| all.extension.map.get("Pss"));
+    let kib = status.vmrss.zip(pss.map(|bytes| bytes >> 10));
+    kib.ok_or_else(|| format!("/proc/{pid} reports no memory"))
 }
 
 #[cfg(test)]
@@ -102,6 +99,10 @@ mod tests {
     fn memory_is_readable_only_for_existing_process() {
         let (rss_kib, pss_kib) = of_process(std::process::id().cast_signed()).unwrap();
         assert!(rss_kib > 0 && pss_kib > 0);
-        assert!(of_node(NodeName::new(7), i32::MAX).unwrap_err().starts_with("n7: /proc/"));
+        assert!(
+            of_node(NodeName::new(7), i32::MAX)
+                .unwrap_err()
+                .starts_with("n7: File not found: /proc/")
+        );
     }
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use byte_unit::Byte;
 use serde::{Serialize, Serializer};
 
 /// Maximum payload size. Leaves space for framing within the broker and client batch size limits.
@@ -18,14 +19,9 @@ impl RecordSize {
 
     /// Parses `100B`, `1KiB` or a plain number of bytes.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
-        let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
-        let unit: u32 = match &text[digits.len()..] {
-            "" | "B" => 1,
-            "KiB" => 1 << 10,
-            other => return Err(format!("`{other}` is not a unit; write 100B or 10KiB")),
-        };
-        let bytes = digits.parse::<u32>().ok().and_then(|number| number.checked_mul(unit));
-        match bytes {
+        let size =
+            Byte::parse_str(text, true).map_err(|_| "expected a size such as 100B or 10KiB")?;
+        match u32::try_from(size.as_u64()).ok() {
             Some(bytes) if (1..=MAX_RECORD_BYTES).contains(&bytes) => Ok(Self(bytes)),
             _ => Err(format!("must be from 1B to {MAX_RECORD_BYTES}B")),
         }
@@ -54,13 +50,16 @@ mod tests {
 
     #[test]
     fn record_sizes_parse_and_format() {
-        for (text, bytes, expected) in
-            [("100B", 100, "100B"), ("1KiB", 1024, "1KiB"), ("2048", 2048, "2KiB")]
-        {
+        for (text, bytes, expected) in [
+            ("100B", 100, "100B"),
+            ("1KiB", 1024, "1KiB"),
+            ("2048", 2048, "2KiB"),
+            ("1kb", 1000, "1000B"),
+        ] {
             let size = RecordSize::parse(text).unwrap();
             assert_eq!((size.bytes(), size.to_string().as_str()), (bytes, expected));
         }
-        for text in ["", "B", "0B", "1kb", "1MiB", "-1B", "901000B", "99999999KiB"] {
+        for text in ["", "B", "0B", "1kx", "1MiB", "-1B", "901000B", "99999999KiB"] {
             assert!(RecordSize::parse(text).is_err(), "{text}");
         }
     }

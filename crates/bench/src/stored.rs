@@ -136,7 +136,8 @@ fn newest_in(folder: &Path) -> Option<PathBuf> {
 }
 
 fn parse(bytes: &[u8]) -> Result<StoredBench, String> {
-    let text = decode(bytes)?;
+    let text = encoding::decode_config(bytes)
+        .map_err(|error| format!("not a text file (is it compressed?): {error}"))?;
     if text.trim().is_empty() {
         return Err("the file is empty".to_owned());
     }
@@ -150,25 +151,6 @@ fn parse(bytes: &[u8]) -> Result<StoredBench, String> {
         return Err("nothing was measured in this bench; it failed or was interrupted".to_owned());
     }
     Ok(bench)
-}
-
-/// Decodes UTF-8 or UTF-16 with an optional byte order mark, as written by Windows tools. UTF-16
-/// without a mark is detected by its zero bytes, which UTF-8 JSON never contains.
-fn decode(bytes: &[u8]) -> Result<String, String> {
-    let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks::<2>();
-        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-        text.ok_or_else(|| "it is not valid UTF-16".to_owned())
-    };
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        [1..=255, 0, ..] => utf_16(bytes, u16::from_le_bytes),
-        [0, 1..=255, ..] => utf_16(bytes, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => String::from_utf8(rest.to_vec())
-            .map_err(|_| "not a text file (is it compressed?)".to_owned()),
-    }
 }
 
 #[cfg(test)]
@@ -193,8 +175,6 @@ mod tests {
             marked.clone().into_bytes(),
             units(&marked, u16::to_le_bytes),
             units(&marked, u16::to_be_bytes),
-            units(SMALL, u16::to_le_bytes),
-            units(SMALL, u16::to_be_bytes),
         ] {
             assert_eq!(parse(&bytes).unwrap(), plain);
         }
@@ -212,7 +192,8 @@ mod tests {
             (b"{\"plan\": {}}", "missing field `turns`"),
             (b"{\"turns\": []}", "nothing was measured"),
             (&compressed, "is it compressed?"),
-            (b"\xff\xfe{", "not valid UTF-16"),
+            (b"\xff\xfe{", "it is not JSON"),
+            (b"{\0}\0", "UTF-16 with a byte order mark"),
         ] {
             let why = parse(bytes).unwrap_err();
             assert!(why.contains(said), "{why}");

@@ -2,6 +2,8 @@
 
 use std::fmt::Write as _;
 
+use report::table::{Format, Table};
+
 use super::file::BenchFile;
 use super::summary::{Cell, Row, failures};
 
@@ -55,32 +57,17 @@ fn table(rows: &[Row]) -> String {
     let Some(first) = rows.first() else {
         return "\nnothing was measured\n".to_owned();
     };
-    let mut lines: Vec<Vec<String>> = vec![header(first)];
-    let mut shown: Option<(&str, &str)> = None;
-    for row in rows {
+    let mut table = Table::default().columns(header(first));
+    rows.iter().for_each(|row| table.row(cells(row)));
+    let mut lines = table.lines(Format::Terminal).into_iter();
+    let mut text = format!("\n{}\n", lines.next().unwrap_or_default());
+    let mut shown = None;
+    for (row, line) in rows.iter().zip(lines) {
         let heading = (row.measure.name(), row.case.as_str());
-        if shown != Some(heading) {
-            lines.push(vec![format!("{} {}", heading.0, heading.1)]);
-            shown = Some(heading);
+        if shown.replace(heading) != Some(heading) {
+            let _ = writeln!(text, "{} {}", heading.0, heading.1);
         }
-        lines.push(cells(row));
-    }
-    let columns = lines.iter().map(Vec::len).max().unwrap_or_default();
-    let widths: Vec<usize> = (0..columns)
-        .map(|column| {
-            // Headings have their own line and do not affect column widths.
-            let wide =
-                lines.iter().filter(|line| line.len() > 1).filter_map(|line| line.get(column));
-            wide.map(|cell| cell.chars().count()).max().unwrap_or_default()
-        })
-        .collect();
-    let mut text = String::from("\n");
-    for line in &lines {
-        let mut out = String::new();
-        for (cell, width) in line.iter().zip(&widths) {
-            let _ = write!(out, "{cell:<width$}   ");
-        }
-        let _ = writeln!(text, "{}", out.trim_end());
+        let _ = writeln!(text, "{line}");
     }
     text.push_str("\nmedian (min..max) of the rounds");
     if rows.iter().flat_map(|row| &row.ratios).any(|ratio| ratio.spreads_overlap) {
@@ -168,9 +155,9 @@ mod tests {
         assert_eq!(
             lines[1..4],
             [
-                "                          a                      b                      a/b",
+                "                         a                     b                     a/b",
                 "produce 1KiB",
-                "  throughput, MB/s        50.0 (40.0..60.0)      35.0 (20.0..50.0)      1.43 better~",
+                "  throughput, MB/s       50.0 (40.0..60.0)     35.0 (20.0..50.0)     1.43 better~",
             ]
         );
         assert!(text.contains("0.60 better~"), "less latency is better: {text}");
@@ -185,7 +172,7 @@ mod tests {
             turn(2, "a", "1KiB", None),
         ];
         let text = table(&summarise(&systems(), &turns));
-        assert!(text.contains("40.0, 1 failed    failed   -"), "{text}");
+        assert!(text.contains("40.0, 1 failed   failed  -"), "{text}");
         assert!(table(&[]).contains("nothing was measured"));
     }
 }

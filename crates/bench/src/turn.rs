@@ -480,10 +480,9 @@ async fn facts(cluster: &Cluster) -> SystemFacts {
     let mut command_line = Vec::new();
     if let Some(node) = cluster.nodes().first()
         && let Ok(Status::Running { pid }) = cluster.backend().status(node.name).await
-        && let Ok(line) = std::fs::read(format!("/proc/{pid}/cmdline"))
+        && let Ok(process) = procfs::process::Process::new(pid)
     {
-        let words = line.split(|byte| *byte == 0).filter(|word| !word.is_empty());
-        command_line = words.map(|word| String::from_utf8_lossy(word).into_owned()).collect();
+        command_line = process.cmdline().unwrap_or_default();
     }
     SystemFacts {
         version: cluster.system().version().to_owned(),

@@ -8,7 +8,8 @@ pub fn head_if_longer(text: &str, max_chars: usize) -> Option<&str> {
 /// Shortens `text` and replaces control characters, which a terminal would interpret.
 pub(crate) fn printable_head(text: &str, max_chars: usize) -> String {
     let head = head_if_longer(text, max_chars);
-    head.unwrap_or(text).replace(char::is_control, "\u{fffd}") + head.map_or("", |_| "…")
+    encoding::legible(head.unwrap_or(text)).replace(char::is_control, "\u{fffd}")
+        + head.map_or("", |_| "…")
 }
 
 #[cfg(test)]

@@ -19,8 +19,7 @@ use crate::incident::Incident;
 use crate::jepsen;
 use crate::logs::timeline::Timeline;
 use crate::options::Options;
-use crate::source::{Source, file_error, read_all};
-use crate::text::decode;
+use crate::source::{Source, file_error, read_text};
 use crate::times::DAY_NS;
 
 /// The number of ids or origins in one event of a written history.
@@ -90,7 +89,7 @@ fn convert_jepsen(file: &dyn Source, options: &Options) -> Result<Conversion, Im
         format: "jepsen".into(),
         ..SourceFile::default()
     };
-    let text = decode(&read_all(file)?);
+    let text = read_text(file)?;
     conversion.entries = jepsen::read::read(&text, &mut summary, &mut conversion.notes)?;
     conversion.has_provenance =
         conversion.entries.iter().any(|entry| entry.draft.function.as_str() == SOURCE_INFO);

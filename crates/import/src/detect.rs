@@ -12,8 +12,8 @@ use crate::error::ImportError;
 use crate::logs::reader::Layout;
 use crate::logs::{console, table};
 use crate::options::{Format, LogKind, Options};
-use crate::source::{HEAD_BYTES, Source, head_lines, read_prefix};
-use crate::text::{normalize, utf_16};
+use crate::source::{HEAD_BYTES, Source, file_error, head_lines, read_prefix};
+use crate::text::normalize;
 use crate::vocabulary::configs;
 use crate::vocabulary::field::Field;
 
@@ -78,6 +78,11 @@ pub(crate) fn detect(file: &dyn Source, options: &Options) -> Result<Detected, I
     }
     let (bytes, _) = read_prefix(file, HEAD_BYTES as u64)?;
     let broker = broker::detect(file.name(), &bytes);
+    // Skipping it like a binary file could hide a consumer's reads.
+    if !matches!(broker, Some(FileKind::Segment | FileKind::Auxiliary)) && is_wide(&bytes) {
+        let reason = "the file looks like UTF-16 without a byte order mark; save it as UTF-8";
+        return Err(file_error(file, reason));
+    }
     // Detect segments and their dumps first, because their record values may look like any other
     // format.
     if let Some(kind) = broker.filter(|kind| *kind != FileKind::ServerLog) {
@@ -86,8 +91,7 @@ pub(crate) fn detect(file: &dyn Source, options: &Options) -> Result<Detected, I
     if OTHER_COMPRESSIONS.iter().any(|magic| bytes.starts_with(magic)) {
         return Ok(Detected::Unrelated("unsupported compression; expected gzip, zstd or zip"));
     }
-    if broker.is_none() && utf_16(&bytes).is_none() && bytes.iter().take(512).any(|byte| *byte == 0)
-    {
+    if broker.is_none() && bytes.iter().take(512).any(|byte| *byte == 0) {
         return Ok(Detected::Unrelated("a binary file, but not a log segment"));
     }
     if file.is_discovered() && is_native(file, options)? {
@@ -126,6 +130,13 @@ pub(crate) fn detect(file: &dyn Source, options: &Options) -> Result<Detected, I
         Err(Detected::UnknownText) if is_excerpt => Detected::Broker(FileKind::ServerLog),
         Err(other) => other,
     })
+}
+
+/// Returns true if most of the first pairs of bytes are an ASCII character and a zero.
+fn is_wide(bytes: &[u8]) -> bool {
+    let pairs = bytes[..bytes.len().min(64)].as_chunks::<2>().0;
+    let is_text = |pair: &&[u8; 2]| matches!(pair, [b' '..=b'~', 0] | [0, b' '..=b'~']);
+    pairs.iter().filter(is_text).count() * 4 > pairs.len() * 3
 }
 
 /// Returns the syntax of a file that may have records, or else what the file is.

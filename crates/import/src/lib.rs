@@ -2,7 +2,7 @@
 //!
 //! | purpose | where |
 //! |---|---|
-//! | decompression, text encodings and format detection | `source.rs`, `text.rs`, `detect.rs` |
+//! | decompression and format detection | `source.rs`, `detect.rs` |
 //! | archives, exports of log platforms, and line prefixes | `container/` |
 //! | Jepsen EDN import and export | `jepsen/` |
 //! | client logs to operations | `logs/`, `vocabulary/` |
@@ -19,6 +19,8 @@ pub mod broker;
 mod container;
 mod conversion;
 mod detect;
+#[cfg(test)]
+mod encoding_tests;
 mod entry;
 mod error;
 mod ids;
@@ -51,7 +53,6 @@ pub use node_logs::{LogLine, lines_about};
 pub use options::LogKind;
 pub use options::{AssumedConfig, EventAlias, FieldRule, Format, NodeRule, OffsetRange, Options};
 pub use source::{Input, Source};
-pub use text::decode;
 pub use times::time as time_of;
 
 /// The result of [`import`].

@@ -5,13 +5,10 @@ use std::io::{self, BufRead as _, BufReader, Cursor, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use encoding_rs::WINDOWS_1252;
-use encoding_rs_io::DecodeReaderBytesBuilder;
 use history::MAX_LINE_BYTES;
 use serde::Deserialize;
 
 use crate::error::ImportError;
-use crate::text::utf_16;
 
 /// The maximum decompressed size of a file that is parsed as a whole. Kafka's default
 /// `segment.bytes` fits.
@@ -74,16 +71,16 @@ pub(crate) fn read_prefix(source: &dyn Source, limit: u64) -> Result<(Vec<u8>, b
     read().map_err(|error| file_error(source, error))
 }
 
-/// Returns the decompressed contents of a file.
-pub(crate) fn read_all(source: &dyn Source) -> Result<Vec<u8>, ImportError> {
+/// Returns the decompressed text of a file.
+pub(crate) fn read_text(source: &dyn Source) -> Result<String, ImportError> {
     match read_prefix(source, MAX_FILE_BYTES + 1)? {
         (_, true) => Err(file_error(source, TRUNCATED)),
         (bytes, _) if bytes.len() as u64 > MAX_FILE_BYTES => Err(file_error(source, TOO_LARGE)),
-        (bytes, _) => Ok(bytes),
+        (bytes, _) => Ok(encoding::escaped(&bytes).into_owned()),
     }
 }
 
-/// Like [`read_all`] for a binary file, which has neither lines nor a byte order mark.
+/// Like [`read_text`] for a binary file, which has neither lines nor a byte order mark.
 pub(crate) fn read_binary(source: &dyn Source) -> Result<Vec<u8>, ImportError> {
     let mut bytes = Vec::new();
     match decompressed(source)
@@ -150,11 +147,7 @@ impl<'a> Lines<'a> {
         let mut head = Vec::new();
         (&mut input).take(4096).read_to_end(&mut head).map_err(|e| file_error(source, e))?;
         let is_classic_mac = !head.contains(&b'\n') && head.contains(&b'\r');
-        let encoding = utf_16(&head);
-        let mut input: Box<dyn Read> = Box::new(Cursor::new(head).chain(input));
-        if encoding.is_some() {
-            input = Box::new(DecodeReaderBytesBuilder::new().encoding(encoding).build(input));
-        }
+        let input: Box<dyn Read> = Box::new(Cursor::new(head).chain(input));
         Ok(Self {
             source,
             input: BufReader::with_capacity(1 << 16, input),
@@ -172,18 +165,17 @@ impl<'a> Lines<'a> {
         self.text.clear();
         self.docker_time = None;
         while self.read_line()? {
-            let is_wrapped = self.bytes.starts_with(b"{\"log\":");
-            if is_wrapped && let Ok(entry) = serde_json::from_slice::<DockerEntry>(&self.bytes) {
+            let line = encoding::escaped(&self.bytes);
+            let is_wrapped = line.starts_with("{\"log\":");
+            if is_wrapped && let Ok(entry) = serde_json::from_str::<DockerEntry>(&line) {
                 self.text.push_str(&entry.log);
                 self.docker_time = Some(entry.time);
                 // Docker splits a long line into entries of 16 KiB.
                 if entry.log.len() >= 16 << 10 && !entry.log.ends_with('\n') {
                     continue;
                 }
-            } else if let Ok(text) = str::from_utf8(&self.bytes) {
-                self.text.push_str(text);
             } else {
-                self.text.push_str(&WINDOWS_1252.decode_without_bom_handling(&self.bytes).0);
+                self.text.push_str(&line);
             }
             self.text.truncate(self.text.trim_end_matches(['\n', '\r']).len());
             return Ok(true);

@@ -3,6 +3,7 @@
 //! Cells hold unescaped text, which may come from users' files or from brokers. Only the renderers
 //! add syntax, so no cell can move the terminal's cursor, end its row or open an element.
 
+use console::{Alignment, measure_text_width, pad_str};
 use maud::{Markup, html};
 
 use super::plain_text::sanitized;
@@ -89,17 +90,11 @@ fn markdown_code(text: &str) -> String {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Align {
-    Left,
-    Right,
-}
-
 /// Columns and rows. Each row has one cell per column.
 #[derive(Debug, Default)]
 pub struct Table {
     header: Vec<Text>,
-    alignments: Vec<Align>,
+    alignments: Vec<Alignment>,
     rows: Vec<Vec<Text>>,
 }
 
@@ -107,16 +102,16 @@ impl Table {
     /// Adds left-aligned columns.
     #[must_use]
     pub fn columns(self, titles: impl IntoIterator<Item = impl Into<Text>>) -> Self {
-        self.with(titles, Align::Left)
+        self.with(titles, Alignment::Left)
     }
 
     /// Adds right-aligned columns.
     #[must_use]
     pub fn numbers(self, titles: impl IntoIterator<Item = impl Into<Text>>) -> Self {
-        self.with(titles, Align::Right)
+        self.with(titles, Alignment::Right)
     }
 
-    fn with(mut self, titles: impl IntoIterator<Item = impl Into<Text>>, align: Align) -> Self {
+    fn with(mut self, titles: impl IntoIterator<Item = impl Into<Text>>, align: Alignment) -> Self {
         self.header.extend(titles.into_iter().map(Into::into));
         self.alignments.resize(self.header.len(), align);
         self
@@ -146,7 +141,8 @@ impl Table {
                     format!("| {} |", cells.join(" | "))
                 };
                 let mut lines: Vec<_> = rows.iter().map(line).collect();
-                let rule = |align: &Align| if *align == Align::Left { "---|" } else { "--:|" };
+                let rule =
+                    |align: &Alignment| if *align == Alignment::Left { "---|" } else { "--:|" };
                 lines.insert(
                     1,
                     format!("|{}", self.alignments.iter().map(rule).collect::<String>()),
@@ -158,15 +154,15 @@ impl Table {
 
     fn padded(&self, rows: &[Vec<String>]) -> Vec<String> {
         let width = |column: usize| {
-            rows.iter().filter_map(|row| Some(row.get(column)?.chars().count())).max().unwrap_or(0)
+            rows.iter()
+                .filter_map(|row| Some(measure_text_width(row.get(column)?)))
+                .max()
+                .unwrap_or(0)
         };
         let widths: Vec<usize> = (0..self.header.len()).map(width).collect();
         let line = |row: &Vec<String>| {
             let cells = row.iter().zip(&widths).zip(&self.alignments);
-            let cells = cells.map(|((cell, &width), align)| match align {
-                Align::Left => format!("{cell:<width$}"),
-                Align::Right => format!("{cell:>width$}"),
-            });
+            let cells = cells.map(|((cell, &width), align)| pad_str(cell, width, *align, None));
             cells.collect::<Vec<_>>().join("  ").trim_end().to_owned()
         };
         rows.iter().map(line).collect()
@@ -175,7 +171,7 @@ impl Table {
     /// Returns a `table` element, in which right-aligned cells have the class `number`.
     pub fn html(&self) -> Markup {
         let cells = |row: &[Text]| -> Vec<_> {
-            let is_number = self.alignments.iter().map(|align| *align == Align::Right);
+            let is_number = self.alignments.iter().map(|align| *align == Alignment::Right);
             row.iter().map(Text::html).zip(is_number).collect()
         };
         html! { div.scroll { table {
@@ -211,6 +207,12 @@ mod tests {
             ["| name | runs |", "|---|--:|", "| é | 12345 |", "| longer | 1 |"]
         );
         assert!(table.html().0.contains(r#"<td class="number">12345</td>"#));
+    }
+
+    #[test]
+    fn wide_characters_take_two_columns() {
+        let table = table([["注文".into(), 1.into()], ["orders".into(), 2.into()]]);
+        assert_eq!(table.lines(Format::Terminal)[1..], ["注文       1", "orders     2"]);
     }
 
     #[test]

@@ -1,14 +1,11 @@
 //! The syntax of `.properties` files, as Java's `Properties.load` reads them.
+//!
+//! The `java-properties` crate is no substitute. It drops a last line that ends with a backslash, and
+//! rejects the escapes of a surrogate pair.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
 use std::str::Chars;
-
-/// Windows-1252 characters for bytes 0x80 to 0x9F, which are control characters in ISO-8859-1.
-const WINDOWS_1252: [char; 32] = [
-    '€', '\u{81}', '‚', 'ƒ', '„', '…', '†', '‡', 'ˆ', '‰', 'Š', '‹', 'Œ', '\u{8d}', 'Ž', '\u{8f}',
-    '\u{90}', '‘', '’', '“', '”', '•', '–', '—', '˜', '™', 'š', '›', 'œ', '\u{9d}', 'ž', 'Ÿ',
-];
 
 /// Parses a properties file. The last value of a duplicate key wins. A byte order mark selects
 /// UTF-8 or UTF-16; without one, each byte is one character, as in Java.
@@ -17,8 +14,9 @@ const WINDOWS_1252: [char; 32] = [
 ///
 /// Fails on an invalid encoding, or on an invalid escape, whose line number is reported.
 pub fn parse(file: &[u8]) -> Result<BTreeMap<String, String>, String> {
-    let entries =
-        entries(&decode(file)?).map_err(|(line, reason)| format!("line {line}: {reason}"))?;
+    let text = encoding::decode_windows_1252(file)
+        .ok_or("the file is not in the encoding that its byte order mark states")?;
+    let entries = entries(&text).map_err(|(line, reason)| format!("line {line}: {reason}"))?;
     Ok(entries.into_iter().map(|entry| (entry.name, entry.value)).collect())
 }
 
@@ -52,31 +50,13 @@ pub fn entries(text: &str) -> Result<Vec<Entry>, (usize, String)> {
             whole.push_str(last);
         }
         let (name, value) = setting(&whole).map_err(|reason| (index + 1, reason))?;
+        // A continued line may start like a comment, in which `decode_config` allows any bytes.
+        if encoding::has_escapes(&whole) {
+            return Err((index + 1, "the property is not UTF-8 text".to_owned()));
+        }
         entries.push(Entry { line: index + 1, name, value });
     }
     Ok(entries)
-}
-
-fn decode(file: &[u8]) -> Result<String, String> {
-    let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks::<2>();
-        let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
-        text.ok().filter(|_| rest.is_empty()).ok_or_else(|| "invalid UTF-16".to_owned())
-    };
-    match file {
-        [0xef, 0xbb, 0xbf, rest @ ..] => {
-            String::from_utf8(rest.to_vec()).map_err(|error| format!("invalid UTF-8: {error}"))
-        }
-        [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        _ => Ok(file
-            .iter()
-            .map(|byte| match byte {
-                0x80..0xa0 => WINDOWS_1252[usize::from(byte - 0x80)],
-                _ => char::from(*byte),
-            })
-            .collect()),
-    }
 }
 
 fn is_space(character: char) -> bool {

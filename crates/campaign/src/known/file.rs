@@ -118,7 +118,8 @@ pub(crate) fn edit(
     if count + added.len() > 0 {
         let has_crlf = fs::read(path).is_ok_and(|it| it.windows(2).any(|it| it == b"\r\n"));
         let text = if has_crlf { text.replace('\n', "\r\n") } else { text };
-        fs::write(path, text).map_err(|error| Failure::unavailable(in_file(&error)))?;
+        fs::write(path, encoding::unescaped(&text))
+            .map_err(|error| Failure::unavailable(in_file(&error)))?;
     }
     Ok(count)
 }

@@ -18,7 +18,7 @@ fn markdown(summary: &Summary<'_>) -> String {
 }
 
 fn junit(summary: &Summary<'_>) -> String {
-    super::junit(summary, &summary.report())
+    super::junit(summary, &summary.report()).unwrap()
 }
 
 fn cases(text: &str) -> Vec<TestCaseInfo> {
@@ -44,31 +44,19 @@ fn frame() -> Frame {
 
 /// The common `JUnit` schema: each element's attributes and its allowed children, in order.
 const SCHEMA: &[(&str, &[&str], &[&str])] = &[
-    ("testsuites", &[], &["testsuite"]),
+    ("testsuites", &["name", "tests", "skipped", "failures", "errors"], &["testsuite"]),
     (
         "testsuite",
-        &[
-            "id",
-            "package",
-            "name",
-            "timestamp",
-            "hostname",
-            "tests",
-            "failures",
-            "errors",
-            "skipped",
-            "time",
-        ],
-        &["properties", "testcase", "system-out", "system-err"],
+        &["name", "tests", "skipped", "errors", "failures", "timestamp", "time", "hostname"],
+        &["properties", "testcase", "system-out"],
     ),
     ("properties", &[], &["property"]),
     ("property", &["name", "value"], &[]),
-    ("testcase", &["classname", "name", "time"], &["skipped", "error", "failure"]),
-    ("failure", &["type", "message"], &[]),
-    ("error", &["type", "message"], &[]),
+    ("testcase", &["name", "classname", "time"], &["skipped", "error", "failure"]),
+    ("failure", &["message", "type"], &[]),
+    ("error", &["message", "type"], &[]),
     ("skipped", &["message"], &[]),
     ("system-out", &[], &[]),
-    ("system-err", &[], &[]),
 ];
 
 #[test]
@@ -76,7 +64,11 @@ fn junit_report_conforms_to_the_schema() {
     let text = "systems = [\"highwater\"]\n[faults]\na = \"\"\nb = \"\"\nc = \"\"\nd = \"\"";
     let cases = cases(text);
     let tonight = [
-        entry("highwater a", Outcome::Failed, "value \"1\" <lost> & gone\u{1}\nsecond line"),
+        entry(
+            "highwater a",
+            Outcome::Failed,
+            "value \"1\" <lost> & gone\u{1}\u{ffff}\nsecond line",
+        ),
         entry("highwater a", Outcome::Passed, ""),
         entry("highwater b", Outcome::Passed, ""),
         entry("highwater c", Outcome::Unknown, "too little"),
@@ -101,7 +93,7 @@ fn junit_report_conforms_to_the_schema() {
     let suite = document.root_element().first_element_child().unwrap();
     let counts = ["tests", "failures", "errors", "skipped"].map(|one| suite.attribute(one));
     assert_eq!(counts, [Some("5"), Some("1"), Some("2"), Some("1")]);
-    assert_eq!(suite.attribute("timestamp"), Some("2026-12-20T22:00:00"));
+    assert_eq!(suite.attribute("timestamp"), Some("2026-12-20T22:00:00.000+00:00"));
     let failure = document.descendants().find(|node| node.has_tag_name("failure")).unwrap();
     assert!(failure.text().unwrap().contains("value \"1\" <lost> & gone\u{fffd}\nsecond line"));
 }
@@ -156,8 +148,8 @@ fn junit_counts_a_defect_once_however_many_cases_and_anomalies_it_has() {
         "kafka:4.1.1 c:ok",
     ];
     assert_eq!(junit_cases(&xml), expected.map(|case| format!("kafka:4_1_1/{case}")));
-    assert!(xml.contains(r#"tests="5" failures="1" errors="1" skipped="2""#), "{xml}");
-    assert!(xml.contains(r#"<failure type="lost-write""#), "{xml}");
+    assert!(xml.contains(r#"tests="5" skipped="2" failures="1" errors="1""#), "{xml}");
+    assert!(xml.contains(r#"type="lost-write">"#), "{xml}");
 }
 
 #[test]
@@ -284,7 +276,7 @@ fn known_finding_passes_and_a_new_cause_of_the_same_anomaly_is_listed_first() {
     );
     let green = summary(&cases, &tonight[..1], &[], frame());
     assert_eq!(green.outcome, Outcome::Known);
-    assert!(junit(&green).contains(r#"failures="0" errors="0" skipped="2""#));
+    assert!(junit(&green).contains(r#"skipped="2" failures="0" errors="0""#));
     let red = summary(&cases, &tonight, &[], frame());
     assert_eq!(red.outcome, Outcome::Failed);
     for page in [text(&red), markdown(&red)] {

@@ -3,8 +3,9 @@
 //! The load average lags by a minute and counts I/O waits. Pressure stall information approaches
 //! 100% as soon as the CPUs are busy, which is the normal state of a campaign.
 
-use std::fs;
 use std::time::Duration;
+
+use procfs::{CurrentSI as _, KernelStats};
 
 const SAMPLES: u32 = 25;
 
@@ -13,17 +14,15 @@ pub(super) async fn measure(window: Duration) -> Option<f64> {
     let mut sum = 0.0;
     for _ in 0..SAMPLES {
         tokio::time::sleep(window / SAMPLES).await;
-        sum += runnable_per_cpu(&fs::read_to_string("/proc/stat").ok()?)?;
+        let stats = KernelStats::current().ok()?;
+        sum += runnable_per_cpu(stats.procs_running?, stats.cpu_time.len())?;
     }
     Some(sum / f64::from(SAMPLES))
 }
 
-fn runnable_per_cpu(stat: &str) -> Option<f64> {
-    let is_cpu = |line: &&str| line.starts_with("cpu") && !line.starts_with("cpu ");
-    let cpus = stat.lines().filter(is_cpu).count();
-    let runnable = stat.lines().find_map(|line| line.strip_prefix("procs_running "))?;
+fn runnable_per_cpu(runnable: u32, cpus: usize) -> Option<f64> {
     // Subtract this thread, which is runnable while it reads the file.
-    let others = runnable.trim().parse::<u32>().ok()?.saturating_sub(1);
+    let others = runnable.saturating_sub(1);
     (cpus > 0).then(|| f64::from(others) / cpus as f64)
 }
 
@@ -32,9 +31,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pressure_excludes_the_sampling_thread_and_the_aggregate_cpu_line() {
-        let stat = "cpu  2 2\ncpu0 1 1\ncpu1 1 1\nprocs_running 41\nprocs_blocked 9\n";
-        assert_eq!(runnable_per_cpu(stat), Some(20.0));
-        assert_eq!(runnable_per_cpu("cpu  1 1\ncpu0 1 1\n"), None);
+    fn pressure_excludes_the_sampling_thread() {
+        assert_eq!(runnable_per_cpu(41, 2), Some(20.0));
+        assert_eq!(runnable_per_cpu(1, 0), None);
     }
 }

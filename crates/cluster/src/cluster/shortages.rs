@@ -1,7 +1,6 @@
 //! The resource exhaustion and the external kills that the nodes have encountered.
 
 use std::collections::BTreeMap;
-use std::fs;
 
 use history::ShortageValue;
 
@@ -18,9 +17,8 @@ pub async fn external_kills(cluster: &Cluster) -> BTreeMap<NodeName, String> {
 }
 
 /// Returns the number of OOM kills since boot.
-fn oom_kills() -> Option<u64> {
-    let counters = fs::read_to_string("/proc/vmstat").ok()?;
-    counters.lines().find_map(|line| line.strip_prefix("oom_kill ")?.trim().parse().ok())
+fn oom_kills() -> Option<i64> {
+    procfs::vmstat().ok()?.remove("oom_kill")
 }
 
 impl Cluster {

@@ -1,18 +1,15 @@
-//! Detects and decodes the compression and text encoding of a history file.
+//! Decompresses a history file, and applies its byte order mark.
 
 use std::io::{self, BufReader, Cursor, Read};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use encoding_rs_io::DecodeReaderBytesBuilder;
 use flate2::bufread::MultiGzDecoder;
 
 /// The zstd magic number.
 const ZSTD: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 /// The gzip magic number.
 const GZIP: [u8; 2] = [0x1f, 0x8b];
-/// Byte order marks of UTF-8 and of both kinds of UTF-16.
-const MARKS: [&[u8]; 3] = [&[0xef, 0xbb, 0xbf], &[0xff, 0xfe], &[0xfe, 0xff]];
 
 /// The maximum length of a line in any input. It bounds the memory that a small compressed file
 /// can make a reader allocate.
@@ -24,17 +21,16 @@ pub const MAX_LINE_BYTES: usize = 64 << 20;
 pub fn decoded<'a>(input: impl Read + 'a) -> io::Result<(Box<dyn Read + 'a>, Arc<AtomicBool>)> {
     let cut = Arc::new(AtomicBool::new(false));
     let (head, input) = begun(input)?;
-    let unpacked: Box<dyn Read + 'a> = if head.starts_with(&ZSTD) {
+    let input: Box<dyn Read + 'a> = if head.starts_with(&ZSTD) {
         let input = zstd::stream::read::Decoder::with_buffer(BufReader::new(input))?;
         Box::new(UntilCut { input, cut: Arc::clone(&cut) })
     } else if head.starts_with(&GZIP) {
         let input = MultiGzDecoder::new(BufReader::new(input));
         Box::new(UntilCut { input, cut: Arc::clone(&cut) })
     } else {
-        return Ok((marked(&head, input), cut));
+        Box::new(input)
     };
-    let (head, input) = begun(unpacked)?;
-    Ok((marked(&head, input), cut))
+    Ok((Box::new(LineLimit { input: encoding::reader(input), line_bytes: 0 }), cut))
 }
 
 /// Peeks at the first bytes. Returns them with a reader over the entire input.
@@ -42,16 +38,6 @@ fn begun<'a>(mut input: impl Read + 'a) -> io::Result<(Vec<u8>, impl Read + 'a)>
     let mut head = Vec::with_capacity(ZSTD.len());
     (&mut input).take(ZSTD.len() as u64).read_to_end(&mut head)?;
     Ok((head.clone(), Cursor::new(head).chain(input)))
-}
-
-fn marked<'a>(head: &[u8], input: impl Read + 'a) -> Box<dyn Read + 'a> {
-    if MARKS.iter().any(|mark| head.starts_with(mark)) {
-        let mut builder = DecodeReaderBytesBuilder::new();
-        let input = builder.bom_sniffing(true).strip_bom(true).build(input);
-        Box::new(LineLimit { input, line_bytes: 0 })
-    } else {
-        Box::new(LineLimit { input, line_bytes: 0 })
-    }
 }
 
 /// A reader that enforces [`MAX_LINE_BYTES`].
@@ -123,7 +109,7 @@ mod tests {
         let text = "{\"f\":\"für\"}\n";
         let utf_16: Vec<u8> =
             [0xfeff].into_iter().chain(text.encode_utf16()).flat_map(u16::to_le_bytes).collect();
-        let marked = [MARKS[0], text.as_bytes()].concat();
+        let marked = format!("\u{feff}{text}").into_bytes();
         for bytes in [
             text.as_bytes().to_vec(),
             marked.clone(),

@@ -10,7 +10,7 @@ use super::fields::split_path;
 use super::metadata::{self, Decoded, Metadata};
 use super::segments::{Segment, UNKNOWN_PARTITION, locate};
 use crate::ImportError;
-use crate::source::{Source, read_all, read_binary};
+use crate::source::{Source, read_binary, read_text};
 
 /// What can be interpreted only after all files have been read.
 #[derive(Default)]
@@ -62,7 +62,7 @@ impl DataDirs {
         if !["meta.properties", "replication-offset-checkpoint"].contains(&name) {
             return Ok(0);
         }
-        let text = super::fields::plain(&crate::decode(&read_all(file)?));
+        let text = super::fields::plain(&read_text(file)?);
         if name == "meta.properties" {
             let id = super::fields::name(&text, "cluster.id=");
             self.metadata.cluster_ids.extend(id.map(|id| (directory.to_owned(), id.to_owned())));

@@ -42,7 +42,7 @@ pub(super) fn is_describe(head: &str) -> bool {
 
 /// Leaves one space between words and none after a colon, and makes each cell a single word.
 fn normalized(line: &str) -> String {
-    let words: Vec<_> = line.trim_start_matches('\u{feff}').split_whitespace().collect();
+    let words: Vec<_> = line.split_whitespace().collect();
     words.join(" ").replace(": ", ":").replace(" ms ago", "ms").replace(" (", "(")
 }
 

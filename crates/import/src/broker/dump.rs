@@ -14,7 +14,8 @@ use super::dump_lines::{self, Batch, starts_like_batch};
 use super::fields::{after, exception_class, is_terminal_noise, number, plain};
 use super::metadata::{self, Decoded, Metadata, Stamp};
 use super::segments::{Segment, UNKNOWN_PARTITION, is_live_segment, locate};
-use crate::{ImportError, Input};
+use crate::ImportError;
+use crate::source::{Source, read_text};
 
 const HEADINGS: [&str; 3] = ["Log starting offset: ", "Starting offset: ", "Snapshot end offset: "];
 /// The starts of lines that show nothing about the batches, or nothing that the batches do not.
@@ -139,11 +140,11 @@ impl Section<'_> {
 
 /// Adds a dump to `evidence` and `metadata`. Returns the numbers of lines used and skipped.
 pub(super) fn read(
-    file: &Input,
+    file: &dyn Source,
     evidence: &mut Evidence,
     metadata: &mut Metadata,
 ) -> Result<(u64, u64), ImportError> {
-    let text = plain(&crate::decode(&file.bytes));
+    let text = plain(&read_text(file)?);
     let (mut sections, mut current) = (Vec::new(), Section::default());
     let (mut used, mut total) = (0, 0);
     let mut lines = (1..).zip(text.lines()).peekable();
@@ -162,7 +163,7 @@ pub(super) fn read(
             used += 1;
         } else if starts_like_batch(line) && lines.peek().is_some() {
             let reason = "expected lastOffset, partitionLeaderEpoch, crc and isvalid in a batch";
-            return Err(ImportError::new(&file.name, number, reason));
+            return Err(ImportError::new(file.name(), number, reason));
         } else if is_record(line) {
             current.add_record(line, number);
             used += u64::from(current.is_decoded);
@@ -185,20 +186,20 @@ pub(super) fn read(
     if !has_decoded && sections.iter().any(|it| locate(it.path).1 == METADATA_PARTITION) {
         evidence.notes.push(format!(
             "{}: the metadata records were not examined; dump them with --cluster-metadata-decoder",
-            file.name
+            file.name()
         ));
     }
     for Section { path, segment, decoded, is_decoded, .. } in sections {
         let (directory, mut partition) = locate(path);
         let node = match directories.len() {
-            1 => file.name.clone(),
-            _ => format!("{} ({directory})", file.name),
+            1 => file.name().to_owned(),
+            _ => format!("{} ({directory})", file.name()),
         };
         if is_decoded || (has_decoded && partition == METADATA_PARTITION) {
             partition = METADATA_PARTITION;
-            metadata.add(&file.name, path, decoded);
+            metadata.add(file.name(), path, decoded);
         }
-        segment.emit(evidence, &file.name, &node, partition);
+        segment.emit(evidence, file.name(), &node, partition);
     }
     Ok((used, total - used))
 }

@@ -51,7 +51,7 @@ use history::source::{SkippedRows, SourceFile, printable};
 
 pub(crate) use self::client_log::Survey;
 use self::server_log::{IRRELEVANT, Logs, PARTIAL, UNRECOGNIZED, Writer};
-use crate::source::{HEAD_BYTES, Source, file_error, read_all};
+use crate::source::{HEAD_BYTES, Source, file_error};
 use crate::{ImportError, Input, Options};
 pub use clock::parse_utc_offset;
 pub(crate) use segments::partition_of;
@@ -179,7 +179,7 @@ pub(crate) mod shared {
 
 fn head_text(bytes: &[u8]) -> String {
     let head = String::from_utf8_lossy(&bytes[..bytes.len().min(HEAD_BYTES)]);
-    // The ASCII text of a UTF-16 file is recognizable without its zero bytes.
+    // A log that was truncated by its rotation starts with zero bytes.
     // Some JSON writers escape `=`.
     fields::plain(&head.replace('\0', "").replace("\\u003d", "="))
 }
@@ -236,14 +236,11 @@ impl Reader {
         kind: FileKind,
     ) -> Result<SourceFile, ImportError> {
         let (name, format) = (file.name().to_owned(), kind.to_string());
-        let whole = || read_all(file).map(|bytes| Input { name: name.clone(), bytes });
         let (used, count) = match kind {
             FileKind::ServerLog => {
                 return Ok(SourceFile { format, ..self.read_broker_log(file)? });
             }
-            FileKind::DumpLog => {
-                dump::read(&whole()?, &mut self.evidence, &mut self.dirs.metadata)?
-            }
+            FileKind::DumpLog => dump::read(file, &mut self.evidence, &mut self.dirs.metadata)?,
             FileKind::Segment => self.dirs.read_segment(file, &mut self.evidence)?,
             FileKind::Auxiliary => (self.dirs.read_auxiliary(file, &mut self.evidence)?, 0),
             FileKind::Describe => match describe::read(file, &mut self.evidence)? {

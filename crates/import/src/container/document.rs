@@ -5,8 +5,7 @@ use serde_json::value::RawValue;
 
 use super::cells::{Cells, Object};
 use crate::error::{ImportError, ParseError, Parsed, check_depth};
-use crate::source::{LineCounter, Source, read_all};
-use crate::text::decode;
+use crate::source::{LineCounter, Source, read_text};
 
 /// The members under which the APIs of log platforms return their entries.
 const LISTS: [&str; 6] = ["hits", "results", "events", "logEvents", "data", "logs"];
@@ -50,7 +49,7 @@ pub(crate) fn read(
     file: &dyn Source,
     visit: impl FnMut(u32, &Cells) -> Parsed<()>,
 ) -> Result<(), ImportError> {
-    let text = decode(&read_all(file)?);
+    let text = read_text(file)?;
     let mut document =
         Document { lines: LineCounter::new(&text), line: 1, cells: Cells::default(), visit };
     for value in serde_json::Deserializer::from_str(&text).into_iter::<&RawValue>() {

@@ -208,7 +208,7 @@ impl Assembler<'_> {
         match id.parse() {
             Ok(value) if is_first && is_canonical && value < FIRST_SURROGATE => value,
             _ => {
-                self.source.ids.push(id.into());
+                self.source.ids.push(encoding::legible(id).into());
                 FIRST_SURROGATE.saturating_add_unsigned(self.source.ids.len() as u64 - 1)
             }
         }

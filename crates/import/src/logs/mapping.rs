@@ -8,7 +8,7 @@ use history::source::printable;
 
 use crate::error::{ParseError, Parsed};
 use crate::options::FieldRule;
-use crate::text::normalize;
+use crate::text::{normalize, spelled};
 use crate::vocabulary::field::Field;
 
 /// Objects in which log platforms wrap an entry. Outside them, only time and client are used.
@@ -117,7 +117,7 @@ fn quoted<'a>(names: impl Iterator<Item = &'a String>) -> String {
 
 /// Returns true if `column` is called `name`, at any depth.
 pub(crate) fn is_named(column: &str, name: &str) -> bool {
-    let (column, name) = (column.to_lowercase(), name.to_lowercase());
+    let (column, name) = (spelled(column).to_lowercase(), name.to_lowercase());
     column.strip_suffix(&name).is_some_and(|parent| parent.is_empty() || parent.ends_with('.'))
 }
 

@@ -28,6 +28,7 @@ mod dumped_records;
 mod dumps;
 pub(crate) mod json;
 mod mapping;
+mod mixed_encodings;
 mod numbers;
 pub(crate) mod parser;
 pub(crate) mod reader;

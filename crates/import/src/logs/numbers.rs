@@ -3,6 +3,7 @@
 use history::source::printable;
 
 use crate::error::{ParseError, Parsed};
+use crate::text::spelled;
 use crate::vocabulary::field::Field;
 
 /// Parses an offset or partition. Returns -1 if it is missing, or is a value that clients print for
@@ -23,6 +24,7 @@ fn integer(text: &str) -> Option<i64> {
     if let Ok(number) = text.parse() {
         return Some(number);
     }
+    let text = &*spelled(text);
     let fractions = [".0", ",0", ".00", ",00"];
     let text = fractions.iter().find_map(|zero| text.strip_suffix(zero)).unwrap_or(text);
     let groups: Vec<&str> = text.split([',', '.', ' ', '\'', '\u{a0}', '\u{202f}']).collect();

@@ -14,7 +14,7 @@ use super::row::{ABSENT, Row, RowKind, Rows};
 use crate::container::cells::Cells;
 use crate::error::{ImportError, ParseError, Parsed};
 use crate::options::{FieldRule, Options};
-use crate::text::normalize;
+use crate::text::{normalize, trim_padding};
 use crate::times::{Timestamp, is_time_of_day, timestamp};
 use crate::vocabulary::configs::LoggedConfigs;
 use crate::vocabulary::event_names::{EventName, is_no_error};
@@ -303,6 +303,9 @@ struct View<'a> {
 impl<'a> View<'a> {
     fn texts(&self, field: Field) -> impl Iterator<Item = &'a str> {
         let texts = self.mapping.columns(field).iter().map(|column| self.cells.get(*column));
+        // In an id, the byte of a no-break space may be a letter of another encoding.
+        let is_id = matches!(field, Field::Value | Field::Key);
+        let texts = texts.map(move |text| if is_id { text } else { trim_padding(text) });
         texts.filter(move |text| !is_null(field, text))
     }
 

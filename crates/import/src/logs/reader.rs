@@ -7,7 +7,7 @@ use super::mapping::is_named;
 use super::parser::RowParser;
 use super::row::{ABSENT, Row, RowKind, Rows};
 use super::timeline::Timeline;
-use super::{clocks, console, dumped_records, json, table};
+use super::{clocks, console, dumped_records, json, mixed_encodings, table};
 use crate::container::csv::Header;
 use crate::container::document;
 use crate::error::ImportError;
@@ -78,6 +78,7 @@ impl Reader {
         fill_topic(&mut rows, &info.files)?;
         reject_whole_payloads(&rows, &info.files)?;
         dumped_records::add(dumps, options, &mut rows, &mut info.files, notes)?;
+        mixed_encodings::reject(&rows, &info.files)?;
         info.configs = configs.agreed(notes);
         for config in &options.assume {
             config.apply(info);

@@ -6,12 +6,14 @@ use std::fmt::Write as _;
 use checkers::diagnosis::history_lines::cited_by_line;
 use checkers::diagnosis::{Basis, Diagnosis};
 use chrono::DateTime;
+use history::source::printable;
 
 use super::Explanation;
 use super::cause_groups::{CauseGroup, cause_groups};
 use super::subject::Subject;
 use super::timeline::Entry;
 use crate::plain_text::{sanitized, wrapped};
+use crate::table::{Format, Table};
 
 /// The number of further ranges listed for one cause, unless all are requested.
 const MAX_RANGES: usize = 8;
@@ -120,26 +122,22 @@ pub(super) fn timeline_table(
         "\nTimeline of {} ({share}* marks evidence)\n",
         sanitized(&format!("{partition}{record}"))
     );
-    let location_width = timeline.iter().map(|it| it.location.len()).max().unwrap_or(0).min(200);
-    let actor_width =
-        timeline.iter().map(|it| it.actor.to_string().len()).max().unwrap_or(0).min(200);
-    let mut day = None;
+    let mut table = Table::default().columns([""; 4]);
     for entry in timeline {
+        let time = if entry.timed { clock(entry.time_ns, started_ns) } else { "-".to_owned() };
+        let time = format!("{} {time:>12}", if entry.cited { '*' } else { ' ' });
+        let [location, actor] = [&entry.location, &entry.actor.to_string()].map(|it| printable(it));
+        table.row([&time, &location, &actor, &entry.description]);
+    }
+    let mut day = None;
+    for (entry, line) in timeline.iter().zip(&table.lines(Format::Terminal)[1..]) {
         let date = started_ns.filter(|_| entry.timed).map(|start| {
             DateTime::from_timestamp_nanos(start.saturating_add(entry.time_ns)).date_naive()
         });
         if let Some(date) = date.filter(|date| day.replace(*date) != Some(*date)) {
             let _ = writeln!(text, "  {date} UTC");
         }
-        let time = if entry.timed { clock(entry.time_ns, started_ns) } else { "-".to_owned() };
-        let line = format!(
-            "{} {time:>12}  {:<location_width$}  {:<actor_width$}  {}",
-            if entry.cited { '*' } else { ' ' },
-            entry.location,
-            entry.actor,
-            entry.description
-        );
-        let _ = writeln!(text, "{}", sanitized(&line));
+        let _ = writeln!(text, "{line}");
     }
     text
 }

@@ -10,6 +10,7 @@ use nemesis::display_name;
 
 use crate::fault_context;
 use crate::plain_text::sanitized;
+use crate::table::{Format, Table};
 
 /// The shortest stall of a partition that is counted.
 const LONG_STALL_NS: u64 = 1_000_000_000;
@@ -98,27 +99,27 @@ pub(super) fn by_kind(windows: &[FaultWindow]) -> BTreeMap<String, Vec<&FaultWin
 
 /// Formats the outcomes of the operations that completed under each kind of fault.
 pub(super) fn fault_table(faults: &BTreeMap<String, Vec<&FaultWindow>>) -> String {
-    let Some(longest) = faults.keys().map(|kind| kind.chars().count()).max() else {
+    if faults.is_empty() {
         return String::new();
-    };
-    let width = longest.max(12);
-    let mut text = format!(
-        "\n  {:<width$}        ok    failed   unknown     times  worst send p99\n",
-        "faults"
-    );
+    }
+    let numbers = ["ok", "failed", "unknown", "times", "worst send p99"];
+    let mut table = Table::default().columns(["faults"]).numbers(numbers);
     for (kind, windows) in faults {
         let total =
             |count: fn(&FaultWindow) -> u64| windows.iter().map(|it| count(it)).sum::<u64>();
         let p99_ns = windows.iter().filter_map(|it| Some(it.latency.get("send")?.p99_ns)).max();
-        let _ = writeln!(
-            text,
-            "  {kind:<width$} {:>9} {:>9} {:>9} {:>9}{}",
-            total(|it| it.outcomes.ok),
-            total(|it| it.outcomes.fail),
-            total(|it| it.outcomes.info),
-            windows.len(),
-            p99_ns.map(|ns| format!(" {:>15}", millis(ns))).unwrap_or_default()
-        );
+        table.row([
+            kind.clone(),
+            total(|it| it.outcomes.ok).to_string(),
+            total(|it| it.outcomes.fail).to_string(),
+            total(|it| it.outcomes.info).to_string(),
+            windows.len().to_string(),
+            p99_ns.map(millis).unwrap_or_default(),
+        ]);
+    }
+    let mut text = String::from("\n");
+    for line in table.lines(Format::Terminal) {
+        let _ = writeln!(text, "  {line}");
     }
     text
 }

@@ -1,8 +1,7 @@
 //! Signal handling. The first signal ends a run early with a verdict, and the second aborts it.
 
-use std::fs;
-
 use nix::sys::signal::Signal;
+use procfs::process::Process;
 use tokio::signal::unix::{self, SignalKind};
 use tokio::sync::watch;
 use tracing::warn;
@@ -77,10 +76,8 @@ pub fn listen(signal: Signal) -> Result<unix::Signal, Failure> {
 }
 
 fn is_ignored(signal: Signal) -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|digits| u64::from_str_radix(digits.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & (1 << (signal as u32 - 1)) != 0)
+    let status = Process::myself().and_then(|process| process.status());
+    status.is_ok_and(|status| status.sigign & (1 << (signal as u32 - 1)) != 0)
 }
 
 async fn until_true(mut flag: watch::Receiver<bool>) {

@@ -5,6 +5,7 @@ use std::path::Path;
 /// Replaces control characters, which a terminal would interpret, including those that reorder text.
 pub fn sanitized(text: &str) -> String {
     let reorders = |c| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let text = encoding::legible(text);
     text.replace(['\n', '\t'], " ").replace(|c: char| c.is_control() || reorders(c), "\u{fffd}")
 }
 

@@ -1,12 +1,13 @@
 //! Reads manifests and templates, and locates errors in them.
 
+use std::io;
 use std::path::PathBuf;
-use std::{fs, io};
 
 use thiserror::Error;
 
 use super::template::Template;
 use crate::process::exit::Failure;
+use crate::process::text_file;
 
 #[derive(Debug, Error)]
 pub(super) enum SourceError {
@@ -24,8 +25,8 @@ pub(super) struct Source {
 
 impl Source {
     pub(super) fn read(path: PathBuf) -> Result<Self, SourceError> {
-        match fs::read(&path) {
-            Ok(bytes) => Ok(Self { path, text: import::decode(&bytes).replace("\r\n", "\n") }),
+        match text_file::read(&path) {
+            Ok(text) => Ok(Self { path, text }),
             Err(source) => Err(SourceError::Read { path, source }),
         }
     }

@@ -67,7 +67,7 @@ impl KeyStore {
             return Ok(Self { certificates: bundles.flatten().collect(), key: None });
         }
         let bytes = fs::read(path).map_err(unreadable)?;
-        let text = String::from_utf8_lossy(&bytes);
+        let text = encoding::decode(&bytes);
         if bytes.starts_with(&jks::MAGIC) {
             let (certificates, key) =
                 jks::read(&bytes, &passwords.store, passwords.key.as_deref())?;

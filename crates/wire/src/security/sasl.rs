@@ -165,7 +165,12 @@ fn login_options(
     let Some(path) = properties.take(JAAS_FILE).or_else(from_environment) else { return Ok(None) };
     let path = properties.resolve(path.strip_prefix("file:").unwrap_or(&path));
     let options = text::read(&path).and_then(|file| {
-        jaas::client_options(&file).map_err(|reason| format!("{}: {reason}", path.display()))
+        let invalid = |reason: &dyn fmt::Display| format!("{}: {reason}", path.display());
+        let options = jaas::client_options(&file).map_err(|reason| invalid(&reason))?;
+        if options.values().any(|value| encoding::has_escapes(value)) {
+            return Err(invalid(&"an option is not UTF-8 text; save the file as UTF-8"));
+        }
+        Ok(options)
     });
     options.map(Some).map_err(|reason| PropertyError::new(JAAS_FILE, reason))
 }

@@ -241,19 +241,24 @@ fn application_properties_and_unknown_login_options_are_unused() {
 }
 
 #[test]
-fn jaas_file_beside_the_properties_is_read_in_any_encoding() {
+fn jaas_file_beside_the_properties_is_read_without_altering_the_password() {
     let dir = tempfile::tempdir().unwrap();
     let text = "KafkaClient {\r\n M required username=\"a\" password=\"hunteré \";\r\n};\r\n";
     let marked = format!("\u{feff}{text}");
     let utf_16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-    let latin_1: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
-    for bytes in [text.as_bytes(), marked.as_bytes(), &utf_16, &latin_1] {
+    let commented = [b"/* caf\xe9 */\n", text.as_bytes()].concat();
+    let read = |bytes: &[u8]| {
         fs::write(dir.path().join("jaas.conf"), bytes).unwrap();
         let properties = "security.protocol=SASL_PLAINTEXT|sasl.mechanism=PLAIN|\
                           java.security.auth.login.config=jaas.conf";
-        let rendered = parse(properties, dir.path()).unwrap().librdkafka_properties();
-        assert_eq!(rendered["sasl.password"], "hunteré ");
+        parse(properties, dir.path()).map(|security| security.librdkafka_properties())
+    };
+    for bytes in [text.as_bytes(), marked.as_bytes(), &utf_16, &commented] {
+        assert_eq!(read(bytes).unwrap()["sasl.password"], "hunteré ");
     }
+    let latin_1: Vec<u8> = text.chars().map(|c| u8::try_from(c).unwrap()).collect();
+    let error = read(&latin_1).unwrap_err().to_string();
+    assert!(error.contains("is not UTF-8") && !error.contains("hunter"), "{error}");
     let options = "-Djava.security.auth.login.config=a -Djava.security.auth.login.config==b -Xmx1g";
     assert_eq!(sasl::jaas_file_in(options).as_deref(), Some("b"));
 }

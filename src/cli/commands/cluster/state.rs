@@ -54,8 +54,8 @@ impl Holder {
 
     /// Returns the pid of the holder's only child, the init process of the pid namespace.
     pub(super) fn inner_pid(&self) -> Option<i32> {
-        let children = fs::read_to_string(format!("/proc/{0}/task/{0}/children", self.pid)).ok()?;
-        children.split_whitespace().next()?.parse().ok()
+        let holder = procfs::process::Process::new(self.pid.try_into().ok()?).ok()?;
+        holder.task_main_thread().ok()?.children().ok()?.first().map(|pid| pid.cast_signed())
     }
 }
 

@@ -1,11 +1,12 @@
 //! `highwater nightly --dry-run`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write as _;
+use std::fmt::{Display, Write as _};
 use std::time::Duration;
 
 use campaign::night::Night;
 use report::plain_text::{sanitized, wrapped};
+use report::table::{self, Table};
 use rig::process::console::print;
 use rig::process::exit::Failure;
 use serde::Serialize;
@@ -90,12 +91,12 @@ fn preview(night: &Night) -> Preview<'_> {
 }
 
 fn text(preview: &Preview<'_>, is_verbose: bool) -> String {
-    let width = preview.runs.iter().map(|run| run.title.chars().count()).max().unwrap_or(0).max(9);
-    let mut text = format!("{:>8}  {:<width$} {:<22} why\n", "takes", "test case", "seed");
+    let mut table = Table::default().numbers(["takes"]).columns(["test case", "seed", "why"]);
     for Run { title, seed, why, expected_ms, .. } in &preview.runs {
-        let (seconds, case) = (expected_ms / 1000, sanitized(title));
-        let _ = writeln!(text, "{seconds:>6} s  {case:<width$} {seed:<22} {why}");
+        let cells: [&dyn Display; 4] = [&format!("{} s", expected_ms / 1000), title, seed, why];
+        table.row(cells);
     }
+    let mut text = table.lines(table::Format::Terminal).join("\n") + "\n";
     let software: BTreeSet<&str> = preview.runs.iter().map(|run| run.software.as_str()).collect();
     if !software.is_empty() {
         text.push('\n');

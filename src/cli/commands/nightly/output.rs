@@ -44,7 +44,9 @@ impl Output {
         report.write(dir, &trend(dir, &report))?;
         report.write_findings((dir, &summary.frame.night), results, &summary.frame.register)?;
         let path = dir.join("junit.xml");
-        fs::write(&path, junit(summary, &report))
+        junit(summary, &report)
+            .map_err(std::io::Error::other)
+            .and_then(|xml| fs::write(&path, xml))
             .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;
         // Without this file, the next invocation resumes the night.
         if !summary.frame.interrupted {

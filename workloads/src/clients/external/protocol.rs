@@ -2,6 +2,7 @@
 //! it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Read as _;
 use std::time::Duration;
 
 use history::lane::AckType;
@@ -256,8 +257,9 @@ impl Response {
     pub(super) fn parse(line: &[u8]) -> Result<Self, InvalidResponse> {
         /// Offsets above this lose precision in many JSON libraries.
         const MAX_OFFSET: i64 = 1 << 53;
-        let line = line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line);
-        let response: Self = serde_json::from_slice(line)?;
+        let mut json = Vec::with_capacity(line.len());
+        encoding::reader(line).read_to_end(&mut json).map_err(serde_json::Error::io)?;
+        let response: Self = serde_json::from_slice(&json)?;
         let is_ok = response.status == Status::Ok;
         let records = response.records.as_deref().unwrap_or_default();
         if is_ok == response.error.is_some() {

@@ -54,11 +54,9 @@ impl DockerEnv {
 
 /// Reads the string at `pointer` in a JSON file. Returns `None` if the file or string is missing.
 fn read_string(path: &Path, pointer: &str) -> Result<Option<String>, EngineError> {
-    let json = fs::read_to_string(path).and_then(|text| {
-        match text.trim_start_matches('\u{feff}').trim() {
-            "" => Ok(Value::Null),
-            text => Ok(serde_json::from_str(text)?),
-        }
+    let json = fs::read(path).and_then(|bytes| match encoding::decode(&bytes).trim() {
+        "" => Ok(Value::Null),
+        text => Ok(serde_json::from_str(text)?),
     });
     match json {
         Ok(json) => Ok(json.pointer(pointer).and_then(Value::as_str).map(str::to_owned)),

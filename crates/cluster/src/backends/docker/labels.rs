@@ -130,8 +130,7 @@ pub(super) fn of_run(run: &str, owner: &Owner) -> BTreeMap<String, String> {
 }
 
 fn boot() -> String {
-    let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
-    id.trim().to_owned()
+    procfs::sys::kernel::random::boot_id().unwrap_or_default()
 }
 
 fn pid_namespace() -> String {

@@ -6,6 +6,7 @@
 //! program. The host's dynamic loader and libraries are mounted with it, so it runs in any image.
 
 use std::collections::BTreeSet;
+use std::env;
 use std::io::{self, IoSlice, IoSliceMut, Write as _};
 use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd, RawFd};
 use std::os::linux::net::SocketAddrExt as _;
@@ -13,9 +14,9 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{env, fs};
 
 use nix::sys::socket::{ControlMessage, ControlMessageOwned, MsgFlags, recvmsg, sendmsg};
+use procfs::process::{MMapPath, MemoryMaps, Process};
 
 use crate::mechanisms::file_calls::install_seccomp_filter;
 use crate::nodes::node::Launch;
@@ -40,12 +41,16 @@ pub(super) struct Launcher {
 
 impl Launcher {
     pub(super) fn current() -> io::Result<Self> {
-        Ok(Self::from_maps(env::current_exe()?, &fs::read_to_string("/proc/self/maps")?))
+        let maps = Process::myself().and_then(|it| it.maps()).map_err(io::Error::other)?;
+        Ok(Self::from_maps(env::current_exe()?, maps))
     }
 
-    fn from_maps(program: PathBuf, maps: &str) -> Self {
+    fn from_maps(program: PathBuf, maps: MemoryMaps) -> Self {
         let name = |path: &Path| path.file_name().unwrap_or_default().display().to_string();
-        let mapped = maps.lines().filter_map(|line| Some(PathBuf::from(&line[line.find('/')?..])));
+        let mapped = maps.into_iter().filter_map(|map| match map.pathname {
+            MMapPath::Path(path) => Some(path),
+            _ => None,
+        });
         let shared: BTreeSet<_> =
             mapped.filter(|path| *path != program && name(path).contains(".so")).collect();
         let (mut loaders, libraries): (Vec<_>, _) =
@@ -123,6 +128,8 @@ fn send_listener(socket: &str) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use procfs::FromRead as _;
+
     use super::*;
 
     #[test]
@@ -130,14 +137,20 @@ mod tests {
         let maps = "1-2 r--p 0 8:1 5 /opt/highwater\n2-3 rw-p 0 0:0 0 [heap]\n\
                     3-4 r--p 0 8:1 6 /lib/libc.so.6\n4-5 r-xp 0 8:1 6 /lib/libc.so.6\n\
                     5-6 r--p 0 8:1 7 /lib/ld-linux.so.2\n";
+        let launcher = |maps: &str| {
+            Launcher::from_maps(
+                "/opt/highwater".into(),
+                MemoryMaps::from_read(maps.as_bytes()).unwrap(),
+            )
+        };
         let mut launch = Launch::new(["java"]);
         launch.env.insert(PRELOAD.into(), "faketime.so".into());
-        let wrapped = Launcher::from_maps("/opt/highwater".into(), maps).wrap(&launch, "name");
+        let wrapped = launcher(maps).wrap(&launch, "name");
         let expected = "/.highwater/lib/ld-linux.so.2 /.highwater/opt/highwater \
                         env LD_PRELOAD=faketime.so java";
         assert_eq!(wrapped.argv.join(" "), expected);
         assert_eq!(wrapped.env[PRELOAD], "/.highwater/lib/libc.so.6");
-        let linked_statically = Launcher::from_maps("/opt/highwater".into(), "");
+        let linked_statically = launcher("");
         assert_eq!(linked_statically.wrap(&launch, "name").argv[0], "/.highwater/opt/highwater");
     }
 }

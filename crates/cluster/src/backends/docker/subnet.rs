@@ -1,9 +1,9 @@
 //! Creates a run's bridge network on an unused private subnet.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::net::Ipv4Addr;
 
+use procfs::net::RouteEntry;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -132,21 +132,14 @@ async fn taken(engine: &Engine) -> Result<Vec<Subnet>, EngineError> {
     let networks: Vec<Found> = engine.get("/networks", &[]).await?;
     let pools = networks.into_iter().flat_map(|network| network.ipam.config.unwrap_or_default());
     let mut blocks: Vec<Subnet> = pools.filter_map(|pool| Subnet::parse(&pool.subnet)).collect();
-    blocks.extend(routes(&fs::read_to_string("/proc/net/route").unwrap_or_default()));
+    blocks.extend(procfs::net::route().iter().flatten().filter_map(destination));
     Ok(blocks)
 }
 
-/// Parses the destinations in `/proc/net/route`, skipping the default route.
-fn routes(table: &str) -> Vec<Subnet> {
-    let parse = |line: &str| {
-        let fields: Vec<&str> = line.split_whitespace().collect();
-        let hexadecimal =
-            |field: usize| Some(u32::from_str_radix(fields.get(field)?, 16).ok()?.swap_bytes());
-        let (destination, netmask) = (hexadecimal(1)?, hexadecimal(7)?);
-        let bits = u8::try_from(netmask.leading_ones()).ok()?;
-        (bits > 0).then(|| Subnet::new(Ipv4Addr::from(destination), bits))
-    };
-    table.lines().skip(1).filter_map(parse).collect()
+/// Returns `None` for the default route.
+fn destination(route: &RouteEntry) -> Option<Subnet> {
+    let bits = u8::try_from(route.mask.to_bits().leading_ones()).ok()?;
+    (bits > 0).then(|| Subnet::new(route.destination, bits))
 }
 
 const fn mask(prefix_bits: u8) -> u32 {
@@ -158,6 +151,9 @@ const fn mask(prefix_bits: u8) -> u32 {
 
 #[cfg(test)]
 mod tests {
+    use procfs::FromRead as _;
+    use procfs::net::RouteEntries;
+
     use super::*;
 
     fn block(text: &str) -> Subnet {
@@ -192,9 +188,9 @@ mod tests {
     #[test]
     fn route_parsing_skips_default_route() {
         let table = "Iface\tDestination\tGateway\tFlags\tRefCnt\tUse\tMetric\tMask\n\
-                     eth0\t00000000\t0100A8C0\t0003\t0\t0\t0\t00000000\n\
-                     br0\t0001760A\t00000000\t0001\t0\t0\t0\t00FFFFFF\n";
-        assert_eq!(routes(table), [block("10.118.1.0/24")]);
-        assert!(routes("").is_empty());
+                     eth0\t00000000\t0100A8C0\t0003\t0\t0\t0\t00000000\t0\t0\t0\n\
+                     br0\t0001760A\t00000000\t0001\t0\t0\t0\t00FFFFFF\t0\t0\t0\n";
+        let routes = RouteEntries::from_read(table.as_bytes()).unwrap().0;
+        assert!(routes.iter().filter_map(destination).eq([block("10.118.1.0/24")]));
     }
 }

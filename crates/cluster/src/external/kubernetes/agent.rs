@@ -10,13 +10,14 @@
 //! ends however the agent does.
 
 use std::io::{self, Write as _};
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::thread;
 use std::time::Duration;
-use std::{fs, thread};
 
+use procfs::net::{TcpNetEntry, TcpState, tcp, tcp6};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -79,9 +80,8 @@ fn hold(heartbeats: &Receiver<String>, lease: Duration) -> Result<(), String> {
 
 /// Drops all packets from and to `peers` for as long as `rules` is open.
 fn isolate(peers: &[Ipv4Addr], rules: &mut Option<OwnedFd>) -> Report {
-    let tables = ["/proc/net/tcp", "/proc/net/tcp6"];
-    let sockets = tables.map(|path| fs::read_to_string(path).unwrap_or_default()).concat();
-    let connections = remote_addresses(&sockets).filter(|it| peers.contains(it)).count();
+    let sockets = [tcp(), tcp6()].into_iter().flatten().flatten();
+    let connections = sockets.filter_map(|it| peer_of(&it)).filter(|it| peers.contains(it)).count();
     if connections == 0 {
         return Err("the pod has no direct connection to the other selected pods".to_owned());
     }
@@ -103,19 +103,19 @@ fn isolate(peers: &[Ipv4Addr], rules: &mut Option<OwnedFd>) -> Report {
     Ok(json!({ "blocked_addresses": peers, "blocked_connections": connections }))
 }
 
-/// Parses the IPv4 peers of the established connections in `/proc/net/tcp` and `tcp6`.
-fn remote_addresses(sockets: &str) -> impl Iterator<Item = Ipv4Addr> {
-    sockets.lines().filter_map(|line| {
-        let mut fields = line.split_whitespace().skip(2);
-        let (address, _) = fields.next()?.split_once(':')?;
-        // The JVM's sockets have IPv4-mapped addresses, whose last word is the IPv4 address.
-        let word = u32::from_str_radix(address.get(address.len().checked_sub(8)?..)?, 16).ok()?;
-        (fields.next()? == "01").then(|| word.to_ne_bytes().into())
-    })
+/// Returns the IPv4 peer of an established connection. The JVM's have IPv4-mapped addresses.
+fn peer_of(socket: &TcpNetEntry) -> Option<Ipv4Addr> {
+    match socket.remote_address.ip().to_canonical() {
+        IpAddr::V4(peer) if socket.state == TcpState::Established => Some(peer),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use procfs::FromReadSI as _;
+    use procfs::net::TcpNetEntries;
+
     use super::*;
 
     #[test]
@@ -129,9 +129,14 @@ mod tests {
 
     #[test]
     fn only_established_connections_count() {
-        let sockets = "sl local_address rem_address st\n0: 0100000A:2384 0200000A:9C40 01\n\
-                       1: 0100000A:2384 0300000A:9C40 06\n\
-                       0: 0:2384 0000000000000000FFFF00000400000A:9C40 01";
-        assert!(remote_addresses(sockets).eq([2, 4].map(|host| Ipv4Addr::new(10, 0, 0, host))));
+        let peer = |address: &str, state: &str| {
+            let table = format!("heading\n0: 0100000A:2384 {address}:9C40 {state} 0:0 0:0 0 0 0 1");
+            let sockets = TcpNetEntries::from_read(table.as_bytes(), procfs::current_system_info());
+            peer_of(&sockets.unwrap().0[0])
+        };
+        let expected = Some(Ipv4Addr::new(10, 0, 0, 2));
+        assert_eq!(peer("0200000A", "01"), expected);
+        assert_eq!(peer("0000000000000000FFFF00000200000A", "01"), expected);
+        assert_eq!(peer("0200000A", "06"), None);
     }
 }

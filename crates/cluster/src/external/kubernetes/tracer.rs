@@ -5,31 +5,32 @@
 
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 
 use nix::errno::Errno;
 use nix::sys::ptrace::{self, Options};
 use nix::unistd::Pid;
+use procfs::process::{FDTarget, Process};
 
-use crate::shared::host::proc_stat::state;
+use crate::shared::host::proc_stat::{processes, state};
 
 /// A thread stops only after it has left an uninterruptible call, such as `fsync`.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-fn ids_in(dir: &str) -> BTreeSet<i32> {
-    let entries = fs::read_dir(dir).into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok()).collect()
+fn threads_of(pid: i32) -> BTreeSet<i32> {
+    let tasks = Process::new(pid).and_then(|process| process.tasks());
+    tasks.into_iter().flatten().flatten().map(|task| task.tid).collect()
 }
 
 /// Returns the only process that has a file in `log_dir` open.
 pub(super) fn find_broker(log_dir: &Path) -> Result<i32, String> {
-    let uses_dir = |pid: &i32| {
-        let mut files = fs::read_dir(format!("/proc/{pid}/fd")).into_iter().flatten().flatten();
-        files.any(|file| fs::read_link(file.path()).is_ok_and(|path| path.starts_with(log_dir)))
+    let uses_dir = |process: &Process| {
+        let mut files = process.fd().into_iter().flatten().flatten();
+        files.any(|file| matches!(file.target, FDTarget::Path(path) if path.starts_with(log_dir)))
     };
-    match ids_in("/proc").into_iter().filter(uses_dir).collect::<Vec<_>>()[..] {
+    match processes().filter(uses_dir).map(|process| process.pid).collect::<Vec<_>>()[..] {
         [pid] => Ok(pid),
         ref pids => Err(format!(
             "expected one process with open files in {}, found {pids:?}",
@@ -45,8 +46,9 @@ pub(super) fn pause(pid: i32) -> Result<usize, String> {
     let (mut seized, started_at) = (BTreeSet::new(), Instant::now());
     while started_at.elapsed() < STOP_TIMEOUT {
         // A running thread can start another, so list them after all known ones have stopped.
-        let are_stopped = seized.iter().all(|id| matches!(state(id), None | Some('t' | 'Z' | 'X')));
-        let threads = ids_in(&format!("/proc/{pid}/task"));
+        let are_stopped =
+            seized.iter().all(|id| matches!(state(*id), None | Some('t' | 'Z' | 'X')));
+        let threads = threads_of(pid);
         if threads.is_empty() {
             return Err(format!("process {pid} has exited"));
         } else if are_stopped && threads.is_subset(&seized) {
@@ -54,7 +56,7 @@ pub(super) fn pause(pid: i32) -> Result<usize, String> {
         }
         for id in threads.into_iter().filter(|id| seized.insert(*id)).map(Pid::from_raw) {
             let result = ptrace::seize(id, Options::empty()).and_then(|()| ptrace::interrupt(id));
-            if !matches!(state(id), None | Some('Z' | 'X')) {
+            if !matches!(state(id.as_raw()), None | Some('Z' | 'X')) {
                 result.map_err(|errno| denied(pid, errno))?;
             }
         }

@@ -153,22 +153,14 @@ fn serve_until_eof(image: &Path, path: &Path, output: &mut impl Write) -> io::Re
 fn detach_disks() -> io::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>)?;
-    let mounts = std::fs::read_to_string("/proc/self/mounts")?;
     // Unmount in reverse order, so that stacked mounts go first.
-    for line in mounts.lines().rev() {
-        let mut words = line.split(' ');
-        let (Some(device), Some(path)) = (words.next(), words.next()) else { continue };
-        if device == NAME || device.starts_with("/dev/loop") {
-            umount2(unescaped(path).as_str(), MntFlags::MNT_DETACH)?;
+    for mount in procfs::mounts().map_err(io::Error::other)?.iter().rev() {
+        if mount.fs_spec == NAME || mount.fs_spec.starts_with("/dev/loop") {
+            // `procfs` decodes every escape but that of a space.
+            umount2(mount.fs_file.replace("\\040", " ").as_str(), MntFlags::MNT_DETACH)?;
         }
     }
     Ok(())
-}
-
-/// Decodes the octal escapes for whitespace and backslashes in a `/proc/self/mounts` path.
-fn unescaped(path: &str) -> String {
-    let escaped = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
-    escaped.iter().fold(path.to_owned(), |path, (number, letter)| path.replace(number, letter))
 }
 
 /// A FUSE file system whose root is a single file. It handles operations serially, like a disk.

@@ -1,8 +1,12 @@
 //! Scheduler statistics of the run's threads, and the clock rate that follows from them.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::time::Duration;
+
+use procfs::process::Process;
+use procfs::{CurrentSI as _, KernelStats};
+
+use crate::shared::host::cpu_times::total_ticks;
 
 /// At or above this CPU availability the clock runs at full rate.
 const FULL_AVAILABILITY: f64 = 0.75;
@@ -20,16 +24,6 @@ struct ThreadTimes {
     waiting_ns: u64,
 }
 
-impl ThreadTimes {
-    /// Parses a `schedstat` file. Returns `None` if it holds zeros, which means that the kernel
-    /// does not collect these statistics.
-    fn parse(schedstat: &str) -> Option<Self> {
-        let mut fields = schedstat.split_whitespace().map_while(|field| field.parse().ok());
-        let times = Self { running_ns: fields.next()?, waiting_ns: fields.next()? };
-        (times != Self::default()).then_some(times)
-    }
-}
-
 /// Host-wide counters from `/proc/stat`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Host {
@@ -40,22 +34,13 @@ struct Host {
 }
 
 impl Host {
-    fn parse(stat: &str) -> Self {
-        let mut host = Self::default();
-        for (name, values) in stat.lines().filter_map(|line| line.split_once(' ')) {
-            let mut values = values.split_whitespace().map_while(|value| value.parse::<u64>().ok());
-            match name {
-                "cpu" => {
-                    let before_steal: u64 = values.by_ref().take(7).sum();
-                    host.steal_ticks = values.next().unwrap_or(0);
-                    host.total_ticks = before_steal + host.steal_ticks;
-                }
-                "procs_running" => host.runnable = values.next().unwrap_or(0),
-                _ if name.starts_with("cpu") => host.cpus += 1,
-                _ => {}
-            }
+    fn of(stats: &KernelStats) -> Self {
+        Self {
+            cpus: stats.cpu_time.len(),
+            runnable: stats.procs_running.map_or(0, u64::from),
+            total_ticks: total_ticks(&stats.total),
+            steal_ticks: stats.total.steal.unwrap_or(0),
         }
-        host
     }
 }
 
@@ -70,12 +55,16 @@ pub(super) struct Sample {
 impl Sample {
     /// Reads the statistics of the host and of every thread of these processes.
     pub(super) fn take(pids: &[u32]) -> Self {
-        let tasks = pids.iter().filter_map(|pid| fs::read_dir(format!("/proc/{pid}/task")).ok());
+        let tasks =
+            pids.iter().filter_map(|pid| Process::new(pid.cast_signed()).ok()?.tasks().ok());
         let threads = tasks.flatten().flatten().filter_map(|task| {
-            let schedstat = fs::read_to_string(task.path().join("schedstat")).ok()?;
-            Some((task.file_name().to_str()?.parse().ok()?, ThreadTimes::parse(&schedstat)?))
+            let stat = task.schedstat().ok()?;
+            let times =
+                ThreadTimes { running_ns: stat.sum_exec_runtime, waiting_ns: stat.run_delay };
+            // A kernel that does not collect these statistics reports zeros.
+            (times != ThreadTimes::default()).then_some((task.tid.cast_unsigned(), times))
         });
-        let host = Host::parse(&fs::read_to_string("/proc/stat").unwrap_or_default());
+        let host = KernelStats::current().as_ref().map(Host::of).unwrap_or_default();
         Self { threads: threads.collect(), host }
     }
 
@@ -111,6 +100,8 @@ impl Sample {
 
 #[cfg(test)]
 mod tests {
+    use procfs::FromReadSI as _;
+
     use super::*;
 
     const HOST: Host = Host { cpus: 2, runnable: 1, total_ticks: 200, steal_ticks: 0 };
@@ -151,12 +142,11 @@ mod tests {
     }
 
     #[test]
-    fn proc_files_are_parsed() {
-        let times = ThreadTimes { running_ns: 5, waiting_ns: 7 };
-        assert_eq!(ThreadTimes::parse("5 7 2\n"), Some(times));
-        assert_eq!(ThreadTimes::parse("0 0 0\n"), None);
-        let stat = "cpu  1 2 3 4 5 6 7 8 9 9\ncpu0 1\ncpu1 1\nctxt 5\nprocs_running 4\n";
+    fn total_ticks_include_steal_time_but_not_guest_time() {
+        let stat = "cpu  1 2 3 4 5 6 7 8 9 9\ncpu0 1 1 1 1\ncpu1 1 1 1 1\nctxt 5\nbtime 1\n\
+                    processes 9\nprocs_running 4\n";
+        let stats = KernelStats::from_read(stat.as_bytes(), procfs::current_system_info()).unwrap();
         let host = Host { cpus: 2, runnable: 4, total_ticks: 36, steal_ticks: 8 };
-        assert_eq!(Host::parse(stat), host);
+        assert_eq!(Host::of(&stats), host);
     }
 }

@@ -1,9 +1,16 @@
 //! Measures how much of the host's CPU is used by processes outside the run.
 
 use std::collections::BTreeMap;
-use std::fs;
 
-use crate::shared::host::proc_stat::user_ticks;
+use procfs::{CpuTime, CurrentSI as _, KernelStats};
+
+use crate::shared::host::proc_stat::processes;
+
+/// Returns the ticks in all states. The guest states are left out, because user time includes them.
+pub(crate) fn total_ticks(cpu: &CpuTime) -> u64 {
+    let optional: u64 = [cpu.iowait, cpu.irq, cpu.softirq, cpu.steal].into_iter().flatten().sum();
+    cpu.user + cpu.nice + cpu.system + cpu.idle + optional
+}
 
 /// Cumulative CPU times since boot, in clock ticks.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,24 +34,16 @@ impl CpuTimes {
 
     /// Like [`Self::now`], for a run that has only the processes that `is_own` accepts.
     pub(crate) fn of(is_own: impl Fn(u32) -> bool) -> Option<Self> {
-        let own = fs::read_dir("/proc").ok()?.flatten().filter_map(|entry| {
-            let pid = entry.file_name().to_str()?.parse().ok().filter(|pid| is_own(*pid))?;
-            Some((pid, user_ticks(pid)?))
+        let own = processes().filter_map(|process| {
+            let pid = Some(process.pid.cast_unsigned()).filter(|pid| is_own(*pid))?;
+            Some((pid, process.stat().ok()?.utime))
         });
-        Self::parsed(&fs::read_to_string("/proc/stat").ok()?, own.collect())
-    }
-
-    fn parsed(stat: &str, own: BTreeMap<u32, u64>) -> Option<Self> {
-        let fields = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace();
-        let ticks: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();
-        let [user, nice, _, idle, waiting, _, _, stolen, ..] = ticks.as_slice() else {
-            return None;
-        };
+        let own = own.collect();
+        let cpu = KernelStats::current().ok()?.total;
         Some(Self {
-            // Skip the guest fields, which user time already includes.
-            total: ticks.iter().take(8).sum(),
-            idle: idle + waiting,
-            programs: user + nice + stolen,
+            total: total_ticks(&cpu),
+            idle: cpu.idle + cpu.iowait.unwrap_or(0),
+            programs: cpu.user + cpu.nice + cpu.steal.unwrap_or(0),
             own,
         })
     }
@@ -75,9 +74,11 @@ mod tests {
 
     #[test]
     fn external_cpu_share_is_reported_only_on_saturated_host() {
-        let at = |user: u64, idle: u64, own: u64| {
-            let stat = format!("cpu  {user} 0 100 {idle} 0 0 0 0 0 0\ncpu0 1 2 3\n");
-            CpuTimes::parsed(&stat, [(7, own)].into()).unwrap()
+        let at = |user: u64, idle: u64, own: u64| CpuTimes {
+            total: user + 100 + idle,
+            idle,
+            programs: user,
+            own: [(7, own)].into(),
         };
         let before = at(1_000, 5_000, 300);
         assert_eq!(at(1_200, 5_000, 350).taken_by_others(&before), Some(0.75));

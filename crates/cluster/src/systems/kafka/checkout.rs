@@ -108,9 +108,10 @@ fn children(dir: &Path) -> Vec<PathBuf> {
 /// Returns the name of the directory with the dependencies for the checkout's Scala version, or `None`
 /// if `core` has none for any version.
 fn dependencies_dir(root: &Path, scala: Option<&str>) -> Result<Option<String>, String> {
-    let properties = fs::read_to_string(root.join("gradle.properties")).unwrap_or_default();
+    let properties =
+        encoding::decode(&fs::read(root.join("gradle.properties")).unwrap_or_default());
     let declared = properties.lines().find_map(|line| {
-        let (name, value) = line.trim_start_matches('\u{feff}').split_once('=')?;
+        let (name, value) = line.split_once('=')?;
         (name.trim() == "scalaVersion").then(|| value.trim())
     });
     let scala = scala.filter(|it| !it.is_empty()).or(declared);

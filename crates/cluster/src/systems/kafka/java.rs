@@ -25,10 +25,8 @@ pub fn find_java() -> Result<(PathBuf, String), DistributionError> {
 fn find(
     search_dirs: impl Iterator<Item = PathBuf>,
 ) -> Result<(PathBuf, String), DistributionError> {
-    let java = search_dirs
-        .map(|dir| dir.join("java"))
-        .find(|java| java.is_file())
-        .ok_or_else(|| DistributionError::Java("`java` was not found on the PATH".into()))?;
+    let java = which::which_in("java", env::join_paths(search_dirs).ok(), ".")
+        .map_err(|_| DistributionError::Java("`java` was not found on the PATH".into()))?;
     let version = version_of(&java)?;
     let major = major_of(&version).ok_or_else(|| {
         DistributionError::Java(format!(
@@ -100,6 +98,8 @@ mod tests {
         assert!(version.contains("21.0.1"));
         let error = find(search_dirs([&old, &new]).into_iter()).unwrap_err().to_string();
         assert!(error.contains("is Java 11. Install Java 17 or newer"), "{error}");
+        fs::set_permissions(old.path().join("java"), fs::Permissions::from_mode(0o644)).unwrap();
+        assert_eq!(find(search_dirs([&old, &new]).into_iter()).unwrap().0, java);
     }
 
     #[test]

@@ -6,12 +6,11 @@ mod nodes;
 mod tests;
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::num::NonZeroU32;
-use std::os::unix::fs::PermissionsExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use std::{env, fmt};
 
 use cluster::AuxiliaryPlan;
 use cluster::node::{BROKER_PORT, CONTROLLER_PORT};
@@ -85,14 +84,8 @@ impl SystemDir {
 
     /// Finds a program in the directory or, unless its name contains a slash, on the `PATH`.
     fn locate(&self, program: &str) -> Result<String, Failure> {
-        let search_path = env::var_os("PATH").filter(|_| !program.contains('/'));
-        let dirs = [PathBuf::from(&self.path)]
-            .into_iter()
-            .chain(search_path.iter().flat_map(env::split_paths));
-        let found = dirs.map(|dir| dir.join(program)).find(|path| {
-            path.metadata()
-                .is_ok_and(|file| file.is_file() && file.permissions().mode() & 0o111 != 0)
-        });
+        let on_path = || which::which(program).ok().filter(|_| !program.contains('/'));
+        let found = which::which(Path::new(&self.path).join(program)).ok().or_else(on_path);
         found.map(|path| path.display().to_string()).ok_or_else(|| {
             Failure::unavailable(format!(
                 "{}/{FILE}: program `{program}` is missing or not executable; build or install it",
