@@ -1,11 +1,10 @@
 //! Runs every checker on a history.
 
-use std::io::Read;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread;
 
 use history::lane::LaneValue;
-use history::{At, History, ReadError};
+use history::{At, History};
 
 use crate::algorithms::parallel;
 use crate::checks::custom::CustomChecker;
@@ -21,55 +20,50 @@ use crate::verdict::sentence::Sentence;
 use crate::verdict::stats::Stats;
 use crate::verdict::{Verdict, citations, event_times, exhaustive};
 
-/// Reads a plain or compressed history and checks it. The verdict depends only on the history, and
-/// is unknown for an empty one.
-///
-/// # Errors
-/// Fails on an I/O error or a malformed line.
-pub fn check(reader: impl Read) -> Result<Verdict, ReadError> {
-    History::read(reader).map(|history| judge(&history))
+/// How to check a history.
+#[derive(Clone, Copy, Default)]
+pub struct Options<'a> {
+    /// The checkers that run after the built-in ones.
+    pub custom: &'a [&'a dyn CustomChecker],
+    /// The anomalies and classes that do not affect the result, besides those that the history
+    /// itself allows.
+    pub allow: &'a [String],
+    pub detail: Detail,
 }
 
-/// Checks a parsed history.
-pub fn judge(history: &History) -> Verdict {
-    judge_allowing(history, &[])
+/// How much a verdict has besides its result.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Detail {
+    /// No statistics and risky states, which take most of a small history's time.
+    FindingsOnly,
+    #[default]
+    Usual,
+    /// Up to [`MAX_OCCURRENCES`](crate::MAX_OCCURRENCES) examples per anomaly, and none of allowed
+    /// occurrences. The check uses one thread.
+    Exhaustive,
 }
 
-/// Like [`judge`], but the anomalies and classes named in `allow` do not affect the result, in
-/// addition to those that the history itself allows.
-pub fn judge_allowing(history: &History, allow: &[String]) -> Verdict {
-    check_with_allowing(history, &[], allow)
+impl From<Detail> for Options<'_> {
+    fn from(detail: Detail) -> Self {
+        Self { detail, ..Self::default() }
+    }
 }
 
-/// Like [`judge`], but with up to [`MAX_OCCURRENCES`](crate::MAX_OCCURRENCES)
-/// examples per anomaly, and none of allowed occurrences. Uses one thread.
-pub fn judge_exhaustively(history: &History) -> Verdict {
-    exhaustive::run(|| judge(history))
+/// Checks a history. The verdict depends only on the arguments, and is unknown for an empty history.
+pub fn judge(history: &History, options: &Options<'_>) -> Verdict {
+    match options.detail {
+        Detail::FindingsOnly => {
+            let (suite, orders) = (built_in(history), Orders::new(history));
+            let findings = orders.map(|order| suite.check_partition(order));
+            let findings = suite.check_history(&orders, history, lane_signature, findings);
+            suite.verdict(findings, options.custom, history, options.allow)
+        }
+        Detail::Usual => with_stats(history, options),
+        Detail::Exhaustive => exhaustive::run(|| with_stats(history, options)),
+    }
 }
 
-/// Like [`judge`], without the statistics and risky states, which take most of a small history's time.
-pub fn judge_without_stats(history: &History) -> Verdict {
-    let (suite, orders) = (built_in(history), Orders::new(history));
-    let findings = orders.map(|order| suite.check_partition(order));
-    suite.verdict(
-        suite.check_history(&orders, history, lane_signature, findings),
-        &[],
-        history,
-        &[],
-    )
-}
-
-/// Checks a parsed history with the built-in checkers and with `custom`.
-pub fn check_with(history: &History, custom: &[&dyn CustomChecker]) -> Verdict {
-    check_with_allowing(history, custom, &[])
-}
-
-/// Like [`check_with`], with `allow` as in [`judge_allowing`].
-pub fn check_with_allowing(
-    history: &History,
-    custom: &[&dyn CustomChecker],
-    allow: &[String],
-) -> Verdict {
+fn with_stats(history: &History, &Options { custom, allow, .. }: &Options<'_>) -> Verdict {
     let work =
         || parallel::join(|| analyze(history), || catch(|| risky_states::risky_states(history)));
     let ((findings, stats), risky_states) = match catch(|| parallel::with_pool(history, work)) {
@@ -85,7 +79,6 @@ pub fn check_with_allowing(
     }
     match stats {
         Ok((stats, warnings)) => {
-            let warnings = warnings.into_iter().map(|it| verdict.sentences.add(it)).collect();
             verdict.stats = Stats { warnings, ..stats };
             citations::cite(&mut verdict, history);
             verdict

@@ -68,11 +68,10 @@ mod verdict;
 mod violations;
 mod windows;
 
-pub use checks::coverage::libraries::LIBRDKAFKA_FEATURE;
+pub use checks::coverage::libraries::{DIRECT_READS_FEATURE, LIBRDKAFKA_FEATURE};
 pub use checks::custom::{CustomChecker, CustomFindings};
 pub use checks::liveness::expectation::{Violation, violations};
-pub use judging::{check, check_with, check_with_allowing, judge, judge_allowing};
-pub use judging::{judge_exhaustively, judge_without_stats, with_lane_checker};
+pub use judging::{Detail, Options, judge, with_lane_checker};
 pub use lanes::LaneSignature;
 pub use model::decisions::state::describe_decision;
 pub use model::survival::lost_records::{LostRecord, lost_records};
@@ -94,7 +93,7 @@ pub use verdict::ledger::{Ledger, TransactionLedger};
 pub use verdict::ledger::{counted, first_of, is_zero, listed};
 pub use verdict::names::{DECISIONS_COMPLETE, SCENARIO_STEPS};
 pub use verdict::pairs::Pairs;
-pub use verdict::sentence::Sentences;
+pub use verdict::sentence::Sentence;
 pub use verdict::situation_report::SituationReport;
 pub use verdict::stats::{
     Availability, FaultWindow, FunctionStats, KeyStats, Latency, Outcomes, RealtimeLag, Stats,

@@ -3,7 +3,7 @@
 use history::History;
 
 use crate::diagnosis::{DefectId, Violation, violations_of};
-use crate::judging::judge_exhaustively;
+use crate::judging::{Detail, judge};
 use crate::verdict::{Example, Verdict};
 
 /// Returns the distinct violations in `history`, losses first. Checks the history again, because
@@ -15,5 +15,5 @@ pub fn diagnosed_violations(
     stored: &Verdict,
     identify: impl Fn(&str, &Example) -> Option<DefectId>,
 ) -> Vec<Violation> {
-    violations_of(history, &judge_exhaustively(history), stored, identify)
+    violations_of(history, &judge(history, &Detail::Exhaustive.into()), stored, identify)
 }

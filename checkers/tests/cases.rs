@@ -202,7 +202,10 @@ fn compare_snapshot(root: &Path) -> Result<(), String> {
 /// Checks that a rewording changes nothing but the quotations of the reworded text.
 fn check_rewording(paths: &[PathBuf], [field, prefix, suffix]: [&str; 3]) -> Result<(), Failed> {
     let results = |text: &str| -> Result<String, Failed> {
-        let verdict = checkers::check(text.as_bytes())?;
+        let verdict = checkers::judge(
+            &history::History::read(text.as_bytes())?,
+            &checkers::Options::default(),
+        );
         let diagnoses = diagnose(&history::History::read(text.as_bytes())?, &verdict);
         Ok(json!([verdict, diagnoses]).to_string())
     };
@@ -234,7 +237,8 @@ fn sentences(verdict: &Verdict) -> Vec<String> {
         }
     }
     let lag = verdict.stats.realtime_lag.iter().map(|lag| &lag.text);
-    for reason in verdict.reasons().iter().chain(&verdict.stats.warnings).chain(lag) {
+    let warnings = verdict.stats.warnings.iter().map(ToString::to_string);
+    for reason in verdict.reasons().into_iter().chain(warnings).chain(lag.cloned()) {
         lines.push(format!("  {reason}"));
     }
     lines
@@ -243,7 +247,9 @@ fn sentences(verdict: &Verdict) -> Vec<String> {
 fn verdict_of(path: &Path) -> Result<Verdict, String> {
     let text = |error: &dyn Error| format!("{}: {error}", path.display());
     let file = File::open(path).map_err(|error| text(&error))?;
-    checkers::check(file).map_err(|error| text(&error))
+    history::History::read(file)
+        .map(|it| checkers::judge(&it, &checkers::Options::default()))
+        .map_err(|error| text(&error))
 }
 
 fn check_case(path: &Path) -> Result<(), String> {
@@ -293,8 +299,9 @@ fn consistent(path: &Path, verdict: &Verdict) -> Result<(), String> {
     }
     let history = fs::read_to_string(path).map_err(|error| error.to_string())?;
     let checks = verdict.checks.values().filter_map(|check| check.reason.as_ref());
-    for text in verdict.reasons().iter().chain(checks).chain(&verdict.stats.warnings) {
-        if verdict.with_lines(text).contains("index ") && !history.contains("index ") {
+    let reasons = verdict.checkers.values().flat_map(|report| &report.reasons);
+    for text in reasons.chain(checks).chain(&verdict.stats.warnings) {
+        if text.with_lines().contains("index ") && !history.contains("index ") {
             return Err(format!("`{text}` has a citation that is only text"));
         }
     }

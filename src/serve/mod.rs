@@ -233,7 +233,8 @@ async fn run(State(site): State<Arc<Site>>, AtPath(name): AtPath<String>) -> Res
             .map_err(|error| Failure::bad_data(format!("{}: {error}", history.display())))?;
         let history = History::read(file).map_err(|error| Failure::bad_data(error.to_string()))?;
         let goes_on = verdict.is_none() && rows::is_going_on(run.path());
-        let verdict = verdict.unwrap_or_else(|| checkers::judge(&history));
+        let verdict =
+            verdict.unwrap_or_else(|| checkers::judge(&history, &checkers::Options::default()));
         let known =
             if goes_on { Vec::new() } else { notices(&history, &verdict, Some(run.path())) };
         page_of_run(&run, &history, &verdict, &with_defects(known, &run, &verdict), goes_on)

@@ -69,7 +69,8 @@ impl Session<'_> {
         run: &RunDir,
         listener: Option<TcpListener>,
     ) -> Result<Recorded, Failure> {
-        let recorder = Arc::new(Recorder::create(run.path()).map_err(anyhow::Error::from)?);
+        let recorder = Recorder::create(run.path(), history::Header::Watch);
+        let recorder = Arc::new(recorder.map_err(anyhow::Error::from)?);
         let status = Status::new(self.cluster.keys(), self.min_outage_ms * 1_000_000);
         let monitor = Arc::new(Monitor::new(recorder.clone(), status));
         let mut server = JoinSet::new();
@@ -98,9 +99,7 @@ impl Session<'_> {
         let no_steps = Program::default();
         let config = run_config(plan, &no_steps);
         note(ObserverEvent::RunConfig(config.clone()));
-        if let Some(promise) = promise(plan, cluster) {
-            note(ObserverEvent::Promise(promise));
-        }
+        note(ObserverEvent::Promise(promise(plan, cluster).unwrap_or_default()));
         // The user's servers may outlive the current brokers.
         let servers = plan.cluster.existing.iter().map(|existing| existing.bootstrap.clone());
         let servers = servers.chain([cluster.bootstrap()]).collect::<Vec<_>>().join(",");

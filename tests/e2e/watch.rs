@@ -65,7 +65,10 @@ pub(crate) fn consumed_records_that_disappear_later_are_lost() {
     let (code, stderr) = run.wait();
     assert_eq!(code, Some(1), "{stderr}");
     let history = fs::File::open(dir.path().join("latest/history.jsonl")).unwrap();
-    let whole = checkers::check(history).unwrap().ledger.unwrap();
+    let whole =
+        checkers::judge(&history::History::read(history).unwrap(), &checkers::Options::default())
+            .ledger
+            .unwrap();
     assert!(whole.lost > 0);
     assert_eq!(json(dir.path(), "verdict.json")["ledger"], serde_json::json!(whole));
     assert!(dir.path().join("latest/excerpt/report.html").exists());

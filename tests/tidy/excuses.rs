@@ -70,6 +70,7 @@ const READERS: &[Uses] = &[
     ("lanes/observations.rs", 3, SIGNATURE),
     ("legacy/log_workload/mod.rs", 1, EXPOSURE),
     ("legacy/log_workload/survival.rs", 1, FINAL_READS),
+    ("legacy/stalls.rs", 1, "finds a gap in the fault-free intervals"),
     ("model/cleanup_configs.rs", 5, "bounds the periods of permissions"),
     ("model/decisions/mod.rs", 1, "ends the record of a damaged quorum, which the verdict states"),
     ("model/downtime.rs", 2, "finds when a node had no process"),
@@ -78,7 +79,6 @@ const READERS: &[Uses] = &[
     ("model/removal/mod.rs", 1, "bounds a permission without probes"),
     ("model/replicas/assignments.rs", 1, "a reassignment changes the replicas"),
     ("model/survival/expected_loss.rs", 1, "labels losses, which stay anomalies"),
-    ("model/stalls.rs", 1, "finds a gap in the fault-free intervals"),
     ("registry/events.rs", 1, "reports unknown events"),
 ];
 

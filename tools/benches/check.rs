@@ -35,7 +35,10 @@ fn measure<const N: usize>(
         });
         group.throughput(Throughput::Elements(shape.operations as u64));
         group.bench_with_input(BenchmarkId::from_parameter(parameter), &text, |bench, text| {
-            bench.iter(|| checkers::check(black_box(text.as_slice())));
+            bench.iter(|| {
+                history::History::read(black_box(text.as_slice()))
+                    .map(|it| checkers::judge(&it, &checkers::Options::default()))
+            });
         });
     }
     group.finish();

@@ -1,4 +1,4 @@
-//! User-defined checkers, which [`crate::check_with`] runs after the built-in ones.
+//! User-defined checkers, which [`crate::judge`] runs after the built-in ones.
 
 use history::History;
 
@@ -64,7 +64,7 @@ pub(crate) fn run(
 mod tests {
     use super::*;
     use crate::verdict::Validity::{False, True, Unknown};
-    use crate::{check_with, check_with_allowing};
+    use crate::{Options, judge};
 
     const HISTORY: &str = r#"
 {"index":0,"time":0,"process":0,"type":"invoke","f":"send","value":[["send","t-0",1]]}
@@ -96,7 +96,10 @@ mod tests {
             (Balance(|_, _| {}), Unknown),
             (Balance(|_, _| panic!("on purpose")), Unknown),
         ] {
-            assert_eq!(check_with(&history, &[&checker]).valid, expected);
+            assert_eq!(
+                judge(&history, &Options { custom: &[&checker], ..Options::default() }).valid,
+                expected
+            );
         }
     }
 
@@ -108,9 +111,12 @@ mod tests {
             findings.failed(Class::Safety, "overdrawn", Example { ops, ..Example::default() });
         });
         let passing = Balance(|_, findings| findings.passed(Class::Safety));
-        let verdict = check_with(&history, &[&failing, &passing]);
+        let verdict =
+            judge(&history, &Options { custom: &[&failing, &passing], ..Options::default() });
         assert_eq!((verdict.valid, verdict.checkers["custom.balance"].valid), (False, False));
         assert_eq!(verdict.anomalies["overdrawn"].examples[0].time_ns, Some(9));
-        assert_eq!(check_with_allowing(&history, &[&failing], &["overdrawn".into()]).valid, True);
+        let options =
+            Options { custom: &[&failing], allow: &["overdrawn".into()], ..Options::default() };
+        assert_eq!(judge(&history, &options).valid, True);
     }
 }

@@ -13,7 +13,7 @@ use crate::verdict::gaps::GapOrigin;
 use crate::verdict::guarantees::VisibilityEvidence;
 use crate::verdict::lane_report::LaneReport;
 use crate::verdict::ledger::Ledger;
-use crate::verdict::sentence::{Sentence, Sentences};
+use crate::verdict::sentence::Sentence;
 use crate::verdict::{Anomaly, Example, Validity};
 
 /// The anomalies, check results and ledger counts collected by one checker.
@@ -28,8 +28,6 @@ pub(crate) struct Findings {
     /// The origins of `unknown` and `inconclusive`.
     origins: BTreeSet<(Class, GapOrigin)>,
     pub(crate) checks: BTreeMap<String, CheckReport>,
-    /// The values of the reasons in `checks`.
-    pub(crate) sentences: Sentences,
     pub(crate) ledger: Ledger,
     pub(crate) visibility: VisibilityEvidence,
     pub(crate) waivers: Waivers,
@@ -187,8 +185,7 @@ impl Findings {
     }
 
     fn check_due_to(&mut self, id: &str, status: CheckStatus, class: Class, reason: Sentence) {
-        let reason = Some(self.sentences.add(reason));
-        self.check(id, CheckReport { status, class, reason });
+        self.check(id, CheckReport { status, class, reason: Some(reason) });
     }
 
     fn check(&mut self, id: &str, report: CheckReport) {
@@ -205,7 +202,7 @@ impl Findings {
         for (id, check) in &mut self.checks {
             if check.class != Class::Safety && check.status == CheckStatus::Failed {
                 check.status = CheckStatus::Inconclusive;
-                check.reason = Some(problem.to_owned());
+                check.reason = Some(problem.into());
                 self.inconclusive.insert((id.clone(), check.class), problem.into());
             }
         }
@@ -258,7 +255,6 @@ impl Findings {
         }
         self.origins.extend(other.origins);
         self.unknown.extend(other.unknown);
-        self.sentences.append(other.sentences);
         self.ledger.append(other.ledger);
         self.visibility.append(other.visibility);
         self.waivers.append(other.waivers);
@@ -314,7 +310,7 @@ impl Findings {
         by_severity.sort_by_key(|((_, class), found)| (Reverse(found.valid), *class));
         let mut anomalies = BTreeMap::new();
         for ((name, class), mut found) in by_severity {
-            let first = Anomaly { class: Some(class), valid: found.valid, ..Anomaly::default() };
+            let first = Anomaly { class, valid: found.valid, ..Anomaly::default() };
             let anomaly = anomalies.entry(name.to_owned()).or_insert(first);
             anomaly.count += found.count;
             found

@@ -34,7 +34,7 @@ pub(crate) fn check(
             findings.failed(&failure.id(), anomaly.class(), anomaly, || failure.example(lane.name));
         }
         let broken: Vec<_> = result.failures.iter().map(|it| it.signature.rule).collect();
-        lane.former_checks.report(result.valid, &broken, findings);
+        lane.preset_checks.report(result.valid, &broken, findings);
         if result.valid == Validity::True {
             findings.passed("lanes.modelled", Class::Safety);
         }

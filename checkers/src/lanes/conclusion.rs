@@ -86,6 +86,8 @@ impl<'a> Lane<'a> {
             LaneGap::new(Unexplained, "its final metadata was not read from every broker")
         } else if self.metadata.is_creating && self.metadata.incarnations == 0 {
             LaneGap::new(if is_rejected { Test } else { Cluster }, "its topic could not be created")
+        } else if self.traffic.lacks_list(self.conditions.history) {
+            LaneGap::new(Unexplained, "the history lacks the traffic that it repeated")
         } else if let Some(reason) = self.traffic.gap(&self.transactions) {
             LaneGap::new(Cluster, reason)
         } else if self.consumers.is_unsettled {

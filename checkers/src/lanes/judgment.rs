@@ -10,7 +10,7 @@ use history::History;
 
 use super::evidence::{LaneEvidence, Site};
 use super::exemptions::Exemptions;
-use super::former_checks::FormerChecks;
+use super::preset_checks::PresetChecks;
 use super::rule::Rule;
 use super::signature::LaneSignature;
 use crate::model::permissions::Permission;
@@ -103,7 +103,7 @@ pub(crate) struct Judgment<'a> {
     pub(super) waived: BTreeMap<Key, Arc<Permission>>,
     pub(super) exemptions: Exemptions,
     pub(super) gap: Option<LaneGap>,
-    pub(super) former_checks: FormerChecks,
+    pub(super) preset_checks: PresetChecks,
     pub(super) ledger: Ledger,
 }
 

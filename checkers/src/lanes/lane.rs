@@ -13,13 +13,13 @@ use super::broken::{Broken, Detail, Now, Subject};
 use super::conditions::Conditions;
 use super::consumers::Consumers;
 use super::deletions::TopicDeletions;
-use super::former_checks::FormerChecks;
 use super::group::Group;
 use super::judgment::{Judgment, Key, LaneFailure, Occurrence};
 use super::last_stable::LastStable;
 use super::late::LateRequests;
 use super::log::{Log, NextRead, Topic};
 use super::metadata::Metadata;
+use super::preset_checks::PresetChecks;
 use super::register::Certainty;
 use super::rule::Rule;
 use super::share::{ShareGroup, Surroundings};
@@ -267,7 +267,7 @@ impl<'a> Lane<'a> {
         }
         match event {
             LaneEvent::Started { topic, brokers, preset } => {
-                self.judgment.former_checks = FormerChecks::new(preset.as_deref(), self.events);
+                self.judgment.preset_checks = PresetChecks::new(preset.as_deref(), self.events);
                 (self.topic, self.brokers) = (topic.as_str(), brokers.as_slice());
                 self.started_ms = now.wall_ms;
                 self.traffic.is_mixed = preset.as_deref() == Some(MIX);
@@ -464,6 +464,7 @@ impl<'a> Lane<'a> {
             Goal::RemoteReads => (Rule::Unreadable, "the reads from the remote store"),
             Goal::Coordinators => (Rule::StuckCoordinator, "the coordinators' state"),
         };
+        self.traffic.has_unmet_goal = true;
         self.metadata.has_stuck_move |= goal == Goal::Reassignments;
         // If a whole node has failed, the recovery checker reports that once for all lanes.
         let history = self.conditions.history;

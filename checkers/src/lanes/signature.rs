@@ -36,7 +36,7 @@ pub struct LaneSignature {
 impl LaneSignature {
     pub const PREFIX: &str = "lane.";
 
-    /// Returns `None` if `id` has no rule of this release.
+    /// Returns `None` if `id` has no known rule.
     pub(crate) fn parse(id: &str) -> Option<Self> {
         let mut parts = id.strip_prefix(Self::PREFIX)?.splitn(2, '.');
         let name = parts.next()?;

@@ -720,14 +720,10 @@ fn lane_is_valid_only_with_all_final_observations() {
 #[test]
 fn verdict_has_the_signature_and_the_records_of_a_lane() {
     let late = with(with(end(false, DONE), "/late", true), "/request/txn/end/txn/number", 0);
-    let verdict = crate::judge(&history(&json!([
-        in_txn(1),
-        in_txn(2),
-        late,
-        end(true, DONE),
-        "closing",
-        read(&[1, 0])
-    ])));
+    let verdict = crate::judge(
+        &history(&json!([in_txn(1), in_txn(2), late, end(true, DONE), "closing", read(&[1, 0])])),
+        &crate::Options::default(),
+    );
     let check = verdict.anomalies["torn-txn"].examples[0].check.as_deref();
     assert_eq!(check, Some("lane.hidden-record.late-end-txn-v1"));
     let ledger = verdict.ledger.unwrap();

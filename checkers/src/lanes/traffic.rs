@@ -2,12 +2,14 @@
 //!
 //! A closing lane repeats each kind, and lists them. A kind counts once a request of it succeeded
 //! after the last fault, in a transaction only if that committed, or once a config of the topic
-//! explained its rejection. Earlier releases did not repeat their traffic. Of their lanes, those of the
-//! mix must have had a success at any time, for each kind that they sent often.
+//! explained its rejection. A lane lacks the list only if it has no topic or an unmet goal, or if the
+//! history omits such lists. A lane of the mix must then have had a success at any time, for each
+//! kind that it sent often.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use history::lane::{Batch, LogRead, Request, Traffic, Write};
+use history::{History, Unrecorded};
 
 use super::broken::Now;
 use super::metadata::Metadata;
@@ -32,6 +34,8 @@ struct Evidence<'a> {
 pub(super) struct TrafficEvidence<'a> {
     pub(super) is_mixed: bool,
     pub(super) repeated: Option<&'a [Traffic]>,
+    pub(super) has_unmet_goal: bool,
+    has_final_read: bool,
     kinds: BTreeMap<Traffic, Evidence<'a>>,
 }
 
@@ -61,6 +65,7 @@ impl<'a> TrafficEvidence<'a> {
     }
 
     pub(super) fn read(&mut self, read: &LogRead, now: &Now) {
+        self.has_final_read |= now.is_closing;
         if read.bounds.is_none() {
             self.kinds
                 .entry(Traffic::FollowerRead)
@@ -68,6 +73,12 @@ impl<'a> TrafficEvidence<'a> {
                 .successes
                 .insert((None, now.is_closing));
         }
+    }
+
+    /// Returns true if the lane has repeated its traffic, but the list is missing.
+    pub(super) fn lacks_list(&self, history: &History) -> bool {
+        let has_repeated = self.has_final_read && !self.has_unmet_goal;
+        has_repeated && self.repeated.is_none() && !history.omits(Unrecorded::RepeatedTraffic)
     }
 
     /// Describes the first kind without a success.

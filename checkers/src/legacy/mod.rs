@@ -7,6 +7,7 @@
 //! | `log_workload/`, `settled_lookups.rs` | `extra`, of the `log` workload before it was a preset of lanes |
 //! | `fenced_commit.rs` | `member`, of the former `groups` workload |
 //! | `observations/` | the kinds of `observation` that those and the former `admin` workload wrote |
+//! | `stalls.rs` | sends and polls, in place of `library-closing` |
 //! | `decided.rs` | violations that still earlier clients decided themselves |
 
 pub(crate) mod decided;
@@ -14,3 +15,4 @@ pub(crate) mod fenced_commit;
 pub(crate) mod log_workload;
 pub(crate) mod observations;
 pub(crate) mod settled_lookups;
+pub(crate) mod stalls;

@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use history::fault::{Fault, Moment, StepKind};
 use history::wait::Expectation;
-use history::{At, Effect, History, Retention};
+use history::{At, Effect, History};
 use history::{CleanupConfig, CleanupValue, topic_of};
 
 /// The time that a broker may need to apply a config that it already reports, and to finish a
@@ -71,12 +71,6 @@ pub(crate) struct CleanupConfigs<'a> {
     topics: BTreeMap<&'a str, Topic<'a>>,
 }
 
-/// Iterates over the limits that `retention` sets.
-pub(crate) fn limits(Retention { ms, bytes }: Retention) -> impl Iterator<Item = CleanupConfig> {
-    let by_age = ms.map(|_| CleanupConfig::RetentionMs(ms));
-    by_age.into_iter().chain(bytes.map(|_| CleanupConfig::RetentionBytes(bytes)))
-}
-
 impl<'a> CleanupConfigs<'a> {
     pub(crate) fn new(history: &'a History) -> Self {
         let mut topics: BTreeMap<&str, Topic<'_>> = BTreeMap::new();
@@ -101,14 +95,9 @@ impl<'a> CleanupConfigs<'a> {
             let topic = topics.entry(&change.topic).or_default();
             // After its closing writes, a watch records the shortest retention that it ever saw.
             let is_request =
-                |at: &&Moment| history.closing.first().is_none_or(|it| at.index < it.index);
-            match history.retention_requests.get(position).filter(is_request) {
-                None => topic.initial.extend(limits(change.retention)),
-                // Earlier releases recorded their requests only in `retention` events.
-                Some(at) if history.cleanup_configs.is_empty() => {
-                    topic.requests.extend(limits(change.retention).map(|it| request(it, *at)));
-                }
-                Some(_) => {}
+                |at: &Moment| history.closing.first().is_none_or(|it| at.index < it.index);
+            if history.retention_requests.get(position).is_none_or(|at| !is_request(at)) {
+                topic.initial.extend(change.retention.limits());
             }
         }
         Self { history, topics }

@@ -62,7 +62,7 @@ pub(crate) fn compactable(
 pub(crate) fn tombstone_retention_ms(history: &History, topic: &str) -> Option<u64> {
     let config = history.run_config.as_ref()?;
     let compacted = config.compacted_topics.iter().find(|(name, _)| refers_to(topic, name));
-    compacted.map(|(_, ms)| *ms).or(config.tombstone_retention_ms)
+    compacted.map(|(_, ms)| *ms)
 }
 
 /// Returns true if `name` is `topic`, which client operations call `TOPIC.N` once it is recreated.

@@ -17,7 +17,6 @@ pub(crate) mod producers;
 pub(crate) mod removal;
 pub(crate) mod replicas;
 pub(crate) mod stable_offsets;
-pub(crate) mod stalls;
 pub(crate) mod starvation;
 pub(crate) mod survival;
 pub(crate) mod timeline;

@@ -26,7 +26,7 @@ impl<'a> Producers<'a> {
         Self { history, by_process }
     }
 
-    /// Returns the event that names the producer of `send`. Earlier releases recorded none.
+    /// Returns the event that names the producer of `send`. An import has none.
     pub(crate) fn of(&self, send: &Operation) -> Option<&'a At<ProducerValue>> {
         let events = self.by_process.get(&self.history.processes[send.process as usize])?;
         let earlier = events.partition_point(|event| event.index < u64::from(send.invoked));

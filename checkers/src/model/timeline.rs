@@ -182,16 +182,13 @@ impl<'a> Timelines<'a> {
 
     fn acknowledgements(&self, name: &str, log: &'a KeyLog) -> impl Iterator<Item = Claim<'a>> {
         let history = self.history;
-        // Releases that recorded no `run-config` recorded a `promise` only with acks=all.
-        let config = history.run_config.as_ref().filter(|config| !config.acks.is_empty());
-        let is_default = config.map_or(!history.promises.is_empty(), |config| config.acks == "all");
         let txn = recorded_txn(history);
         let exempt = self.exempt.get(name).map_or(&[][..], Vec::as_slice);
         log.sends.iter().filter_map(move |sent| {
             let (op, value) = (history.op(sent.op), sent.value);
             let started = exempt.partition_point(|(first, _)| *first <= value);
             let is_exempt = exempt[..started].last().is_some_and(|(_, last)| value <= *last);
-            let waited = (is_default && !is_exempt) || Some(op.function) == txn;
+            let waited = (history.has_acks_all && !is_exempt) || Some(op.function) == txn;
             let end =
                 sent.offset().filter(|_| waited && op.outcome == Outcome::Ok)?.saturating_add(1);
             let source = Source::Acknowledgement { op, value };

@@ -89,6 +89,7 @@ const fn use_of(kind: Kind) -> Use {
         Kind::Application => Use::Checked(&crate::application::checks::CHECKER),
         Kind::Lane => Use::Checked(&crate::lanes::check::CHECKER),
         Kind::Operator => Use::Checked(&crate::checks::replication::operator::CHECKER),
+        Kind::Header => Use::Harmless("the reader checks the version, and takes the plan from it"),
         Kind::System => Use::Harmless("it selects the checkers that apply"),
         Kind::TrailingBytes => Use::Harmless("it is a warning; client libraries ignore such bytes"),
         Kind::ReportedConfigs => {

@@ -104,6 +104,7 @@ pub(crate) const CHECKERS: &[&Checker] = &[
     &coverage::exposure::CHECKER,
     &coverage::client_driver::CHECKER,
     &coverage::libraries::CHECKER,
+    &legacy::stalls::CHECKER,
     &coverage::rig_failure::CHECKER,
     &coverage::shortage::CHECKER,
 ];
@@ -195,7 +196,7 @@ impl Suite<'_> {
             let report = verdict.checkers.entry(name.to_owned()).or_default();
             report.valid = report.valid.merge(findings.valid());
             report.anomalies.extend(findings.names());
-            report.reasons.extend(findings.undecided().map(|(_, it)| verdict.sentences.add(it)));
+            report.reasons.extend(findings.undecided().map(|(_, reason)| reason));
             findings
         };
         let mut all = Findings::default();
@@ -226,14 +227,12 @@ impl Suite<'_> {
         verdict.valid = all.valid();
         verdict.classes = all.classes();
         verdict.checks = std::mem::take(&mut all.checks);
-        verdict.sentences.append(std::mem::take(&mut all.sentences));
         verdict.ledger = Some(std::mem::take(&mut all.ledger));
         verdict.permissions = std::mem::take(&mut all.waivers).into_report();
         verdict.lanes = std::mem::take(&mut all.lanes);
         let evidence = all.visibility;
         verdict.anomalies = all.into_anomalies();
         verdict.update_guarantees(evidence);
-        verdict.prune_sentences();
         verdict
     }
 }
@@ -254,7 +253,7 @@ pub(crate) fn crashed(mut verdict: Verdict, part: &str, panic: &(dyn Any + Send)
     let report = CheckerReport {
         valid: Validity::Unknown,
         anomalies: Vec::new(),
-        reasons: vec![crash_reason(panic)],
+        reasons: vec![crash_reason(panic).into()],
     };
     verdict.valid = verdict.valid.merge(report.valid);
     let safety = verdict.classes.entry(Class::Safety).or_default();
@@ -303,7 +302,7 @@ mod tests {
         let verdict = crashed(Verdict::default(), "statistics", &"on purpose");
         assert_eq!(verdict.valid, Validity::Unknown);
         let reasons = &verdict.checkers["statistics"].reasons;
-        assert_eq!(reasons[..], ["internal error: the checker panicked: on purpose"]);
+        assert_eq!(reasons[..], ["internal error: the checker panicked: on purpose".into()]);
     }
 
     #[test]
@@ -323,8 +322,8 @@ mod tests {
         let skipped = check("system", "from-a-later-release");
         assert_eq!(skipped.valid, Validity::True);
         assert_eq!(skipped.checks["disks"].status, crate::CheckStatus::Skipped);
-        let reason = skipped.checks["disks"].reason.as_deref();
-        assert_eq!(reason, Some("x does not have the capability kafka-disk-format"));
+        let reason = skipped.checks["disks"].reason.clone();
+        assert_eq!(reason, Some("x does not have the capability kafka-disk-format".into()));
         assert_eq!(check("system", "kafka-disk-format").valid, Validity::Unknown);
         assert_eq!(check("other", "").valid, Validity::Unknown, "no system is recorded");
     }
@@ -345,7 +344,7 @@ mod tests {
             if has_fetch {
                 run.observe("fetch", fetch.clone());
             }
-            let verdict = crate::judge(&run.send(0, 1).history());
+            let verdict = crate::judge(&run.send(0, 1).history(), &crate::Options::default());
             assert_eq!(verdict.checks.contains_key("raw-fetch"), is_skipped);
         }
     }
@@ -374,7 +373,7 @@ mod tests {
         assert_eq!(alone.valid, Validity::Unknown);
         assert_eq!(
             alone.checkers["crashing"].reasons,
-            ["internal error: the checker panicked: on purpose"]
+            ["internal error: the checker panicked: on purpose".into()]
         );
         let both = run_all(&checkers, &orders, &history);
         assert_eq!(both.valid, Validity::False);

@@ -328,7 +328,8 @@ fn every_risky_state_is_reached_by_its_minimal_cases_but_not_by_their_near_misse
     for (risky_state, case) in CASES {
         for is_hit in [true, false] {
             let run = build(*case, is_hit);
-            let report = &crate::judge(&run.history()).situations[risky_state.name()];
+            let report = &crate::judge(&run.history(), &crate::Options::default()).situations
+                [risky_state.name()];
             assert_eq!(report.reached, is_hit, "{risky_state}:\n{}", run.text());
         }
     }
@@ -353,7 +354,7 @@ fn isr_that_was_fenced_without_a_fault_has_failed() {
         let topic = json!({ "replicas": 3, "min_isr": 1, "unclean": true });
         run.observe("promise", json!({ "topics": { "t": topic } }));
         run.leader(1, 0, 1, &[1]).assigned(1, 0, &[1], &[]).assigned(2, 1, &[2], &[fenced]);
-        let risky_states = crate::judge(&run.history()).situations;
+        let risky_states = crate::judge(&run.history(), &crate::Options::default()).situations;
         assert_eq!(risky_states["only-out-of-sync-alive"].reached, is_reached);
     }
 }
@@ -366,7 +367,7 @@ fn election_outside_a_failed_isr_shows_an_out_of_sync_replica_only_if_it_may_be_
         run.observe("promise", json!({ "topics": { "t": topic } }));
         run.leader(1, 0, 1, &[1]).fault("kill", "n1").leader(2, 1, 1, &[2]);
         assert_eq!(
-            crate::judge(&run.history()).situations["only-out-of-sync-alive"].reached,
+            crate::judge(&run.history(), &crate::Options::default()).situations["only-out-of-sync-alive"].reached,
             unclean
         );
     }

@@ -212,7 +212,7 @@ mod tests {
             event.to_string() + "\n"
         });
         let history = History::read(lines.collect::<String>().as_bytes()).unwrap();
-        let stats = crate::judge(&history).stats;
+        let stats = crate::judge(&history, &crate::Options::default()).stats;
         let stall = Availability { longest_gap_ns: 900 * MS, start_ns: 0, end_ns: 900 * MS };
         assert_eq!(stats.availability.unwrap().longest_gap_ns, 500 * MS);
         assert_eq!(stats.least_available(), Some(("t-0", stall)));

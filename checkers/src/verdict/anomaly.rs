@@ -139,7 +139,7 @@ anomalies! {
         LsoViolation = "lso-violation": "a last stable offset was too high",
         /// A batch on disk does not continue its producer's sequence numbers.
         MisnumberedBatch = "misnumbered-batch": "a batch on disk has a wrong sequence number",
-        /// In a history of an earlier release's `log` workload, a record is in another partition, or
+        /// In a history with `extra` events, a record is in another partition, or
         /// in a later topic of the same name.
         MisplacedRecord = "misplaced-record": "a record is in another partition or topic",
         /// A leader's leader epoch cache lacks the epoch in which it leads.
@@ -217,7 +217,7 @@ anomalies! {
         /// An acknowledged value was not read, and no read went past it. The verdict is unknown.
         Unseen = "unseen": "an acknowledged write was never read",
         /// In a lane, compaction removed a tombstone but kept an older value of its key. In a history
-        /// of an earlier release, it may also have removed a key's latest record.
+        /// with `extra` or `observation` events, it may also have removed a key's latest record.
         WrongCompaction = "wrong-compaction": "compaction removed the wrong record",
         /// A replica's log starts higher than any permission allows, in a probe or on disk. In a
         /// lane, expired records that are not deleted.

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 /// Counts of an application's ids by final state. The fields from `delivered` to `unverified` add
 /// up to `ids`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct ApplicationLedger {
     /// `processor`, `sink`, `source` or `mirror`.
     pub mode: String,
@@ -71,7 +70,6 @@ impl ApplicationLedger {
 
 /// The cost of failing over to a mirror's target cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct FailoverLedger {
     /// The time from the send of the first unmirrored record to the source's last acknowledgement.
     pub lost_ms: u64,

@@ -5,6 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 
 /// The result of a check. If a check is evaluated several times, the worst status is kept. The
 /// variants are in order of increasing severity.
@@ -41,5 +42,5 @@ pub struct CheckReport {
     pub class: Class,
     /// The reason for a skipped or inconclusive check, or the mismatch that preceded a pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub reason: Option<Sentence>,
 }

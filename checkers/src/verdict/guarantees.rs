@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::anomaly::AnomalyKind as Kind;
 use super::class::Class;
 use super::ledger::is_zero;
+use super::sentence::Sentence;
 use super::{Validity, Verdict};
 use crate::verdict::names::{RAW_FETCH, VISIBILITY};
 
@@ -37,7 +38,7 @@ pub struct Visibility {
     pub anomalies: Vec<String>,
     /// Why the result is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reason: Option<String>,
+    pub reason: Option<Sentence>,
     pub evidence: VisibilityEvidence,
 }
 
@@ -53,7 +54,6 @@ pub struct VisibilityEvidence {
     /// The claims that the next high watermark neither confirmed nor contradicted.
     pub uncompared: u64,
     /// The claims of lanes whose partitions were not probed. Only their own later reads bound them.
-    #[serde(default)]
     pub unprobed: u64,
     /// The leaders' high watermarks that were sampled periodically.
     pub leader_samples: u64,
@@ -122,14 +122,14 @@ impl Verdict {
         anomalies.dedup();
         let missing = if evidence.leader_samples == 0 {
             let mut checks = [LEADER_PROBES, RAW_FETCH].into_iter();
-            let obstacle = checks.find_map(|id| self.checks.get(id)?.reason.as_deref());
-            let cause = obstacle.unwrap_or("--probe-interval");
+            let obstacle = checks.find_map(|id| self.checks.get(id)?.reason.as_ref());
+            let cause = obstacle.map_or_else(|| "--probe-interval".to_owned(), Sentence::to_string);
             Some(format!("the history has no probes of leaders ({cause})"))
         } else {
             (evidence.compared() == 0)
                 .then(|| "no high watermark was sampled after a commit".to_owned())
         };
-        let reason = checker.reasons.into_iter().next().or(missing);
+        let reason = checker.reasons.into_iter().next().or(missing.map(Sentence::new));
         let (valid, reason) = match reason {
             _ if !anomalies.is_empty() => (Validity::False, None),
             None => (Validity::True, None),
@@ -164,7 +164,8 @@ mod tests {
     fn read_of_an_aborted_record_violates_visibility() {
         let mut fixture = Fixture::default();
         fixture.init(1).begin().end(false).complete("fail", &[(0, 7)]).read(&[7]);
-        let visibility = crate::judge(&fixture.history()).visibility.unwrap();
+        let visibility =
+            crate::judge(&fixture.history(), &crate::Options::default()).visibility.unwrap();
         assert_eq!(visibility.valid, crate::Validity::False);
         assert_eq!(visibility.anomalies, ["G1a"]);
     }
@@ -176,7 +177,12 @@ mod tests {
         {
             let system = json!({ "name": "a", "version": "1", "capabilities": [], "unobserved": unobserved });
             let history = Fixture::default().observe("system", system).send(0, 1).history();
-            let reason = crate::judge(&history).visibility.unwrap().reason.unwrap();
+            let reason = crate::judge(&history, &crate::Options::default())
+                .visibility
+                .unwrap()
+                .reason
+                .unwrap()
+                .to_string();
             assert!(reason.ends_with(cause), "{reason}");
         }
     }

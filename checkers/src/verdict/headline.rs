@@ -9,7 +9,7 @@ use crate::verdict::names::{
     LIBRARY_READS, LIBRARY_WRITES, PRODUCER_ERRORS, REFERENCE, SCENARIO_STEPS, TRIALS,
     TXN_OUTCOMES, WRITES,
 };
-use crate::verdict::sentence::GapKind;
+use crate::verdict::sentence::{GapKind, Sentence};
 use crate::verdict::{HOST_CHECKERS, RIG, RIG_FAILED, SHORTAGE, Validity, Verdict};
 
 /// Maximum number of anomaly names in a headline.
@@ -169,7 +169,7 @@ impl Verdict {
 
     /// Names the anomalies of the most severe class that was violated.
     fn violations(&self) -> String {
-        let class_of = |name: &str| self.anomalies[name].class.unwrap_or_else(|| Class::of(name));
+        let class_of = |name: &str| self.anomalies[name].class;
         let class = self.broken().map(class_of).min().unwrap_or_default();
         let mut names: Vec<&str> = self.broken().filter(|name| class_of(name) == class).collect();
         if names.len() > MAX_NAMES {
@@ -187,7 +187,7 @@ impl Verdict {
         let is_unknown = |checker| {
             self.checkers.get(checker).is_some_and(|report| report.valid == Validity::Unknown)
         };
-        let summary = |reason: &String| self.sentences.get(reason).summary.clone();
+        let summary = |reason: &Sentence| reason.summary.clone();
         let idle_group = self.checkers.get(IDLE_GROUPS).and_then(|it| it.reasons.first());
         let quoted = [
             LIBRARY_WRITES,

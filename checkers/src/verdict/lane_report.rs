@@ -34,7 +34,7 @@ pub struct FailedLaneCheck {
     pub check: String,
     pub anomaly: String,
     pub text: String,
-    /// The events that `text` cites. Empty in verdicts stored by earlier releases.
+    /// The events that `text` cites.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ops: Vec<u64>,
 }

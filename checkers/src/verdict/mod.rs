@@ -10,8 +10,10 @@ pub(crate) mod exhaustive;
 pub(crate) mod gaps;
 pub(crate) mod guarantees;
 pub(crate) mod headline;
+mod json;
 pub(crate) mod lane_report;
 pub(crate) mod ledger;
+mod migrate;
 pub(crate) mod names;
 pub(crate) mod pairs;
 pub(crate) mod sentence;
@@ -32,7 +34,7 @@ use crate::verdict::gaps::Gap;
 use crate::verdict::guarantees::{Durability, Visibility};
 use crate::verdict::lane_report::LaneReport;
 use crate::verdict::ledger::Ledger;
-use crate::verdict::sentence::{GapKind, Part, Sentence, Sentences};
+use crate::verdict::sentence::{GapKind, Part, Sentence};
 use crate::verdict::situation_report::SituationReport;
 use crate::verdict::stats::Stats;
 use crate::verdict::used_permission::UsedPermission;
@@ -113,60 +115,41 @@ pub(crate) const RIG_FAILED: &str = "the rig lost control of the nodes";
 /// The checkers whose reasons explain all others.
 pub const HOST_CHECKERS: [&str; 2] = [RIG, SHORTAGE];
 
-/// The result of checking a history.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+/// The result of checking a history. `json.rs` has its stored form.
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Verdict {
     /// The combined result of all checkers.
     pub valid: Validity,
-    /// Absent in verdicts stored by earlier releases.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub durability: Option<Durability>,
-    /// Absent in verdicts stored by earlier releases.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub visibility: Option<Visibility>,
-    /// The final state of every acknowledged record. Absent in verdicts stored by earlier releases.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    /// The final state of every acknowledged record. `None`, like `durability` and
+    /// `visibility`, if the records were not counted, as after a crash of the checkers.
     pub ledger: Option<Ledger>,
     /// Anomalies and classes that were allowed, and so do not affect `valid`.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub allowed: BTreeSet<String>,
     /// The permissions to lose, repeat or regress on which the result depends.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub permissions: Vec<UsedPermission>,
-    /// The result for each anomaly class. Empty in verdicts stored by earlier releases.
-    #[serde(default)]
+    /// The result for each anomaly class.
     pub classes: BTreeMap<Class, Validity>,
     /// The result of each individual check, by check id.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub checks: BTreeMap<String, CheckReport>,
     /// The anomalies found, by name, including allowed ones.
     pub anomalies: BTreeMap<String, Anomaly>,
     /// The result of each checker, by name.
     pub checkers: BTreeMap<String, CheckerReport>,
-    /// The origin of each unknown result. Empty in verdicts stored by earlier releases.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    /// The origin of each unknown result.
     pub gaps: BTreeSet<Gap>,
-    /// The kinds and citations of the reasons and warnings. Empty in verdicts stored by earlier
-    /// releases.
-    #[serde(default, skip_serializing_if = "Sentences::is_empty")]
-    pub sentences: Sentences,
-    /// The result of each lane, by name. Empty in verdicts stored by earlier releases.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    /// The result of each lane, by name.
     pub lanes: Vec<LaneReport>,
     /// The risky states that the history could show, by name. They do not affect `valid`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub situations: BTreeMap<String, SituationReport>,
     /// Whether each kind of episode of a steered run was completed. It does not affect `valid`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub episodes: BTreeMap<String, bool>,
     /// Operation counts, latencies and fault windows.
-    #[serde(default)]
     pub stats: Stats,
     /// The client library that reported the operations, unless it was the built-in one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
     /// The files of an imported history.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inputs: Vec<history::source::SourceFile>,
 }
 
@@ -178,32 +161,26 @@ impl Verdict {
 
     /// Returns all checkers' reasons for an unknown result, one sentence each.
     pub fn reasons(&self) -> Vec<String> {
-        reasons(&self.checkers)
-    }
-
-    /// Returns one of its reasons or warnings for display, with `line N` for each cited event.
-    pub fn with_lines(&self, text: &str) -> String {
-        self.sentences.get(text).into_owned().with_lines()
+        reasons(&self.checkers).map(Sentence::to_string).collect()
     }
 
     /// Returns [`Verdict::reasons`] for display.
     pub fn reasons_with_lines(&self) -> Vec<String> {
-        self.reasons().iter().map(|reason| self.with_lines(reason)).collect()
+        reasons(&self.checkers).map(Sentence::with_lines).collect()
     }
 
     /// Returns the warnings for display.
     pub fn warnings_with_lines(&self) -> Vec<String> {
-        self.stats.warnings.iter().map(|warning| self.with_lines(warning)).collect()
+        self.stats.warnings.iter().map(Sentence::with_lines).collect()
     }
 
     /// Returns the reason for display, if a scenario ended at a step whose condition was never met.
     pub fn unmet_step(&self) -> Option<String> {
-        self.reason_of(GapKind::UnmetStep).map(|reason| self.with_lines(reason))
+        self.reason_of(GapKind::UnmetStep).map(Sentence::with_lines)
     }
 
-    fn reason_of(&self, kind: GapKind) -> Option<&String> {
-        let mut reasons = self.checkers.values().flat_map(|report| &report.reasons);
-        reasons.find(|reason| self.sentences.get(reason).kind == kind)
+    fn reason_of(&self, kind: GapKind) -> Option<&Sentence> {
+        self.checkers.values().flat_map(|report| &report.reasons).find(|it| it.kind == kind)
     }
 
     /// Converts the parts of every example, reason and warning.
@@ -214,21 +191,18 @@ impl Verdict {
             let events = [example.ops.as_slice(), causes.as_slice()].concat();
             example.text = Sentence::citing(&example.text, &events).map(&convert).to_string();
         }
-        self.rewrite_sentences(convert);
+        for sentence in self.sentences_mut() {
+            *sentence = std::mem::take(sentence).map(&convert);
+        }
     }
 
-    /// Drops the sentences whose text the verdict does not have.
-    pub(crate) fn prune_sentences(&mut self) {
-        self.rewrite_sentences(|part| part);
-    }
-
-    fn rewrite_sentences(&mut self, convert: impl Fn(Part) -> Part) {
+    /// Iterates over every reason and warning.
+    fn sentences_mut(&mut self) -> impl Iterator<Item = &mut Sentence> {
         let reasons = self.checkers.values_mut().flat_map(|report| &mut report.reasons);
-        let texts = reasons
+        reasons
             .chain(self.checks.values_mut().filter_map(|check| check.reason.as_mut()))
             .chain(self.visibility.iter_mut().filter_map(|it| it.reason.as_mut()))
-            .chain(&mut self.stats.warnings);
-        self.sentences.rewrite(texts, convert);
+            .chain(&mut self.stats.warnings)
     }
 }
 
@@ -237,20 +211,19 @@ pub(crate) fn broken(anomalies: &BTreeMap<String, Anomaly>) -> impl Iterator<Ite
     bad.map(|(name, _)| name.as_str())
 }
 
-pub(crate) fn reasons(checkers: &BTreeMap<String, CheckerReport>) -> Vec<String> {
+fn reasons(checkers: &BTreeMap<String, CheckerReport>) -> impl Iterator<Item = &Sentence> {
     let (first, rest): (Vec<_>, Vec<_>) =
         checkers.iter().partition(|(name, _)| HOST_CHECKERS.contains(&name.as_str()));
     let reports = first.into_iter().chain(rest).map(|(_, report)| report);
-    reports.flat_map(|report| report.reasons.iter().cloned()).collect()
+    reports.flat_map(|report| &report.reasons)
 }
 
 /// A summary of all occurrences of one anomaly.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Anomaly {
     pub count: u64,
-    /// The class of its most severe occurrence. Absent in verdicts stored by earlier releases.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub class: Option<Class>,
+    /// The class of its most severe occurrence.
+    pub class: Class,
     /// `True` if every occurrence is allowed.
     pub valid: Validity,
     /// Up to [`MAX_EXAMPLES`] occurrences, with violations before allowed ones.
@@ -324,7 +297,7 @@ pub struct CheckerReport {
     pub anomalies: Vec<String>,
     /// Reasons for an unknown result, one sentence each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub reasons: Vec<String>,
+    pub reasons: Vec<Sentence>,
 }
 
 #[cfg(test)]
@@ -364,7 +337,7 @@ mod tests {
     fn verdict_lists_only_disallowed_anomalies_and_reasons_of_all_checkers() {
         let anomaly = |valid| super::Anomaly { valid, ..super::Anomaly::default() };
         let report = |reason: &str| super::CheckerReport {
-            reasons: vec![reason.to_owned()],
+            reasons: vec![reason.into()],
             ..super::CheckerReport::default()
         };
         let verdict = super::Verdict {

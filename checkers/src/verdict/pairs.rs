@@ -86,13 +86,15 @@ mod tests {
     fn only_risky_states_of_runs_with_lanes_have_pairs() {
         let names: Vec<_> = Operation::ALL.iter().map(|it| it.name()).collect();
         let risky_states = json!({
-            "a": { "operations": names[2..] }, "b": { "operations": [] }, "c": { "reached": true },
+            "a": { "reached": true, "operations": names[2..] },
+            "b": { "reached": false, "operations": [] },
+            "c": { "reached": true },
         });
         let mut pairs = Pairs::of(&from_value(risky_states).unwrap());
         let expected =
             [vec!["a lacks acks-1-write", "plain-write"], vec!["b lacks all operations"]];
         assert_eq!(pairs.describe_missing(), expected);
-        // The operations of a later release do not count.
+        // Unknown operations do not count.
         pairs.add(&from_value(json!({ "a": { "plain-write": 2, "elect": 2, "x": 1 } })).unwrap());
         assert_eq!(pairs.count("a", Operation::Elect), 3);
         assert!(pairs.to_string().starts_with("21 of 44 pairs"), "{pairs}");

@@ -1,14 +1,11 @@
 //! The reasons and warnings of a verdict as values.
 //!
 //! A sentence may quote a broker, so its text is never searched for citations, and its wording
-//! decides nothing. The released fields of a verdict hold only the text, by which
-//! [`Sentences`] finds the rest.
+//! decides nothing.
 
-use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// What a reason means to the code that acts on it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,7 +24,7 @@ pub(crate) enum GapKind {
 
 impl GapKind {
     #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
-    fn is_other(&self) -> bool {
+    pub(super) fn is_other(&self) -> bool {
         *self == Self::Other
     }
 }
@@ -40,15 +37,13 @@ pub(crate) enum Part {
     Text(String),
 }
 
-/// A text that cites events. It displays each as `index N`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Sentence {
-    #[serde(default, skip_serializing_if = "GapKind::is_other")]
+/// A text that cites events. It displays each as `index N`, and serializes as that text.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Sentence {
     pub(crate) kind: GapKind,
     /// The clause that stands for the sentence in a headline.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) summary: Option<String>,
-    parts: Vec<Part>,
+    pub(super) parts: Vec<Part>,
 }
 
 impl Sentence {
@@ -75,23 +70,6 @@ impl Sentence {
                 _ => sentence.then("index ").then(piece),
             }
         })
-    }
-
-    /// Converts a text that was stored without its values. Its citations cannot be told from
-    /// quotations, so they remain indices.
-    fn of_earlier_release(text: &str) -> Self {
-        /// The wording of those releases.
-        const PREFIXES: [(&str, GapKind); 3] = [
-            ("the condition of step ", GapKind::UnmetStep),
-            ("no requested fault took effect", GapKind::NoFault),
-            ("the application processed no record", GapKind::NothingProcessed),
-        ];
-        let known = PREFIXES.iter().find(|(prefix, _)| text.starts_with(prefix));
-        Self {
-            kind: known.map_or(GapKind::Other, |(_, kind)| *kind),
-            summary: text.split_once(": ").map(|(summary, _)| summary.to_owned()),
-            ..Self::new(text)
-        }
     }
 
     pub(crate) fn of_kind(self, kind: GapKind) -> Self {
@@ -132,15 +110,16 @@ impl Sentence {
     }
 
     /// Returns the text with `line N` for each citation.
-    pub(crate) fn with_lines(self) -> String {
+    pub fn with_lines(&self) -> String {
         let to_line = |part| match part {
             Part::Event(index) => Part::Text(format!("line {}", index.saturating_add(1))),
             text @ Part::Text(_) => text,
         };
-        self.map(to_line).to_string()
+        self.clone().map(to_line).to_string()
     }
 
-    fn is_plain(&self) -> bool {
+    /// Returns true if its text is all that it has.
+    pub(super) fn is_plain(&self) -> bool {
         self.kind.is_other()
             && self.summary.is_none()
             && self.parts.iter().all(|part| matches!(part, Part::Text(_)))
@@ -168,59 +147,15 @@ impl fmt::Display for Sentence {
     }
 }
 
-/// The sentences that have a kind, a summary or a citation, by their text.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Vec<Sentence>", into = "Vec<Sentence>")]
-pub struct Sentences(BTreeMap<String, Sentence>);
-
-impl Sentences {
-    /// Keeps the values of `sentence`, and returns its text.
-    pub(crate) fn add(&mut self, sentence: Sentence) -> String {
-        let text = sentence.to_string();
-        if !sentence.is_plain() {
-            self.0.insert(text.clone(), sentence);
-        }
-        text
-    }
-
-    pub(crate) fn append(&mut self, other: Self) {
-        self.0.extend(other.0);
-    }
-
-    pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
-    /// Returns the sentence with `text`, also in a verdict of an earlier release.
-    pub(crate) fn get(&self, text: &str) -> Cow<'_, Sentence> {
-        self.0
-            .get(text)
-            .map_or_else(|| Cow::Owned(Sentence::of_earlier_release(text)), Cow::Borrowed)
-    }
-
-    /// Converts the parts of each of `texts`, and drops all other sentences.
-    pub(crate) fn rewrite<'a>(
-        &mut self,
-        texts: impl Iterator<Item = &'a mut String>,
-        convert: impl Fn(Part) -> Part,
-    ) {
-        let former = std::mem::take(&mut self.0);
-        for text in texts {
-            let sentence = former.get(text).cloned().unwrap_or_else(|| text.as_str().into());
-            *text = self.add(sentence.map(&convert));
-        }
+impl Serialize for Sentence {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_str(self)
     }
 }
 
-impl From<Vec<Sentence>> for Sentences {
-    fn from(sentences: Vec<Sentence>) -> Self {
-        Self(sentences.into_iter().map(|it| (it.to_string(), it)).collect())
-    }
-}
-
-impl From<Sentences> for Vec<Sentence> {
-    fn from(sentences: Sentences) -> Self {
-        sentences.0.into_values().collect()
+impl<'de> Deserialize<'de> for Sentence {
+    fn deserialize<D: Deserializer<'de>>(input: D) -> Result<Self, D::Error> {
+        String::deserialize(input).map(Self::new)
     }
 }
 

@@ -4,7 +4,6 @@ use serde::{Deserialize, Serialize};
 
 /// Whether a run reached a risky state, and where it first did.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct SituationReport {
     pub reached: bool,
     /// The index of the event that completed the evidence.

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::sentence::Sentence;
+
 /// The statistics of a history.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Stats {
     pub events: u64,
     /// The number of client invocations.
@@ -26,7 +27,7 @@ pub struct Stats {
     /// The intervals in which faults were active, in start order.
     pub fault_windows: Vec<FaultWindow>,
     /// Warnings about the history for the user, one sentence each.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Sentence>,
 }
 
 impl Stats {
@@ -39,7 +40,6 @@ impl Stats {
 
 /// Operation counts by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Outcomes {
     /// Succeeded.
     pub ok: u64,
@@ -51,7 +51,6 @@ pub struct Outcomes {
 
 /// Statistics for one operation type (`f`).
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct FunctionStats {
     pub invoked: u64,
     #[serde(flatten)]
@@ -59,7 +58,7 @@ pub struct FunctionStats {
     /// Invocations that have no completion.
     pub open: u64,
     /// Counts of `fail` and `info` completions by error code.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub errors: BTreeMap<String, u64>,
     /// The latency of successful operations.
     pub latency: Option<Latency>,
@@ -68,7 +67,6 @@ pub struct FunctionStats {
 /// Latency quantiles, accurate to 0.1%. Latency is measured from an operation's scheduled start, or
 /// from its invocation if unscheduled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Latency {
     /// The number of samples.
     pub count: u64,
@@ -81,7 +79,6 @@ pub struct Latency {
 
 /// The longest interval in which sends were attempted and none succeeded.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct Availability {
     pub longest_gap_ns: u64,
     /// Nanoseconds since the start of the run, like `end_ns`.
@@ -92,7 +89,6 @@ pub struct Availability {
 /// The poll with the greatest lag: the time for which an unread record had been known to exist when
 /// the poll was invoked.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct RealtimeLag {
     /// A lower bound on the lag.
     pub max_ns: u64,
@@ -109,7 +105,6 @@ pub struct RealtimeLag {
 
 /// Statistics for one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct KeyStats {
     /// Values acknowledged.
     pub acked: u64,
@@ -123,7 +118,6 @@ pub struct KeyStats {
 
 /// The interval from a fault's confirmed injection to the end of its heal.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(default)]
 pub struct FaultWindow {
     /// The fault's id in the history.
     pub id: u64,

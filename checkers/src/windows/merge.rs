@@ -40,7 +40,6 @@ fn add(total: &mut Verdict, mut part: Verdict, origins: &[u64]) {
         Part::Event(index) => Part::Event(origin(index, origins)),
         text @ Part::Text(_) => text,
     });
-    total.sentences.append(part.sentences);
     total.valid = total.valid.merge(part.valid);
     total.allowed.extend(part.allowed);
     total.ledger.get_or_insert_default().append(part.ledger.unwrap_or_default());
@@ -85,7 +84,6 @@ fn add(total: &mut Verdict, mut part: Verdict, origins: &[u64]) {
         known.examples.truncate(MAX_EXAMPLES);
     }
     total.update_guarantees(part.visibility.unwrap_or_default().evidence);
-    total.prune_sentences();
 }
 
 fn origin(index: u64, origins: &[u64]) -> u64 {
@@ -101,7 +99,7 @@ mod tests {
     #[test]
     fn reason_is_renumbered_only_outside_of_quotations() {
         let (mut total, mut part) = (Verdict::default(), Verdict::default());
-        let reason = part.sentences.add(Sentence::new("failed").at(1_u64).then(": end index 1"));
+        let reason = Sentence::new("failed").at(1_u64).then(": end index 1");
         let report = CheckerReport { reasons: vec![reason], ..CheckerReport::default() };
         part.checkers.insert("a".to_owned(), report);
         add_window(&mut total, part, &[40, 41], true);

@@ -26,6 +26,7 @@ use std::io::{self, BufRead, Seek};
 
 use history::{History, ReadError};
 
+use crate::judging::{Options, judge};
 use crate::verdict::Verdict;
 use splitter::Splitter;
 use tail::Tail;
@@ -73,7 +74,7 @@ pub fn check_in_windows(
         input.seek(io::SeekFrom::Start(position))?;
         let mut end = position.saturating_add(windowing.window_bytes.max(1));
         let mut window = splitter.begin()?;
-        while position < end.min(tail.start) {
+        while position < tail.start && (position < end || !splitter.has_begun) {
             let event = read_event(&mut input, &mut line)?;
             position += line.len() as u64;
             let records: usize = polled(&event).map(|(_, records)| records.len()).sum();
@@ -111,5 +112,5 @@ pub fn check_in_windows(
 fn check(window: Window) -> Result<CheckedWindow, ReadError> {
     let (text, origins) = window.into_history()?;
     let history = History::read(text.as_slice())?;
-    Ok(CheckedWindow { verdict: crate::judge(&history), text, history, origins })
+    Ok(CheckedWindow { verdict: judge(&history, &Options::default()), text, history, origins })
 }

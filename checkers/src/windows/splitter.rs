@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::rc::Rc;
 
-use history::ObserverKind;
 use history::{Draft, Event, Function, Key, Kind, PROMISE, Process, RUN_CONFIG, SYSTEM, Value};
+use history::{HEADER, ObserverKind};
 
 use super::sent_values::SentValues;
 use super::totals::Totals;
@@ -43,6 +43,8 @@ pub(super) struct Splitter {
     highest: BTreeMap<Key, Rc<Acknowledged>>,
     inversion: Option<Window>,
     pub(super) sent: SentValues,
+    /// True from the first operation on. The configuration events precede it.
+    pub(super) has_begun: bool,
 }
 
 impl Splitter {
@@ -78,6 +80,7 @@ impl Splitter {
         if !matches!(process, Process::Client(_)) {
             return self.add_note(event, window);
         }
+        self.has_begun = true;
         if event.body.kind == Kind::Invoke {
             totals.invoked(&event);
             if let Some(send) = send_of(&event) {
@@ -109,7 +112,9 @@ impl Splitter {
             return Ok(());
         }
         window.push(&event)?;
-        if [SYSTEM, RUN_CONFIG, PROMISE].contains(&name) || is_record_check(&event, "started") {
+        if [HEADER, SYSTEM, RUN_CONFIG, PROMISE].contains(&name)
+            || is_record_check(&event, "started")
+        {
             self.configs.push(event);
         }
         Ok(())

@@ -172,7 +172,11 @@ fn verdicts(
         largest = largest.max(window.text.len());
         Ok(())
     });
-    (crate::check(text.as_bytes()).unwrap(), windowed.unwrap(), largest)
+    (
+        crate::judge(&history::History::read(text.as_bytes()).unwrap(), &crate::Options::default()),
+        windowed.unwrap(),
+        largest,
+    )
 }
 
 #[test]
@@ -345,7 +349,11 @@ fn windowed_and_whole_verdicts_agree_on_every_mutant() {
         }
         let text = lines.concat();
         // Some mutants are malformed.
-        let Ok(whole) = crate::check(text.as_bytes()) else { continue };
+        let Ok(whole) = history::History::read(text.as_bytes())
+            .map(|it| crate::judge(&it, &crate::Options::default()))
+        else {
+            continue;
+        };
         invalid += usize::from(whole.valid == Validity::False);
         let windowing = Windowing { tail_index, window_bytes };
         let windowed = check_in_windows(Cursor::new(&text), windowing, |_| Ok(())).unwrap();
@@ -357,4 +365,23 @@ fn windowed_and_whole_verdicts_agree_on_every_mutant() {
     }
     assert!(disagreements.is_empty(), "{}", disagreements.join("\n"));
     assert!(invalid > 200, "only {invalid} mutants are invalid");
+}
+
+#[test]
+fn every_window_of_a_watch_has_its_header_and_the_events_that_it_requires() {
+    let mut model = Model::default();
+    model.observe("header", &json!({ "format": 2, "kind": "watch" }));
+    model.observe("system", &json!({ "name": "a", "version": "1", "capabilities": [] }));
+    model.observe("run-config", &json!({ "format": 2, "acks": "all" }));
+    model.observe("promise", &json!({ "topics": {} }));
+    model.observe("record-check", &json!({ "phase": "started" }));
+    model.workload(Incident::None, 10, &mut ChaCha8Rng::seed_from_u64(0));
+    let windowing = Windowing { tail_index: model.lines.len() as u64, window_bytes: 1 };
+    model.tail(Incident::None, 10);
+    let verdict = check_in_windows(Cursor::new(model.lines.concat()), windowing, |window| {
+        assert!(window.history.has_header);
+        Ok(())
+    });
+    let ledger = verdict.unwrap().ledger.unwrap();
+    assert!(ledger.acknowledged > 0 && ledger.read_back == ledger.acknowledged, "{ledger:?}");
 }

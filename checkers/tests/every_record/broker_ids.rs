@@ -40,7 +40,7 @@ fn other_broker_ids_change_no_verdict() {
             lines.push(format!("{head}\"f\":\"lane\",\"value\":{value}}}\n"));
         }
         let text = renumbered(&lines.iter().map(String::as_str).collect::<Vec<_>>());
-        json!(judge(&History::read(text.as_bytes()).unwrap()))
+        json!(judge(&History::read(text.as_bytes()).unwrap(), &checkers::Options::default()))
     });
     assert_eq!(original["durability"]["valid"], true);
     for (part, expected) in original.as_object().unwrap() {

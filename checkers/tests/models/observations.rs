@@ -24,7 +24,10 @@ fn verdict(check: &str, events: &[Value]) -> Verdict {
             "f": f, "value": value});
         line.to_string() + "\n"
     });
-    checkers::check(lines.collect::<String>().as_bytes()).unwrap()
+    checkers::judge(
+        &history::History::read(lines.collect::<String>().as_bytes()).unwrap(),
+        &checkers::Options::default(),
+    )
 }
 
 /// Returns the anomalies found, or else the status of the check.
@@ -161,7 +164,7 @@ fn wait_violates_liveness_only_if_deadline_elapsed_on_recovered_cluster() {
         ("producer.pending-batches", sequence(3), "sequence-refused"),
     ] {
         let found = verdict(check, &[expired("elapsed", &pending)]).anomalies;
-        assert_eq!(found[anomaly].class, Some(Class::Liveness));
+        assert_eq!(found[anomaly].class, Class::Liveness);
         assert_eq!(result(check, &[expired("hard-limit", &pending)]), "inconclusive");
         let unrecovered = [json!({"silent": ["n1"]}), expired("elapsed", &pending)];
         assert_eq!(result(check, &unrecovered), "inconclusive");
@@ -235,6 +238,9 @@ fn overdue_retention_in_an_older_history_is_a_liveness_finding() {
         "waited_ms": 20_000});
     let line = json!({"index": 0, "time": 1, "process": "observer", "type": "info", "f": "extra",
         "value": value});
-    let verdict = checkers::check(format!("{line}\n").as_bytes()).unwrap();
-    assert_eq!(verdict.anomalies["wrong-deletion"].class, Some(Class::Liveness));
+    let verdict = checkers::judge(
+        &history::History::read(format!("{line}\n").as_bytes()).unwrap(),
+        &checkers::Options::default(),
+    );
+    assert_eq!(verdict.anomalies["wrong-deletion"].class, Class::Liveness);
 }

@@ -17,7 +17,10 @@ const DEFAULT_CASES: u64 = 3_000;
 /// Checks the first `length` lines of a case, and returns the verdict or the violated property.
 fn check(case: &Case, length: usize) -> Result<Verdict, String> {
     let text = case.lines[..length].concat();
-    let verdict = checkers::check(text.as_bytes()).map_err(|error| error.to_string())?;
+    let verdict = checkers::judge(
+        &history::History::read(text.as_bytes()).map_err(|error| error.to_string())?,
+        &checkers::Options::default(),
+    );
     let ledger = verdict.ledger.clone().ok_or("no ledger")?;
     let before_cut = |lines: &[usize]| lines.iter().filter(|line| **line < length).count() as u64;
     let lost = before_cut(&case.lost_at);
@@ -124,14 +127,20 @@ fn verdict_agrees_with_the_transaction_model() {
             line_ends.push(text.len());
         });
         *triggered.entry(truth.triggered_at.and(shape.bug)).or_insert(0) += 1;
-        let verdict = checkers::check(text.as_slice()).unwrap();
+        let verdict = checkers::judge(
+            &history::History::read(text.as_slice()).unwrap(),
+            &checkers::Options::default(),
+        );
         let context = |verdict: &Verdict| {
             let (history, reasons) = (String::from_utf8_lossy(&text), verdict.reasons());
             format!("{history}{shape:?}\n{truth:?}\n{:?}\n{reasons:?}", verdict.anomalies)
         };
         assert_eq!(violated(&shape, &truth, &verdict), None, "{}", context(&verdict));
         let last = rng.random_range(0..line_ends.len() - 1);
-        let verdict = checkers::check(&text[..line_ends[last]]).unwrap();
+        let verdict = checkers::judge(
+            &history::History::read(&text[..line_ends[last]]).unwrap(),
+            &checkers::Options::default(),
+        );
         let is_correct = truth.triggered_at.is_none_or(|index| index > last as u64);
         let impossible = if is_correct { Validity::False } else { Validity::True };
         assert_ne!(verdict.valid, impossible, "up to index {last}: {}", context(&verdict));

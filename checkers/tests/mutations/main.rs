@@ -144,7 +144,10 @@ fn check_prefixes() -> Result<(), Failed> {
         let mut ends: Vec<_> = (1..).zip(text.match_indices('\n').map(|(end, _)| end)).collect();
         ends.shuffle(&mut ChaCha8Rng::seed_from_u64(stream(name, 0)));
         for (lines, end) in ends.into_iter().take(count) {
-            let verdict = checkers::check(&text.as_bytes()[..=end])?;
+            let verdict = checkers::judge(
+                &history::History::read(&text.as_bytes()[..=end])?,
+                &checkers::Options::default(),
+            );
             let gaps = verdict.gaps.iter().filter(|gap| gap.origin == GapOrigin::Cluster);
             let found = verdict.broken().chain(gaps.map(|gap| gap.checker.as_str()));
             failures.extend(found.map(|it| format!("{it} in the first {lines} lines of {name}")));
@@ -254,7 +257,8 @@ impl Expected {
             }
             Self::Unknown(text) => {
                 let mut reasons = verdict.checkers.values().flat_map(|report| &report.reasons);
-                verdict.valid != Validity::True && reasons.any(|reason| reason.contains(text))
+                verdict.valid != Validity::True
+                    && reasons.any(|reason| reason.to_string().contains(text))
             }
             Self::Either(name, text) => {
                 Self::Invalid(name).is_met(verdict)

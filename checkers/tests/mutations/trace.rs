@@ -107,7 +107,10 @@ impl Trace {
     }
 
     pub(crate) fn verdict(&self) -> Result<Verdict, Failed> {
-        Ok(checkers::check(self.text().as_bytes())?)
+        Ok(checkers::judge(
+            &history::History::read(self.text().as_bytes())?,
+            &checkers::Options::default(),
+        ))
     }
 
     pub(crate) const fn len(&self) -> usize {

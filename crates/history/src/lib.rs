@@ -15,6 +15,7 @@ pub mod format;
 mod imported;
 pub mod lane;
 mod legacy;
+mod migrate;
 mod model;
 mod names;
 mod node_name;
@@ -70,6 +71,7 @@ pub use model::operations::{
     Batch, Change, History, KeyLog, NEVER, OpId, Operation, Outcome, RecordId, Run, Sent, Setup,
     Transactions, TxnEnd,
 };
+pub use model::unrecorded::Unrecorded;
 pub use names::{NameId, Names};
 pub use node_name::NodeName;
 pub use note::Note;
@@ -96,6 +98,7 @@ pub use replicas::probe::{PROBE, Probe, ProbeValue, ReplicaState};
 pub use replicas::recovery::{INTERRUPTED, RECOVERY, RecoveryValue};
 pub use run::cleanup_config::{CleanupConfig, CleanupValue};
 pub use run::discovery::{DiscoveryValue, LEADER_PROBES, OMITTED_PREFIX, TrailingBytesValue};
+pub use run::header::{HEADER, Header, VERSION};
 pub use run::promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue, TopicPromise};
 pub use run::reported_configs::ReportedConfig;
 pub use run::run_config::{PLAN, RETENTION, RUN_CONFIG, Retention, RetentionValue, RunConfigValue};

@@ -54,6 +54,7 @@ use crate::replicas::probe::{PROBE, ProbeValue};
 use crate::replicas::recovery::{INTERRUPTED, RECOVERY, RecoveryValue};
 use crate::run::cleanup_config::CleanupValue;
 use crate::run::discovery::{DiscoveryValue, TrailingBytesValue};
+use crate::run::header::{HEADER, Header};
 use crate::run::promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue};
 use crate::run::reported_configs::ReportedConfig;
 use crate::run::run_config::{PLAN, RETENTION, RUN_CONFIG, RetentionValue, RunConfigValue};
@@ -121,6 +122,7 @@ macro_rules! observer_events {
 }
 
 observer_events! {
+    Header(Json) = HEADER, "a header";
     Recovery(RecoveryValue) = RECOVERY, "a recovery result";
     Probe(ProbeValue) = PROBE, "a replica state sample";
     Broker(BrokerEvent) = BROKER_EVENT, "a broker event";
@@ -200,6 +202,12 @@ observer_events! {
     Episodes(BTreeMap<String, bool>) = "episodes", "whether each episode was completed";
 }
 
+impl From<Header> for Draft {
+    fn from(header: Header) -> Self {
+        ObserverEvent::Header(header.to_json()).into()
+    }
+}
+
 impl ObserverKind {
     /// Returns the kind whose `f` field is `name`.
     pub fn named(name: &str) -> Option<Self> {
@@ -207,7 +215,7 @@ impl ObserverKind {
     }
 }
 
-/// The events with a name that this release does not know.
+/// The events with a name that this build does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnknownEvents {
     pub first_index: u64,

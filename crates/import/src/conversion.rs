@@ -7,7 +7,7 @@ use history::broker::{BROKER_EVENT, BrokerEvent};
 use history::source::{
     Origin, Provenance, SOURCE_IDS, SOURCE_INFO, SOURCE_LINES, SourceFile, SourceInfo,
 };
-use history::{Draft, Event, History, Process, ReadError, SOURCE};
+use history::{Draft, Event, Header, History, Process, ReadError, SOURCE};
 use rustc_hash::FxHashMap;
 use serde_json::json;
 
@@ -164,8 +164,8 @@ impl Conversion {
             others.next_if(is_due).or_else(|| operations.next())
         });
         // For client logs, write the source description first: it selects the checkers, so even a
-        // truncated history needs it. For a Jepsen history, write it last, so that operations keep
-        // their indices.
+        // truncated history needs it. For any other, write it last, so that an operation's index
+        // does not depend on it.
         let (before, after) = match self.source.info.client_logs {
             _ if self.has_provenance => (Vec::new(), Vec::new()),
             Some(_) => (self.description(0), Vec::new()),
@@ -173,7 +173,10 @@ impl Conversion {
                 (Vec::new(), self.description(self.entries.last().map_or(0, |last| last.time_ns)))
             }
         };
-        before.into_iter().chain(merged).chain(after)
+        // An export of a Highwater history keeps its own header, and so its version.
+        let is_export = self.entries.iter().any(|entry| entry.draft.process == Process::Observer);
+        let header = Entry { time_ns: 0, draft: Header::Import.into(), origin: Origin::default() };
+        (!is_export).then_some(header).into_iter().chain(before).chain(merged).chain(after)
     }
 
     fn description(&self, time_ns: u64) -> Vec<Entry> {

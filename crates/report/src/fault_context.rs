@@ -33,7 +33,7 @@ pub(crate) fn name_with_target(fault: &str, target: Option<&str>) -> String {
     let fault = display_name(fault);
     match target {
         None => fault.to_owned(),
-        // Its target is a whole step, which histories store in the former words.
+        // Its target is a whole step, in the words that histories use for a rule.
         Some(step) if fault == "intercept" => {
             canonical_step(&step.split(' ').collect::<Vec<_>>()).join(" ")
         }
@@ -78,7 +78,7 @@ mod tests {
 {"index":1,"time":9,"process":"nemesis","type":"info","f":"stop","value":{"id":1,"phase":"done","outcome":"installed"}}
 "#;
         let history = History::read(text.as_bytes()).unwrap();
-        let windows = checkers::judge(&history).stats.fault_windows;
+        let windows = checkers::judge(&history, &checkers::Options::default()).stats.fault_windows;
         assert_eq!([windows[0].start_ns, from_requests(&history, &windows)[0].start_ns], [9, 6]);
     }
 

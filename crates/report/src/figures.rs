@@ -277,7 +277,7 @@ mod tests {
             let _ = writeln!(text, "{{\"index\":{index},{line}}}");
         }
         let history = History::read(text.as_bytes()).unwrap();
-        figures(&history, &checkers::judge(&history), warm_up_ms)
+        figures(&history, &checkers::judge(&history, &checkers::Options::default()), warm_up_ms)
     }
 
     #[test]

@@ -179,8 +179,8 @@ pub fn verdict_report(
     let has_rig_failed = first.iter().any(|(name, _)| *name == RIG);
     let reasons = |checkers: Vec<(&String, &CheckerReport)>| -> String {
         let section = |(name, result): (&String, &CheckerReport)| {
-            let paragraph = |reason: &String| {
-                wrapped(&format!("{name}: {}", verdict.with_lines(reason)), 2) + "\n"
+            let paragraph = |reason: &checkers::Sentence| {
+                wrapped(&format!("{name}: {}", reason.with_lines()), 2) + "\n"
             };
             let max = if shown == Shown::All { usize::MAX } else { MAX_REASONS };
             let mut lines: String = result.reasons.iter().take(max).map(paragraph).collect();
@@ -251,10 +251,9 @@ pub fn warnings(verdict: &Verdict) -> String {
 }
 
 fn anomaly_report(name: &str, anomaly: &Anomaly, verdict: &Verdict, shown: Shown) -> String {
-    let class = anomaly.class.unwrap_or_else(|| Class::of(name));
     let label = match anomaly.valid {
         Validity::True => "allowed",
-        Validity::False => class.name(),
+        Validity::False => anomaly.class.name(),
         Validity::Unknown => "inconclusive",
     };
     let count = occurrences(name, anomaly, &verdict.permissions);

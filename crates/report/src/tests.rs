@@ -13,8 +13,16 @@ fn explain_selector_accepts_offset_record_id_anomaly_or_cause() {
     fixture.send(0, 10).leader(1, 0, 1, &[1, 2]).send(1, 11).send(2, 12).leader(1, 0, 3, &[1, 2]);
     fixture.leader(2, 2, 1, &[2]).send(1, 21).send(2, 22).send(3, 23).read(&[10, 21, 22, 23]);
     let history = fixture.history();
-    let diagnoses = [diagnose(&history, &checkers::judge(&history)).remove(0)];
-    let select = |text| subjects(&history, &checkers::judge(&history), &diagnoses, Some(text));
+    let diagnoses =
+        [diagnose(&history, &checkers::judge(&history, &checkers::Options::default())).remove(0)];
+    let select = |text| {
+        subjects(
+            &history,
+            &checkers::judge(&history, &checkers::Options::default()),
+            &diagnoses,
+            Some(text),
+        )
+    };
     let causes = ["acks-1.failover-race", "acks-1.unreplicated-writes"];
     for text in ["t-0@1", " t-0:11 ", "11", "Lost-Write"].into_iter().chain(causes) {
         let subject = select(text).unwrap().remove(0);
@@ -40,7 +48,7 @@ fn timeline_shows_a_cited_fetch() {
     });
     fixture.observe("fetch", fetch).leader(1, 0, 1, &[1]);
     let history = fixture.history();
-    let verdict = checkers::judge(&history);
+    let verdict = checkers::judge(&history, &checkers::Options::default());
     let context = Context {
         history: &history,
         verdict: &verdict,
@@ -87,7 +95,8 @@ fn verdict_names_the_omitted_episodes() {
     {
         let mut fixture = Fixture::default();
         fixture.observe("episodes", json!({ "other": true, "two leaders fail": is_completed }));
-        let rows = summary_rows(&checkers::judge(&fixture.history()));
+        let rows =
+            summary_rows(&checkers::judge(&fixture.history(), &checkers::Options::default()));
         assert!(rows.contains(&("episodes", expected.to_owned())), "{rows:?}");
     }
 }
@@ -98,7 +107,7 @@ fn explain_shows_the_commit_and_the_kill_that_lost_an_application_record() {
     fixture.declare("processor", "at-least-once").offsets(0, "app1").inputs(10..13).outputs(&[10]);
     fixture.offsets(3, "app1").fault("kill", "app1").heal().idle().read_application();
     let history = fixture.history();
-    let verdict = checkers::judge(&history);
+    let verdict = checkers::judge(&history, &checkers::Options::default());
     let diagnoses = diagnose(&history, &verdict);
     let context = Context {
         history: &history,

@@ -16,8 +16,12 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     rows.extend(verdict.durability.as_ref().map(|it| ("durability", durability(it))));
     rows.extend(verdict.visibility.as_ref().map(|it| ("visibility", visibility(it))));
-    let gap = verdict.checks.get(DECISIONS_COMPLETE).and_then(|check| check.reason.as_deref());
-    rows.extend(gap.map(|reason| ("elections", format!("only sampled: {}", sanitized(reason)))));
+    let gap = verdict.checks.get(DECISIONS_COMPLETE).and_then(|check| check.reason.as_ref());
+    rows.extend(
+        gap.map(|reason| {
+            ("elections", format!("only sampled: {}", sanitized(&reason.to_string())))
+        }),
+    );
     rows.extend((!verdict.episodes.is_empty()).then(|| ("episodes", episodes(&verdict.episodes))));
     let application = verdict.ledger.as_ref().and_then(|ledger| ledger.application.as_ref());
     rows.extend(application.into_iter().flat_map(application_rows));
@@ -45,8 +49,7 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     rows.extend(permission_rows(&verdict.permissions).into_iter().map(|row| ("permitted", row)));
     for (class, valid) in &verdict.classes {
         let is_allowed = |name: &str| verdict.allowed.contains(name);
-        let mut found =
-            verdict.anomalies.iter().filter(|(_, anomaly)| anomaly.class == Some(*class));
+        let mut found = verdict.anomalies.iter().filter(|(_, anomaly)| anomaly.class == *class);
         let result = match valid {
             Validity::False => "violated",
             Validity::Unknown => "inconclusive",
@@ -127,7 +130,7 @@ fn visibility(Visibility { valid, anomalies, reason, evidence, .. }: &Visibility
         }
         Validity::True => format!("holds: {counts}"),
         Validity::False => format!("violated ({}): {counts}", anomalies.join(", ")),
-        Validity::Unknown => format!("not observed: {}", reason.as_deref().unwrap_or_default()),
+        Validity::Unknown => format!("not observed: {}", reason.clone().unwrap_or_default()),
     }
 }
 

@@ -506,7 +506,12 @@ mod tests {
                 let program: Program =
                     format!("sleep 1s\n{prefix}{action} # boot").parse().unwrap();
                 let step = &program.steps[1];
-                let old = FaultEvent::parse("step", &json!({ "step": step.command() }));
+                let line = json!({
+                    "index": 0, "time": 0, "process": "nemesis", "type": "info", "f": "step",
+                    "value": { "step": step.command() },
+                });
+                let history = history::History::read(line.to_string().as_bytes()).unwrap();
+                let old = FaultEvent::parse("step", &history.nemesis[0].value);
                 let Some(FaultEvent::Step(old)) = old else { panic!("{old:?}") };
                 assert_eq!(step.action.kind(), old.kind, "{step}");
                 assert_ne!(old.kind, StepKind::Other, "{step}");

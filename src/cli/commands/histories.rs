@@ -25,8 +25,9 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
     let mut verdicts = Vec::new();
     for input in &inputs {
         let history = input.read()?;
-        let verdict =
-            checkers::judge_allowing(&history, args.allow.allow.as_deref().unwrap_or_default());
+        let allow = args.allow.allow.as_deref().unwrap_or_default();
+        let options = checkers::Options { allow, ..checkers::Options::default() };
+        let verdict = checkers::judge(&history, &options);
         let is_quiet = args.quiet && args.format == Format::Human;
         let run_dir = input.run_dir.as_ref().map(RunDir::path);
         let diagnoses =

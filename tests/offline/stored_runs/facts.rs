@@ -23,7 +23,7 @@ fn recordings() -> Vec<(PathBuf, History)> {
 /// Returns each diagnosis, and the fate of the first record that it concerns, with their partition.
 fn diagnoses(history: &History) -> Vec<(String, Diagnosis)> {
     let mut all = Vec::new();
-    for diagnosis in diagnose(history, &judge(history)) {
+    for diagnosis in diagnose(history, &judge(history, &checkers::Options::default())) {
         let Some(partition) = diagnosis.partition.clone() else { continue };
         let fate = diagnosis.offsets.and_then(|it| record_fate(history, &partition, it.0, None));
         all.extend(fate.into_iter().chain([diagnosis]).map(|it| (partition.clone(), it)));

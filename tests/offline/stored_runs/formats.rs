@@ -157,18 +157,34 @@ fn events(path: &Path) {
     let events = Event::read_all(fs::File::open(path).expect("a file")).expect("events");
     let lines = json_lines(path);
     assert_eq!(events.len(), lines.len(), "{}", path.display());
-    for (event, then) in events.into_iter().zip(lines) {
+    for (event, mut then) in events.into_iter().zip(lines) {
         let name = event.body.function.as_str();
         let of = format!("{}, {name} at index {}", path.display(), event.index);
         assert_contains(&of, &json!(event), &then);
+        let upgraded = json!(event.body.value);
         let typed: Draft = match event.body.process {
             Process::Client(_) => continue,
-            Process::Nemesis => FaultEvent::parse(name, &then["value"]).expect(&of).into(),
+            Process::Nemesis => FaultEvent::parse(name, &upgraded).expect(&of).into(),
             Process::Observer => {
-                ObserverKind::named(name).expect(&of).parse(&then["value"]).expect(&of).into()
+                ObserverKind::named(name).expect(&of).parse(&upgraded).expect(&of).into()
             }
         };
+        remove_untyped(name, &mut then["value"]);
         assert_contains(&of, &json!(typed.value), &then["value"]);
+    }
+}
+
+/// Removes the field that the migration turns into `compacted_topics`, and those of imported client
+/// logs that no command reads.
+fn remove_untyped(event: &str, value: &mut Value) {
+    let names: &[&str] = match event {
+        "run-config" => &["tombstone_retention_ms"],
+        "broker-event" => &["process", "quiet_ns", "is_reported", "has_progress"],
+        _ => return,
+    };
+    if let Value::Object(fields) = value {
+        fields.retain(|name, _| !names.contains(&name.as_str()));
+        fields.values_mut().for_each(|field| remove_untyped(event, field));
     }
 }
 

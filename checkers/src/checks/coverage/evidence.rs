@@ -32,7 +32,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
 }
 
 fn missing_evidence(orders: &Orders<'_>, history: &History) -> Vec<Sentence> {
-    if history.events == 0 {
+    if history.is_empty() {
         return vec!["the history is empty".into()];
     }
     let mut reasons = Vec::new();

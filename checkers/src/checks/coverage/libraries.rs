@@ -4,46 +4,58 @@
 //! they say nothing about the library. It therefore repeats both, and a `library-closing` event has
 //! the result of each. A failure is no anomaly, because the history does not show whether the library
 //! or the cluster is at fault.
-//!
-//! Earlier releases did not record those events, and their workloads may have ended at any lag. For
-//! them, `model/stalls.rs` must show that the library had stopped making progress.
 
 use history::client::ClientValue;
-use history::{At, History};
+use history::{At, History, Unrecorded};
 use history::{ClientRole, LibraryClosingValue};
 
 use super::client_driver::{client_name, has_failed};
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::model::stalls::stalls;
 use crate::verdict::class::Class;
+use crate::verdict::gaps::GapOrigin;
 use crate::verdict::ledger::counted;
 use crate::verdict::names::{LIBRARY_READS, LIBRARY_WRITES};
 use crate::verdict::sentence::Sentence;
 
 /// The feature that a `discovery` event lists as turned off if the rig's own client runs the workload.
 pub const LIBRDKAFKA_FEATURE: &str = "librdkafka and consumer groups";
+/// The feature that it lists if librdkafka has to make the final reads.
+pub const DIRECT_READS_FEATURE: &str = "the rig's own client for the final reads";
 
 pub(crate) const CHECKER: Checker = overall("libraries", &[], check);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
-    // The ledger reports a run that stopped before its final reads, and `client-driver` a crash.
-    if history.closing.is_empty() || has_failed(history) {
+    if !is_finished(history) || history.omits(Unrecorded::LibraryClosings) {
         return;
     }
     for role in [ClientRole::Producer, ClientRole::Consumer] {
-        match history.library_closings.iter().find(|it| it.value.role == role) {
-            Some(closing) => check_closing(history, closing, findings),
-            None if history.library_closings.is_empty() => check_stalls(history, role, findings),
-            None => {
-                let library = &history.library_closings[0].value.library;
-                let summary = format!("{library} was not tested after recovery");
-                let reason = Sentence::summarized(summary, "the run ended first");
-                findings.inconclusive(check_id(role), Class::Liveness, reason);
-            }
+        if let Some(closing) = history.library_closings.iter().find(|it| it.value.role == role) {
+            check_closing(history, closing, findings);
+        } else if let Some((library, origin)) = untested_library(history, role) {
+            let summary = format!("{library} was not tested after recovery");
+            let reason = Sentence::summarized(summary, "the run ended first");
+            findings.inconclusive_due_to(origin, check_id(role), Class::Liveness, reason);
         }
     }
+}
+
+/// Returns false if the run stopped before its final reads, which the ledger reports, or if its
+/// driver crashed, which `client-driver` does.
+pub(crate) fn is_finished(history: &History) -> bool {
+    !history.closing.is_empty() && !has_failed(history)
+}
+
+/// Returns the library that owes the missing attempt for `role`, with the origin of that gap.
+fn untested_library(history: &History, role: ClientRole) -> Option<(String, GapOrigin)> {
+    if let Some(other) = history.library_closings.first() {
+        return Some((other.value.library.clone(), GapOrigin::Unexplained));
+    }
+    let has_read_back = history.client.is_empty()
+        && history.discovery.iter().any(|it| it.turned_off.contains_key(DIRECT_READS_FEATURE));
+    // A run omits both attempts once its verdict is certain.
+    separate_library(history, role).filter(|_| !has_read_back).map(|it| (it, GapOrigin::Test))
 }
 
 fn check_closing(history: &History, closing: &At<LibraryClosingValue>, findings: &mut Findings) {
@@ -72,23 +84,8 @@ fn is_empty(history: &History, partition: &str) -> bool {
     last.is_some_and(|it| it.value.log_start >= it.value.high_watermark)
 }
 
-fn check_stalls(history: &History, role: ClientRole, findings: &mut Findings) {
-    let Some(library) = separate_library(history, role) else { return };
-    let stalls = stalls(history, role);
-    let Some(first) = stalls.first() else { return };
-    let missing = match role {
-        ClientRole::Producer => "no send was acknowledged",
-        ClientRole::Consumer => "its consumers received no record",
-    };
-    let summary = summary(&library, role, first.partition, stalls.len() - 1);
-    let reason = Sentence::summarized(summary, format!("{missing} from the send at "))
-        .cite(first.send.invoked)
-        .then(format!(" until the workload ended {} ms later", first.duration_ns / 1_000_000));
-    findings.inconclusive(check_id(role), Class::Liveness, reason);
-}
-
 /// Returns the workload's library for `role`, unless it also made the closing writes and final reads.
-fn separate_library(history: &History, role: ClientRole) -> Option<String> {
+pub(crate) fn separate_library(history: &History, role: ClientRole) -> Option<String> {
     let has_driver = history.client.iter().any(|event| match (&event.value, role) {
         (ClientValue::Stopped(counts), ClientRole::Producer) => counts.sends > 0,
         (ClientValue::Stopped(counts), ClientRole::Consumer) => counts.consumers > 0,
@@ -101,7 +98,7 @@ fn separate_library(history: &History, role: ClientRole) -> Option<String> {
     (!is_replaced).then(|| "librdkafka".to_owned())
 }
 
-const fn check_id(role: ClientRole) -> &'static str {
+pub(crate) const fn check_id(role: ClientRole) -> &'static str {
     match role {
         ClientRole::Producer => LIBRARY_WRITES,
         ClientRole::Consumer => LIBRARY_READS,
@@ -109,7 +106,7 @@ const fn check_id(role: ClientRole) -> &'static str {
 }
 
 /// Returns the start of a reason, which the headline quotes.
-fn summary(library: &str, role: ClientRole, partition: &str, others: usize) -> String {
+pub(crate) fn summary(library: &str, role: ClientRole, partition: &str, others: usize) -> String {
     let action = match role {
         ClientRole::Producer => "write to",
         ClientRole::Consumer => "read to the end of",
@@ -119,4 +116,30 @@ fn summary(library: &str, role: ClientRole, partition: &str, others: usize) -> S
         count => format!(" and {}", counted(count as u64, "other partition")),
     };
     format!("{} could not {action} {partition}{others}", library.replace(char::is_control, " "))
+}
+
+#[cfg(test)]
+mod tests {
+    use history::DiscoveryValue;
+
+    use super::*;
+    use crate::verdict::Validity::{True, Unknown};
+
+    #[test]
+    fn missing_attempts_are_a_gap_only_if_another_client_made_the_final_reads() {
+        let case =
+            include_bytes!("../../../tests/cases/coverage/valid-library-writes-and-reads.jsonl");
+        for (turned_off, expected) in
+            [("transactions", Unknown), (LIBRDKAFKA_FEATURE, True), (DIRECT_READS_FEATURE, True)]
+        {
+            let mut history = History::read(&case[..]).unwrap();
+            history.library_closings.clear();
+            history.client.clear();
+            let turned_off = [(turned_off.to_owned(), String::new())].into();
+            history.discovery = Some(DiscoveryValue { turned_off, ..DiscoveryValue::default() });
+            let mut findings = Findings::default();
+            check(&Orders::new(&history), &history, &mut findings);
+            assert_eq!(findings.valid(), expected, "{:?}", history.discovery);
+        }
+    }
 }

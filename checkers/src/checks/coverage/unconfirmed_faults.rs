@@ -86,7 +86,11 @@ mod tests {
                 });
                 event.to_string() + "\n"
             });
-            let reasons = crate::check(lines.collect::<String>().as_bytes()).unwrap().reasons();
+            let reasons = crate::judge(
+                &history::History::read(lines.collect::<String>().as_bytes()).unwrap(),
+                &crate::Options::default(),
+            )
+            .reasons();
             assert_eq!(reasons.iter().any(|it| it.contains("kill hook")), is_reported);
         }
     }

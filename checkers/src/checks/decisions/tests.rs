@@ -151,9 +151,9 @@ impl Script {
 
 /// Returns the broken rules, and `isr-invalid` if this checker reports it.
 fn found(run: &Fixture) -> Vec<String> {
-    let verdict = judge(&run.history());
+    let verdict = judge(&run.history(), &crate::Options::default());
     let report = &verdict.checkers["decisions"];
-    assert_eq!(report.reasons, [""; 0]);
+    assert_eq!(report.reasons, []);
     let rules = Rule::ALL.iter().map(|it| it.id()).filter(|id| verdict.checks.contains_key(*id));
     let others = report.anomalies.iter().filter(|it| *it == "isr-invalid").cloned();
     rules.map(str::to_owned).chain(others).collect()
@@ -291,7 +291,9 @@ fn known_defect_is_recognized_without_a_loss_only_by_its_trigger() {
     ] {
         let is_recognized = alternatives(&format!("{script}; follower 2 4")).map(|mut run| {
             let history = promise(&mut run, 1).history();
-            diagnose(&history, &judge(&history)).iter().any(|it| it.cause == cause)
+            diagnose(&history, &judge(&history, &crate::Options::default()))
+                .iter()
+                .any(|it| it.cause == cause)
         });
         assert_eq!(is_recognized, [true, false], "{script}");
     }
@@ -314,20 +316,21 @@ fn sampled_elr_is_stale_only_by_the_highest_min_isr() {
 fn nothing_after_a_gap_is_judged_and_the_verdict_gives_its_reason() {
     let script = "set isr=12; fault replace-disk {n3|n4}; set isr=1 elr=23";
     assert_only_first_shows(Rule::ElrEntry.id(), script);
-    let reasons = alternatives(script)
-        .map(|it| judge(&it.history()).checks[DECISIONS_COMPLETE].reason.clone());
-    assert_eq!(reasons, [None, Some(Gap::Damaged.reason().to_string())]);
+    let reasons = alternatives(script).map(|it| {
+        judge(&it.history(), &crate::Options::default()).checks[DECISIONS_COMPLETE].reason.clone()
+    });
+    assert_eq!(reasons, [None, Some(Gap::Damaged.reason())]);
 }
 
 #[test]
 fn decisions_that_cannot_be_ordered_leave_the_verdict_unknown() {
     let [whole, partial] = alternatives("set isr=12; {|misnumbered;} set isr=1 elr=23");
     assert_eq!(found(&whole), [Rule::ElrEntry.id()]);
-    let verdict = judge(&partial.history());
+    let verdict = judge(&partial.history(), &crate::Options::default());
     assert!(verdict.anomalies.is_empty(), "{:?}", verdict.anomalies);
     let check = &verdict.checks[DECISIONS_COMPLETE];
     assert_eq!(check.status, CheckStatus::Inconclusive);
-    assert_eq!(check.reason, Some(Gap::Misplaced(1).reason().to_string()));
+    assert_eq!(check.reason, Some(Gap::Misplaced(1).reason()));
 }
 
 #[test]

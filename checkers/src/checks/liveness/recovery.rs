@@ -1,7 +1,7 @@
 //! Reports `leaderless`, `stuck-replica`, `stuck-hw`, `node-crash` and unmet scenario expectations.
 //!
-//! These are decided from `wait` events (`waits.rs`). Older histories have only `recovery` events,
-//! which list the affected partitions by anomaly; this file decides those.
+//! These are decided from `wait` events (`waits.rs`). A history without any is held to its
+//! `recovery` events, which list the affected partitions by anomaly; this file decides those.
 
 use history::{At, History, RecoveryValue};
 

@@ -217,7 +217,9 @@ mod tests {
 {{"index":2,"time":10000000000,"process":"observer","type":"info","f":"wait","value":{wait}}}
 "#
             );
-            crate::check(history.as_bytes()).unwrap().checks["scenario.isr"].status
+            crate::judge(&History::read(history.as_bytes()).unwrap(), &crate::Options::default())
+                .checks["scenario.isr"]
+                .status
         };
         assert_eq!(status(3, 2_001), CheckStatus::Inconclusive);
         assert_eq!([status(3, 2_000), status(1, 2_001)], [CheckStatus::Failed; 2]);
@@ -226,7 +228,8 @@ mod tests {
     #[test]
     fn isr_step_that_times_out_fails_liveness_but_not_safety() {
         let history = include_str!("../../../tests/cases/isr-invalid/caught-by-step.jsonl");
-        let verdict = crate::check(history.as_bytes()).unwrap();
+        let verdict =
+            crate::judge(&History::read(history.as_bytes()).unwrap(), &crate::Options::default());
         assert_eq!(verdict.checks["scenario.isr-lacks"].status, CheckStatus::Failed);
         assert_eq!(verdict.classes[&Class::Liveness], Validity::False);
         assert_eq!(verdict.classes[&Class::Safety], Validity::True);

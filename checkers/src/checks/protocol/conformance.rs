@@ -175,7 +175,7 @@ fn note_intermittent_mismatches(history: &History, findings: &mut Findings) {
                 && report.reason.is_none()
             {
                 let reason = Sentence::new("intermittent: ").then(describe(attempt, mismatch));
-                report.reason = Some(findings.sentences.add(reason));
+                report.reason = Some(reason);
             }
         }
     }
@@ -216,7 +216,7 @@ mod tests {
         let mut findings = Findings::default();
         check(&Orders::new(&history), &history, &mut findings);
         let report = findings.checks.remove("conformance.s.c").unwrap();
-        (report.status, report.reason)
+        (report.status, report.reason.map(|it| it.to_string()))
     }
 
     #[test]

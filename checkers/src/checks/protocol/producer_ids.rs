@@ -24,7 +24,6 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
         }) => Some((event.index, it.id, it.epoch, format!("broker {broker}"))),
         _ => None,
     });
-    // Earlier releases recorded an event of its own.
     let others = history.producer_ids.iter();
     let others = others.map(|it| (it.index, it.value.id, it.value.epoch, it.value.by.clone()));
     for (index, id, epoch, by) in others.chain(of_lanes) {

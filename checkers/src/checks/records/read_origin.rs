@@ -5,7 +5,7 @@
 
 use std::cell::LazyCell;
 
-use history::{History, Outcome};
+use history::{History, Outcome, Unrecorded};
 
 use super::aborted_read;
 use super::record_integrity::has_shared_topics;
@@ -52,10 +52,10 @@ pub(crate) fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
 
 /// Returns true if only the recorded sends can have written to the run's topics.
 fn has_every_send(history: &History) -> bool {
-    // Earlier releases did not record whether a run on an existing cluster created its topics.
     let mut unobserved = history.system.iter().flat_map(|system| system.unobserved.keys());
     let is_existing = unobserved.any(|id| id == AnomalyKind::NodeCrash.name());
-    let is_shared = has_shared_topics(history) || (is_existing && history.record_checks.is_empty());
+    let is_shared =
+        has_shared_topics(history) || (is_existing && history.omits(Unrecorded::TopicOrigin));
     // Only the completion of a transaction lists its sends. Open operations come last.
     let open = history.operations.iter().rev();
     let mut open = open.take_while(|op| op.outcome == Outcome::Open);

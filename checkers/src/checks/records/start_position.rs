@@ -138,7 +138,7 @@ pub(crate) fn check<'a>(
 
 /// A consumer that starts at committed offsets.
 struct Member<'a> {
-    /// `None` in the histories of earlier releases, where the commits of every group count.
+    /// `None` if the history omits the groups. The commits of every group then count.
     group: Option<&'a str>,
     /// The invocation and completion index of the poll in which the built-in client was assigned
     /// the partition.
@@ -160,12 +160,8 @@ impl<'a> Member<'a> {
         }
         let process = order.batch_op(batch).process;
         let is_subscribed = pass.since.mode == Mode::Subscribed;
-        if history.consumer_groups.is_empty() {
-            // A release that verifies records also names every group whose offsets determine the
-            // start, which `auto.offset.reset` may prevent.
-            let has_commits = history.run_config.is_some()
-                && !history.committed.is_empty()
-                && history.record_checks.is_empty();
+        if history.omits(history::Unrecorded::ConsumerGroups) {
+            let has_commits = history.run_config.is_some() && !history.committed.is_empty();
             return (is_subscribed && has_commits).then_some(Self { group: None, rebalance: None });
         }
         let group = history.consumer_groups.get(&history.processes[process as usize])?;

@@ -105,7 +105,7 @@ mod tests {
             "../../../tests/cases/replica-bounds/near-miss-log-is-being-truncated.jsonl"
         );
         let history = History::read(&case[..]).unwrap();
-        let permissions = crate::judge(&history).permissions;
+        let permissions = crate::judge(&history, &crate::Options::default()).permissions;
         let [used] = &permissions[..] else { panic!("{permissions:?}") };
         assert_eq!(used.permits, "truncate-log");
         assert_eq!(used.waived, [("replica-bounds".to_owned(), 1)].into());

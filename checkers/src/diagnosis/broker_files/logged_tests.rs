@@ -34,7 +34,7 @@ fn history(messages: &str) -> History {
 /// Returns each finding about records as `cause first-last`, with a `?` unless it is observed.
 fn findings(messages: &str) -> Vec<String> {
     let history = history(messages);
-    let all = diagnose(&history, &crate::judge(&history));
+    let all = diagnose(&history, &crate::judge(&history, &crate::Options::default()));
     let found = all.into_iter().filter(|it| it.anomaly != "outage").map(|it| {
         let offsets = it.offsets.map(|(first, last)| format!(" {first}-{last}"));
         let mark = if it.basis == Basis::Observed { "" } else { "?" };

@@ -98,7 +98,7 @@ impl DefectId {
     pub fn covers(&self, found: &Self) -> bool {
         match (self, found) {
             (Self::Cause(cause), _) => found.cause().is_some_and(|it| it.is_within(*cause)),
-            (Self::Other(former), Self::Lane(id)) => LaneSignature::replaces(id, former),
+            (Self::Other(check), Self::Lane(id)) => LaneSignature::fails(id, check),
             (Self::Other(family), Self::Cause(cause)) => family_of(cause.id()) == family,
             _ => self == found,
         }

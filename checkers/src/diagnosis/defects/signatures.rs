@@ -19,7 +19,7 @@ use crate::verdict::anomaly::AnomalyKind;
 use crate::{Class, Example, MAX_OCCURRENCES};
 
 fn unsigned(verdict: &Verdict, anomaly: &str, example: &Example) -> Violation {
-    let class = verdict.anomalies.get(anomaly).and_then(|it| it.class);
+    let class = verdict.anomalies.get(anomaly).map(|it| it.class);
     Violation {
         anomaly: anomaly.to_owned(),
         class: class.unwrap_or_else(|| Class::of(anomaly)),

@@ -83,9 +83,7 @@ impl<'a> Case<'a> {
             Some("1") => Acks::One,
             Some("all" | "-1") => Acks::All,
             // Transactions require acks=all.
-            _ if !history.promises.is_empty() || history.functions.find("txn").is_some() => {
-                Acks::All
-            }
+            _ if history.has_acks_all || history.functions.find("txn").is_some() => Acks::All,
             _ => Acks::Unknown,
         }
     }

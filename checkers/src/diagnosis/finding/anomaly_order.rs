@@ -8,9 +8,8 @@ use crate::is_gray_box;
 /// Returns the sort key. The order is lost writes, other violations, inconclusive anomalies and allowed
 /// ones. Violations are ordered by class, as in the headline, and those that clients see come first.
 pub fn rank(name: &str, anomaly: &Anomaly) -> (u8, Class, bool) {
-    let class = anomaly.class.unwrap_or_else(|| Class::of(name));
     match anomaly.valid {
-        Validity::False => (u8::from(name != "lost-write"), class, is_gray_box(name)),
+        Validity::False => (u8::from(name != "lost-write"), anomaly.class, is_gray_box(name)),
         Validity::Unknown => (2, Class::Safety, false),
         Validity::True => (3, Class::Safety, false),
     }
@@ -22,7 +21,9 @@ mod tests {
 
     #[test]
     fn lost_writes_rank_first_and_allowed_anomalies_last() {
-        let of = |name: &str, valid| rank(name, &Anomaly { valid, ..Anomaly::default() });
+        let of = |name: &str, valid| {
+            rank(name, &Anomaly { valid, class: Class::of(name), ..Anomaly::default() })
+        };
         let ranks = [
             of("lost-write", Validity::False),
             of("inconsistent-offsets", Validity::False),

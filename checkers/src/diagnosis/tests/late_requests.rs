@@ -23,7 +23,10 @@ fn held_commit_may_overwrite_only_commits_sent_before_it_can_last_arrive() {
         fixture.observe("commit", commit(2, "asked")).observe("commit", commit(2, "acknowledged"));
         let fetched =
             json!({ "group": "g", "asked_ns": 20_000_000_000_u64, "offsets": { "t-0": 1 } });
-        let verdict = judge(&fixture.wait_ms(20_000).observe("committed", fetched).history());
+        let verdict = judge(
+            &fixture.wait_ms(20_000).observe("committed", fetched).history(),
+            &crate::Options::default(),
+        );
         let found = verdict.broken().any(|name| name == "offset-commit-lost");
         assert_eq!(found, is_lost, "{fault} {target} {in_flight_ms} {since_heal_ms}");
     }
@@ -49,7 +52,8 @@ fn only_a_held_send_may_reach_a_recreated_topic_and_only_until_its_release() {
             "phase": "mismatch", "reader": "consumer", "defect": "other-incarnation",
             "at": { "partition": partition, "offset": 1 }, "expected": "", "actual": "",
         });
-        let verdict = judge(&fixture.observe("record-check", mismatch).history());
+        let verdict =
+            judge(&fixture.observe("record-check", mismatch).history(), &crate::Options::default());
         let found = verdict.broken().any(|name| name == "foreign-record");
         assert_eq!(found, is_foreign, "{action} {partition} {value} {since_heal_ms}");
     }
@@ -64,7 +68,7 @@ fn producer_expiry_explains_only_a_send_that_was_pending_for_that_long() {
         fixture.push(1, "invoke", "send", json!([["send", "t-0", 10]])).wait_ms(pending_ms);
         fixture.push(1, "ok", "send", json!([["send", "t-0", [1, 10]]]));
         let history = fixture.read(&[10, 10]).history();
-        let verdict = judge(&history);
+        let verdict = judge(&history, &crate::Options::default());
         assert!(verdict.broken().any(|name| name == "duplicate"));
         let note = "1 duplicate expected with producer.id.expiration.ms=500";
         assert_eq!(verdict.headline().ends_with(note), is_expected);

@@ -52,7 +52,7 @@ impl Fixture {
 
     fn diagnoses(&self) -> Vec<Diagnosis> {
         let history = self.history();
-        diagnose(&history, &crate::judge(&history))
+        diagnose(&history, &crate::judge(&history, &crate::Options::default()))
     }
 
     /// Returns the cause of `anomaly`, assuming that the last event proves it.
@@ -778,7 +778,8 @@ fn stale_leader_replaces_the_records_from_the_first_epoch_that_it_missed() {
         fixture.with("epochs", json!([[0, 0], [1, 2]]));
         fixture.leader(2, 2, 3, &[2]).with("epochs", json!([[0, 0], [2, 3]]));
         let history = fixture.history();
-        let (logs, verdict) = (BrokerLogs::new(&history), crate::judge(&history));
+        let (logs, verdict) =
+            (BrokerLogs::new(&history), crate::judge(&history, &crate::Options::default()));
         let cut = Diagnosed::new(&history, &logs, &verdict).incidents.remove(0);
         let example = Example::new("t-0", String::new()).offsets([offset]).lines([0, 99]);
         assert_eq!(cut.explains("replica-divergence", &example), is_explained, "{offset}");
@@ -908,7 +909,7 @@ fn early_deletion_on_a_follower_needs_an_undated_segment_on_that_node() {
             .with("log_start", json!(1))
             .with("high_watermark", json!(2));
         let history = fixture.observe("closing", json!({})).read(&[1, 2]).history();
-        let found = diagnose(&history, &crate::judge(&history));
+        let found = diagnose(&history, &crate::judge(&history, &crate::Options::default()));
         assert_eq!(found.iter().map(|it| it.cause.as_str()).collect::<Vec<_>>(), [cause], "{node}");
     }
 }
@@ -1039,7 +1040,7 @@ fn offset_that_every_send_receives_has_a_short_example_and_few_diagnoses() {
         fixture.send(0, value);
     }
     assert_eq!(fixture.diagnoses().iter().filter(|it| it.ids.is_some()).count(), 16);
-    let verdict = crate::judge(&fixture.history());
+    let verdict = crate::judge(&fixture.history(), &crate::Options::default());
     let example = &verdict.anomalies["inconsistent-offsets"].examples[0];
     assert_eq!(example.values, [10, 11, 12, 13, 14, 15, 16, 17]);
     assert!(example.text.ends_with(") and 92 more."), "{}", example.text);
@@ -1049,7 +1050,8 @@ fn offset_that_every_send_receives_has_a_short_example_and_few_diagnoses() {
 fn incident(fixture: &mut Fixture) -> Incident {
     fixture.fail_over();
     let history = fixture.history();
-    let (logs, verdict) = (BrokerLogs::new(&history), crate::judge(&history));
+    let (logs, verdict) =
+        (BrokerLogs::new(&history), crate::judge(&history, &crate::Options::default()));
     Diagnosed::new(&history, &logs, &verdict).incidents.remove(0)
 }
 

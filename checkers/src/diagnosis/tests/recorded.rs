@@ -16,7 +16,7 @@ use rand_chacha::ChaCha8Rng;
 
 use crate::diagnosed_violations;
 use crate::diagnosis::{Basis, Diagnosis, Violation, diagnose};
-use crate::judge_without_stats;
+use crate::judge;
 
 /// Each recording, with the cause of its first diagnosis and the node that broke the rule.
 const TRUTH: &[(&str, &str, &str)] = &[
@@ -55,7 +55,7 @@ fn read(path: &Path) -> History {
 }
 
 fn diagnoses(history: &History) -> Vec<Diagnosis> {
-    diagnose(history, &judge_without_stats(history))
+    diagnose(history, &judge(history, &crate::Detail::FindingsOnly.into()))
 }
 
 #[test]
@@ -76,7 +76,11 @@ fn first_diagnosis_names_the_broken_rule_and_its_node() {
 fn every_violation_after_unclean_elections_has_that_cause() {
     for (name, ..) in TRUTH.iter().filter(|it| it.1 == "unclean-election") {
         let history = read(&directory().join(format!("{name}.jsonl.zst")));
-        let all = diagnosed_violations(&history, &judge_without_stats(&history), |_, _| None);
+        let all = diagnosed_violations(
+            &history,
+            &judge(&history, &crate::Detail::FindingsOnly.into()),
+            |_, _| None,
+        );
         let has_cause = |it: &Violation| it.cause.as_deref() == Some("unclean-election");
         assert!(all.iter().all(has_cause), "{name}: {all:#?}");
     }

@@ -8,7 +8,8 @@ use crate::diagnosis::fixture::Fixture;
 /// Returns the causes of `anomaly`.
 fn causes(fixture: &Fixture, anomaly: &str) -> Vec<String> {
     let history = fixture.history();
-    let diagnoses = diagnose(&history, &crate::judge(&history)).into_iter();
+    let diagnoses =
+        diagnose(&history, &crate::judge(&history, &crate::Options::default())).into_iter();
     diagnoses.filter(|it| it.anomaly == anomaly).map(|it| it.cause).collect()
 }
 
@@ -195,6 +196,9 @@ fn exactly_once_violations_are_attributed_to_the_offsets() {
         ),
     ] {
         let history = history::History::read(history.as_bytes()).unwrap();
-        assert_eq!(diagnose(&history, &crate::judge(&history))[0].cause, expected);
+        assert_eq!(
+            diagnose(&history, &crate::judge(&history, &crate::Options::default()))[0].cause,
+            expected
+        );
     }
 }

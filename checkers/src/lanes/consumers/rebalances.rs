@@ -91,7 +91,7 @@ impl<'a> Rebalances<'a> {
             }
             (MemberApi::SyncGroup, MemberOutcome::Ok { epoch, assignment: Some(received) }) => {
                 self.joined.entry(id).and_modify(|it| it.synced = Some(now.index));
-                // The histories of earlier releases lack the leader's assignments.
+                // Only a leader that the lane itself plays records its assignments.
                 let Some(all) = self.assignments.get(epoch) else { return };
                 // A static member that restarts gets the assignment of its former ID.
                 let is_sent = |sent: &&BTreeMap<String, TopicPartitions>| {

@@ -137,7 +137,7 @@ impl<'a> ShareGroup<'a> {
                 let conflicts = partition.deliver(delivery, &terms, now);
                 self.conflicts.extend(conflicts);
             }
-            ShareEvent::FetchFailed { partition, error, .. } => {
+            ShareEvent::FetchFailed { partition, error, has_response } => {
                 // Without a fault, a broker's own exception must not use up deliveries.
                 let may_acquire = if error == "UNKNOWN_SERVER_ERROR" {
                     self.internal_errors.push((*partition, now.index));
@@ -145,7 +145,7 @@ impl<'a> ShareGroup<'a> {
                 } else {
                     !FETCH_REJECTIONS.contains(&error.as_str())
                 };
-                let until = if event.is_failed_with_response() { now.index } else { u64::MAX };
+                let until = if *has_response { now.index } else { u64::MAX };
                 let partition = self.partitions.entry(*partition).or_default();
                 partition.fail_fetch(may_acquire.then_some(until));
             }

@@ -7,7 +7,7 @@ use crate::lanes::LaneSignature;
 /// Returns the signature and the cause of each diagnosis of a lane.
 fn causes(events: &Json) -> Vec<(String, Option<Cause>)> {
     let history = history(events);
-    let diagnoses = diagnose(&history, &crate::judge(&history));
+    let diagnoses = diagnose(&history, &crate::judge(&history, &crate::Options::default()));
     diagnoses.iter().filter_map(|it| Some((it.lane.clone()?.signature, it.known_cause()))).collect()
 }
 

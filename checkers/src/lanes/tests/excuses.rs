@@ -95,7 +95,7 @@ fn loss_of_a_partition_does_not_excuse_its_coordinator() {
 fn verdict_counts_excused_records_and_states_their_permission() {
     let closing = json!(["closing", produce(2, at(0)), read(&[2]), view(), "finished"]);
     let events = json!([produce(1, at(0)), power_cycle("n1"), recovery(), closing]);
-    let verdict = judge(&history(&events));
+    let verdict = judge(&history(&events), &crate::Options::default());
     let durability = verdict.durability.unwrap();
     let counts =
         (durability.acknowledged, durability.verified, durability.excused, durability.lost);

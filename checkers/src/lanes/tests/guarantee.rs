@@ -44,7 +44,7 @@ fn losses(lane: &Json, effect: &str) -> (u64, u64) {
     let events =
         json!([promise, lane, send(1), produce(1, at(0)), faults, send(2), poll, read(&[0])]);
     let history = history_with_defaults(&json!({"min.insync.replicas": "2"}), &events);
-    let ledger = judge(&history).ledger.unwrap();
+    let ledger = judge(&history, &crate::Options::default()).ledger.unwrap();
     (ledger.lost, ledger.excused)
 }
 

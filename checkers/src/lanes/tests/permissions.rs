@@ -25,7 +25,7 @@ fn after(effect: &str, node: &str, seconds: u64) -> Json {
 #[track_caller]
 fn assert_excused(rule: Rule, act: &str, events: &Json) {
     assert_eq!(rules(events), [], "{events}");
-    let permissions = judge(&history(events)).permissions;
+    let permissions = judge(&history(events), &crate::Options::default()).permissions;
     let used: Vec<_> = permissions.iter().map(|it| it.permits.as_str()).collect();
     assert_eq!(used, [act], "{events}");
     assert!(permissions[0].waived.contains_key(rule.anomaly().name()), "{permissions:?}");
@@ -129,7 +129,8 @@ fn deletion_of_a_topic_excuses_only_offsets_from_before_every_broker_had_applied
 
 #[test]
 fn verdict_has_the_result_of_each_lane() {
-    let lanes = judge(&history(&json!([produce(1, at(0)), read(&[0])]))).lanes;
+    let lanes =
+        judge(&history(&json!([produce(1, at(0)), read(&[0])])), &crate::Options::default()).lanes;
     let checks: Vec<_> = lanes[0].failures.iter().map(|it| it.check.as_str()).collect();
     assert_eq!(
         (lanes.len(), lanes[0].valid, checks),

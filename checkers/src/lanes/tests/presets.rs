@@ -115,7 +115,7 @@ fn replica_that_was_down_may_miss_a_tombstone() {
 }
 
 fn verdict(events: &Json) -> Verdict {
-    crate::judging::judge(&history(events))
+    crate::judging::judge(&history(events), &crate::Options::default())
 }
 
 #[test]
@@ -129,7 +129,7 @@ fn producer_id_of_a_lane_must_be_new() {
 }
 
 #[test]
-fn former_check_of_a_preset_passes_only_if_a_lane_has_tested_it() {
+fn check_of_a_preset_passes_only_if_a_lane_has_tested_it() {
     let status = |preset: Option<&str>, events: Json| {
         let started = json!({"started": {"topic": "t", "brokers": [1], "preset": preset}});
         let verdict = verdict(&json!([started, "closing", events, "finished"]));
@@ -144,10 +144,10 @@ fn former_check_of_a_preset_passes_only_if_a_lane_has_tested_it() {
 }
 
 #[test]
-fn signature_replaces_only_the_former_checks_of_its_rule() {
-    assert!(LaneSignature::replaces("lane.wrong-lookup.compacted", "log.lookup"));
-    assert!(!LaneSignature::replaces("lane.lost-record", "log.lookup"));
-    assert!(!LaneSignature::replaces("wrong-lookup", "log.lookup"));
+fn signature_fails_only_the_preset_checks_of_its_rule() {
+    assert!(LaneSignature::fails("lane.wrong-lookup.compacted", "log.lookup"));
+    assert!(!LaneSignature::fails("lane.lost-record", "log.lookup"));
+    assert!(!LaneSignature::fails("wrong-lookup", "log.lookup"));
 }
 
 #[test]

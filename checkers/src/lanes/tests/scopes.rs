@@ -40,7 +40,7 @@ fn other_key(event: Json) -> Json {
 }
 
 fn waived(events: &Json) -> Vec<(String, String, u64)> {
-    let permissions = judge(&history(events)).permissions.into_iter();
+    let permissions = judge(&history(events), &crate::Options::default()).permissions.into_iter();
     let rows = permissions.flat_map(|it| {
         assert!(it.until_ns.is_some() && it.scope == "t-0", "{it:?}");
         it.waived.into_iter().map(move |(what, count)| (it.permits.clone(), what, count))
@@ -216,12 +216,17 @@ fn verdict_counts_what_a_rule_could_not_decide() {
     let row = |act: &str, what: &str| vec![(act.to_owned(), what.to_owned(), 1)];
     let retried = json!([sequenced(0, at(0)), delete_records(at(1)), sequenced(0, at(0))]);
     assert_eq!(waived(&retried), row("forget-producer", "unchecked-retries"));
-    assert_eq!(judge(&history(&retried)).lanes[0].excused, BTreeSet::from([1]));
+    assert_eq!(
+        judge(&history(&retried), &crate::Options::default()).lanes[0].excused,
+        BTreeSet::from([1])
+    );
     let unknown = json!([compact(), produce(1, at(0)), produce(2, LOST), on_follower(&[0])]);
     assert_eq!(waived(&unknown), row("compact", "unchecked-keys"));
     let elected = json!([leader_only(1, 0), in_epoch(1, &[0])]);
     assert_eq!(waived(&elected), row("lose-unreplicated", "lost-write"));
-    let acknowledged = |it: &Json| judge(&history(it)).ledger.unwrap_or_default().acknowledged;
+    let acknowledged = |it: &Json| {
+        judge(&history(it), &crate::Options::default()).ledger.unwrap_or_default().acknowledged
+    };
     let kept = json!([leader_only(1, 0), in_epoch(1, &[1])]);
     assert_eq!([&elected, &kept].map(acknowledged), [0, 1]);
     assert_eq!(waived(&json!([sequenced(0, at(0)), sequenced(0, at(0)), read(&[1])])), []);
@@ -250,7 +255,7 @@ fn each_repeated_kind_must_succeed_after_the_last_fault() {
 }
 
 #[test]
-fn mix_of_an_earlier_release_needs_a_success_of_each_frequent_kind() {
+fn mix_without_a_list_of_its_traffic_needs_a_success_of_each_frequent_kind() {
     let gap = |count: u32| {
         let started = json!({"started": {"topic": "t", "brokers": [1], "preset": "mix"}});
         let failed: Vec<_> = (1..=count).map(|id| produce(id, "UNKNOWN_SERVER_ERROR")).collect();
@@ -259,6 +264,20 @@ fn mix_of_an_earlier_release_needs_a_success_of_each_frequent_kind() {
     };
     let reason = "no non-idempotent write succeeded; the last one got UNKNOWN_SERVER_ERROR";
     assert_eq!([4, 5].map(gap), [None, Some(reason.to_owned())]);
+}
+
+#[test]
+fn lane_needs_the_list_of_its_traffic_unless_the_history_omits_such_lists() {
+    for (list, is_omitted, expected) in [
+        (json!([]), false, Validity::Unknown),
+        (json!([]), true, Validity::True),
+        (json!({"repeated": []}), false, Validity::True),
+    ] {
+        let events = json!(["closing", produce(1, at(0)), read(&[1]), list, view(), "finished"]);
+        let mut history = history(&events);
+        history.unrecorded.retain(|_| is_omitted);
+        assert_eq!(judge_lanes(&history).remove(0).valid, expected, "{events}");
+    }
 }
 
 #[test]

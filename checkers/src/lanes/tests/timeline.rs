@@ -29,7 +29,7 @@ fn on_two_replicas() -> Json {
 fn anomalies(events: &Json) -> Vec<String> {
     let defaults = json!({"min.insync.replicas": "2", "unclean.leader.election.enable": "false"});
     let history = history_with_defaults(&defaults, &json!([on_two_replicas(), events]));
-    judge(&history).checkers[VISIBILITY].anomalies.clone()
+    judge(&history, &crate::Options::default()).checkers[VISIBILITY].anomalies.clone()
 }
 
 #[test]
@@ -97,7 +97,8 @@ fn claim_is_counted_as_checked_only_if_a_probe_follows_it() {
         (json!([before, acknowledged()]), (0, 1, 0)),
         (json!([acknowledged(), after]), (1, 0, 0)),
     ] {
-        let verdict = judge(&history(&json!([on_two_replicas(), events])));
+        let verdict =
+            judge(&history(&json!([on_two_replicas(), events])), &crate::Options::default());
         let it = verdict.visibility.unwrap().evidence;
         assert_eq!((it.acknowledgements, it.uncompared, it.unprobed), expected, "{events}");
     }
@@ -148,7 +149,8 @@ fn record_of_the_controller_decides_whether_an_election_was_unclean() {
 fn lost_record_does_not_convict_an_uncommitted_one_at_its_offset() {
     let reused = json!([produce(1, at(0)), in_epoch(1, &[]), leader_only(2, 0), in_epoch(1, &[])]);
     for survivor in [1, 2] {
-        let verdict = judge(&history(&json!([reused, in_epoch(1, &[survivor])])));
+        let verdict =
+            judge(&history(&json!([reused, in_epoch(1, &[survivor])])), &crate::Options::default());
         assert_eq!(verdict.ledger.unwrap().lost, 1, "{survivor}");
     }
 }
@@ -168,7 +170,8 @@ fn diagnosis_of_a_loss_knows_the_config_of_its_lane() {
     for (value, cause) in [("true", "unclean-election"), ("false", "election.outside-isr")] {
         let config = configure("unclean.leader.election.enable", value, DONE);
         let history = history(&json!([on_two_replicas(), config, lost]));
-        let found = crate::diagnosis::diagnose(&history, &judge(&history));
+        let found =
+            crate::diagnosis::diagnose(&history, &judge(&history, &crate::Options::default()));
         assert_eq!(found[0].cause, cause);
     }
 }

@@ -19,7 +19,7 @@ use history::{ExtraValue, History, RunConfigValue};
 
 use super::delete_records;
 use super::permission::{Act, Permission, Scope, Size};
-use crate::model::cleanup_configs::{CleanupConfigs, Period, limits};
+use crate::model::cleanup_configs::{CleanupConfigs, Period};
 use crate::model::compaction::tombstone_retention_ms;
 
 pub(super) fn permissions(history: &History) -> Vec<Permission> {
@@ -48,7 +48,7 @@ fn retention(
 ) -> Vec<Permission> {
     let scope = |topic: &str| Scope::Topic(topic.to_owned());
     let mut periods = Vec::new();
-    for config in limits(run.retention) {
+    for config in run.retention.limits() {
         let by_topic = topics.iter().map(|topic| (scope(topic), configs.initial(topic, config)));
         if by_topic.clone().any(|(_, period)| period.until_ns.is_some()) {
             periods.extend(by_topic);

@@ -29,11 +29,11 @@ fn stored(checker: &str, reason: &str, sentences: &Value) -> Verdict {
 #[test]
 fn quoted_index_survives_even_if_the_reason_cites_that_event() {
     let error = "range end index 2 out of range, index 70";
-    let verdict = judge(&unread_offsets(error, "hard-limit"));
+    let verdict = judge(&unread_offsets(error, "hard-limit"), &crate::Options::default());
     let verdict: Verdict = serde_json::from_value(json!(verdict)).unwrap();
     let reason = &verdict.checkers["readable-offsets"].reasons[0];
-    assert!(reason.contains(&format!("(index 2): {error};")), "{reason}");
-    assert!(verdict.with_lines(reason).contains(&format!("(line 3): {error};")), "{verdict:?}");
+    assert!(reason.to_string().contains(&format!("(index 2): {error};")), "{reason}");
+    assert!(reason.with_lines().contains(&format!("(line 3): {error};")), "{verdict:?}");
 }
 
 #[test]
@@ -43,7 +43,7 @@ fn import_cites_its_files_only_outside_of_quotations() {
         let mut history = unread_offsets(error, expiry);
         history.source.info.files = vec![SourceFile { name: "a".into(), ..SourceFile::default() }];
         history.source.origins = (7..10).map(|line| Origin { file: 0, line, flags: 0 }).collect();
-        let verdict = judge(&history);
+        let verdict = judge(&history, &crate::Options::default());
         let examples = verdict.anomalies.values().flat_map(|it| &it.examples);
         let mut texts = examples.map(|it| it.text.clone()).chain(verdict.reasons_with_lines());
         assert!(texts.any(|it| it.contains(&format!("(a:9): {error}"))), "{verdict:?}");
@@ -52,8 +52,11 @@ fn import_cites_its_files_only_outside_of_quotations() {
 
 #[test]
 fn warning_of_the_reader_cites_a_line() {
-    let verdict = judge(&Fixture::default().send(0, 1).observe("interrupted", json!({})).history());
-    let warning = verdict.with_lines(&verdict.stats.warnings[0]);
+    let verdict = judge(
+        &Fixture::default().send(0, 1).observe("interrupted", json!({})).history(),
+        &crate::Options::default(),
+    );
+    let warning = verdict.stats.warnings[0].with_lines();
     assert!(warning.contains("(line 3)"), "{warning}");
 }
 
@@ -77,14 +80,4 @@ fn headline_follows_the_kind_and_the_summary_instead_of_the_wording() {
         let headline = stored(checker, "reworded", &json!([sentence])).headline();
         assert!(headline.contains(expected), "{headline}");
     }
-}
-
-#[test]
-fn verdict_of_an_earlier_release_keeps_its_text_its_headline_and_its_unmet_step() {
-    let step = "the condition of step `await x` was never met (index 4): end index 70";
-    assert_eq!(stored("coverage", step, &json!([])).unmet_step().as_deref(), Some(step));
-    let no_fault = "no requested fault took effect; the last attempt, kill (index 4), was skipped";
-    let headline = stored("exposure", no_fault, &json!([])).headline();
-    assert_eq!(headline, "nothing was tested (no requested fault took effect)");
-    assert_eq!(stored("idle-groups", "g was idle: a: b", &json!([])).headline(), "g was idle");
 }

@@ -13,7 +13,8 @@ use super::renumbered;
 use crate::{Fate, Tally, sample};
 
 /// The events that say what the run tested, and when it had recovered.
-const CONTEXT: [&str; 5] = ["system", "run-config", "promise", "recovery", "closing"];
+const CONTEXT: [&str; 7] =
+    ["header", "record-check", "system", "run-config", "promise", "recovery", "closing"];
 const UNPROBED: &str = "a topic that is recreated is not probed by protocol";
 
 /// A response that shows the offsets below `end` as committed.
@@ -121,7 +122,7 @@ fn mutate_lane(
 }
 
 fn is_noticed(history: &History) -> bool {
-    judge(history).anomalies.contains_key("hw-violation")
+    judge(history, &checkers::Options::default()).anomalies.contains_key("hw-violation")
 }
 
 /// Returns the mutant of the lane's event at `position`, or `None` if the edit does not apply.

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value as Json, json};
 
 /// The observer's events that apply to all partitions.
-const GENERAL: [&str; 9] = [
+const GENERAL: [&str; 10] = [
+    "header",
     "system",
     "discovery",
     "run-config",

@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::ops::Range;
 use std::rc::Rc;
 
-use checkers::{Verdict, judge_without_stats};
+use checkers::{Verdict, judge};
 use history::History;
 use serde_json::{Value as Json, json};
 
@@ -332,8 +332,9 @@ impl Mutant<'_> {
             push(self.changed.get(&at).map(line).as_ref().unwrap_or(original));
             self.inserted.get(&at).into_iter().flatten().for_each(|event| push(&line(event)));
         }
-        judge_without_stats(
+        judge(
             &History::read(text.as_bytes()).unwrap_or_else(|error| panic!("{error}")),
+            &checkers::Detail::FindingsOnly.into(),
         )
     }
 }

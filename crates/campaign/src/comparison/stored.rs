@@ -18,7 +18,7 @@ pub fn sample(run: &RunDir) -> Result<Sample, Failure> {
     let history = History::read(file).map_err(|error| wrong(error.to_string()))?;
     let verdict: Verdict = match run.read_verdict() {
         Ok(Some(verdict)) => verdict,
-        _ => checkers::judge(&history),
+        _ => checkers::judge(&history, &checkers::Options::default()),
     };
     let mut figures = figures(&history, &verdict, test.plan.warm_up_ms);
     let requested = test.plan.nemesis.faults.iter().chain(test.plan.nemesis.left_out.keys());

@@ -8,7 +8,7 @@ use checkers::diagnosed_violations;
 use checkers::diagnosis::DefectId;
 use checkers::diagnosis::Violation;
 use checkers::{Anomaly, MAX_EXAMPLES, Validity};
-use checkers::{Verdict, judge_exhaustively};
+use checkers::{Verdict, judge};
 use history::History;
 use report::explain::config_citation;
 use rig::process::exit::Failure;
@@ -54,7 +54,7 @@ pub(crate) fn complete_undecided(run: &RunDir, verdict: &mut Verdict) {
     let is_partial =
         |it: &Anomaly| it.valid == Validity::Unknown && it.examples.len() >= MAX_EXAMPLES;
     if verdict.anomalies.values().any(is_partial) {
-        let mut all = judge_exhaustively(&read_history(run)).anomalies;
+        let mut all = judge(&read_history(run), &checkers::Detail::Exhaustive.into()).anomalies;
         for (name, anomaly) in verdict.anomalies.iter_mut().filter(|(_, it)| is_partial(it)) {
             anomaly.examples.extend(all.remove(name).into_iter().flat_map(|it| it.examples));
         }

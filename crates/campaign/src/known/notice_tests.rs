@@ -32,7 +32,7 @@ fn history_names_an_issue_only_for_its_system_and_versions() {
     recording.assess(&recording.events, &known(""));
     let text = std::fs::read(recording.directory.path().join("history.jsonl")).unwrap();
     let mut history = History::read(text.as_slice()).unwrap();
-    let verdict = judge(&history);
+    let verdict = judge(&history, &checkers::Options::default());
     let notice = "tiered.max-timestamp-ignored also occurs on stock Kafka. See \
                   docs/findings/local-largest-timestamp.md (seen in >=4.0, <4.5).";
     for (system, version, expected) in

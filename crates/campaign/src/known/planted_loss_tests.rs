@@ -212,7 +212,12 @@ impl Recording {
         let text = events.iter().enumerate().map(line).collect::<Vec<_>>().join("\n") + "\n";
         let run = [RunDir::open(self.directory.path().to_owned())];
         fs::write(run[0].history(), &text).unwrap();
-        run[0].write_verdict(&checkers::check(text.as_bytes()).unwrap()).unwrap();
+        run[0]
+            .write_verdict(&checkers::judge(
+                &history::History::read(text.as_bytes()).unwrap(),
+                &checkers::Options::default(),
+            ))
+            .unwrap();
         [("as a scenario", true), ("as a random run", false)].map(|(mode, is_scenario)| {
             let mut plan = self.plan.clone();
             plan.scenario.take_if(|_| !is_scenario);

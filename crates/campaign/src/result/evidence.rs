@@ -103,7 +103,7 @@ impl Execution {
         };
         for (name, checker) in &verdict.checkers {
             if !checker.reasons.is_empty() {
-                let reasons = checker.reasons.iter().map(|reason| verdict.with_lines(reason));
+                let reasons = checker.reasons.iter().map(checkers::Sentence::with_lines);
                 self.reasons.insert(name.clone(), reasons.collect::<Vec<_>>().join("; "));
             } else if checker.valid == Validity::Unknown
                 || checker.anomalies.iter().any(is_undecided)
@@ -188,7 +188,10 @@ mod tests {
             "index": 0, "time": 0, "process": "observer", "type": "info", "f": "disk-unread",
             "value": { "key": "t-0", "reason": "end index 70" },
         });
-        let verdict = checkers::check(format!("{event}\n").as_bytes()).unwrap();
+        let verdict = checkers::judge(
+            &history::History::read(format!("{event}\n").as_bytes()).unwrap(),
+            &checkers::Options::default(),
+        );
         let mut run = Execution::default();
         run.add(&verdict, Vec::new());
         assert!(run.reasons["coverage"].contains("(line 1): end index 70"), "{:?}", run.reasons);

@@ -217,7 +217,7 @@ pub(crate) fn findings_of(verdict: &Verdict) -> Vec<Finding> {
         if examples.is_empty() {
             examples.insert(None, String::new());
         }
-        let class = anomaly.class.unwrap_or_else(|| Class::of(name));
+        let class = anomaly.class;
         let examples = examples.into_iter();
         findings.extend(examples.map(|(check, text)| Finding::new(name, check, class, text)));
     }

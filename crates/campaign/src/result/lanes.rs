@@ -85,7 +85,7 @@ impl JudgedLanes {
         };
         let reasons = first_of(self.0.iter().filter_map(reason), MAX_NAMED);
         if let Some(checker) = verdict.checkers.get_mut(LANES).filter(|_| !reasons.is_empty()) {
-            checker.reasons = reasons;
+            checker.reasons = reasons.into_iter().map(Into::into).collect();
         }
     }
 
@@ -123,10 +123,10 @@ fn has_outage(verdict: &Verdict) -> bool {
     let failed = others.filter(|(_, checker)| checker.valid == Validity::False);
     let mut names = failed.flat_map(|(_, checker)| &checker.anomalies);
     names.any(|name| {
-        verdict.anomalies.get(name).is_some_and(|it| {
-            let class = it.class.unwrap_or_else(|| Class::of(name));
-            it.valid == Validity::False && class <= Class::Liveness
-        })
+        verdict
+            .anomalies
+            .get(name)
+            .is_some_and(|it| it.valid == Validity::False && it.class <= Class::Liveness)
     }) || verdict.gaps.iter().any(|it| it.checker != LANES && is_open(it.origin))
 }
 

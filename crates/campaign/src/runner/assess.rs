@@ -153,7 +153,12 @@ mod tests {
         plan.scenario = Some(ScenarioPlan { name: "s".into(), steps: String::new(), expected });
         run.write_test(&TestFile::begin(plan, BTreeMap::new())).unwrap();
         let valid = if found.is_empty() { Validity::True } else { Validity::False };
-        let anomaly = |name: &&str| ((*name).to_owned(), Anomaly { valid, ..Anomaly::default() });
+        let anomaly = |name: &&str| {
+            (
+                (*name).to_owned(),
+                Anomaly { valid, class: checkers::Class::of(name), ..Anomaly::default() },
+            )
+        };
         let anomalies = found.iter().map(anomaly).collect();
         run.write_verdict(&Verdict { valid, anomalies, ..Verdict::default() }).unwrap();
         assess(&[run], Some(known)).unwrap()
@@ -218,7 +223,11 @@ mod tests {
                 .unwrap(),
                 ..Verdict::default()
             };
-            let anomaly = Anomaly { valid: Validity::False, ..Anomaly::default() };
+            let anomaly = Anomaly {
+                valid: Validity::False,
+                class: checkers::Class::of("unavailable"),
+                ..Anomaly::default()
+            };
             verdict.anomalies.insert("unavailable".to_owned(), anomaly);
             let dir = tempfile::tempdir().unwrap();
             let run = RunDir::open(dir.path().to_owned());

@@ -3,15 +3,16 @@
 //! A stopped run lacks its final evidence whatever the cluster did. It keeps its anomalies, but
 //! only the gaps in which the cluster was observed to miss a deadline.
 
+use std::fs::File;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
 
 use checkers::diagnosis::Identified;
-use checkers::{Class, GapOrigin, Validity};
+use checkers::{Class, GapOrigin, Options, Validity, judge};
+use history::History;
 use nix::sys::signal::Signal;
 use rig::process::exit::Exit;
-use rig::run::judge::judge;
 use rig::run::store::RunDir;
 use rig::scenario::Expectation;
 use tracing::warn;
@@ -30,12 +31,18 @@ pub(super) fn check_unfinished(run: &RunDir) {
     let Ok(test) = run.read_test() else { return };
     // Only a complete run shows which anomalies a scenario has provoked on purpose.
     let expects_valid = test.plan.scenario.is_none_or(|it| it.expected == Expectation::Valid);
-    let has_events = run.history().metadata().is_ok_and(|file| file.len() > 0);
-    if expects_valid && has_events && matches!(run.read_verdict(), Ok(None)) {
-        let stored = judge(&run.history(), &[]).and_then(|it| Ok(run.write_verdict(&it)?));
-        if let Err(error) = stored {
-            warn!("cannot check the unfinished run: {error}");
+    if !expects_valid || !run.history().exists() || !matches!(run.read_verdict(), Ok(None)) {
+        return;
+    }
+    let store = || -> anyhow::Result<()> {
+        let history = History::read(File::open(run.history())?)?;
+        if history.is_empty() {
+            return Ok(());
         }
+        run.write_verdict(&judge(&history, &Options::default()))
+    };
+    if let Err(error) = store() {
+        warn!("cannot check the unfinished run in {}: {error:#}", run.path().display());
     }
 }
 

@@ -62,8 +62,8 @@ pub enum Effect {
     RemoteStoreFailure,
 }
 
-/// (fault name, heal name, effects) for events that list no effects: those of imported histories
-/// and of earlier releases. New faults need no entry.
+/// (fault name, heal name, effects) for events that list no effects: those of imported and
+/// hand-written histories. New faults need no entry.
 const BY_NAME: &[(&str, &str, &[Effect])] = &[
     ("kill", "start", &[Effect::Crash]),
     ("stop", "start", &[Effect::Shutdown]),

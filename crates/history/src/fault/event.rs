@@ -4,13 +4,12 @@ use serde::Deserialize as _;
 use serde_json::{Value as Json, json};
 
 use super::effect::Effect;
-use super::legacy;
 use super::step::{StepResult, StepValue};
 use super::value::{CrashedValue, FaultPhase, FaultTargets, FaultValue};
 use crate::event::{Draft, Process};
 
-const STEP: &str = "step";
-const CRASHED: &str = "crashed";
+pub(crate) const STEP: &str = "step";
+pub(crate) const CRASHED: &str = "crashed";
 
 /// An event of the nemesis.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,17 +46,11 @@ impl FaultEvent {
     /// Returns `None` if `value` does not match the event's schema, as in other tools' histories.
     pub fn parse(function: &str, value: &Json) -> Option<Self> {
         value.as_object()?;
-        let mut event = match function {
+        Some(match function {
             STEP => Self::Step(StepValue::deserialize(value).ok()?),
             CRASHED => Self::Crashed(CrashedValue::deserialize(value).ok()?),
             name => Self::Fault { name: name.to_owned(), value: Box::deserialize(value).ok()? },
-        };
-        match &mut event {
-            Self::Fault { value, .. } => legacy::complete_fault(value),
-            Self::Step(step) => legacy::complete_step(step, value),
-            Self::Crashed(crash) => legacy::complete_crash(crash),
-        }
-        Some(event)
+        })
     }
 }
 

@@ -424,7 +424,7 @@ mod tests {
             ("kill", done(1, "skipped")),
             ("kill", request("n2")),
             ("kill", done(1, "installed")),
-            ("crashed", json!({ "node": "n3", "found": "its process had exited with code 134" })),
+            ("crashed", json!({ "node": "n3", "found": "it had exited", "exit_code": 134 })),
         ]);
         let possible: Vec<_> =
             faults.possible().map(|it| (it.requested.index, it.nodes())).collect();
@@ -441,7 +441,7 @@ mod tests {
             ("kill", done(2, "installed")),
             ("start", json!({ "id": 2, "phase": "asked" })),
             ("start", done(2, "healed")),
-            ("crashed", json!({ "node": "n3", "found": "its process had exited with code 134" })),
+            ("crashed", json!({ "node": "n3", "found": "it had exited", "exit_code": 134 })),
         ]);
         let events: Vec<_> = faults.start_events().map(|(at, event)| (at.index, event)).collect();
         assert!(matches!(

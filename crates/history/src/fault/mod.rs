@@ -1,14 +1,12 @@
 //! The events of the nemesis, and the faults that they describe.
 //!
 //! Writers and readers share these types. Descriptions, such as a step's text, are only displayed:
-//! every fact that a checker needs has a field of its own, which `legacy.rs` derives for the
-//! histories of earlier releases.
+//! every fact that a checker needs has a field of its own.
 
 pub(crate) mod effect;
 mod event;
 mod evidence;
 mod interval;
-mod legacy;
 mod link;
 mod message_rule;
 mod starts;
@@ -16,6 +14,7 @@ mod step;
 mod value;
 
 pub use event::FaultEvent;
+pub(crate) use event::{CRASHED, STEP};
 pub use evidence::Evidence;
 pub use interval::{Fault, FaultCache, Faults, Moment, Report};
 pub use link::{Link, LinkEnd};

@@ -52,7 +52,7 @@ pub struct FaultValue {
     pub id: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub phase: Option<FaultPhase>,
-    /// The effects of an injection. Imported histories and earlier releases omit them.
+    /// The effects of an injection. Without them, it has those of the built-in fault of its name.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "known_effects")]
     pub effects: Option<Vec<Effect>>,
     /// The effects that a heal ends.
@@ -174,7 +174,7 @@ fn if_known<'de, D: serde::Deserializer<'de>, T: Deserialize<'de>>(
     Ok(T::deserialize(Json::deserialize(input)?).ok())
 }
 
-/// Deserializes a list of effects, without those of later releases.
+/// Deserializes a list of effects, without the unknown ones.
 fn known_effects<'de, D: serde::Deserializer<'de>>(
     input: D,
 ) -> Result<Option<Vec<Effect>>, D::Error> {

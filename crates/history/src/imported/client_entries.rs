@@ -2,8 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::log_entries::is_default;
-
 /// What went wrong for a client, most serious first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -47,7 +45,7 @@ pub enum ClientSymptom {
     Disconnected,
     /// The coordinator told the consumer to join again.
     Rebalancing,
-    /// The consumer joined a new generation of its group. Only earlier releases record this.
+    /// The consumer joined a new generation of its group.
     Rebalanced,
 }
 
@@ -75,8 +73,6 @@ pub struct ClientComplaint {
     pub count: u64,
     /// The time from the earliest entry to the latest.
     pub span_ns: u64,
-    /// Only earlier releases set this.
-    pub quiet_ns: u64,
     pub group: Option<String>,
     /// The topic, if the entries name no partition.
     pub topic: Option<String>,
@@ -93,13 +89,7 @@ pub struct ClientComplaint {
     /// The size of the largest batch that expired. A client may report each batch many times.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired: Option<u64>,
-    /// Only earlier releases set this and the following fields.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub process: u32,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub is_reported: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub has_progress: bool,
+    /// The entry with which the application stopped, if the history states it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit: Option<String>,
 }
@@ -111,7 +101,6 @@ impl ClientComplaint {
             symptom,
             count: 0,
             span_ns: 0,
-            quiet_ns: 0,
             group: None,
             topic: None,
             error: None,
@@ -119,9 +108,6 @@ impl ClientComplaint {
             broker: None,
             offset: None,
             expired: None,
-            process: 0,
-            is_reported: false,
-            has_progress: false,
             exit: None,
         }
     }

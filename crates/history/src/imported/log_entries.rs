@@ -25,7 +25,7 @@ impl LogLevel {
     }
 }
 
-pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
@@ -58,9 +58,6 @@ pub struct LogMessages {
     /// The time from the earliest entry to the latest.
     pub span_ns: u64,
     pub disposition: Disposition,
-    /// Only earlier releases set this.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub process: u32,
     /// True if another program's logger wrote them, and they do not mention Kafka.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_foreign: bool,
@@ -86,7 +83,7 @@ pub struct OtherLines {
 pub struct OtherMessage {
     pub template: String,
     pub count: u64,
-    /// Only earlier releases set this.
+    /// The time for which the application made no progress, if the history states it.
     pub stalled_ms: Option<u64>,
     /// The file and line of the first.
     pub source: String,

@@ -383,12 +383,11 @@ pub struct ReadRecord {
 pub struct LogRead {
     pub partition: i32,
     pub broker: i32,
-    /// The leader epoch with which every request was fenced. `None` on a follower, and in the
-    /// histories of earlier releases.
+    /// The leader epoch with which every request was fenced. `None` on a follower, or if it is
+    /// not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leader_epoch: Option<i32>,
-    /// The time of the first request, in nanoseconds since the start of the run. `None` in the
-    /// histories of earlier releases.
+    /// The time of the first request, in nanoseconds since the start of the run, if it is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requested_ns: Option<u64>,
     /// The earliest and latest offsets from `ListOffsets`. `None` on a follower.

@@ -2,7 +2,6 @@
 
 mod consumers;
 mod event;
-mod legacy;
 mod moments;
 mod operation;
 mod plan;

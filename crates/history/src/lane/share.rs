@@ -101,9 +101,8 @@ pub enum ShareEvent {
     FetchFailed {
         partition: i32,
         error: String,
-        /// `None` in the histories of earlier releases. Use [`Self::is_failed_with_response`].
-        #[serde(default, skip_serializing_if = "Option::is_none")]
-        has_response: Option<bool>,
+        /// True if the request is no longer in flight.
+        has_response: bool,
     },
     Acknowledged {
         session: u32,
@@ -129,14 +128,6 @@ pub enum ShareEvent {
     },
     /// The group has passed the closing write of every partition.
     Drained,
-}
-
-impl ShareEvent {
-    /// Returns true for a failed fetch that had a response, and so is no longer in flight.
-    pub fn is_failed_with_response(&self) -> bool {
-        let Self::FetchFailed { error, has_response, .. } = self else { return false };
-        has_response.unwrap_or_else(|| super::legacy::is_error_code(error))
-    }
 }
 
 /// The records of one partition that a member acquired.

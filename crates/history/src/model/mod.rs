@@ -3,3 +3,4 @@
 pub(crate) mod brokers;
 mod lane_names;
 pub(crate) mod operations;
+pub(crate) mod unrecorded;

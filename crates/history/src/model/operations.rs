@@ -31,6 +31,7 @@ use crate::legacy::admin::{
 };
 use crate::legacy::group_member::MemberValue;
 use crate::legacy::log_workload::ExtraValue;
+use crate::model::unrecorded::Unrecorded;
 use crate::names::{NameId, Names};
 use crate::note::Note;
 use crate::observation::Observation;
@@ -366,8 +367,12 @@ pub struct History {
     pub exempt: Vec<ExemptValue>,
     /// Node and partition names used by `probes`, `fetches`, `disks` and `stored`.
     pub probed: Names,
-    /// The configuration of the run. `None` in imported histories and those of earlier releases.
+    /// The configuration of the run. `None` if the history states none, as an import does. The
+    /// reader rejects a run or a watch that has begun its workload without it.
     pub run_config: Option<RunConfigValue>,
+    /// True if the workload's producers use acks=all, except for the `exempt` values.
+    pub has_acks_all: bool,
+    pub unrecorded: BTreeSet<Unrecorded>,
     /// The run's plan, without credentials and host-specific settings.
     pub plan: Option<serde_json::Value>,
     pub keyed_records: Vec<KeyedRecordsValue>,
@@ -418,12 +423,14 @@ pub struct History {
     /// The position of every known observer event, except `txn-end` and those that describe the
     /// disks of stopped nodes, whose time says nothing about when a state arose.
     pub observed_at: Vec<Moment>,
-    /// Observer events that this release does not know, by name.
+    /// Observer events that this build does not know, by name.
     pub unknown_events: BTreeMap<String, UnknownEvents>,
     /// The files, lines and record ids of an imported history.
     pub source: Provenance,
     /// The number of events read.
     pub events: u64,
+    /// True if the first of them is a header.
+    pub has_header: bool,
     /// Time of the last event.
     pub duration_ns: u64,
     /// Warnings about the file for the user, one sentence each.
@@ -453,6 +460,16 @@ impl History {
             ApplicationValue::Declared(declaration) => Some(declaration),
             _ => None,
         })
+    }
+
+    /// Returns true if nothing was recorded but a header.
+    pub fn is_empty(&self) -> bool {
+        self.events <= u64::from(self.has_header)
+    }
+
+    /// Returns true if the absence of the events that state `fact` means nothing.
+    pub fn omits(&self, fact: Unrecorded) -> bool {
+        self.unrecorded.contains(&fact)
     }
 
     /// Adds a warning that cites the event at `index`.

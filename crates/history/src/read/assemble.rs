@@ -6,6 +6,7 @@ use super::line::LineError;
 use super::observed::{self, OfProcess};
 use super::processes::{Invocation, InvokedOp, Phase, Processes, State};
 use super::records::Records;
+use super::version::Version;
 use crate::clients::client_error::ClientError;
 use crate::clients::commits::At;
 use crate::clients::transactions::{IsolationLevel, TxnEndValue};
@@ -37,6 +38,9 @@ pub(super) struct Assembly {
     time_went_back: bool,
     /// The remaining samples of the current chunk.
     samples: std::vec::IntoIter<ObserverEvent>,
+    /// The JSON values of the current chunk.
+    jsons: Vec<serde_json::Value>,
+    version: Version,
 }
 
 /// A chunk with the mapping from its local name ids to the history's ids.
@@ -60,19 +64,17 @@ impl Part<'_> {
     }
 }
 
-/// Returns the JSON value of a nemesis or observer event.
-fn json<'a>(event: &RawEvent, part: &Part<'a>) -> &'a serde_json::Value {
-    static NULL: serde_json::Value = serde_json::Value::Null;
-    match event.value {
-        RawValue::Json(position) => &part.chunk.jsons[position as usize],
-        _ => &NULL,
-    }
-}
-
 impl Assembly {
     /// Adds the next chunk. `ended` is true if it ends with a newline.
     pub(super) fn add(&mut self, mut chunk: Chunk, ended: bool) -> Result<(), ReadError> {
         self.samples = std::mem::take(&mut chunk.samples).into_iter();
+        self.jsons = std::mem::take(&mut chunk.jsons);
+        if let Some(first) = chunk.events.first().filter(|_| self.history.events == 0) {
+            let function = chunk.function_table.get(first.function);
+            let value = self.jsons.first().filter(|_| first.value == RawValue::Json(0));
+            self.version =
+                Version::of(first.process, function, value.unwrap_or(&serde_json::Value::Null))?;
+        }
         let history = &mut self.history;
         let names = &mut history.names;
         let functions = &mut history.functions;
@@ -101,7 +103,7 @@ impl Assembly {
     }
 
     /// Returns the history. Invocations without a completion become [`Outcome::Open`].
-    pub(super) fn finish(mut self) -> History {
+    pub(super) fn finish(mut self) -> Result<History, ReadError> {
         for (process, mut invocation) in self.processes.take_open() {
             let op =
                 self.push_operation(process, &invocation, Outcome::Open, NEVER, invocation.time_ns);
@@ -112,7 +114,8 @@ impl Assembly {
         }
         self.history.processes = self.processes.into_numbers();
         self.history.derive_names();
-        self.history
+        self.version.finish(&mut self.history)?;
+        Ok(self.history)
     }
 
     fn at(&self, line: u32, problem: LineError) -> ReadError {
@@ -160,7 +163,11 @@ impl Assembly {
             return self.end_txn(part.chunk.txn_ends[position as usize], index, event.time_ns);
         }
         let function = part.chunk.function_table.get(event.function);
-        let value = json(event, part);
+        let mut value = match event.value {
+            RawValue::Json(position) => self.jsons[position as usize].take(),
+            _ => serde_json::Value::Null,
+        };
+        self.version.upgrade_event(event.process, function, &mut value);
         if event.process == Process::Observer {
             let at = (event.index, event.time_ns);
             if event.value == RawValue::Sample
@@ -168,7 +175,7 @@ impl Assembly {
             {
                 return self.observe(sample, index, event.time_ns);
             }
-            let Some(observed) = observed::parse(&mut self.history, function, at, value)? else {
+            let Some(observed) = observed::parse(&mut self.history, function, at, &value)? else {
                 return Ok(());
             };
             return self.observe(observed, index, event.time_ns);
@@ -177,7 +184,7 @@ impl Assembly {
             index: event.index,
             time_ns: event.time_ns,
             function: function.to_owned(),
-            value: value.clone(),
+            value,
         });
         Ok(())
     }

@@ -20,6 +20,7 @@ mod saved;
 mod scanner;
 #[cfg(test)]
 mod tests;
+mod version;
 
 use std::collections::VecDeque;
 use std::io::{self, Read};
@@ -50,7 +51,7 @@ impl History {
     /// kept.
     ///
     /// # Errors
-    /// Fails on an I/O error or a malformed line.
+    /// Fails on an I/O error, a malformed line, a higher version or a lost event.
     pub fn read(input: impl Read) -> Result<Self, ReadError> {
         let (text, cut) = decoded(input)?;
         let mut history = read_lines(text)?;
@@ -68,7 +69,7 @@ fn read_lines(input: impl Read) -> Result<History, ReadError> {
     // Parse the first chunks on this thread, because starting threads would cost more than parsing
     // a short history.
     for _ in 0..3 {
-        let Some(text) = splitter.next()? else { return Ok(assembly.finish()) };
+        let Some(text) = splitter.next()? else { return assembly.finish() };
         assembly.add(parse(&text)?, text.ends_with(b"\n"))?;
         splitter.recycle(text);
     }
@@ -76,13 +77,13 @@ fn read_lines(input: impl Read) -> Result<History, ReadError> {
     let pooled = ThreadPoolBuilder::new()
         .build_scoped(ThreadBuilder::run, |pool| read_parallel(pool, &mut splitter, &mut assembly));
     if let Ok(result) = pooled {
-        return result.map(|()| assembly.finish());
+        return result.and_then(|()| assembly.finish());
     }
     // A process that has created a pid namespace cannot start threads.
     while let Some(text) = splitter.next()? {
         assembly.add(parse(&text)?, text.ends_with(b"\n"))?;
     }
-    Ok(assembly.finish())
+    assembly.finish()
 }
 
 /// Parses chunks on `pool`, while this thread reads ahead and merges the results in order.

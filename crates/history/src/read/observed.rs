@@ -78,7 +78,12 @@ pub(super) fn store(
         Event::DiskUnread(value) => history.unread.push(Unread { index, value }),
         Event::Log(value) => history.stored.push(stored(names, index, value)),
         Event::ConsumerGroup(it) => drop(history.consumer_groups.insert(it.process, it.group)),
-        Event::RunConfig(value) => history.run_config = Some(value),
+        Event::Header(_) if index == 0 => history.has_header = true,
+        Event::Header(_) => return Err(LineError::new("a header only as the first event", "one")),
+        Event::RunConfig(value) => {
+            history.has_acks_all = value.acks == "all";
+            history.run_config = Some(value);
+        }
         Event::KeyedRecords(value) => history.keyed_records.push(value),
         Event::Plan(value) => history.plan = Some(value),
         Event::Retention(value) => {

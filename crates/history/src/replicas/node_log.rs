@@ -50,7 +50,7 @@ pub enum NodeEvent {
     FencedShareState,
     /// The transaction coordinator sent the partition no marker, because it knew no leader.
     SkippedMarker,
-    /// An event recorded by a later release.
+    /// An event that this build does not know.
     #[serde(other)]
     Unknown,
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod cleanup_config;
 pub(crate) mod discovery;
+pub(crate) mod header;
 pub(crate) mod promise;
 pub(crate) mod reported_configs;
 pub(crate) mod run_config;

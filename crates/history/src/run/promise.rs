@@ -22,7 +22,7 @@ pub struct TopicPromise {
     pub unclean: bool,
 }
 
-/// The value of a `promise` event. In a history without `run-config`, it implies acks=all.
+/// The value of a `promise` event. It has no topics if their configs are unknown.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PromiseValue {
     pub topics: BTreeMap<String, TopicPromise>,

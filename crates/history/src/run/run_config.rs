@@ -4,9 +4,11 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::cleanup_config::CleanupConfig;
+
 /// Event name (`f`) recorded once, before the workload starts.
 pub const RUN_CONFIG: &str = "run-config";
-/// Event name (`f`) of the run's plan, which `replay` uses and checkers ignore.
+/// Event name (`f`) of the run's plan, as it was fitted to the brokers.
 pub const PLAN: &str = "plan";
 /// Event name (`f`) recorded before a topic's retention is changed.
 pub const RETENTION: &str = "retention";
@@ -15,6 +17,9 @@ pub const RETENTION: &str = "retention";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct RunConfigValue {
+    /// The version in the header, by which the reader notices that a history has lost that line.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub format: Option<u64>,
     /// The workload producers' `acks`: `0`, `1` or `all`.
     pub acks: String,
     /// Anomaly and class names given to `--allow`.
@@ -29,9 +34,6 @@ pub struct RunConfigValue {
     /// The topics on which the run enables compaction, each with its lowest `delete.retention.ms`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub compacted_topics: BTreeMap<String, u64>,
-    /// What earlier releases recorded instead of `compacted_topics`. It applies to every topic.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub tombstone_retention_ms: Option<u64>,
     /// The workload's topics use remote storage, which the final reads must cover.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub tiered_storage: bool,
@@ -50,6 +52,13 @@ pub struct Retention {
 impl Retention {
     /// Kafka's default `retention.ms`: seven days.
     pub const DEFAULT_MS: u64 = 7 * 24 * 3_600_000;
+
+    /// Iterates over the limits that are set.
+    pub fn limits(self) -> impl Iterator<Item = CleanupConfig> {
+        let Self { ms, bytes } = self;
+        let by_age = ms.map(|_| CleanupConfig::RetentionMs(ms));
+        by_age.into_iter().chain(bytes.map(|_| CleanupConfig::RetentionBytes(bytes)))
+    }
 
     /// Returns the lower of each pair of limits.
     #[must_use]

@@ -44,7 +44,7 @@ pub enum Capability {
     ShareGroups,
     /// The voters of the metadata quorum can change at run time (KIP-853).
     DynamicQuorum,
-    /// A capability recorded by a later release.
+    /// A capability that this build does not know.
     #[serde(other)]
     Unknown,
 }
@@ -72,7 +72,7 @@ pub enum LogMeaning {
     Exhausted { resource: Resource },
     /// The line is recorded as a `node-log` event.
     Event { event: NodeEvent },
-    /// A meaning recorded by a later release.
+    /// A meaning that this build does not know.
     #[serde(other)]
     Unknown,
 }

@@ -192,7 +192,6 @@ fn unexplained(line: &str) -> Change {
         count: 1,
         span_ns: 0,
         disposition: Disposition::Unexplained,
-        process: 0,
         is_foreign: false,
     }))
 }

@@ -198,7 +198,6 @@ impl Ledger {
                 count: 0,
                 span_ns: 0,
                 disposition,
-                process: 0,
                 is_foreign,
             };
             Group { first: place, last_ns: time_ns, is_client, messages }

@@ -24,6 +24,8 @@ const OPS: &str = r#"
 #[test]
 fn operations_parse_in_any_field_order() {
     let events = imported(OPS).unwrap();
+    let (header, events) = events.split_first().unwrap();
+    assert_eq!(header.body, history::Header::Import.into());
     assert_eq!(events.len(), 10, "7 operations, the request of the kill, and provenance");
     let sent = MicroOp::Sent { key: "2".into(), offset: Some(7), value: 1 };
     assert_eq!(events[1].body.value, Value::Ops(vec![sent, MicroOp::Poll]));

@@ -338,8 +338,7 @@ fn anomalies<'a>(
         // that missed the record.
         let diagnosis = explanation.and_then(|it| it.subject.diagnoses.first());
         let span = times_of(diagnosis.map_or(&example.ops, |it| &it.events));
-        // Verdicts stored by older releases have no `time_ns`.
-        let time_ns = example.time_ns.or_else(|| times_of(&example.ops).min());
+        let time_ns = times_of(&example.ops).next();
         ExampleView {
             text: example_text(example, &verdict.permissions),
             when: time_ns.map(|time_ns| time_with_fault(time_ns, &faults)),
@@ -380,7 +379,7 @@ mod tests {
             "\n",
         );
         let history = history::History::read(text.as_bytes()).unwrap();
-        let verdict = checkers::judge(&history);
+        let verdict = checkers::judge(&history, &checkers::Options::default());
         let header = Header { title: "{{data}} <i>".to_owned(), ..Header::default() };
         let context = Context {
             history: &history,
@@ -421,7 +420,7 @@ mod tests {
     fn page_and_terminal_keep_an_index_that_a_reason_quotes() {
         let failed = serde_json::json!({ "key": "t-0", "reason": "end index 70" });
         let history = crate::fixture::Fixture::default().observe("disk-unread", failed).history();
-        let verdict = checkers::judge(&history);
+        let verdict = checkers::judge(&history, &checkers::Options::default());
         let context = Context {
             history: &history,
             verdict: &verdict,

@@ -29,7 +29,7 @@ pub(super) fn invalid_summary(
     for name in HOST_CHECKERS {
         let report = verdict.checkers.get(name).filter(|it| it.valid != Validity::True);
         if let Some(reason) = report.and_then(|it| it.reasons.first()) {
-            let reason = verdict.with_lines(reason);
+            let reason = reason.with_lines();
             let _ = writeln!(text, "{}", wrapped(&format!("{name}: {reason}"), 2));
         }
     }

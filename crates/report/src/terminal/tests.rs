@@ -1,3 +1,4 @@
+use checkers::{ApplicationLedger, FailoverLedger};
 use checkers::{FaultWindow, SHORTAGE};
 use rig::plan::Plan;
 use serde_json::json;
@@ -10,7 +11,10 @@ const LINKS: &str = "n1->clients, clients->n1, n1->n2, n2->n1, n1->n3, n3->n1";
 /// Returns a valid verdict with ten faults of each of the first `kinds` kinds, and 200 stalled
 /// partitions.
 fn verdict(kinds: usize) -> Verdict {
-    let mut verdict = checkers::judge(&Fixture::default().send(0, 10).read(&[10]).history());
+    let mut verdict = checkers::judge(
+        &Fixture::default().send(0, 10).read(&[10]).history(),
+        &checkers::Options::default(),
+    );
     verdict.valid = Validity::True;
     let faults = FaultKind::all().take(kinds).flat_map(|kind| [kind; 10]);
     let window = |kind: FaultKind| FaultWindow {
@@ -65,9 +69,11 @@ fn valid_report_fits_the_limit_and_names_every_kind_of_fault() {
 #[test]
 fn valid_report_fits_the_limit_with_an_application_and_many_warnings_and_permissions() {
     let mut verdict = verdict(usize::MAX);
-    let application = json!({ "stored_twice": 1, "failover": { "group_partitions": 1 } });
-    verdict.ledger.as_mut().unwrap().application = serde_json::from_value(application).unwrap();
-    verdict.stats.warnings = vec!["a long warning ".repeat(100); 40];
+    let failover = Some(FailoverLedger { group_partitions: 1, ..FailoverLedger::default() });
+    let application =
+        ApplicationLedger { stored_twice: 1, failover, ..ApplicationLedger::default() };
+    verdict.ledger.as_mut().unwrap().application = Some(application);
+    verdict.stats.warnings = vec!["a long warning ".repeat(100).into(); 40];
     let permission = |n| {
         json!({
             "permits": "exit", "cause": format!("cause {n}"), "evidence": 1, "scope": "n1",
@@ -152,11 +158,17 @@ fn shortest_report_names_excused_records_apart_from_verified_ones() {
 fn invalid_report_fits_the_limit_and_names_every_anomaly() {
     let mut verdict = verdict(usize::MAX);
     verdict.valid = Validity::False;
-    verdict.stats.warnings = vec!["a long warning ".repeat(100); 3];
+    verdict.stats.warnings = vec!["a long warning ".repeat(100).into(); 3];
     let names = &checkers::ANOMALIES[..12];
     for name in names {
         let examples = vec![Example { text: format!("example of {name}"), ..Example::default() }];
-        let anomaly = Anomaly { count: 7, valid: Validity::False, examples, ..Anomaly::default() };
+        let anomaly = Anomaly {
+            count: 7,
+            class: checkers::Class::of(name),
+            valid: Validity::False,
+            examples,
+            ..Anomaly::default()
+        };
         verdict.anomalies.insert((*name).to_owned(), anomaly);
     }
     let text = report(&verdict, false);
@@ -175,10 +187,10 @@ fn invalid_report_fits_the_limit_and_names_every_anomaly() {
 fn shortage_precedes_the_warnings_of_an_unknown_verdict() {
     let mut verdict = verdict(0);
     verdict.valid = Validity::Unknown;
-    verdict.stats.warnings = vec!["sends timed out".to_owned()];
+    verdict.stats.warnings = vec!["sends timed out".into()];
     let shortage = verdict.checkers.entry(SHORTAGE.to_owned()).or_default();
     shortage.valid = Validity::Unknown;
-    shortage.reasons = vec!["n1 ran out of open files".to_owned()];
+    shortage.reasons = vec!["n1 ran out of open files".into()];
     let text = report(&verdict, false);
     let expected = "\n  shortage: n1 ran out of open files\n  warning: sends timed out\n";
     assert!(text.contains(expected), "{text}");

@@ -31,12 +31,12 @@ pub fn run_config(plan: &Plan, program: &Program) -> RunConfigValue {
         plan.topic_config.get(name).or(plan.cluster.system_config.get(name)).map(String::as_str)
     };
     RunConfigValue {
+        format: Some(history::VERSION),
         acks: producer.acks.as_str().to_owned(),
         allow: plan.allow.clone(),
         retention: retention(config, Some(Retention::DEFAULT_MS)),
         max_record_bytes: max_record_bytes(plan, program),
         compacted_topics: compacted_topics(plan, program),
-        tombstone_retention_ms: None,
         tiered_storage: plan.cluster.features.tiered_storage,
         offsets_retention_ms: config("offsets.retention.minutes")
             .and_then(|minutes| minutes.trim().parse::<u64>().ok())

@@ -116,7 +116,7 @@ mod tests {
             append_failure(file.path(), "crashed".to_owned()).unwrap();
             let verdict = judge(file.path(), &[]).unwrap();
             assert_eq!(verdict.valid, expected);
-            assert!(verdict.checkers["client-driver"].reasons[0].contains("crashed"));
+            assert!(verdict.checkers["client-driver"].reasons[0].to_string().contains("crashed"));
         }
     }
 }

@@ -174,7 +174,7 @@ impl Adapted {
         }
         turned_off.extend(omitted.iter().map(|(name, it)| ((*name).to_owned(), it.clone())));
         if let Some(reason) = trials.direct_refusal().map(ToString::to_string) {
-            turned_off.insert("the rig's own client for the final reads".to_owned(), reason);
+            turned_off.insert(checkers::DIRECT_READS_FEATURE.to_owned(), reason);
         }
         if let wait_ms @ 1.. = trials.fetches.wait_ms {
             let reason = format!("the brokers served a record only with max_wait_ms {wait_ms}");

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::path::Path;
 
 use checkers::CustomChecker;
-use checkers::Verdict;
+use checkers::{Options, Verdict};
 use history::History;
 
 use crate::process::exit::Failure;
@@ -17,5 +17,5 @@ pub fn judge(path: &Path, custom: &[&dyn CustomChecker]) -> Result<Verdict, Fail
     let bad_data = |reason: String| Failure::bad_data(format!("{}: {reason}", path.display()));
     let file = File::open(path).map_err(|error| bad_data(error.to_string()))?;
     let history = History::read(file).map_err(|error| bad_data(error.to_string()))?;
-    Ok(checkers::check_with(&history, custom))
+    Ok(checkers::judge(&history, &Options { custom, ..Options::default() }))
 }

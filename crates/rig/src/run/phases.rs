@@ -109,7 +109,8 @@ pub(super) async fn run_on(
     console: &Console,
     interrupts: &Interrupts,
 ) -> Result<Ended, Failure> {
-    let recorder = Recorder::create(run_dir.path())
+    let header = history::Header::Run { plan: recorded_plan(plan, None) };
+    let recorder = Recorder::create(run_dir.path(), header)
         .map_err(|error| Failure::internal(format!("{}: {error}", run_dir.path().display())))?;
     let extensions = prepared.extensions.clone();
     let run = Run {
@@ -147,6 +148,15 @@ pub(super) async fn run_on(
     })?;
     let verdict = judge(&run_dir.history(), &extensions.checkers)?;
     Ok(Ended::Judged(Box::new(verdict)))
+}
+
+/// Returns `plan` as a history has it, without credentials or paths.
+fn recorded_plan(plan: &Plan, build: Option<&Build>) -> serde_json::Value {
+    let mut plan = json!(plan.clone().portable());
+    if let Some(build) = build {
+        plan[BUILD_KEY] = json!(build);
+    }
+    plan
 }
 
 fn workloads_of(plan: &Plan, prepared: &Prepared) -> Vec<&'static dyn Workload> {
@@ -472,17 +482,10 @@ impl Run<'_> {
     /// Records the plan with its build, and the run config, durability guarantee and SLOs that the
     /// checkers enforce.
     fn record_promises(&self, promise: Option<&PromiseValue>, build: Option<&Build>) {
-        let mut plan = json!(self.plan.clone().portable());
-        if let Some(build) = build {
-            plan[BUILD_KEY] = json!(build);
-        }
-        self.recorder.record(ObserverEvent::Plan(plan).into());
+        self.recorder.record(ObserverEvent::Plan(recorded_plan(self.plan, build)).into());
         self.recorder.record(ObserverEvent::RunConfig(run_config(self.plan, self.program)).into());
-        if let Some(promise) = promise {
-            self.recorder.record(
-                ObserverEvent::Promise(self.host.carried.extend_guarantees(promise.clone())).into(),
-            );
-        }
+        let promise = promise.map(|it| self.host.carried.extend_guarantees(it.clone()));
+        self.recorder.record(ObserverEvent::Promise(promise.unwrap_or_default()).into());
         for slo in &self.plan.slos {
             self.recorder.record(ObserverEvent::Slo(slo.clone()).into());
         }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use checkers::RiskyStateTracker;
 use history::risky_state::RiskyState;
-use history::{Draft, Event, MicroOp, Process, Record, Value};
+use history::{Draft, Event, Header, MicroOp, Process, Record, Value};
 
 /// Interval between batch writes. Waking the writer for each event would cost more than the write.
 const WRITE_INTERVAL: Duration = Duration::from_millis(50);
@@ -75,11 +75,12 @@ impl Queue {
 }
 
 impl Recorder {
-    /// Creates the files in `run_dir` and starts the run's clock.
-    pub fn create(run_dir: &Path) -> io::Result<Self> {
+    /// Creates the files in `run_dir` and starts the run's clock with `header`.
+    pub fn create(run_dir: &Path, header: Header) -> io::Result<Self> {
         let history = File::create_new(run_dir.join("history.jsonl"))?;
         let nemesis = File::create_new(run_dir.join("nemesis.log"))?;
-        let state = State { next_index: 0, events: Vec::new(), queued_bytes: 0, open: true };
+        let events = vec![Event { index: 0, time_ns: 0, body: header.into() }];
+        let state = State { next_index: 1, events, queued_bytes: 0, open: true };
         let queue = Arc::new(Queue {
             state: Mutex::new(state),
             closed: Condvar::new(),

@@ -70,7 +70,9 @@ fn compare_causes(expected: &Expectation, found: &[Violation]) -> Outcome {
 /// Checks only that a verdict has the expected anomalies. A scenario that ended early or omitted
 /// steps never passes, because its anomaly may have another cause than the steps under test.
 pub fn compare(expected: &Expectation, verdict: &Verdict) -> Outcome {
-    let unmet = verdict.unmet_step().or_else(|| verdict.checks.get(SCENARIO_STEPS)?.reason.clone());
+    let unmet = verdict
+        .unmet_step()
+        .or_else(|| Some(verdict.checks.get(SCENARIO_STEPS)?.reason.as_ref()?.to_string()));
     match (compare_anomalies(expected, verdict), unmet) {
         (Outcome::AsExpected, Some(step)) => {
             Outcome::Unknown(format!("{INCOMPLETE}, although its anomalies occurred; {step}"))
@@ -151,13 +153,16 @@ mod tests {
         let outcome = |step: FaultEvent| {
             let mut line = Vec::new();
             Event { index: 0, time_ns: 0, body: step.into() }.write_line(&mut line).unwrap();
-            let stored = serde_json::to_string(&checkers::check(line.as_slice()).unwrap());
+            let stored = serde_json::to_string(&checkers::judge(
+                &history::History::read(line.as_slice()).unwrap(),
+                &checkers::Options::default(),
+            ));
             let reworded = stored.unwrap().replace("the condition of step", "reworded");
-            let Verdict { checkers, sentences, .. } = serde_json::from_str(&reworded).unwrap();
+            let Verdict { checkers, .. } = serde_json::from_str(&reworded).unwrap();
             let lost = verdict(Validity::False, &[("lost-write", Validity::False)]);
             compare(
                 &Expectation::anomalies(vec!["lost-write".into()]),
-                &Verdict { checkers, sentences, ..lost },
+                &Verdict { checkers, ..lost },
             )
         };
         let unmet = outcome(FaultEvent::unmet_step("await x".into(), "timed out".into()));
@@ -169,7 +174,11 @@ mod tests {
     fn scenario_with_omitted_steps_is_incomplete_even_if_its_anomaly_occurred() {
         let omitted_steps = [("commit".to_owned(), "no API".to_owned())].into();
         let discovery = Some(DiscoveryValue { omitted_steps, ..DiscoveryValue::default() });
-        let checks = checkers::judge(&History { discovery, ..History::default() }).checks;
+        let checks = checkers::judge(
+            &History { discovery, ..History::default() },
+            &checkers::Options::default(),
+        )
+        .checks;
         let lost =
             Verdict { checks, ..verdict(Validity::False, &[("lost-write", Validity::False)]) };
         let outcome = compare(&Expectation::anomalies(vec!["lost-write".into()]), &lost);

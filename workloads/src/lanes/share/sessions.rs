@@ -205,7 +205,7 @@ impl Lane {
                     self.record_share(ShareEvent::FetchFailed {
                         partition,
                         error: error.to_string(),
-                        has_response: Some(matches!(error, WireError::Refused { .. })),
+                        has_response: matches!(error, WireError::Refused { .. }),
                     });
                 }
                 Err(error)
@@ -300,8 +300,7 @@ impl Lane {
         let mut result = Ok(());
         for data in partitions {
             let (partition, code) = (data.partition_index, data.error_code);
-            let failure =
-                |error| ShareEvent::FetchFailed { partition, error, has_response: Some(true) };
+            let failure = |error| ShareEvent::FetchFailed { partition, error, has_response: true };
             if let Some(error) = error_of(Some(code)) {
                 self.routes.invalidate(Role::Leader(partition));
                 session.partitions.remove(&partition);

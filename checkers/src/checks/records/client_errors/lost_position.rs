@@ -79,7 +79,7 @@ pub(super) fn check(
         }
         let mut faults = history.faults().possible();
         let recent = faults.find(|fault| fault.overlaps(now_ns.saturating_sub(RECENT_NS), now_ns));
-        // Earlier releases did not record whether the consumer had failed to find its start.
+        // Without its message, this code may also mean that the consumer failed to find its start.
         let may_lack_start =
             poll.code == Some(ErrorCode::PositionLost) && poll.has_unknown_position();
         if may_lack_start && recent.is_some() && poll.positions.values().all(Option::is_none) {

@@ -64,7 +64,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         }
     }
     corruption::check(orders, history, &failed_polls(history, &corrupt), findings);
-    // Early releases recorded no configs, so nothing could excuse their lost positions.
+    // Only the configs of the run can excuse these errors.
     if history.run_config.is_some() {
         lost_position::check(orders, history, &failed_polls(history, &lost), findings);
         rejections::check(orders, history, &codes, findings);

@@ -62,7 +62,7 @@ pub struct ClientFinding {
     pub offset: Option<i64>,
     /// Always false, because a log does not show that.
     pub has_ended: bool,
-    /// The entry with which the application stopped, if an earlier release imported one.
+    /// The entry with which the application stopped, if the history states it.
     pub exit: Option<String>,
     /// A description in complete sentences.
     pub summary: String,

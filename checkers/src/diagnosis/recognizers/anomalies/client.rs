@@ -145,7 +145,7 @@ mod tests {
                 fixture.fault("kill", "n1").heal();
             }
             let history = fixture.send(1, 2).read(&[0, 2]).history();
-            diagnose(&history, &crate::judge(&history)).remove(0)
+            diagnose(&history, &crate::judge(&history, &crate::Options::default())).remove(0)
         };
         assert_eq!(diagnosis(true, false).cause, "client.early-ack");
         assert!(diagnosis(true, true).summary.contains("may also be in the client, acme 1"));

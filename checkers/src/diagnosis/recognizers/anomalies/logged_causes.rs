@@ -310,7 +310,7 @@ impl Symptom<'_> {
             ) && it.value.offset == *offset
         });
         let following = own.next().filter(|it| it.value.event == NodeEvent::Following)?;
-        // Older histories have only samples, which do not cover every partition.
+        // A message without the offset leaves only samples, which do not cover every partition.
         let high_watermark = following.value.offset.or_else(|| {
             let (id, probes) = (history.probed.find(node)?, probes_of(history, partition));
             let sampled = probes.iter().filter(|it| it.node == id && it.index < following.index);

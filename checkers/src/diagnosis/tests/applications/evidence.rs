@@ -16,11 +16,14 @@ fn started() -> Fixture {
 impl Fixture {
     fn causes(&mut self) -> BTreeSet<String> {
         let history = self.idle().read_application().history();
-        diagnose(&history, &judge(&history)).into_iter().map(|it| it.cause).collect()
+        diagnose(&history, &judge(&history, &crate::Options::default()))
+            .into_iter()
+            .map(|it| it.cause)
+            .collect()
     }
 
     fn reason(&self) -> String {
-        judge(&self.history()).reasons().join("; ")
+        judge(&self.history(), &crate::Options::default()).reasons().join("; ")
     }
 }
 
@@ -107,7 +110,7 @@ fn lost_tail_of_an_input_is_in_the_ledger_of_the_run() {
     let mut run = lossy();
     run.inputs(1..3).outputs(&[1, 2]).inputs.truncate(1);
     assert_eq!(run.finish(), "cluster.lost-input");
-    let durability = judge(&run.history()).durability.unwrap();
+    let durability = judge(&run.history(), &crate::Options::default()).durability.unwrap();
     assert_eq!((durability.acknowledged, durability.lost), (4, 2));
 }
 
@@ -128,7 +131,7 @@ fn output_that_is_read_above_the_high_watermark_violates_visibility() {
         });
         probe(run.observe("assignment", assignment), 1);
         probe(run.inputs(1..2).outputs(&[1]), high_watermark);
-        let verdict = judge(&run.idle().read_application().history());
+        let verdict = judge(&run.idle().read_application().history(), &crate::Options::default());
         assert_eq!(verdict.visibility.unwrap().valid, expected);
     }
 }
@@ -149,7 +152,8 @@ fn no_change_to_an_observed_offset_or_id_is_valid() {
             };
             *value = if value.is_string() { json!(number.to_string()) } else { json!(number) };
             let text: String = changed.iter().map(|event| event.to_string() + "\n").collect();
-            let valid = judge(&History::read(text.as_bytes()).unwrap()).valid;
+            let valid =
+                judge(&History::read(text.as_bytes()).unwrap(), &crate::Options::default()).valid;
             assert_eq!(valid == Validity::True, changed == events, "{}", changed[index]);
             mutants += 1;
         }

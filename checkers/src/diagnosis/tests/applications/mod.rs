@@ -71,7 +71,7 @@ impl Fixture {
     /// Returns the first cause, or else the validity.
     fn result(&mut self) -> String {
         let history = self.read_application().history();
-        let verdict = judge(&history);
+        let verdict = judge(&history, &crate::Options::default());
         let cause = diagnose(&history, &verdict).first().map(|it| it.cause.clone());
         assert_eq!(cause.is_some(), verdict.valid == Validity::False, "{verdict:?}");
         cause.unwrap_or_else(|| verdict.valid.to_string())
@@ -82,7 +82,7 @@ impl Fixture {
     }
 
     fn ledger(&self) -> ApplicationLedger {
-        judge(&self.history()).ledger.unwrap().application.unwrap()
+        judge(&self.history(), &crate::Options::default()).ledger.unwrap().application.unwrap()
     }
 }
 
@@ -92,7 +92,7 @@ fn commit_before_output_names_the_instance_the_offset_and_the_records() {
     run.inputs(1..3).offsets(3, "app1").fault("kill", "app1").heal();
     run.inputs(3..4).outputs(&[3]).offsets(4, "app2").finish();
     let history = run.history();
-    let verdict = judge(&history);
+    let verdict = judge(&history, &crate::Options::default());
     assert_eq!(verdict.headline(), "the application lost 2 of 4 records (at-least-once)");
     let summary = diagnose(&history, &verdict).remove(0).summary;
     let expected = "app1 committed offset 3 before it delivered offsets 1 to 2 (ids 1 to 2), \
@@ -142,7 +142,10 @@ fn record_that_the_group_has_not_passed_is_a_stall_and_not_a_loss() {
     run.inputs(1..2).idle().with("exited", json!({ "app1": "exited with code 1" }));
     assert_eq!(run.result(), "application.exited");
     assert_eq!((run.ledger().pending, run.ledger().lost()), (1, 0));
-    let allowing = crate::judge_allowing(&run.history(), &["liveness".to_owned()]);
+    let allowing = judge(
+        &run.history(),
+        &crate::Options { allow: &["liveness".to_owned()], ..crate::Options::default() },
+    );
     assert_eq!(allowing.valid, Validity::Unknown);
 }
 
@@ -201,7 +204,7 @@ fn application_without_any_output_is_unknown_with_its_log() {
     let mut run = processor("at-least-once");
     run.inputs(0..2).offsets(2, "app1").idle().with("logs", json!({ "app1": "a\nImportError\n" }));
     assert_eq!(run.result(), "unknown");
-    let verdict = judge(&run.history());
+    let verdict = judge(&run.history(), &crate::Options::default());
     assert_eq!(verdict.headline(), "nothing was tested (the application processed no record)");
     assert!(verdict.reasons()[0].ends_with("app1/logs ends with: a | ImportError"), "{verdict:?}");
 }
@@ -228,15 +231,17 @@ fn cluster_is_blamed_for_the_inputs_and_outputs_that_it_lost() {
     run.inputs(1..2).outputs(&[1]).offsets(2, "app1").inputs.pop();
     run.inputs(2..4).outputs(&[3]).offsets(3, "app1").finish();
     let history = run.history();
-    let causes: Vec<_> =
-        diagnose(&history, &judge(&history)).into_iter().map(|it| it.cause).collect();
+    let causes: Vec<_> = diagnose(&history, &judge(&history, &crate::Options::default()))
+        .into_iter()
+        .map(|it| it.cause)
+        .collect();
     assert_eq!(causes, ["cluster.lost-input", "cluster.reused-offsets"]);
     assert_eq!((run.ledger().lost_by_cluster, run.ledger().lost_by_application), (2, 0));
 
     let mut run = lossy();
     run.inputs(1..3).inputs.truncate(1);
     run.inputs(3..5).outputs(&[3, 4]).finish();
-    let anomaly = &judge(&run.history()).anomalies["lost-write"];
+    let anomaly = &judge(&run.history(), &crate::Options::default()).anomalies["lost-write"];
     assert_eq!((anomaly.count, anomaly.examples.len()), (2, 1), "reused offsets split the range");
 
     for (mode, cause) in [("processor", "cluster.lost-output"), ("mirror", "service.lost-output")] {
@@ -340,7 +345,11 @@ fn unmirrored_tail_is_a_figure_but_a_gap_is_a_loss() {
     run.inputs(2..4).wait_ms(500).inputs(4..5).outputs(&[2]).disaster();
     assert_eq!(run.result(), "valid");
     assert_eq!((run.ledger().unmirrored, run.ledger().failover.unwrap().lost_ms), (2, 503));
-    assert!(judge(&run.history()).headline().ends_with("lost the last 2 of 5 records"));
+    assert!(
+        judge(&run.history(), &crate::Options::default())
+            .headline()
+            .ends_with("lost the last 2 of 5 records")
+    );
     let gap = mirror().inputs(2..4).outputs(&[3]).disaster().result();
     assert_eq!(gap, "missing-output.unexplained");
     assert_eq!(mirror().result(), "unknown", "the disaster never happened");
@@ -361,7 +370,7 @@ fn faults_on_the_application_grant_the_cluster_nothing() {
         let mut run = lossy();
         let history = run.fault("partition", target).heal().history();
         assert_eq!(history.faults().attempts.len(), usize::from(is_of_cluster), "{target}");
-        assert_eq!(judge(&history).stats.fault_windows.len(), 1);
+        assert_eq!(judge(&history, &crate::Options::default()).stats.fault_windows.len(), 1);
     }
     let crashing = |node: &str| {
         let mut run = lossy();
@@ -370,7 +379,7 @@ fn faults_on_the_application_grant_the_cluster_nothing() {
             "crashed",
             json!({ "node": node, "found": "its process had exited with code 1" }),
         );
-        judge(&run.history()).valid
+        judge(&run.history(), &crate::Options::default()).valid
     };
     assert_eq!(
         ["app1", "service-db", "n1"].map(crashing),

@@ -142,7 +142,7 @@ fn verdict_starts_with_both_guarantees_and_their_evidence() {
     let read = cluster().close().read(&[0, 1, 2]);
     let verdict = read.clone().replica(1, (1, 0), &ALL, (3, 3)).verdict();
     let expected = concat!(
-        r#"{"valid":true,"durability":{"valid":true,"acknowledged":3,"verified":3,"lost":0},"#,
+        r#"{"format":2,"valid":true,"durability":{"valid":true,"acknowledged":3,"verified":3,"lost":0},"#,
         r#""visibility":{"valid":true,"evidence":{"polls":1,"acknowledgements":3,"#,
     );
     assert_eq!(serde_json::to_string(&verdict).unwrap()[..expected.len()], *expected);

@@ -103,7 +103,10 @@ fn text(events: &Events) -> String {
 }
 
 fn violations(events: &Events) -> Json {
-    let verdict = checkers::check(text(events).as_bytes()).unwrap();
+    let verdict = checkers::judge(
+        &history::History::read(text(events).as_bytes()).unwrap(),
+        &checkers::Options::default(),
+    );
     json!([verdict.broken().map(|it| &verdict.anomalies[it]).collect::<Vec<_>>()])
 }
 

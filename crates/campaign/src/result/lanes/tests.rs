@@ -31,7 +31,10 @@ fn lane(name: &str, broken: &[Broken], origin: Option<GapOrigin>) -> LaneReport 
 }
 
 fn add_anomaly(verdict: &mut Verdict, checker: &str, name: &str, valid: Validity) {
-    verdict.anomalies.insert(name.to_owned(), Anomaly { valid, ..Anomaly::default() });
+    verdict.anomalies.insert(
+        name.to_owned(),
+        Anomaly { valid, class: checkers::Class::of(name), ..Anomaly::default() },
+    );
     let checker = verdict.checkers.entry(checker.to_owned()).or_default();
     checker.valid = checker.valid.merge(valid);
     checker.anomalies.push(name.to_owned());
@@ -40,7 +43,7 @@ fn add_anomaly(verdict: &mut Verdict, checker: &str, name: &str, valid: Validity
 fn add_gap(verdict: &mut Verdict, checker: &str, origin: GapOrigin) {
     let gap = json!({ "checker": checker, "class": "safety", "origin": origin });
     verdict.gaps.insert(from_value(gap).unwrap());
-    verdict.checkers.entry(checker.to_owned()).or_default().reasons.push("stated".to_owned());
+    verdict.checkers.entry(checker.to_owned()).or_default().reasons.push("stated".into());
 }
 
 /// Returns the verdict of `lanes` on a healthy cluster and host.
@@ -130,7 +133,7 @@ fn gap_is_open_unless_the_host_the_test_or_its_own_lane_explains_it() {
         assert_eq!(lanes.has_open_gap(&verdict), expected, "{broken:?}, {origin:?}");
         lanes.narrow_gaps(&mut verdict);
         assert_eq!(verdict.gaps.iter().any(|it| is_open(it.origin)), expected);
-        assert_eq!(verdict.checkers[LANES].reasons == ["lane b: unread"], expected);
+        assert_eq!(verdict.checkers[LANES].reasons == ["lane b: unread".into()], expected);
     }
 }
 

@@ -42,8 +42,13 @@ pub fn load(paths: &[PathBuf], results: &Path, options: &Options) -> Result<Inpu
     let files = HistoryFiles::one(paths, results, options)?;
     let history = files.read()?;
     let run_dir = files.run_dir.clone();
-    let stored = run_dir.as_ref().and_then(|run| run.read_verdict().ok().flatten());
-    let verdict = stored.unwrap_or_else(|| checkers::judge(&history));
+    let stored = run_dir.as_ref().and_then(|run| {
+        let warn =
+            |error: &anyhow::Error| tracing::warn!("{error:#}; checking the history instead");
+        run.read_verdict().inspect_err(warn).ok().flatten()
+    });
+    let verdict =
+        stored.unwrap_or_else(|| checkers::judge(&history, &checkers::Options::default()));
     let (name, path) = (files.name.clone(), files.files[0].path.clone());
     Ok(Input { name, path, history, verdict, run_dir })
 }

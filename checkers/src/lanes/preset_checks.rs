@@ -1,6 +1,6 @@
-//! The check IDs that the workloads `log`, `groups` and `admin` had before they were presets of lanes.
+//! The checks of the presets `log`, `groups` and `admin`.
 //!
-//! Programs read these IDs in `verdict.json`, and known-issues files name them. Each stands for some
+//! Programs read their IDs in `verdict.json`, and known-issues files name them. Each stands for some
 //! rules. It fails if a lane of its preset breaks one, and passes if a valid lane has tested them.
 
 use history::At;
@@ -12,7 +12,7 @@ use super::signature::LaneSignature;
 use crate::checks::findings::Findings;
 use crate::verdict::Validity;
 
-struct Former {
+struct PresetCheck {
     preset: &'static str,
     check: Check,
     rules: &'static [Rule],
@@ -20,13 +20,13 @@ struct Former {
     is_evidence: fn(&LaneEvent) -> bool,
 }
 
-const fn former(
+const fn of_preset(
     preset: &'static str,
     check: Check,
     rules: &'static [Rule],
     is_evidence: fn(&LaneEvent) -> bool,
-) -> Former {
-    Former { preset, check, rules, is_evidence }
+) -> PresetCheck {
+    PresetCheck { preset, check, rules, is_evidence }
 }
 
 const fn applied(event: &LaneEvent) -> Option<&AdminRequest> {
@@ -47,37 +47,37 @@ const RECREATES: fn(&LaneEvent) -> bool =
 const DESCRIBES: fn(&LaneEvent) -> bool =
     |it| matches!(it, LaneEvent::View(view) if view.topic.is_some());
 
-const ALL: &[Former] = &[
-    former("admin", Check::AlteredConfig, &[Rule::WrongConfig], CONFIGURES),
-    former("admin", Check::OtherConfigs, &[Rule::WrongConfig], CONFIGURES),
-    former("admin", Check::Replicas, &[Rule::WrongReplicas], DESCRIBES),
-    former("admin", Check::Credential, &[Rule::LostCredential, Rule::WrongCredential], |it| {
+const ALL: &[PresetCheck] = &[
+    of_preset("admin", Check::AlteredConfig, &[Rule::WrongConfig], CONFIGURES),
+    of_preset("admin", Check::OtherConfigs, &[Rule::WrongConfig], CONFIGURES),
+    of_preset("admin", Check::Replicas, &[Rule::WrongReplicas], DESCRIBES),
+    of_preset("admin", Check::Credential, &[Rule::LostCredential, Rule::WrongCredential], |it| {
         matches!(applied(it), Some(AdminRequest::SetUser { .. }))
     }),
-    former("admin", Check::ReassignmentCompletes, &[Rule::StuckReassignment], REASSIGNS),
-    former("admin", Check::ReassignedReplicas, &[Rule::WrongReplicas], REASSIGNS),
-    former("admin", Check::NewTopic, &[Rule::InheritedConfig], RECREATES),
-    former("admin", Check::TopicExists, &[Rule::WrongTopic], DESCRIBES),
-    former("log", Check::Available, &[Rule::Unwritable, Rule::Unreadable], DESCRIBES),
-    former(
+    of_preset("admin", Check::ReassignmentCompletes, &[Rule::StuckReassignment], REASSIGNS),
+    of_preset("admin", Check::ReassignedReplicas, &[Rule::WrongReplicas], REASSIGNS),
+    of_preset("admin", Check::NewTopic, &[Rule::InheritedConfig], RECREATES),
+    of_preset("admin", Check::TopicExists, &[Rule::WrongTopic], DESCRIBES),
+    of_preset("log", Check::Available, &[Rule::Unwritable, Rule::Unreadable], DESCRIBES),
+    of_preset(
         "log",
         Check::Lookup,
         &[Rule::WrongLookup, Rule::EmptyLookup, Rule::LookupAtDeleted],
         |it| matches!(it, LaneEvent::Log(read) if !read.lookups.is_empty()),
     ),
-    former(
+    of_preset(
         "log",
         Check::Retention,
         &[Rule::RetainedRecords],
         |it| matches!(it, LaneEvent::Log(read) if read.log_start > 0 && read.log_start == read.high_watermark),
     ),
-    former("log", Check::ResentBatch, &[Rule::DuplicateRecord, Rule::RejectedSequence], |it| {
+    of_preset("log", Check::ResentBatch, &[Rule::DuplicateRecord, Rule::RejectedSequence], |it| {
         matches!(it, LaneEvent::Write(Write { late: true, outcome: Outcome::Ok(_), .. }))
     }),
-    former("groups", Check::Rebalance, &[Rule::AlteredRebalance], |it| {
+    of_preset("groups", Check::Rebalance, &[Rule::AlteredRebalance], |it| {
         matches!(it, LaneEvent::Consumer(ConsumerEvent::Assigns { .. }))
     }),
-    former(
+    of_preset(
         "groups",
         Check::GroupOffsets,
         &[Rule::LostOffset, Rule::WrongOffset, Rule::RevivedOffset],
@@ -85,14 +85,15 @@ const ALL: &[Former] = &[
     ),
 ];
 
-/// The former checks of one lane's preset, each with whether the lane has tested it.
+/// The checks of one lane's preset, each with whether the lane has tested it.
 #[derive(Debug, Default)]
-pub(super) struct FormerChecks(Vec<(Check, &'static [Rule], bool)>);
+pub(super) struct PresetChecks(Vec<(Check, &'static [Rule], bool)>);
 
-impl FormerChecks {
+impl PresetChecks {
     pub(super) fn new(preset: Option<&str>, events: &[&At<LaneValue>]) -> Self {
         let own = ALL.iter().filter(|it| Some(it.preset) == preset);
-        let is_tested = |it: &Former| events.iter().any(|at| (it.is_evidence)(&at.value.event));
+        let is_tested =
+            |it: &PresetCheck| events.iter().any(|at| (it.is_evidence)(&at.value.event));
         Self(own.map(|it| (it.check, it.rules, is_tested(it))).collect())
     }
 
@@ -112,10 +113,10 @@ impl FormerChecks {
 }
 
 impl LaneSignature {
-    /// Returns true if the failures with `signature` once had the check ID `former`.
-    pub fn replaces(signature: &str, former: &str) -> bool {
+    /// Returns true if a failure with `signature` fails the check `id` of a preset.
+    pub fn fails(signature: &str, id: &str) -> bool {
         let rule = signature.strip_prefix(Self::PREFIX).and_then(|it| it.split('.').next());
-        let mut rules = ALL.iter().filter(|it| it.check.id() == former).flat_map(|it| it.rules);
+        let mut rules = ALL.iter().filter(|it| it.check.id() == id).flat_map(|it| it.rules);
         rules.any(|it| Some(it.name()) == rule)
     }
 }

@@ -1,4 +1,7 @@
-//! Finds the partitions on which the workload's clients had stopped, and were not just lagging.
+//! Makes liveness unknown if the workload's clients had stopped, and were not just lagging.
+//!
+//! Earlier releases recorded no `library-closing` events, and their workloads may have ended at any
+//! lag.
 //!
 //! The *blocked send* of a partition is the first that its producers or consumers never got past:
 //! neither it nor a later send was acknowledged, or neither it nor a later record was consumed. It
@@ -17,11 +20,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use history::ClientRole;
 use history::{Change, History, KeyLog, NameId, Operation, Outcome};
+use history::{ClientRole, Unrecorded};
 
+use crate::checks::checker::{Checker, overall};
+use crate::checks::coverage::libraries::{check_id, is_finished, separate_library, summary};
+use crate::checks::findings::Findings;
+use crate::model::order::Orders;
 use crate::model::permissions::SETTLE_NS;
 use crate::model::starvation;
+use crate::verdict::class::Class;
+use crate::verdict::sentence::Sentence;
 
 const SECOND_NS: u64 = 1_000_000_000;
 /// Longer than a rebalance or a request timeout interrupts a working client.
@@ -30,16 +39,40 @@ const MIN_STALL_NS: u64 = 5 * SECOND_NS;
 const MIN_WAIT_NS: u64 = SECOND_NS;
 const MIN_RECOVERY_NS: u64 = SETTLE_NS;
 
-pub(crate) struct Stall<'a> {
-    pub(crate) partition: &'a str,
+pub(crate) const CHECKER: Checker = overall("libraries", &[], check);
+
+fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+    if is_finished(history) && history.omits(Unrecorded::LibraryClosings) {
+        check_stalls(history, ClientRole::Producer, findings);
+        check_stalls(history, ClientRole::Consumer, findings);
+    }
+}
+
+fn check_stalls(history: &History, role: ClientRole, findings: &mut Findings) {
+    let Some(library) = separate_library(history, role) else { return };
+    let stalls = stalls(history, role);
+    let Some(first) = stalls.first() else { return };
+    let missing = match role {
+        ClientRole::Producer => "no send was acknowledged",
+        ClientRole::Consumer => "its consumers received no record",
+    };
+    let summary = summary(&library, role, first.partition, stalls.len() - 1);
+    let reason = Sentence::summarized(summary, format!("{missing} from the send at "))
+        .cite(first.send.invoked)
+        .then(format!(" until the workload ended {} ms later", first.duration_ns / 1_000_000));
+    findings.inconclusive(check_id(role), Class::Liveness, reason);
+}
+
+struct Stall<'a> {
+    partition: &'a str,
     /// The blocked send.
-    pub(crate) send: &'a Operation,
+    send: &'a Operation,
     /// The time from that send to the end of the workload.
-    pub(crate) duration_ns: u64,
+    duration_ns: u64,
 }
 
 /// Returns the stalls of the clients with `role`, by partition name.
-pub(crate) fn stalls(history: &History, role: ClientRole) -> Vec<Stall<'_>> {
+fn stalls(history: &History, role: ClientRole) -> Vec<Stall<'_>> {
     let Some(workload) = Workload::of(history) else { return Vec::new() };
     let logs = (0..).zip(&history.logs);
     let logs = logs.filter(|(key, _)| !history.deleted.contains(history.key(*key)));

@@ -1,40 +1,58 @@
-//! Derives the typed fields that the events of earlier releases lack.
+//! Derives the typed fields that the nemesis events of earlier releases lack.
 //!
 //! Those releases recorded some facts only in descriptions. This is the one place that parses them,
 //! and its wording is frozen. A recorded field always takes precedence.
 
-use serde_json::Value as Json;
+use serde::Deserialize as _;
+use serde_json::{Value as Json, json};
 
-use super::evidence::Evidence;
-use super::message_rule::{MessageAction, MessageRule, MessageSide};
-use super::step::{StepKind, StepResult, StepValue};
-use super::value::{CrashedValue, FaultPhase, FaultValue};
+use crate::fault::{CRASHED, Evidence, FaultPhase, STEP, StepKind, StepResult, StepValue};
+use crate::fault::{MessageAction, MessageRule, MessageSide};
 
-/// Completes `step`, which was parsed from `stored`.
-pub(super) fn complete_step(step: &mut StepValue, stored: &Json) {
-    if stored.get("kind").is_none() {
-        step.kind = step_kind(&step.step).unwrap_or_default();
+pub(super) fn upgrade(function: &str, value: &mut Json) {
+    if !value.is_object() {
+        return;
     }
-    step.result = step.result.or_else(|| step_result(step));
+    match function {
+        STEP => {
+            let Ok(step) = StepValue::deserialize(&*value) else { return };
+            supply(value, "kind", |_| step_kind(&step.step));
+            supply(value, "result", |_| step_result(&step));
+        }
+        CRASHED => supply(value, "exit_code", |it| {
+            it["found"].as_str()?.rsplit_once("exited with code ")?.1.parse::<i32>().ok()
+        }),
+        _ => {
+            supply(value, "rule", |it| message_rule(it["messages"].as_str()?));
+            supply(value, "corrupts_packets", |it| Some(it["by"].as_str()?.contains("corrupt=")));
+            mark_kept_disks(value);
+        }
+    }
 }
 
-pub(super) fn complete_crash(crash: &mut CrashedValue) {
-    let described = || crash.found.rsplit_once("exited with code ")?.1.parse().ok();
-    crash.exit_code = crash.exit_code.or_else(described);
+/// Sets the `field` of `object` if it is absent and can be derived.
+fn supply<T: serde::Serialize>(
+    object: &mut Json,
+    field: &str,
+    derive: impl FnOnce(&Json) -> Option<T>,
+) {
+    if object[field].is_null()
+        && let Some(value) = derive(object)
+    {
+        object[field] = json!(value);
+    }
 }
 
-pub(super) fn complete_fault(FaultValue { targets, evidence, problems, .. }: &mut FaultValue) {
-    if targets.rule.is_none() {
-        targets.rule = targets.messages.as_deref().and_then(message_rule);
-    }
-    if targets.corrupts_packets.is_none() {
-        targets.corrupts_packets = targets.by.as_ref().map(|by| by.contains("corrupt="));
-    }
-    for (node, problem) in problems {
-        if problem.starts_with("its disk was kept") {
+fn mark_kept_disks(fault: &mut Json) {
+    let problems = fault["problems"].as_object().into_iter().flatten();
+    let is_kept =
+        |problem: &Json| problem.as_str().is_some_and(|it| it.starts_with("its disk was kept"));
+    let nodes: Vec<String> = problems.filter(|it| is_kept(it.1)).map(|it| it.0.clone()).collect();
+    for node in nodes {
+        supply(fault, "evidence", |_| Some(json!({})));
+        if let Some(by_node) = fault["evidence"].as_object_mut() {
             let kept = Evidence { disk_kept: true, ..Evidence::default() };
-            let by_node = evidence.get_or_insert_default();
-            by_node.entry(node.clone()).or_insert_with(|| serde_json::json!(kept));
+            by_node.entry(node).or_insert_with(|| json!(kept));
         }
     }
 }
@@ -96,18 +114,21 @@ fn step_result(step: &StepValue) -> Option<StepResult> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
-    use crate::fault::FaultEvent;
 
-    /// Returns the event as this release would store it.
     fn completed(function: &str, stored: &Json) -> Json {
-        match FaultEvent::parse(function, stored).unwrap() {
-            FaultEvent::Fault { value, .. } => json!(value),
-            FaultEvent::Step(value) => json!(value),
-            FaultEvent::Crashed(value) => json!(value),
-        }
+        let mut value = stored.clone();
+        upgrade(function, &mut value);
+        value
+    }
+
+    #[test]
+    fn exit_code_and_kept_disk_are_derived_from_descriptions() {
+        let crash = json!({ "found": "its process had exited with code 3" });
+        assert_eq!(completed("crashed", &crash)["exit_code"], 3);
+        let problems = json!({ "problems": { "n1": "its disk was kept: busy", "n2": "timeout" } });
+        let evidence = &completed("replace-disk", &problems)["evidence"];
+        assert_eq!((&evidence["n1"]["disk_kept"], &evidence["n2"]), (&json!(true), &Json::Null));
     }
 
     #[test]
