@@ -6,7 +6,6 @@ use std::fmt;
 
 use cluster::NodeName;
 use history::Key;
-use serde::{Deserialize, Serialize};
 
 use crate::args::{BuildResult, Resolved, SharedArgs, Targets};
 use crate::catalog::FaultKind;
@@ -16,7 +15,6 @@ use crate::selector::{
 };
 use crate::situation::Situation;
 use crate::spec::{HealedBy, Needs};
-use crate::synonyms::canonical_step;
 
 /// Pads commas and `=` with spaces so that they become separate tokens.
 pub fn spaced(text: &str) -> String {
@@ -72,8 +70,7 @@ fn parse<T>(
 }
 
 /// A step that injects a fault, such as `throttle L to 30kbit`.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
+#[derive(Clone, Debug)]
 pub struct FaultStep {
     fault: FaultKind,
     args: SharedArgs,
@@ -121,7 +118,7 @@ impl FaultStep {
     /// Returns the step that heals this one's fault, if there is one.
     pub fn heal(&self) -> Option<HealStep> {
         let spec = self.fault.spec();
-        let (what, arguments) = if spec.healed_by == HealedBy::Nodes {
+        let (what, arguments) = if matches!(spec.healed_by, HealedBy::Nodes(_)) {
             let nodes = self.who.first()?;
             (HealTarget::Nodes(nodes.clone()), list(nodes))
         } else {
@@ -135,7 +132,6 @@ impl FaultStep {
     /// # Errors
     /// Describes the invalid argument or the expected syntax.
     pub fn read(step: &[&str]) -> Option<Result<Self, String>> {
-        let step = &canonical_step(step);
         let (fault, form) = find_form(step)?;
         let matches =
             form.args(step).unwrap_or_else(|| Err(format!("expected `{}`", form.pattern)));
@@ -214,12 +210,6 @@ impl fmt::Display for FaultStep {
     }
 }
 
-impl From<FaultStep> for String {
-    fn from(step: FaultStep) -> Self {
-        step.text
-    }
-}
-
 impl TryFrom<String> for FaultStep {
     type Error = String;
 
@@ -229,8 +219,7 @@ impl TryFrom<String> for FaultStep {
 }
 
 /// A step that heals faults, such as `resume L` or `repair L from F`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HealStep {
     pub what: HealTarget,
     text: String,
@@ -253,11 +242,10 @@ impl HealStep {
     /// # Errors
     /// Fails if a node selector is invalid.
     pub fn read(step: &[&str]) -> Option<Result<Self, String>> {
-        let step = canonical_step(step);
         let (verb, rest) = step.split_first()?;
         let fault = FaultKind::all().find(|fault| fault.spec().heal_verb() == Some(verb))?;
         let what = match (fault.spec().healed_by, rest) {
-            (HealedBy::Nodes, _) => fault_nodes(rest).map(HealTarget::Nodes),
+            (HealedBy::Nodes(_), _) => fault_nodes(rest).map(HealTarget::Nodes),
             (_, []) => Ok(HealTarget::All(fault)),
             (_, label) => Ok(HealTarget::Label(label.join(" "))),
         };
@@ -278,12 +266,6 @@ impl fmt::Display for HealStep {
     }
 }
 
-impl From<HealStep> for String {
-    fn from(step: HealStep) -> Self {
-        step.text
-    }
-}
-
 impl TryFrom<String> for HealStep {
     type Error = String;
 
@@ -301,10 +283,8 @@ mod tests {
     }
 
     #[test]
-    fn synonyms_parse_to_the_same_step() {
+    fn heal_step_has_the_label_of_its_fault_step() {
         let dropped = step("drop responses Fetch from n1 to n2").unwrap();
-        assert_eq!(dropped, step("lose answers Fetch from n1 to n2").unwrap());
-        assert_eq!(dropped.label(), crate::canonical_label("answers Fetch from n1 to n2"));
         let heal = HealStep::try_from("release responses Fetch from n1 to n2".to_owned()).unwrap();
         assert_eq!(heal.what, HealTarget::Label(dropped.label().to_owned()));
         assert_eq!(step("corrupt t-0 on n1 by truncate 9").unwrap().kind().to_string(), "corrupt");
@@ -312,21 +292,13 @@ mod tests {
     }
 
     #[test]
-    fn only_canonical_verbs_are_listed() {
-        let verbs = [FaultStep::verbs(), HealStep::verbs()].concat();
-        for (former, canonical) in crate::synonyms::VERBS {
-            assert!(verbs.contains(&canonical) && !verbs.contains(&former), "{former}");
-        }
-    }
-
-    #[test]
     fn parsed_fault_step_has_kind_label_and_selectors() {
-        let cut = step("cut L from controllers, clients").unwrap();
+        let cut = step("partition L from controllers, clients").unwrap();
         assert_eq!(cut.kind().to_string(), "partition");
         assert_eq!(cut.label(), "L from controllers , clients");
         assert_eq!(cut.who().count(), 2);
         assert_eq!(step(&cut.to_string()), Ok(cut));
-        let hold = step("hold answers Fetch from n1 to n2 after 3").unwrap();
+        let hold = step("hold responses Fetch from n1 to n2 after 3").unwrap();
         assert_eq!(hold.label(), "responses Fetch from n1 to n2");
     }
 
@@ -373,21 +345,21 @@ mod tests {
     fn invalid_fault_step_reports_reason() {
         for (text, error) in [
             ("jump n1", "not a fault step"),
-            ("slow n1", "expected `throttle NODES to RATE`"),
-            ("slow n1 to 0kbit", "a rate such as 30kbit"),
+            ("throttle n1", "expected `throttle NODES to RATE`"),
+            ("throttle n1 to 0kbit", "a rate such as 30kbit"),
             ("fill-disk n1 but much", "a size such as 64KiB"),
             ("set-clock n1 by 20s", "expected a clock offset"),
-            ("cut n1 from clients on brokers", "does not apply to clients"),
-            ("cut n1 from n2 on clients", "`on brokers` or `on controllers`"),
-            ("refuse quorum from n1 to n2 with FENCED_LEADER_EPOCH", "only these APIs"),
+            ("partition n1 from clients on brokers", "does not apply to clients"),
+            ("partition n1 from n2 on clients", "`on brokers` or `on controllers`"),
+            ("reject quorum from n1 to n2 with FENCED_LEADER_EPOCH", "only these APIs"),
             ("crash n1 after sync of *.log waiting long", "a duration"),
             ("hold responses Fetch from clients to n1", "`responses API from NODES to clients`"),
             ("hold requests endtxn from clients to n1", "did you mean `EndTxn`?"),
             ("drop requests Fetch from clients to n1 first 0", "positive number"),
             ("detach responses Fetch from n1 to clients", "only requests"),
             ("reject any from clients to n1 with NOT_COORDINATOR", "only these APIs"),
-            ("spoil t-0 on n1 by fire", "expected flip-bit"),
-            ("spoil t-0 on n1 by cut-tail", "`truncate` takes a number"),
+            ("corrupt t-0 on n1 by fire", "expected flip-bit"),
+            ("corrupt t-0 on n1 by truncate", "`truncate` takes a number"),
             ("impair n1 from n2 by magic=1", "magic"),
         ] {
             let actual = step(text).unwrap_err();
@@ -400,7 +372,7 @@ mod tests {
         let healed = |text: &str| HealStep::try_from(text.to_owned()).map(|step| step.what);
         let node = |id| Selector::Node(NodeName::new(id));
         assert_eq!(healed("resume n2, n3"), Ok(HealTarget::Nodes(vec![node(2), node(3)])));
-        assert_eq!(healed("reconnect"), Ok(HealTarget::All("partition".parse().unwrap())));
+        assert_eq!(healed("heal-partition"), Ok(HealTarget::All("partition".parse().unwrap())));
         assert_eq!(healed("repair n1 from n2"), Ok(HealTarget::Label("n1 from n2".to_owned())));
         assert!(healed("kill n1").unwrap_err().contains("not a heal step"));
     }

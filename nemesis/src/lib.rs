@@ -8,7 +8,7 @@
 //! | the list of all faults | `catalog.rs` | yes |
 //! | fault specifications | `spec.rs` | yes |
 //! | typed arguments of faults, and steps built from them | `args.rs`, `steps.rs` | yes |
-//! | syntax of fault and heal steps | `form.rs`, `fault_step.rs`, `synonyms.rs` | yes |
+//! | syntax of fault and heal steps | `form.rs`, `fault_step.rs` | yes |
 //! | node, client and partition selectors in steps | `selector.rs` | yes |
 //! | how a schedule chooses its target nodes | `target.rs` | yes |
 //! | network partition shapes | `partition.rs` | yes |
@@ -47,7 +47,6 @@ mod situation;
 mod spec;
 pub mod steps;
 mod supervisor;
-mod synonyms;
 mod target;
 
 pub use catalog::FaultKind;
@@ -75,7 +74,7 @@ pub use interpreter::upgrade::RemainingUpgrade;
 pub use interpreter::{Interpreter, Logged, Mode, StepOutput, Workload};
 pub use outcome::{Outcome, Status};
 pub use partition::PartitionKind;
-pub use plan::{Inject, NemesisPlan, ScriptStep, StepAction, parse_script, to_schedule};
+pub use plan::NemesisPlan;
 pub use pods::faults::PodFaults;
 pub use pods::recovery::{READY_TIMEOUT, await_restored, unrestored};
 pub use program::condition::{Condition, OffsetKind};
@@ -89,12 +88,10 @@ pub use program::step_error::StepError;
 pub use progress::describe_traffic;
 pub use reference::{TARGETS, shape_meaning, step_syntax};
 pub use runner::{ActiveFaults, Ending, HealReport, NemesisRunner};
-pub use script::ScriptError;
+pub use script::{ScriptError, parse_script, script_of, script_text};
 pub use selector::{Known, Names, Selector, key_of, names, nodes};
 pub use situation::{Leadership, Situation};
 pub use spec::{FaultSpec, HealedBy, Needs, Victims};
 pub use supervisor::supervise;
-pub use synonyms::canonical_label;
-pub use synonyms::canonical_step;
 pub use target::NodeTarget;
 pub use target::TargetError;

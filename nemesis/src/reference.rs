@@ -46,7 +46,7 @@ pub const fn shape_meaning(shape: PartitionKind) -> &'static str {
 /// Returns the syntax of each step that injects `fault`, and of the step that heals it.
 pub fn step_syntax(fault: FaultKind) -> Vec<String> {
     let spec = fault.spec();
-    let arguments = if spec.healed_by == HealedBy::Nodes { " NODES" } else { "" };
+    let arguments = if matches!(spec.healed_by, HealedBy::Nodes(_)) { " NODES" } else { "" };
     let heal = spec.heal_verb().map(|verb| format!("{verb}{arguments}"));
     spec.steps.iter().map(|form| form.pattern.replace(" = ", "=")).chain(heal).collect()
 }

@@ -31,7 +31,6 @@ use crate::progress::{progress, summary};
 use crate::selector::Names;
 use crate::situation::Situation;
 use crate::spec::Sampler;
-use crate::synonyms::canonical_label;
 use crate::target::{LocatedTarget, NodeTarget};
 pub use final_heal::HealReport;
 
@@ -324,7 +323,7 @@ impl NemesisRunner {
     pub fn by_label(&self, words: &str) -> Result<u64, String> {
         self.by_label
             .borrow()
-            .get(&canonical_label(words))
+            .get(words)
             .copied()
             .ok_or_else(|| format!("no active fault step has the arguments `{words}`"))
     }

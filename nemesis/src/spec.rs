@@ -12,7 +12,6 @@ use crate::args::{BuildResult, FaultArgs, Resolved, SharedArgs, Targets, shared}
 use crate::form::StepForm;
 use crate::partition::PartitionKind;
 use crate::situation::Situation;
-use crate::synonyms::canonical_verb;
 use crate::target::{LocatedTarget, TargetError};
 
 /// A capability that a fault requires the cluster to be created with.
@@ -48,8 +47,8 @@ pub enum Victims {
 /// The syntax of the step that heals a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HealedBy {
-    /// `HEAL-NAME NODES`, which heals individual nodes.
-    Nodes,
+    /// This verb followed by `NODES`, which heals individual nodes.
+    Nodes(&'static str),
     /// A step that starts with this verb. The verb alone heals all faults of the kind. Followed by
     /// a step label, it heals only that step's fault.
     Words(&'static str),
@@ -93,10 +92,9 @@ pub struct FaultSpec {
 
 impl FaultSpec {
     /// Returns the verb of the step that heals the fault, if there is one.
-    pub(crate) fn heal_verb(&self) -> Option<&'static str> {
+    pub(crate) const fn heal_verb(&self) -> Option<&'static str> {
         match self.healed_by {
-            HealedBy::Nodes => Some(canonical_verb(self.heal_name)),
-            HealedBy::Words(verb) => Some(verb),
+            HealedBy::Nodes(verb) | HealedBy::Words(verb) => Some(verb),
             HealedBy::NoStep => None,
         }
     }

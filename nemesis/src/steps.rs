@@ -171,9 +171,9 @@ pub fn intercept(from: Vec<Selector>, to: Vec<Selector>, args: InterceptArgs) ->
     let InterceptArgs { action, side, message, skip, limit } = args;
     let ((verb, how), after) = (action_words(action), after(skip));
     let (side, clauses) = match (action, side) {
-        (ClientAction::Reject(_), Side::Requests) => ("", [after, how]),
-        (ClientAction::Reject(_), _) => (side_word(side), [after, how]),
-        _ => (side_word(side), [how, after]),
+        (ClientAction::Reject(_), Side::Requests) => (String::new(), [after, how]),
+        (ClientAction::Reject(_), _) => (side.to_string(), [after, how]),
+        _ => (side.to_string(), [how, after]),
     };
     let (clauses, first) = (clauses.join(" "), clause("first", limit));
     let text =
@@ -194,7 +194,7 @@ pub(crate) fn intercept_some_clients(
 ) -> FaultStep {
     let InterceptClientsArgs { action, side, api, skip, limit } = args;
     let (from, to) = if side == Side::Requests { (clients, brokers) } else { (brokers, clients) };
-    let ((verb, how), side) = (action_words(action), side_word(side));
+    let ((verb, how), side) = (action_words(action), side.to_string());
     let clauses = [how, after(skip), clause("first", limit)].join(" ");
     let text = format!("{verb} {side} {api} from {} to {} {clauses}", list(&from), list(&to));
     step(FaultKind::INTERCEPT_CLIENTS, shared(args), &text, vec![from, to])
@@ -237,13 +237,6 @@ fn action_words(action: ClientAction) -> (&'static str, String) {
         ClientAction::Delay(time) => ("delay", format!("by {}ms", time.as_millis())),
         ClientAction::Reject(error) => ("reject", format!("with {error}")),
         ClientAction::Observe => ("observe", String::new()),
-    }
-}
-
-const fn side_word(side: Side) -> &'static str {
-    match side {
-        Side::Requests => "requests",
-        Side::Answers => "responses",
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use clap::Args;
 use cluster::security::{is_secret, is_security_property};
 use history::Key;
-use nemesis::{NodeTarget, StepAction};
+use nemesis::{Action, NodeTarget};
 use rig::plan::flag::GivenFlag;
 use rig::plan::{Plan, fresh_seed};
 use rig::process::exit::Failure;
@@ -174,7 +174,7 @@ fn prefix_topics(plan: &mut Plan, prefix: &str) {
         topic.insert_str(0, prefix);
     }
     let scripted = plan.nemesis.script.iter_mut().filter_map(|step| match &mut step.action {
-        StepAction::Inject(inject) => inject.target.as_mut(),
+        Action::Inject(injection) => injection.target.as_mut(),
         _ => None,
     });
     for target in scripted.chain(&mut plan.nemesis.targets) {

@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn help_omits_former_names_and_flags_that_duplicate_workload() {
+    fn help_omits_other_spellings_and_flags_that_duplicate_workload() {
         let mut root = command();
         root.build();
         for command in root.get_subcommands_mut() {

@@ -10,7 +10,7 @@ use cluster::NodeSpec;
 use cluster::kubernetes::PodMap;
 use history::Effect;
 use nemesis::hooks::HookFile;
-use nemesis::{FaultKind, Needs, NodeTarget, PartitionKind, Rhythm, StepAction};
+use nemesis::{Action, FaultKind, Needs, NodeTarget, PartitionKind, Rhythm};
 use nemesis::{Limits, PROJECT_FAULTS, PodFaults};
 use rig::plan::Plan;
 use rig::plan::flag::GivenFlag;
@@ -326,7 +326,7 @@ fn limit_faults(
         return Err(Failure::usage(format!("{flag} cannot inject {fault} at a file system call")));
     }
     let scripted = nemesis.script.iter().filter_map(|step| match &step.action {
-        StepAction::Inject(inject) => inject.partition,
+        Action::Inject(injection) => injection.shape,
         _ => None,
     });
     let mut shapes = scripted.chain(nemesis.partitions.iter().copied());

@@ -8,10 +8,12 @@ use anyhow::Context as _;
 use checkers::{CheckedWindow, Verdict, check_in_windows};
 use checkers::{Validity, Windowing};
 use chrono::SecondsFormat;
+use history::format::Format;
 use report::explain::{Diagnosis, diagnose, diagnose_run};
 use report::page::{Known, leave_page};
 use report::plain_text::{sanitized, shell_path};
 use report::terminal::{Shown, verdict_report};
+use rig::migrate::first_format;
 use rig::process::exit::Failure;
 use rig::run::judge::judge;
 use rig::run::store::{RunDir, TestFile, near, write_json};
@@ -23,6 +25,7 @@ use super::session::Recorded;
 use super::status::Status;
 use super::text;
 
+const AVAILABILITY: Format = first_format("availability.json");
 /// The subdirectory that holds the first of the worst windows as a run of its own.
 const EXCERPT: &str = "excerpt";
 
@@ -50,7 +53,7 @@ pub(crate) fn conclude(
     test.plan.time_limit_ms = status.duration_ns.div_ceil(1_000_000);
     test.plan.queue.time_limit_ms = test.plan.time_limit_ms;
     run.write_test(&test)?;
-    write_json(&run.path().join("availability.json"), &status)?;
+    write_json(&run.path().join("availability.json"), &AVAILABILITY.stamp(&status))?;
     let history_bytes = fs::metadata(run.history()).context("cannot read the history")?.len();
     let (verdict, diagnoses) = if history_bytes <= window_bytes {
         let verdict = judge(&run.history(), &[])?;

@@ -123,7 +123,7 @@ fn marker_secret_reaches_nodes_but_no_output() {
 
     let scenario = format!(
         "title = 'a'\nabout = 'b'\nsteps = 'send 20 to t-0'\n\
-         [cluster]\nbrokers = 1\nsettings.'ssl.key.password' = '{MARKER}'"
+         [cluster]\nbrokers = 1\nconfig.'ssl.key.password' = '{MARKER}'"
     );
     fs::write(dir.path().join("own.toml"), scenario).unwrap();
     run("scenario run own.toml --system=./acme -v", 0, "");

@@ -38,7 +38,7 @@ fn lost_tail_is_found_without_a_closing_write() {
         read t-0
         configure t-0 with max.message.bytes=20
         kill n1
-        spoil t-0 on n1 by cut-tail 20
+        corrupt t-0 on n1 by truncate 20
         start n1
     ";
     let verdict = play(&results, steps);

@@ -182,7 +182,7 @@ fn expectations_are_reported_as_checks() {
         "send 10 to t-0 acks=all",
         "expect hw of t-0 reaches end",
         "restart n1",
-        "expect refused: configure t-0 with min.insync.replicas=1",
+        "expect rejected: configure t-0 with min.insync.replicas=1",
     ];
     let file = written(&test_dir, &steps.join("\n"));
     let results = test_dir.path().display().to_string();
@@ -237,7 +237,7 @@ fn kafka_heal_restores_an_offline_log_directory() {
 /// Deleting a topic on purpose is not reported as data loss.
 fn deleting_a_topic_is_not_data_loss() {
     let ends_between =
-        "send 10 to t-0 acks=all\nkill n1\ndelete t\nawait n1 answer within 1s\ncreate t";
+        "send 10 to t-0 acks=all\nkill n1\ndelete t\nawait n1 responds within 1s\ncreate t";
     let records_of_the_next =
         "delete t\ncreate t\nsend 10 to t-0 acks=all\ndelete-records t-0 before 5\nread t-0";
     for (steps, valid) in
@@ -267,9 +267,9 @@ fn the_active_controller_is_found_behind_relays() {
     let steps = [
         "send 1 to t-0 acks=all",
         "let C = controller",
-        "hold answers AlterPartition from controllers to n1",
+        "hold responses AlterPartition from controllers to n1",
         "let D = controller",
-        "let-through",
+        "release",
         "send 10 to t-0 acks=all",
     ];
     let file = written(&test_dir, &steps.join("\n"));

@@ -58,7 +58,7 @@ pub use restart::snapshot::{Since, Snapshot};
 pub use schemas::Schema;
 pub use shared::live::{Counts, KeyProgress, LiveStats};
 pub use shared::plan::{
-    Acks, Compression, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan,
+    Acks, ConsumerMode, ConsumerPlan, Isolation, PlanError, ProducerPlan, QueuePlan,
 };
 pub use shared::records::writer::RecordKey;
 pub use shared::stop::Stop;
@@ -83,7 +83,6 @@ pub use lanes::{
 };
 pub use presets::PRESETS;
 pub use queue::final_reads::Reads;
-pub use shared::codec::{Codec, set_codec, take_codec};
 pub use shared::lane_support::{LaneFeature, LaneSupport};
 pub use shared::records::batch::values_in;
 pub use shared::records::stamp::MAX_STAMP_BYTES;

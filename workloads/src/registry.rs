@@ -2,6 +2,7 @@
 
 use crate::queue::workload::Queue;
 pub use crate::queue::workload::{QUEUE, QUEUE_SUMMARY};
+pub use crate::restart::workload::RESTART;
 use crate::workload::Workload;
 
 /// The workloads that a run can add to [`QUEUE`].

@@ -2,7 +2,8 @@
 
 use checkers::FaultWindow;
 use history::History;
-use nemesis::{canonical_step, display_name};
+use nemesis::display_name;
+use rig::migrate::upgrade_steps;
 
 /// Longest time between a fault and an event that is reported with it.
 const NEAR_NS: u64 = 10_000_000_000;
@@ -33,10 +34,8 @@ pub(crate) fn name_with_target(fault: &str, target: Option<&str>) -> String {
     let fault = display_name(fault);
     match target {
         None => fault.to_owned(),
-        // Its target is a whole step, in the words that histories use for a rule.
-        Some(step) if fault == "intercept" => {
-            canonical_step(&step.split(' ').collect::<Vec<_>>()).join(" ")
-        }
+        // Its target is a whole step.
+        Some(step) if fault == "intercept" => upgrade_steps(step),
         Some(target) => format!("{fault} {target}"),
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! This crate has no stable API. The `highwater` crate exports the stable items.
 
+pub mod migrate;
 pub mod plan;
 pub mod process;
 pub mod run;

@@ -34,7 +34,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::ClockSkew],
     needs: Needs::Clocks,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("reset-clock"),
     steps: &[StepForm {
         pattern: "set-clock NODES by OFFSET",
         read: |args| Ok(shared(ClockArgs { offset_ms: offset_ms(args.word(0))? })),

@@ -22,7 +22,7 @@ pub(crate) static REMOVE: FaultSpec = FaultSpec {
     effects: &[Effect::VoterChange],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("add-controller"),
     steps: &[StepForm {
         pattern: "remove-controller NODES",
         read: |_| Ok(shared(VoterArgs::Remove)),

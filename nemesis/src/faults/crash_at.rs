@@ -21,7 +21,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::Crash],
     needs: Needs::FileCalls,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("start"),
     steps: &[StepForm {
         pattern: "crash NODES SIDE CALL of FILE [waiting LIMIT]",
         read: |args| {

@@ -23,7 +23,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::Shutdown, Effect::DiskLoss],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("add-broker"),
     steps: &[StepForm {
         pattern: "decommission NODES",
         read: |_| Ok(shared(Decommission::default())),

@@ -16,7 +16,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::DiskError],
     needs: Needs::Disks,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("repair-disk"),
     steps: &[StepForm {
         pattern: "fail-disk NODES",
         read: |_| Ok(shared(DiskArgs(DiskFault::Failing))),

@@ -16,7 +16,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::DiskFull],
     needs: Needs::Disks,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("free-disk"),
     steps: &[StepForm {
         pattern: "fill-disk NODES [but SIZE]",
         read: |args| {

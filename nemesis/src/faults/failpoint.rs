@@ -56,7 +56,7 @@ pub(crate) static HALT: FaultSpec = FaultSpec {
     effects: &[Effect::Crash],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("start"),
     steps: &[StepForm {
         pattern: "halt NODES at EDGE of METHOD [from CALLER] [after N]",
         read: |args| read(FailpointAction::Halt, args),
@@ -73,7 +73,7 @@ pub(crate) static THROW: FaultSpec = FaultSpec {
     effects: &[Effect::IoException, Effect::Crash],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("start"),
     steps: &[StepForm {
         pattern: "throw NODES at EDGE of METHOD [from CALLER] [after N]",
         read: |args| read(FailpointAction::Throw, args),

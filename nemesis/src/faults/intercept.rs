@@ -192,7 +192,7 @@ impl Fault for Intercept {
     fn targets(&self) -> FaultTargets {
         FaultTargets {
             rule: Some((&self.rule).into()),
-            messages: Some(self.rule.recorded_text()),
+            messages: Some(self.rule.to_string()),
             ..FaultTargets::default()
         }
     }

@@ -20,7 +20,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::DiskFull, Effect::DiskError, Effect::SlowDisk],
     needs: Needs::FileCalls,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("start"),
     steps: &[
         StepForm {
             pattern: "fail NODES CALL of FILE with ERROR [waiting LIMIT]",

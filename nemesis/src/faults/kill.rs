@@ -24,7 +24,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::Crash],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("start"),
     steps: &[StepForm { pattern: "kill NODES", read: |_| Ok(shared(KillArgs)) }],
     by_schedule: Some(|sampler| sampler.on_nodes(KillArgs)),
     heal_fallback: HealFallback::AcceptIfHealthy,

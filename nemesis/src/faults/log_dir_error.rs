@@ -27,7 +27,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::LogDirFailure, Effect::Crash],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("repair-log-dir"),
     steps: &[StepForm {
         pattern: "fail-log-dir NODES [of KEY]",
         read: |args| Ok(shared(LogDirArgs { partition: args.key.clone(), choice: 0 })),

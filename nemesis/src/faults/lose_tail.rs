@@ -24,7 +24,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::Crash, Effect::UnsyncedDataLoss],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("start"),
     steps: &[StepForm { pattern: "lose-tail NODES", read: |_| Ok(shared(LoseTailArgs)) }],
     by_schedule: None,
     heal_fallback: HealFallback::AcceptIfHealthy,

@@ -23,7 +23,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::Pause],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("resume"),
     steps: &[StepForm { pattern: "pause NODES", read: |_| Ok(shared(PauseArgs)) }],
     by_schedule: Some(sample),
     heal_fallback: HealFallback::AcceptIfHealthy,

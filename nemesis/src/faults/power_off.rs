@@ -34,7 +34,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::Crash, Effect::UnsyncedDataLoss],
     needs: Needs::Disks,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("power-on"),
     steps: &[StepForm {
         pattern: "power-off NODES [SIDE CALL of FILE] [waiting LIMIT]",
         read: |args| {

@@ -26,7 +26,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::Crash, Effect::DiskLoss],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("start"),
     steps: &[StepForm { pattern: "reformat-controller NODES", read: |_| Ok(shared(ReformatArgs)) }],
     by_schedule: None,
     heal_fallback: HealFallback::AcceptIfHealthy,

@@ -30,7 +30,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::Crash, Effect::DiskLoss],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("start"),
     steps: &[StepForm {
         pattern: "replace-disk NODES",
         read: |_| Ok(shared(ReplaceDiskArgs { drains: false })),

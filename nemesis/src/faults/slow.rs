@@ -29,7 +29,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::DegradedNetwork],
     needs: Needs::Namespaces,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("unthrottle"),
     steps: &[StepForm {
         pattern: "throttle NODES to RATE",
         read: |args| Ok(shared(SlowArgs { kbit_per_s: kbit_per_s(args.word(0))? })),

@@ -16,7 +16,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::SlowDisk],
     needs: Needs::SlowDisks,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("unthrottle-disk"),
     steps: &[StepForm {
         pattern: "slow-disk NODES",
         read: |_| Ok(shared(DiskArgs(DiskFault::Slow))),

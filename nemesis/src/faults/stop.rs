@@ -31,7 +31,7 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     effects: &[Effect::Shutdown],
     needs: Needs::Nothing,
     victims: Victims::Target,
-    healed_by: HealedBy::Nodes,
+    healed_by: HealedBy::Nodes("start"),
     steps: &[
         StepForm { pattern: "stop NODES", read: |_| Ok(shared(StopArgs { waits: true })) },
         StepForm { pattern: "begin-stop NODES", read: |_| Ok(shared(StopArgs { waits: false })) },

@@ -173,7 +173,7 @@ mod tests {
     use rand_chacha::ChaCha8Rng;
 
     use super::*;
-    use crate::script::script_track;
+    use crate::script::parse_script;
 
     fn plan(faults: &str, targets: &str) -> Rotation {
         Rotation {
@@ -243,7 +243,7 @@ mod tests {
         assert!(check(&plan("kill", "app2")).unwrap_err().contains("unknown node app2"));
         assert!(check(&plan("kill clock", "app")).unwrap_err().contains("`clock` cannot"));
         assert!(check(&plan("clock", "app leader")).is_err());
-        let script = script_track("1s start service-db").unwrap();
+        let script = Program { steps: parse_script("1s start service-db").unwrap() };
         assert!(check_auxiliary_targets(&plan("", ""), &script, &names).is_err());
     }
 
@@ -251,7 +251,7 @@ mod tests {
     fn one_fault_never_mixes_auxiliary_nodes_with_members() {
         for step in ["kill app1,service-db", "partition app1 from n1,service-db", "kill app1+app2"]
         {
-            assert!(script_track(&format!("1s {step}")).is_ok(), "{step}");
+            assert!(parse_script(&format!("1s {step}")).is_ok(), "{step}");
         }
         for step in [
             "kill app1+n1",
@@ -260,7 +260,7 @@ mod tests {
             "partition halves app1",
             "power-off app1",
         ] {
-            assert!(script_track(&format!("1s {step}")).is_err(), "{step}");
+            assert!(parse_script(&format!("1s {step}")).is_err(), "{step}");
         }
     }
 }

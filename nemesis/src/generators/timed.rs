@@ -76,13 +76,13 @@ mod tests {
     use history::NodeEvent;
 
     use super::*;
-    use crate::script::script_track;
+    use crate::script::parse_script;
 
     #[test]
     fn every_second_fault_pauses_writes_from_its_start_unless_it_overlaps_a_pause() {
         let script = "1s kill n1; 2s kill n2 as a; 3s heal a; 4s kill n2 as b; 5s heal b; \
                       7s kill n2 as c; 8s heal c";
-        let pauses = pause_track(&script_track(script).unwrap());
+        let pauses = pause_track(&Program { steps: parse_script(script).unwrap() });
         assert_eq!(
             pauses.to_string(),
             "with 2: writes off\nat 4500ms: writes on\nwith 6: writes off\nat 9500ms: writes on"
@@ -91,8 +91,9 @@ mod tests {
 
     #[test]
     fn second_fault_pauses_writes_in_a_script_that_alternates_faults_and_heals() {
-        let script =
-            script_track("1s kill n1 as a; 2s heal a; 3s kill n2 as b; 4s heal b").unwrap();
+        let script = Program {
+            steps: parse_script("1s kill n1 as a; 2s heal a; 3s kill n2 as b; 4s heal b").unwrap(),
+        };
         let pauses = pause_track(&script);
         assert_eq!(pauses.to_string(), "with 3: writes off\nat 5500ms: writes on");
     }
@@ -100,7 +101,7 @@ mod tests {
     #[test]
     fn progress_is_awaited_before_a_trigger_can_start_the_first_fault() {
         let trigger = Trigger { events: vec![NodeEvent::Election], lead: Duration::from_secs(2) };
-        let script = script_track("5s kill leader as a; 6s heal a").unwrap();
+        let script = Program { steps: parse_script("5s kill leader as a; 6s heal a").unwrap() };
         let track = with_trigger(script, &trigger, true);
         assert_eq!(
             under_load(vec![track, Program::default()], Duration::from_secs(9)).to_string(),

@@ -5,7 +5,6 @@ use std::time::Duration;
 use history::Key;
 
 use crate::selector::{Selector, key_of, nodes};
-use crate::synonyms::canonical_label;
 
 /// A condition on cluster state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -141,7 +140,7 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
         ["leo", "of", key, "on", on @ .., "reaches", "end"] => {
             Condition::CatchesUp(key_of(key)?, nodes(on)?)
         }
-        [mark @ ("leo" | "end" | "hw"), "of", key, "on", on @ .., "reaches", offset] => {
+        [mark @ ("leo" | "hw"), "of", key, "on", on @ .., "reaches", offset] => {
             let mark = if *mark == "hw" { OffsetKind::HighWatermark } else { OffsetKind::LogEnd };
             Condition::Reached(mark, key_of(key)?, nodes(on)?, offset_of(offset)?)
         }
@@ -151,14 +150,10 @@ pub(super) fn condition(words: &[&str]) -> Result<Condition, String> {
         ["offset", offset, "of", key, "is", "compacted"] => {
             Condition::Compacted(key_of(key)?, offset_of(offset)?)
         }
-        [rest @ .., "intercepted" | "stopped"] => {
-            Condition::Intercepted(canonical_label(&rest.join(" ")))
-        }
+        [rest @ .., "intercepted"] => Condition::Intercepted(rest.join(" ")),
         [rest @ .., "are" | "is", "alive"] => Condition::Alive(nodes(rest)?),
-        [rest @ .., "are" | "is", "fenced" | "gone"] => Condition::Fenced(nodes(rest)?),
-        [rest @ .., "respond" | "responds" | "answer" | "answers"] => {
-            Condition::Respond(nodes(rest)?)
-        }
+        [rest @ .., "are" | "is", "fenced"] => Condition::Fenced(nodes(rest)?),
+        [rest @ .., "respond" | "responds"] => Condition::Respond(nodes(rest)?),
         _ => {
             return Err(
                 "expected `leader of PARTITION is [not] NODES`, `leader of PARTITION is none`, \

@@ -1,4 +1,4 @@
-//! Formats programs in the syntax that `parse.rs` reads, without aliases and default values.
+//! Formats programs in the syntax that `parse.rs` reads, without default values.
 
 use std::fmt::{self, Display, Formatter};
 use std::time::Duration;

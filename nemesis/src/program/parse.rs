@@ -54,6 +54,17 @@ impl FromStr for Step {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        let step = Self::read(text)?;
+        if let Action::FaultStep(fault) = &step.action {
+            fault.check_for_verdict()?;
+        }
+        Ok(step)
+    }
+}
+
+impl Step {
+    /// Parses a step, even one that a run with a verdict may not use.
+    pub(crate) fn read(text: &str) -> Result<Self, String> {
         let (start, text) = match text.split_whitespace().next() {
             Some(word @ ("at" | "when" | "on" | "with")) => {
                 let colon = || format!("expected `{word} …: STEP`");
@@ -206,7 +217,7 @@ pub(crate) fn fault_or_heal(words: &[&str]) -> Option<Result<Action, String>> {
 }
 
 fn parse(words: &[&str]) -> Result<Action, String> {
-    if let ["expect", "rejected:" | "refused:", rest @ ..] = words {
+    if let ["expect", "rejected:", rest @ ..] = words {
         return rejected_action(rest);
     }
     let (words, limit) = split_timeout(words)?;
@@ -214,7 +225,7 @@ fn parse(words: &[&str]) -> Result<Action, String> {
     if let Some(step) = application_step(words, limit)? {
         return Ok(Action::Application(step));
     }
-    let action = match words {
+    Ok(match words {
         ["send", count, "to", key, "in", producer] if limit.is_none() => {
             let (partition, count) = (key_of(key)?, count_of(count)?);
             transaction(producer, TransactionStep::Send { partition, count })?
@@ -243,7 +254,7 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["inject", rest @ ..] => Action::Inject(injection(rest, 0)?),
         ["ensure", rest @ ..] => Action::Ensure(upgrade_step(rest)?),
         ["heal", id] => Action::Heal(id_of(id)?),
-        ["sleep" | "wait", time] => Action::Wait(duration_of(time)?),
+        ["sleep", time] => Action::Wait(duration_of(time)?),
         ["let", name, "=", "txn-coordinator", "of", id] => Action::LetCoordinator(
             names(&[name])?.concat(),
             CoordinatorKind::Transaction,
@@ -301,11 +312,7 @@ fn parse(words: &[&str]) -> Result<Action, String> {
         ["sync", rest @ ..] => Action::Sync(nodes(rest)?),
         ["boot", rest @ ..] => Action::Boot(nodes(rest)?),
         words => fault_or_heal(words).unwrap_or_else(|| Err(no_such_step(words)))?,
-    };
-    if let Action::FaultStep(step) = &action {
-        step.check_for_verdict()?;
-    }
-    Ok(action)
+    })
 }
 
 fn application_step(
@@ -497,11 +504,11 @@ mod tests {
             tried.action,
             Action::Await(Condition::LeaderIs(key.clone(), Vec::new()), limit)
         );
-        assert_eq!(action("wait 5s"), Action::Wait(limit));
+        assert_eq!(action("sleep 5s"), Action::Wait(limit));
         let then: Step = "then expect hw of t-0 reaches end within 5s".parse().unwrap();
         assert!(then.follows && !then.may_fail && !tried.follows);
         assert_eq!(then.action, Action::Expect(Condition::Commits(key.clone()), limit));
-        let rejected = action("expect refused: send 5 to t-0 within 5s");
+        let rejected = action("expect rejected: send 5 to t-0 within 5s");
         let send = Action::Send {
             count: 5,
             key: key.clone(),
@@ -525,7 +532,7 @@ mod tests {
             action("await leader of t-0 is not L"),
             Action::Await(Condition::LeaderIsNot(key, named("L")), DEFAULT_TIMEOUT)
         );
-        let cut = action("cut-one-way L from controllers on controllers");
+        let cut = action("partition-one-way L from controllers on controllers");
         assert!(matches!(cut, Action::FaultStep(fault_step) if fault_step.kind().has_shape()));
         assert!(matches!(action("start L"), Action::HealStep(_)));
     }
@@ -537,19 +544,19 @@ mod tests {
             ("kill x9", "got `x9`"),
             ("kill clients", "`clients` is valid only"),
             ("kill n1,", "expected one or more nodes"),
-            ("cut n1 from clients on brokers", "does not apply to clients"),
-            ("cut n1 from n2 on clients", "`on brokers` or `on controllers`"),
+            ("partition n1 from clients on brokers", "does not apply to clients"),
+            ("partition n1 from n2 on clients", "`on brokers` or `on controllers`"),
             ("read t", "not a partition"),
             ("send ten to t-0", "not a number of sends"),
             ("kill n1 within 5s", "`within` applies only"),
-            ("expect refused: kill n1", "supports only send"),
+            ("expect rejected: kill n1", "supports only send"),
             ("at 5s kill n1", "expected `at …: STEP`"),
             ("on sunrise: kill n1", "got `sunrise`"),
             ("at 1s: track", "takes no prefix"),
             ("read t-0 as 1", "only to steps that inject"),
             ("ensure kill n1", "`ensure` takes"),
             ("await it", "expected `leader of PARTITION"),
-            ("await n1 answers within never", "`never`"),
+            ("await n1 responds within never", "`never`"),
         ] {
             let error = parse_steps(&format!("# why\n{text}")).unwrap_err();
             assert!(error.contains(message) && error.contains("line 2"), "{error}");

@@ -500,7 +500,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn recorded_kind_ignores_wording_and_matches_that_of_old_histories() {
+    fn recorded_kind_ignores_wording_and_matches_that_inferred_from_the_text() {
         for action in ["boot n1", "configure t-0 with a.b=1", "delete-records t-0 before 9"] {
             for prefix in ["", "try ", "then ", "then try ", "at 2s: "] {
                 let program: Program =

@@ -16,6 +16,7 @@ use nix::sys::signal::Signal;
 use report::explain::{Diagnosed, diagnose_run};
 use report::page::leave_page;
 use report::terminal::run_report;
+use rig::migrate::TEST_FILE;
 use rig::plan::Plan;
 use rig::plan::resolve::resolve;
 use rig::process::console::{Console, print_notice};
@@ -217,8 +218,11 @@ fn stored_plan(path: &Path, given: &[GivenFlag]) -> Result<Plan, Failure> {
     let wrong = |error: String| Failure::bad_data(format!("{}: {error}", path.display()));
     let text = fs::read(path).map_err(|error| wrong(error.to_string()))?;
     let mut json: Json = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
-    let plan = json.get_mut("plan").map(Json::take).unwrap_or(json);
-    serde_json::from_value(plan).map_err(|error| wrong(format!("invalid plan: {error}")))
+    if json.get("plan").is_some() {
+        let mut test: Json = TEST_FILE.read(json).map_err(|error| wrong(error.to_string()))?;
+        json = test["plan"].take();
+    }
+    serde_json::from_value(json).map_err(|error| wrong(format!("invalid plan: {error}")))
 }
 
 async fn run(options: &RunOptions<'_>, plan: Plan) -> Result<Exit, Failure> {

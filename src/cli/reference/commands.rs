@@ -146,7 +146,7 @@ fn paragraph(help: &str) -> String {
     format!("{}.", help.split_whitespace().collect::<Vec<_>>().join(" ").trim_end_matches('.'))
 }
 
-/// Lists the aliases, and the hidden flags of `test`, which stored commands and plans may contain.
+/// Lists the aliases, and the hidden flags of `test`.
 fn other_spellings(commands: &[&Command]) -> String {
     let mut rows = BTreeSet::new();
     for command in commands {

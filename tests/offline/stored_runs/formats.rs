@@ -35,11 +35,12 @@ use history::ObserverKind;
 use history::fault::{Evidence, FaultEvent};
 use history::{Draft, Event, Process};
 use nemesis::hooks::Journal;
+use nemesis::{Action, Injection, Step, spaced};
 use regex_lite::Regex;
 use rig::run::build::Build;
 use rig::run::hooks::HookSource;
 use rig::run::leftovers::Leftovers;
-use rig::run::store::{RunDir, TestFile};
+use rig::run::store::RunDir;
 use rig::scenario::Scenario;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize as _, Serialize};
@@ -58,11 +59,11 @@ const READERS: &[(&str, Reader)] = &[
     (r"/(verdict|check)\.json", same_result),
     (r"/values/events\.jsonl", typed_faults),
     (r"/verdict(-\d+)?\.json", round_trip::<Verdict>),
-    (r"/test\.json", round_trip::<TestFile>),
-    (r"/(plans/.*|plan)\.json", round_trip::<Plan>),
+    (r"/test\.json", test_file),
+    (r"/(plans/.*|plan)\.json", plan_file),
     (r"/file-calls\.json", file_calls),
     (r"/faults\.jsonl", journal),
-    (r"/cleanup\.json", round_trip::<Leftovers>),
+    (r"/cleanup\.json", leftovers),
     (r"/(night|superseded)\.json", round_trip::<Manifest>),
     (r"/entry(-\d+)?\.json", round_trip::<Entry>),
     (r"/proof\.json", round_trip::<Proof>),
@@ -126,6 +127,81 @@ fn round_trip<T: Serialize + DeserializeOwned>(path: &Path) {
     let (of, then) = (path.to_string_lossy(), read_json(path));
     let now = T::deserialize(&then).unwrap_or_else(|error| panic!("{of}: {error}"));
     assert_contains(&of, &json!(now), &then);
+}
+
+fn without_format(mut file: Value) -> Value {
+    file.as_object_mut().expect("an object").remove("format");
+    file
+}
+
+fn leftovers(path: &Path) {
+    let (now, _lock) =
+        Leftovers::open(&RunDir::open(directory_of(path).to_owned())).expect("names");
+    assert_contains(&path.to_string_lossy(), &json!(now), &without_format(read_json(path)));
+}
+
+fn test_file(path: &Path) {
+    let now = RunDir::open(directory_of(path).to_owned()).read_test().expect("a test");
+    let (of, mut then) = (path.to_string_lossy(), without_format(read_json(path)));
+    assert_same_plan(
+        &of,
+        &now.plan,
+        then.as_object_mut().and_then(|it| it.remove("plan")).expect(&of),
+    );
+    assert_contains(&of, &json!(now), &then);
+}
+
+fn plan_file(path: &Path) {
+    let (of, then) = (path.to_string_lossy(), read_json(path));
+    assert_same_plan(&of, &Plan::deserialize(&then).expect(&of), then);
+}
+
+/// Asserts that `now` has every value of `then`, in the place to which the migration moves it.
+fn assert_same_plan(of: &str, now: &Plan, mut then: Value) {
+    if then.get("format").is_none() {
+        let mut take = |part: &str, key: &str| {
+            then.pointer_mut(part)
+                .and_then(|it| it.as_object_mut()?.remove(key))
+                .unwrap_or_default()
+        };
+        assert_eq!(json!(now.cluster.node_needs), take("/cluster", "fittings"), "{of}");
+        let listed = take("", "workload");
+        let mut names: BTreeSet<_> = listed.as_str().expect(of).split(',').collect();
+        if take("/queue", "extra_topics") == true {
+            names.extend(["log", "groups", "admin", "conformance"]);
+        }
+        names.extend((take("", "compare_after_restart") == true).then_some("restart"));
+        assert_eq!(BTreeSet::from_iter(now.workload_names()), names, "{of}");
+        let codecs = [
+            take("/queue/producer", "compression"),
+            take("/queue/producer/extra", "compression.type"),
+        ];
+        let codec = codecs.iter().rfind(|it| !it.is_null()).expect(of);
+        assert_eq!(&json!(now.queue.producer.clone().settled().compression), codec, "{of}");
+        let script = take("/nemesis", "script");
+        assert_eq!(now.nemesis.script.len(), script.as_array().expect(of).len(), "{of}");
+        for (now, then) in now.nemesis.script.iter().zip(script.as_array().expect(of)) {
+            assert_same_step(of, now, then);
+        }
+    }
+    assert_contains(of, &json!(now), &then);
+}
+
+fn assert_same_step(of: &str, now: &Step, then: &Value) {
+    let tokens =
+        || spaced(&now.action.to_string()).split_whitespace().collect::<Vec<_>>().join(" ");
+    let (id, action) = match &now.action {
+        Action::Inject(Injection { fault, target, shape, seed, .. }) => {
+            let inject =
+                json!({ "fault": fault, "target": target, "partition": shape, "choice": seed });
+            (json!(now.id), json!({ "inject": inject }))
+        }
+        Action::FaultStep(_) => (json!(now.id), json!({ "strike": tokens() })),
+        Action::Heal(id) => (json!(id), json!("heal")),
+        _ => (then["id"].clone(), json!({ "undo": tokens() })),
+    };
+    let at_ms = now.time().expect(of).as_millis();
+    assert_eq!(&json!({ "at_ms": at_ms, "id": id, "action": action }), then, "{of}");
 }
 
 /// The migration drops the fingerprints that accepted an anomaly by its name, and nothing else.
@@ -280,8 +356,8 @@ fn bench(path: &Path) {
 }
 
 fn file_calls(path: &Path) {
-    let now = RunDir::open(directory_of(path).to_owned()).read_file_calls();
-    assert_contains(&path.to_string_lossy(), &json!(now), &read_json(path));
+    let now = RunDir::open(directory_of(path).to_owned()).read_file_calls().expect("calls");
+    assert_contains(&path.to_string_lossy(), &json!(now), &without_format(read_json(path)));
 }
 
 fn journal(path: &Path) {

@@ -196,6 +196,31 @@ fn stored_plan_of_a_default_run_stays_steered() {
 }
 
 #[test]
+fn newer_test_file_or_plan_is_rejected_with_its_format() {
+    let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored/plan-format-2.json");
+    let run = tempfile::tempdir().expect("a directory");
+    let file = run.path().join("test.json");
+    for (pointer, expected) in
+        [("/format", "test.json has format 99"), ("/plan/format", "the plan has format 99")]
+    {
+        let mut test = serde_json::json!({
+            "format": 2, "plan": read_json(&stored), "started_at": "2027-01-01T00:00:00.000Z",
+            "versions": {}, "settings": null, "effective_settings": null,
+        });
+        fs::write(&file, test.to_string()).expect("a file");
+        assert!(stdout_of(&["test", "--print-plan", "--plan"], &file, 0).contains("throttle n1"));
+        *test.pointer_mut(pointer).expect("a format") = 99.into();
+        fs::write(&file, test.to_string()).expect("a file");
+        for (command, path) in [(["test", "--plan"].as_slice(), &*file), (&["show"], run.path())] {
+            let output = highwater(command, path);
+            let message = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(output.status.code(), Some(65), "{command:?}: {message}");
+            assert!(message.contains(expected), "{command:?}: {message}");
+        }
+    }
+}
+
+#[test]
 fn stored_plan_and_scenario_still_await_their_cycle() {
     let stored = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored");
     for (command, file) in [

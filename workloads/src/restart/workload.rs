@@ -18,11 +18,14 @@ const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 const FAILOVER_TIMEOUT: Duration = Duration::from_secs(25);
 const MIN_FAILOVER_BROKERS: usize = 3;
 
+/// The name of the workload.
+pub const RESTART: &str = "restart";
+
 pub(crate) struct Restart;
 
 impl Workload for Restart {
     fn name(&self) -> &'static str {
-        "restart"
+        RESTART
     }
 
     fn summary(&self) -> &'static str {

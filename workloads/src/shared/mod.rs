@@ -1,7 +1,6 @@
 //! What all workloads and clients share: their options, their records, and how they record events.
 
 pub(crate) mod clock;
-pub(crate) mod codec;
 pub(crate) mod journal;
 pub(crate) mod lane_support;
 pub(crate) mod live;

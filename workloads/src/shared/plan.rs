@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use history::Key;
+use history::lane::Codec;
 use serde::{Deserialize, Serialize, Serializer};
 use thiserror::Error;
 use wire::security::is_secret;
@@ -21,8 +22,6 @@ pub struct QueuePlan {
     /// Wire-protocol producers that keep five batches in flight, in multi-partition Produce
     /// requests. Default: 0.
     pub pipelined_producers: u32,
-    /// Adds a topic for random reads and record deletion, and a compacted topic. Default: false.
-    pub extra_topics: bool,
     /// True if acknowledged records must survive all planned faults. Default: false.
     pub keeps_acknowledged: bool,
     /// Consumer clients; each is one process. Default: 4.
@@ -47,7 +46,6 @@ impl Default for QueuePlan {
             partitions_per_topic: 4,
             producers: 2,
             pipelined_producers: 0,
-            extra_topics: false,
             keeps_acknowledged: false,
             consumers: 4,
             rate_per_s: 1000.0,
@@ -86,18 +84,6 @@ impl Acks {
     }
 }
 
-/// The compression codec for record batches. For zstd, set `compression.type` in
-/// [`ProducerPlan::extra`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Compression {
-    #[default]
-    None,
-    Gzip,
-    Snappy,
-    Lz4,
-}
-
 /// Producer configuration. The defaults avoid loss and duplicates.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -131,7 +117,7 @@ pub struct ProducerPlan {
     /// uses 30,000.
     pub request_timeout_ms: u32,
     /// Default: none.
-    pub compression: Compression,
+    pub compression: Codec,
     /// Minimum size of a record value. Default: 0, for no padding.
     pub value_bytes: u32,
     /// Additional librdkafka configs, applied last. Secrets are not serialized.
@@ -164,7 +150,7 @@ impl Default for ProducerPlan {
             max_in_flight: 1,
             delivery_timeout_ms: 10_000,
             request_timeout_ms: 5_000,
-            compression: Compression::None,
+            compression: Codec::None,
             value_bytes: 0,
             extra: BTreeMap::new(),
         }
@@ -238,6 +224,10 @@ impl ProducerPlan {
             }
             "enable.idempotence" => {
                 value.trim().parse().map(|is_on| self.idempotence = Some(is_on)).is_ok()
+            }
+            "compression.type" | "compression.codec" => {
+                let codec = Codec::ALL.into_iter().find(|codec| codec.as_str() == value.trim());
+                codec.map(|codec| self.compression = codec).is_some()
             }
             "acks" | "request.required.acks" => {
                 self.acks = match value.trim() {

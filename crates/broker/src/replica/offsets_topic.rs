@@ -188,7 +188,7 @@ impl OffsetsTopic for ReplicatedOffsets {
         let from = from.max(start);
         let found = replica
             .read(&ReadRequest {
-                asker: requester,
+                requester,
                 from,
                 max_bytes: CHUNK_BYTES,
                 at_least_one: true,

@@ -56,7 +56,7 @@ pub struct FetchedByFollower {
 /// A read of one partition.
 #[derive(Clone, Copy, Debug)]
 pub struct ReadRequest {
-    pub asker: Requester,
+    pub requester: Requester,
     pub from: Offset,
     pub max_bytes: usize,
     /// Return the first batch even if it exceeds `max_bytes`, which may be 0.
@@ -116,8 +116,8 @@ impl Partition {
     /// Reads records, including those of open and aborted transactions.
     pub fn read(&self, request: &ReadRequest) -> Result<Found, ResponseError> {
         let (mut found, _) = self.read_isolated(request, Isolation::ReadUncommitted)?;
-        if matches!(request.asker, Requester::Follower(_)) {
-            found.copy_slice(&request.asker)?;
+        if matches!(request.requester, Requester::Follower(_)) {
+            found.copy_slice(&request.requester)?;
         }
         Ok(found)
     }
@@ -142,9 +142,9 @@ impl Partition {
                 return Ok((found, transactions));
             }
         }
-        let end = readable_end(state, &request.asker, isolation);
+        let end = readable_end(state, &request.requester, isolation);
         if request.from < log_start || request.from > log_end {
-            if matches!(request.asker, Requester::Consumer { .. }) {
+            if matches!(request.requester, Requester::Consumer { .. }) {
                 info!(
                     partition = self.key(),
                     fetch_offset = %request.from,
@@ -154,7 +154,7 @@ impl Partition {
                 );
             }
             let is_behind = matches!(state.role, Role::Follower(_)) && request.from > log_end;
-            return Err(match request.asker {
+            return Err(match request.requester {
                 // The consumer may be fetching from a deposed leader. `OFFSET_OUT_OF_RANGE` would
                 // trigger `auto.offset.reset` although the new leader has the offset (KIP-392).
                 Requester::Consumer { .. } if is_behind => ResponseError::OffsetNotAvailable,
@@ -164,7 +164,9 @@ impl Partition {
         if request.from < end && (request.max_bytes > 0 || request.at_least_one) {
             transactions.aborted = read_or_slice(state, request, (end, isolation), &mut found)?;
         }
-        let Requester::Follower(follower) = request.asker else { return Ok((found, transactions)) };
+        let Requester::Follower(follower) = request.requester else {
+            return Ok((found, transactions));
+        };
         if !request.records_progress {
             return Ok((found, transactions));
         }
@@ -190,7 +192,7 @@ impl Partition {
         }
         check_epoch(state, request.current_leader_epoch)?;
         let leads = matches!(state.role, Role::Leader(_));
-        let leader_only = match request.asker {
+        let leader_only = match request.requester {
             Requester::Consumer { leader_only } => leader_only,
             Requester::Follower(_) => true,
             Requester::Observer => false,
@@ -198,7 +200,8 @@ impl Partition {
         if leader_only && !leads {
             return Err(ResponseError::NotLeaderOrFollower);
         }
-        if let (Requester::Follower(follower), Role::Leader(leader)) = (request.asker, &state.role)
+        if let (Requester::Follower(follower), Role::Leader(leader)) =
+            (request.requester, &state.role)
             && !leader.followers().any(|known| known.id == follower.from)
         {
             // With the current epoch, this may be a new replica that got the metadata first.
@@ -339,7 +342,7 @@ impl Partition {
 /// Compares the requester's log, whose last record has `epoch`, with this one (R23).
 fn diverging_epoch(state: &State, request: &ReadRequest, epoch: LeaderEpoch) -> Option<EpochEnd> {
     let (store, epochs) = (&state.store, state.store.epochs());
-    let deleted = match request.asker {
+    let deleted = match request.requester {
         Requester::Follower(follower) => {
             unverifiable(epochs, store.log_start(), epoch, (follower.log_start, request.from))
         }
@@ -416,14 +419,14 @@ fn read_or_slice(
         .slice(request.from, end, request.max_bytes, request.at_least_one)
         .map_err(|error| error.response())?;
     let Some(slice) = slice else { return Ok(Vec::new()) };
-    let is_committed = matches!(request.asker, Requester::Consumer { .. });
+    let is_committed = matches!(request.requester, Requester::Consumer { .. });
     let aborted = if is_committed && isolation == Isolation::ReadCommitted {
         state.store.aborted_between(request.from, slice.end_offset())
     } else {
         Vec::new()
     };
     // A leader truncates only after its epoch, so that any other content of the range has another one.
-    let shows_changes = matches!(request.asker, Requester::Follower(_))
+    let shows_changes = matches!(request.requester, Requester::Follower(_))
         && request.last_fetched_epoch == Some(state.role.leader_epoch());
     if (is_committed || shows_changes) && slice.bytes() >= MIN_SLICE_BYTES {
         found.slice = Some(slice);

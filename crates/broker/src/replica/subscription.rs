@@ -27,10 +27,10 @@ use crate::replica::subscribers::{Key, Slot, Subscriber, key};
 impl State {
     /// Returns true if repeating `read`, which has just succeeded, would have no effect.
     fn is_idle_for(&self, read: &ReadRequest, isolation: Isolation) -> bool {
-        if self.is_rewriting || read.from < readable_end(self, &read.asker, isolation) {
+        if self.is_rewriting || read.from < readable_end(self, &read.requester, isolation) {
             return false;
         }
-        let Requester::Follower(fetch) = read.asker else { return true };
+        let Requester::Follower(fetch) = read.requester else { return true };
         let Role::Leader(leader) = &self.role else { return false };
         // Another connection may have recorded another position since.
         let is_recorded = leader.followers().any(|it| {
@@ -127,7 +127,7 @@ impl Watchlist {
         if has_changed || !state.is_idle_for(read, isolation) {
             return;
         }
-        if let Requester::Follower(fetch) = read.asker {
+        if let Requester::Follower(fetch) = read.requester {
             state.unpark_followers(partition.id, |follower, _| follower == fetch.from);
             state.subscribers.parked_followers.insert(fetch.from, *key);
         }

@@ -120,7 +120,7 @@ fn read_request(
         }),
     };
     ReadRequest {
-        asker: requester,
+        requester,
         from: Offset(partition.fetch_offset),
         max_bytes: size(partition.partition_max_bytes),
         at_least_one: false,
@@ -155,7 +155,8 @@ impl FetchTarget {
     /// Applies a follower's quota, and ends its wait when the log start offset advances, for which
     /// DeleteRecords waits. The session keeps one that cannot adopt that offset from spinning.
     fn prepare_for_follower(&mut self, session: Option<&FetchSession>) {
-        let (Ok(replica), Requester::Follower(follower)) = (&self.replica, self.read.asker) else {
+        let (Ok(replica), Requester::Follower(follower)) = (&self.replica, self.read.requester)
+        else {
             return;
         };
         self.quota = replica.leader_quota(follower.from);
@@ -174,7 +175,7 @@ impl FetchTarget {
         session: Option<&FetchSession>,
         services: &NodeServices,
     ) {
-        match (&self.replica, self.read.asker) {
+        match (&self.replica, self.read.requester) {
             (_, Requester::Follower(_)) => {
                 let sent = |it: &FetchSession| self.slot.and_then(|slot| it.sent(slot));
                 self.known_high_watermark = session.map(|it| sent(it).map_or(-1, |sent| sent.0));
@@ -215,7 +216,7 @@ impl FetchTarget {
     pub(super) fn readable_bytes(&self) -> u64 {
         let (Ok(replica), true) = (&self.replica, self.gets_records) else { return 0 };
         let readable =
-            replica.readable_bytes_isolated(&self.read.asker, self.read.from, self.isolation);
+            replica.readable_bytes_isolated(&self.read.requester, self.read.from, self.isolation);
         // The first batch is returned regardless of its size.
         readable.min(self.read.max_bytes.max(MIN_RESERVATION_BYTES) as u64)
     }

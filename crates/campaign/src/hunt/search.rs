@@ -329,7 +329,8 @@ fn add_crash_points(findings: &mut Findings, crashes: &[Crashed], dir: &Path) {
     for crash in crashes {
         *findings.crashes.entry(crash.to_string()).or_default() += 1;
     }
-    let calls = run.read_file_calls().into_values().flatten();
+    let calls = run.read_file_calls().inspect_err(|error| tracing::warn!("{error:#}"));
+    let calls = calls.unwrap_or_default().into_values().flatten();
     findings.file_calls.extend(calls.map(|call| call.to_string()));
 }
 

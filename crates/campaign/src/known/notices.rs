@@ -6,7 +6,7 @@ use checkers::Verdict;
 use checkers::diagnosis::{DefectId, Diagnosis, diagnose};
 use checkers::{Class, Validity};
 use history::History;
-use rig::plan::ClusterPlan;
+use rig::plan::{ClusterPlan, Plan};
 use rig::run::store::RunDir;
 use serde::Deserialize as _;
 
@@ -18,9 +18,9 @@ use crate::result::{Finding, Release, Signature};
 /// Returns a sentence for each defect of `verdict` that is a built-in known issue of the tested
 /// release. Only the logs in `run_dir` identify a crash.
 pub fn notices(history: &History, verdict: &Verdict, run_dir: Option<&Path>) -> Vec<String> {
-    let recorded = || ClusterPlan::deserialize(history.plan.as_ref()?.get("cluster")?).ok();
+    let recorded = || Plan::deserialize(history.plan.as_ref()?).ok();
     let stored = run_dir.and_then(|it| RunDir::open(it.to_owned()).read_test().ok());
-    let Some(cluster) = stored.map(|it| it.plan.cluster).or_else(recorded) else {
+    let Some(Plan { cluster, .. }) = stored.map(|it| it.plan).or_else(recorded) else {
         return Vec::new();
     };
     let (release, issues) = (Release::of(&cluster), issues_of(&cluster, verdict));

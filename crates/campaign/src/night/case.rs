@@ -101,7 +101,7 @@ impl TestCase {
             (scenario.title, scenario.about, scenario.steps) =
                 (String::new(), String::new(), steps);
             (scenario.source, scenario.rules) = (Vec::new(), Vec::new());
-            scenario
+            rig::migrate::with_digested_keys(serde_json::json!(scenario))
         });
         digest(&serde_json::json!([self.words, scenarios.collect::<Vec<_>>()]).to_string())
     }

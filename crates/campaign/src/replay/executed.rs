@@ -6,6 +6,7 @@ use std::time::Duration;
 use history::History;
 use history::fault::FaultPhase;
 use nemesis::{Action, Step};
+use rig::migrate::upgrade_steps;
 
 use super::aliases::Aliases;
 use super::faults::timeline;
@@ -68,7 +69,7 @@ fn recorded_steps(history: &History) -> Vec<Executed> {
             let nodes: Vec<_> = nodes.map(str::to_owned).collect();
             let values = if bound.len() == 1 { vec![nodes.join(",")] } else { nodes };
             names.extend(bound.into_iter().zip(values));
-        } else if let Some(step) = renamed(&value.step, &names) {
+        } else if let Some(step) = renamed(&upgrade_steps(&value.step), &names) {
             let start_ns = starts.remove(&value.number).unwrap_or(end_ns);
             steps.push(Executed { step, start_ns, end_ns, is_satisfied: value.is_satisfied() });
         }

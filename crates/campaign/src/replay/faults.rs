@@ -7,8 +7,9 @@ use cluster::network::Plane;
 use history::History;
 use history::fault::{Fault, FaultTargets, Link};
 use nemesis::steps::{self, ImpairArgs, InterceptClientsArgs, NodeFault, PartitionArgs};
-use nemesis::{Action, Program, Step, to_schedule};
+use nemesis::{Action, Step, script_of};
 use nemesis::{FaultKind, FaultStep, Selector};
+use rig::migrate::upgrade_steps;
 
 use super::aliases::Aliases;
 
@@ -23,11 +24,10 @@ pub(super) struct Timeline {
 
 impl Timeline {
     /// Returns the steps as a nemesis script whose time starts at `start_ns`.
-    pub(super) fn script(&self, start_ns: u64) -> Vec<nemesis::ScriptStep> {
-        let steps = self.steps.iter().map(|(time_ns, action)| {
-            Step::at(Duration::from_nanos(time_ns.saturating_sub(start_ns)), action.clone())
-        });
-        to_schedule(Program { steps: steps.collect() })
+    pub(super) fn script(&self, start_ns: u64) -> Vec<Step> {
+        script_of(self.steps.iter().map(|(time_ns, action)| {
+            (Duration::from_nanos(time_ns.saturating_sub(start_ns)), action.clone())
+        }))
     }
 }
 
@@ -79,7 +79,7 @@ fn convert(fault: &Fault, aliases: &Aliases) -> Option<Vec<FaultStep>> {
             })?
         }
         FaultKind::INTERCEPT_CLIENTS => {
-            let rule = FaultStep::try_from(targets.messages.clone()?).ok()?;
+            let rule = FaultStep::try_from(upgrade_steps(targets.messages.as_ref()?)).ok()?;
             let brokers = rule.who().flatten().filter(|it| **it != Selector::Clients);
             let brokers = aliases.all(brokers.map(Selector::to_string))?;
             vec![steps::intercept_clients(brokers, *rule.args::<InterceptClientsArgs>()?)]

@@ -20,6 +20,7 @@ use history::broker::BrokerChange;
 use history::{Change, History};
 use history::{PartitionName, topic_of};
 use rig::plan::Plan;
+use rig::plan::durations::as_millis;
 use rig::plan::system::SystemKind;
 use serde::Serialize;
 use serde_json::json;
@@ -312,7 +313,7 @@ impl Inference {
 
         let timeline = timeline(history, &Aliases::default());
         let script = timeline.script(workload_start_ns(history));
-        let last_ms = script.last().map_or(0, |step| step.at_ms);
+        let last_ms = script.last().and_then(nemesis::Step::time).map_or(0, as_millis);
         let seconds = span_ms.clamp(last_ms + 2_000, last_ms + MAX_FAULT_FREE_MS).div_ceil(1_000);
         let limit = format!("{seconds}s");
         let is_measured = (1_000..=seconds * 1_000).contains(&span_ms);
@@ -399,7 +400,7 @@ mod tests {
         assert_eq!((cluster.brokers, cluster.controllers, replication_factor), (2, 1, 2));
         assert_eq!((queue.topics.join(","), queue.partitions_per_topic), ("a-b,t".into(), 3));
         assert!((queue.send_rate_per_s() - 10.0).abs() < 0.5);
-        assert_eq!(nemesis.script[0].at_ms, 10_000);
+        assert_eq!(nemesis.script[0].time().unwrap().as_millis(), 10_000);
         assert_eq!(queue.producer.acks, Acks::All);
     }
 

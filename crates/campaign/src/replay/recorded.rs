@@ -7,6 +7,7 @@ use std::time::Duration;
 use history::fault::{FaultPhase, StepValue};
 use history::{At, History, Key, Probe};
 use nemesis::{Action, Condition, Program, Step};
+use rig::migrate::upgrade_steps;
 use rig::plan::Plan;
 
 use super::aliases::Aliases;
@@ -45,7 +46,7 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
         } else if let Some(last) = executed.max_by_key(|step| step.number) {
             // Search from the step's number on, because older releases numbered episodes lower.
             let first = last.number.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
-            let action = last.step.parse::<Step>().ok().map(|step| step.action);
+            let action = upgrade_steps(&last.step).parse::<Step>().ok().map(|step| step.action);
             let is_last = |number: &usize| Some(&steps[number - 1].action) == action.as_ref();
             steps.truncate((first.max(1)..=steps.len()).find(is_last).unwrap_or(first));
         }
@@ -65,7 +66,9 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
         steps
     } else {
         let started = executed.filter(|step| step.phase == Some(FaultPhase::Started));
-        let parse = |text: &String| text.parse().map_err(|_| unsupported.insert(text.clone())).ok();
+        let parse = |text: &String| {
+            upgrade_steps(text).parse().map_err(|_| unsupported.insert(text.clone())).ok()
+        };
         started.map(|step| &step.step).filter_map(parse).collect()
     };
     if steps.is_empty() {
@@ -85,7 +88,8 @@ fn as_executed(steps: Vec<Step>, executed: &[At<StepValue>]) -> (Vec<Step>, Vec<
     if started.clone().all(|it| is_generated(&it.value)) {
         return (steps, executed.to_vec());
     }
-    let parsed = started.filter_map(|it| Some((it.value.step.parse::<Step>().ok()?, it)));
+    let parsed =
+        started.filter_map(|it| Some((upgrade_steps(&it.value.step).parse::<Step>().ok()?, it)));
     // Those belong to the track that ends the run.
     let own =
         parsed.filter(|(step, _)| !matches!(step.action, Action::End | Action::AwaitCycle(_)));

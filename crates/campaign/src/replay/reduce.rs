@@ -106,8 +106,8 @@ pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
     }
     // Try removing all config overrides at once, which saves many trials if they are irrelevant.
     add("the config overrides".into(), &|one| {
-        one.cluster.settings.retain(|name, _| !is_reducible_config(name));
-        one.topic.settings.clear();
+        one.cluster.config.retain(|name, _| !is_reducible_config(name));
+        one.topic.config.clear();
         one.producer.retain(|name, _| name == "acks");
         one.consumer.clear();
     });
@@ -118,11 +118,11 @@ pub(crate) fn reductions(scenario: &Scenario) -> Vec<(String, Scenario)> {
     for option in scenario.options.entries().keys() {
         add(format!("the option {option}"), &|one| retain(one, &|name| name != option));
     }
-    for name in scenario.cluster.settings.keys().filter(|name| is_reducible_config(name)) {
-        add(format!("the node config {name}"), &|one| drop(one.cluster.settings.remove(name)));
+    for name in scenario.cluster.config.keys().filter(|name| is_reducible_config(name)) {
+        add(format!("the node config {name}"), &|one| drop(one.cluster.config.remove(name)));
     }
-    for name in scenario.topic.settings.keys() {
-        add(format!("the topic config {name}"), &|one| drop(one.topic.settings.remove(name)));
+    for name in scenario.topic.config.keys() {
+        add(format!("the topic config {name}"), &|one| drop(one.topic.config.remove(name)));
     }
     for name in scenario.producer.keys() {
         add(format!("the producer config {name}"), &|one| drop(one.producer.remove(name)));
@@ -141,8 +141,8 @@ mod tests {
     use super::super::fixtures::scenario;
     use super::*;
 
-    const STEPS: &str = "let A = leader of t-0\nlet B,C = followers of t-0\nload on\nwait 1000ms\ntry kill C\ntry await isr of t-0 lacks C within 10s\n\
-        try slow B to 20kbit\ntry start C\ntry hurry B\ntry kill A\nwait 500ms";
+    const STEPS: &str = "let A = leader of t-0\nlet B,C = followers of t-0\nload on\nsleep 1000ms\ntry kill C\ntry await isr of t-0 lacks C within 10s\n\
+        try throttle B to 20kbit\ntry start C\ntry unthrottle B\ntry kill A\nsleep 500ms";
 
     #[test]
     fn each_fault_of_an_application_is_first_tried_alone() {

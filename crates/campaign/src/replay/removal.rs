@@ -333,7 +333,7 @@ mod tests {
     #[test]
     fn only_the_needed_steps_and_their_bindings_remain() {
         let text = "let A = leader of t-0\nlet B,C = followers of t-0\nload on\nsleep 1s\nkill C\n\
-                    await isr of t-0 lacks C\nslow B to 20kbit\nstart C\nhurry B\nkill A\nstart A";
+                    await isr of t-0 lacks C\nthrottle B to 20kbit\nstart C\nunthrottle B\nkill A\nstart A";
         let (steps, _) = minimize(text, 1, |it| it.contains("kill A"));
         assert_eq!(steps, "let A = leader of t-0\nload on\nkill A");
     }

@@ -111,7 +111,7 @@ impl<'a> ClusterTrials<'a> {
     /// Returns the smallest scenario so far, if the search was started by an earlier release that
     /// stored it.
     pub fn resumed(&self) -> Option<Scenario> {
-        Scenario::parse("replay", self.state.best.as_ref()?).ok()
+        Scenario::parse("replay", &rig::migrate::upgrade_scenario(self.state.best.as_ref()?)).ok()
     }
 
     /// Discards the stored results, so that the next search makes new attempts.
@@ -213,13 +213,13 @@ fn satisfied_steps(run: &RunDir) -> Option<Satisfied> {
 fn reference_plan(scenario: &Scenario) -> Option<Plan> {
     let mut safe = scenario.clone();
     let is_safe = |name: &str| name != SEEDED_BUGS && !UNSAFE_CONFIGS.contains(&name);
-    safe.cluster.settings.retain(|name, _| is_safe(name));
-    safe.topic.settings.retain(|name, _| is_safe(name));
+    safe.cluster.config.retain(|name, _| is_safe(name));
+    safe.topic.config.retain(|name, _| is_safe(name));
     safe.producer.remove("acks");
     safe.options = safe.options.filtered(|name, _| name != "acks" && !HOST_OPTIONS.contains(&name));
     // Another system may have configs that this broker rejects.
     let mut portable = safe.clone();
-    portable.cluster.settings.retain(|name, _| TIMING_CONFIGS.contains(&name.as_str()));
+    portable.cluster.config.retain(|name, _| TIMING_CONFIGS.contains(&name.as_str()));
     let plan = [safe, portable].iter().find_map(|it| it.plan(&PlanPatch::default()).ok())?;
     let expected = scenario.expectation(&plan.cluster, &plan.client);
     (scenario.options.workload.app.is_none() && !matches!(expected, Expectation::Unsupported(_)))

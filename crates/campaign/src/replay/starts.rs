@@ -255,7 +255,7 @@ impl Recording<'_> {
             scenario.about += " After its last phase, a lane repeats each kind of its requests, and reads everything back.";
             scenario
                 .cluster
-                .settings
+                .config
                 .extend(configs.map(|(name, value)| (name.clone(), value.clone())));
             scenario
         };

@@ -36,7 +36,7 @@ impl fmt::Display for Side {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Requests => "requests",
-            Self::Answers => "answers",
+            Self::Answers => "responses",
         })
     }
 }

@@ -189,7 +189,7 @@ impl Plan {
                 EPISODE_SHAPES.map(|shape| shape.to_string()).join(", ")
             )));
         }
-        // Stored plans of `--swarm` may have a random target, which their episodes did not use.
+        // The user did not ask for a target that `--swarm` drew, so episodes may ignore it.
         if self.drawn.iter().any(|flag| flag.starts_with("--target")) {
             return Ok(());
         }
@@ -256,10 +256,9 @@ impl Plan {
     }
 
     /// Returns true if the write rate is low enough for a follower to keep up over a high-latency
-    /// link. Extra topics rule this out, because they have 1 MB records.
+    /// link. Any other workload that writes rules this out, because it may have 1 MB records.
     fn has_low_write_rate(&self) -> bool {
-        self.workload == workloads::registry::QUEUE
-            && !self.queue.extra_topics
+        self.workloads().iter().all(|workload| workload.name() == workloads::registry::RESTART)
             && self.queue.rate_per_s * self.record_bytes() <= LOW_RATE_BYTES_PER_S
     }
 
@@ -346,6 +345,7 @@ mod tests {
     #[test]
     fn delayed_followers_are_expected_in_isr_only_without_small_fetch_limits() {
         assert!(expects_delayed_followers_in_isr(""));
+        assert!(expects_delayed_followers_in_isr("--compare-after-restart"));
         for limit in [
             "--topic-config segment.index.bytes=100",
             "--system-config log.index.size.max.bytes=100",

@@ -57,6 +57,7 @@ impl Features {
 
 /// The release that the nodes move to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct UpgradePlan {
     pub version: String,
     /// A build of Kafka, or an executable with the in-repo broker.

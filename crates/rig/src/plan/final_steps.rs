@@ -11,7 +11,4 @@ pub struct LastSteps {
     /// Run a preferred leader election.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) final_election: bool,
-    /// Restart all nodes and check that brokers report the same state as before.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) compare_after_restart: bool,
 }

@@ -31,6 +31,7 @@ pub mod secrets;
 pub(crate) mod share_groups;
 pub(crate) mod slo;
 mod steered;
+mod stored;
 pub(crate) mod swarm;
 pub mod system;
 pub mod text;
@@ -58,13 +59,15 @@ pub use crate::plan::expectation::Expectation;
 use crate::plan::features::{Features, UpgradePlan};
 use crate::plan::final_steps::LastSteps;
 pub use crate::plan::portable::is_portable_config;
-use crate::plan::probing::{Probing, default_jitter_percent};
+use crate::plan::probing::Probing;
+pub(crate) use crate::plan::stored::BUILD_KEY;
 use crate::plan::system::{BackendKind, SystemKind};
 use crate::process::exit::Failure;
 use crate::systems::{Installation, Setup, Software};
 
 /// The system under test, its topology and its backend.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 #[allow(clippy::struct_excessive_bools, reason = "independent options, stored by name")]
 pub struct ClusterPlan {
     pub system: SystemKind,
@@ -103,9 +106,7 @@ pub struct ClusterPlan {
     pub build_label: Option<String>,
     /// Timeout for cluster startup.
     pub ready_limit_ms: u64,
-    /// Node capabilities that the planned faults require. Serialized as `fittings` for
-    /// compatibility with stored runs.
-    #[serde(default, rename = "fittings")]
+    /// Node capabilities that the planned faults require.
     pub node_needs: BTreeSet<Needs>,
     /// Proxy the client connections, so that faults can intercept their messages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -132,8 +133,9 @@ pub struct ClusterPlan {
     pub app: Option<AppPlan>,
 }
 
-/// The complete description of a run.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+stored::versioned! {
+/// The complete description of a run. Its JSON has a `format`, and is upgraded wherever it is read.
+#[derive(Clone, Debug, PartialEq)]
 #[allow(clippy::struct_excessive_bools, reason = "independent options, stored by name")]
 pub struct Plan {
     /// Name under which the run is stored.
@@ -180,7 +182,6 @@ pub struct Plan {
     /// Duration of the workload and faults.
     pub time_limit_ms: u64,
     /// Duration of the workload before the time limit and the fault schedule start.
-    #[serde(default)]
     pub warm_up_ms: u64,
     /// Replica probe interval and jitter.
     #[serde(flatten)]
@@ -220,9 +221,11 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub plain_lanes: bool,
 }
+}
 
 /// The scenario of a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct ScenarioPlan {
     /// Scenario name, including the variant.
     pub name: String,
@@ -396,7 +399,7 @@ impl Default for Plan {
             incident_interval_ms: None,
             time_limit_ms: 60_000,
             warm_up_ms: 0,
-            probing: Probing { interval_ms: 1_000, jitter_percent: default_jitter_percent() },
+            probing: Probing { interval_ms: 1_000, jitter_percent: 50 },
             record_states: false,
             hold_states_ms: None,
             recovery_limit_ms: 60_000,
@@ -419,25 +422,23 @@ impl Plan {
         Self { seed, ..self.clone() }
     }
 
-    /// Returns the workloads that run beside `queue`, including those selected by an alias.
+    /// Returns the workloads that run beside `queue`.
     pub fn workloads(&self) -> Vec<&'static dyn Workload> {
-        let mut names: Vec<&str> = self.workload.split(',').collect();
-        if self.queue.extra_topics {
-            names.extend(registry::EXTRA_TOPICS);
-        }
-        names.extend(self.last_steps.compare_after_restart.then_some("restart"));
-        registry::select(&names)
+        registry::select(&self.workload_names())
     }
 
-    /// Returns the workloads of `--workload`, followed by those that other options add.
+    /// Returns the names in [`Self::workload`].
     pub fn workload_names(&self) -> Vec<&str> {
-        let mut names: Vec<&str> = self.workload.split(',').collect();
-        for added in self.workloads().into_iter().map(Workload::name) {
-            if !names.contains(&added) {
-                names.push(added);
+        self.workload.split(',').collect()
+    }
+
+    /// Appends those of `names` that the plan lacks.
+    pub(crate) fn add_workloads(&mut self, names: &[&str]) {
+        for name in names {
+            if !self.workload_names().contains(name) {
+                self.workload = format!("{},{name}", self.workload);
             }
         }
-        names
     }
 
     /// Returns the duration of the workload, including the warm-up.

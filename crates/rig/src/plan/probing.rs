@@ -12,15 +12,11 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probing {
     /// Mean interval between probes of a node. 0 disables probing.
-    #[serde(default, rename = "probe_interval_ms")]
+    #[serde(rename = "probe_interval_ms")]
     pub interval_ms: u64,
     /// Maximum deviation from the mean interval.
-    #[serde(default = "default_jitter_percent", rename = "probe_jitter_percent")]
+    #[serde(rename = "probe_jitter_percent")]
     pub jitter_percent: u8,
-}
-
-pub(crate) const fn default_jitter_percent() -> u8 {
-    50
 }
 
 impl Probing {
@@ -57,11 +53,5 @@ mod tests {
         assert_eq!((ms(0.0), ms(0.5), ms(1.0)), (800, 1_000, 1_200));
         let steady = Probing { jitter_percent: 0, ..probing };
         assert_eq!(steady.next(0.9), Duration::from_secs(1));
-    }
-
-    #[test]
-    fn stored_plan_without_jitter_gets_the_default() {
-        let stored: Probing = serde_json::from_str(r#"{"probe_interval_ms":500}"#).unwrap();
-        assert_eq!(stored, Probing { interval_ms: 500, jitter_percent: 50 });
     }
 }

@@ -33,11 +33,11 @@ pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
     }
     let mut plan = patch.draft_default_run()?;
     if patch.run.name.is_none() {
-        let subject = match patch.workload.workload {
+        let subject = match &patch.workload.workload {
             _ if has_app => "app".to_owned(),
             // Programs find the default run by this name.
             None => QUEUE.to_owned(),
-            Some(_) => plan.workload.replace(',', "-"),
+            Some(names) => names.iter().map(|name| name.trim()).collect::<Vec<_>>().join("-"),
         };
         plan.name = format!("{}-{subject}", plan.cluster.system);
     }

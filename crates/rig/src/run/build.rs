@@ -7,10 +7,9 @@ use history::History;
 use serde::{Deserialize, Serialize};
 
 use super::build_hashes::{BuildHashes, hash};
+use crate::plan::BUILD_KEY;
 use crate::process::quoting::sanitized;
 
-/// The key of the build in a history's `plan` event.
-pub(super) const BUILD_KEY: &str = "build";
 const IMAGE: &str = ", image ";
 
 /// The version and the hash of the software under test.
@@ -37,8 +36,7 @@ pub struct Build {
 }
 
 impl Build {
-    /// Returns the build that `history` ran. Imports, existing clusters and the histories of earlier
-    /// releases have none.
+    /// Returns the build that `history` ran, if it records one. Imports and existing clusters have none.
     pub fn recorded(history: &History) -> Option<Self> {
         Self::deserialize(history.plan.as_ref()?.get(BUILD_KEY)?).ok()
     }

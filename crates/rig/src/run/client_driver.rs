@@ -33,7 +33,7 @@ const JAVA_DRIVER: JavaProgram = JavaProgram {
         "Outcome.java",
         "ProducerClient.java",
         "Request.java",
-        // Last, because older releases omit it.
+        // Last, because it is omitted for a client without share groups.
         "ShareClient.java"
     ],
 };

@@ -8,8 +8,8 @@ use cluster::NodeSpec;
 use cluster::external::{Feature, SupportedApis};
 use cluster::security::Security;
 use history::LEADER_PROBES;
+use history::lane::Codec;
 use serde_json::Value;
-use workloads::{Codec, take_codec};
 use workloads::{ConsumerMode, ConsumerPlan, ProducerPlan};
 
 use crate::plan::Plan;
@@ -111,10 +111,10 @@ fn has_default_clients(plan: &Plan) -> bool {
 }
 
 fn check_clients(apis: &SupportedApis, plan: &Plan) -> Result<(), Failure> {
-    let (queue, mut producer) = (&plan.queue, plan.queue.producer.clone().settled());
+    let (queue, producer) = (&plan.queue, plan.queue.producer.clone().settled());
     for (feature, is_needed, remedy) in [
         (Feature::Idempotence, producer.is_idempotent(), "use --idempotence false"),
-        (Feature::Zstd, take_codec(&mut producer) == Codec::Zstd, "choose another --compression"),
+        (Feature::Zstd, producer.compression == Codec::Zstd, "choose another --compression"),
         (Feature::PipelinedProducers, queue.pipelined_producers > 0, "omit --pipelined-producers"),
         (
             Feature::ConsumerProtocol,

@@ -12,15 +12,18 @@ use cluster::list_groups;
 use cluster::{NodeSpec, external, probe};
 use futures_util::future::{join_all, try_join_all};
 use history::Key;
+use history::format::Format;
 use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
+use crate::migrate::first_format;
 use crate::process::exit::Failure;
 use crate::process::quoting::sanitized;
-use crate::run::store::{RunDir, read_json, write_json};
+use crate::run::store::{RunDir, read_stored, write_json};
 
+const FORMAT: Format = first_format("cleanup.json");
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(7);
 const DELETE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Length of the random run ID, in hexadecimal digits.
@@ -46,15 +49,15 @@ impl Leftovers {
     }
 
     pub fn store(&self, run: &RunDir) -> Result<Lock, Failure> {
-        write_json(&Self::path(run), self)?;
+        write_json(&Self::path(run), &FORMAT.stamp(self))?;
         lock(run)
     }
 
     /// Reads the file of a run that has ended.
     pub fn open(run: &RunDir) -> Result<(Self, Lock), Failure> {
         let lock = lock(run)?;
-        let this: Self =
-            read_json(&Self::path(run)).map_err(|error| Failure::bad_data(format!("{error:#}")))?;
+        let this: Self = read_stored(FORMAT, &Self::path(run))
+            .map_err(|error| Failure::bad_data(format!("{error:#}")))?;
         if !this.is_confined() {
             return Err(Failure::bad_data("cleanup.json has a name without the run's random ID"));
         }
@@ -144,6 +147,8 @@ mod tests {
             Ok::<_, String>(leftovers.topics)
         };
         assert_eq!(open(STORED).unwrap(), ["highwater-0123abcd-orders"]);
+        let newer = open(&STORED.replace('{', r#"{"format": 99,"#)).unwrap_err();
+        assert!(newer.contains("cleanup.json has format 99"), "{newer}");
         for name in ["highwater-0123abcd-o", "0123abcd-"] {
             assert!(open(&STORED.replace(name, "")).unwrap_err().contains("random ID"), "{name}");
         }

@@ -45,7 +45,7 @@ use workloads::{ClientDriver, ClusterControl as _, QueueClients, QueuePlan, Work
 use super::application;
 use super::attachment::{Assignment, Attachment};
 use super::bring_up::{Prepared, Startup};
-use super::build::{BUILD_KEY, Build};
+use super::build::Build;
 use super::client_driver;
 use super::decisions::Decisions;
 use super::discovery::{self, Adapted};
@@ -64,6 +64,7 @@ use super::reference;
 use super::reported_configs;
 use super::reused_offsets;
 use super::shortages;
+use crate::plan::BUILD_KEY;
 use crate::plan::Plan;
 use crate::plan::guarantee::promise;
 use crate::plan::run_config::run_config;

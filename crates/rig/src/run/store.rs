@@ -23,14 +23,18 @@ use checkers::Verdict;
 use chrono::{DateTime, SecondsFormat, Utc};
 use cluster::security::is_secret;
 use cluster::{CallSeen, NodeName};
+use history::format::Format;
 use nix::unistd::{AccessFlags, access};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value};
 
 use super::build::Build;
+use crate::migrate::{TEST_FILE, first_format};
 use crate::plan::Plan;
 use crate::process::exit::Failure;
+
+const FILE_CALLS: Format = first_format("file-calls.json");
 
 /// The contents of `test.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,19 +43,16 @@ pub struct TestFile {
     /// Start time in UTC, in RFC 3339 format.
     pub started_at: String,
     /// Software versions by component name.
-    #[serde(default)]
     pub versions: BTreeMap<String, String>,
-    /// The software under test. `None` for an existing cluster, and in runs of earlier releases.
+    /// The software under test. `None` if it is unknown, as that of an existing cluster is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub build: Option<Build>,
     /// The configs that the rig set, by node and name.
-    #[serde(default)]
     pub settings: Value,
     /// The effective configs that the nodes reported after startup, including defaults.
-    #[serde(default, serialize_with = "without_secrets")]
+    #[serde(serialize_with = "without_secrets")]
     pub effective_settings: Value,
     /// Cluster startup time.
-    #[serde(default)]
     pub(crate) ready_ms: Option<u64>,
     /// Set if the nodes were created, but the cluster did not become ready.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -181,22 +182,23 @@ impl RunDir {
 
     /// Writes `test.json`.
     pub fn write_test(&self, test: &TestFile) -> Result<()> {
-        write_json(&self.0.join("test.json"), test)
+        write_json(&self.0.join("test.json"), &TEST_FILE.stamp(test))
     }
 
     /// Reads `test.json`.
     pub fn read_test(&self) -> Result<TestFile> {
-        read_json(&self.0.join("test.json"))
+        read_stored(TEST_FILE, &self.0.join("test.json"))
     }
 
     /// Writes `file-calls.json`.
     pub(crate) fn write_file_calls(&self, seen: &FileCallsSeen) -> Result<()> {
-        write_json(&self.0.join("file-calls.json"), seen)
+        write_json(&self.0.join("file-calls.json"), &FILE_CALLS.stamp(seen))
     }
 
     /// Reads `file-calls.json`. Returns an empty map if no calls were traced.
-    pub fn read_file_calls(&self) -> FileCallsSeen {
-        read_json(&self.0.join("file-calls.json")).unwrap_or_default()
+    pub fn read_file_calls(&self) -> Result<FileCallsSeen> {
+        let path = self.0.join("file-calls.json");
+        if path.exists() { read_stored(FILE_CALLS, &path) } else { Ok(FileCallsSeen::new()) }
     }
 
     /// Writes `verdict.json`.
@@ -353,6 +355,12 @@ pub fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
         Ok(())
     };
     write().with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Reads a JSON file of any known version of `format`.
+pub fn read_stored<T: DeserializeOwned>(format: Format, path: &Path) -> Result<T> {
+    let read = || -> Result<T> { Ok(format.parse(&fs::read(path)?)?) };
+    read().with_context(|| format!("cannot read {}", path.display()))
 }
 
 /// Reads and deserializes a JSON file.

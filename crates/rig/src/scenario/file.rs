@@ -33,7 +33,6 @@ pub struct Scenario {
     #[serde(default)]
     pub rules: Vec<String>,
     /// Description of the incident and the expected behavior.
-    #[serde(alias = "description")]
     pub about: String,
     /// The steps; see `docs/reference/steps.md`. Empty if `options` selects the faults.
     #[serde(default)]
@@ -100,11 +99,9 @@ pub struct ClusterShape {
     /// The number of the first node in the steps, for a system whose IDs do not start at 1.
     pub(crate) first_id: u32,
     /// Config for every node.
-    #[serde(alias = "config")]
-    pub settings: BTreeMap<String, String>,
-    /// Per-system overrides of `settings`.
-    #[serde(alias = "system-config")]
-    pub(crate) settings_of: BTreeMap<String, BTreeMap<String, String>>,
+    pub config: BTreeMap<String, String>,
+    /// Per-system overrides of `config`.
+    pub(crate) system_config: BTreeMap<String, BTreeMap<String, String>>,
     pub(crate) follower_reads: bool,
     /// Log directories per broker.
     pub(crate) log_dirs: u32,
@@ -129,8 +126,8 @@ impl Default for ClusterShape {
             brokers: 3,
             controllers: 1,
             first_id: 1,
-            settings: BTreeMap::new(),
-            settings_of: BTreeMap::new(),
+            config: BTreeMap::new(),
+            system_config: BTreeMap::new(),
             follower_reads: false,
             log_dirs: 1,
             tiered_storage: false,
@@ -149,8 +146,7 @@ pub struct TopicShape {
     /// Defaults to 3, or to the number of brokers if that is lower.
     pub replication_factor: Option<u32>,
     /// Config for every topic.
-    #[serde(alias = "config")]
-    pub settings: BTreeMap<String, String>,
+    pub config: BTreeMap<String, String>,
 }
 
 impl Default for TopicShape {
@@ -159,7 +155,7 @@ impl Default for TopicShape {
             names: vec!["t".to_owned()],
             partitions: 1,
             replication_factor: None,
-            settings: BTreeMap::new(),
+            config: BTreeMap::new(),
         }
     }
 }
@@ -203,14 +199,14 @@ pub struct Variant {
     /// Suffix of the full name, such as `elr-off` in `last-replica-standing/elr-off`.
     pub name: String,
     /// Overrides of the node config.
-    #[serde(default, alias = "config")]
-    pub settings: BTreeMap<String, String>,
+    #[serde(default)]
+    pub config: BTreeMap<String, String>,
     /// Overrides of the per-system node config.
-    #[serde(default, alias = "system-config")]
-    pub(crate) settings_of: BTreeMap<String, BTreeMap<String, String>>,
+    #[serde(default)]
+    pub(crate) system_config: BTreeMap<String, BTreeMap<String, String>>,
     /// Overrides of the topic config.
-    #[serde(default, alias = "topic-config")]
-    pub(crate) topic_settings: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(crate) topic_config: BTreeMap<String, String>,
     #[serde(default)]
     pub needs_java_client: bool,
     /// Overrides of the expected verdict, by system.
@@ -225,9 +221,9 @@ impl Scenario {
 
     /// Returns the configs of the nodes of `system`.
     pub(super) fn node_configs(&self, system: SystemKind) -> BTreeMap<String, String> {
-        let mut configs = self.cluster.settings.clone();
+        let mut configs = self.cluster.config.clone();
         configs.extend(
-            self.cluster.settings_of.get(&system.portable_name()).cloned().unwrap_or_default(),
+            self.cluster.system_config.get(&system.portable_name()).cloned().unwrap_or_default(),
         );
         configs
     }
@@ -254,12 +250,12 @@ impl Scenario {
             .map(|variant| {
                 let mut one = Self { variant: Vec::new(), ..self.clone() };
                 one.name = format!("{}/{}", self.name, variant.name);
-                one.cluster.settings.extend(variant.settings.clone());
-                for (system, settings) in &variant.settings_of {
-                    let own = one.cluster.settings_of.entry(system.clone()).or_default();
-                    own.extend(settings.clone());
+                one.cluster.config.extend(variant.config.clone());
+                for (system, config) in &variant.system_config {
+                    let own = one.cluster.system_config.entry(system.clone()).or_default();
+                    own.extend(config.clone());
                 }
-                one.topic.settings.extend(variant.topic_settings.clone());
+                one.topic.config.extend(variant.topic_config.clone());
                 one.needs_java_client |= variant.needs_java_client;
                 one.expect.extend(variant.expect.clone());
                 one
@@ -319,6 +315,7 @@ pub fn source_of(name: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::migrate::{upgrade_scenario, with_digested_keys};
 
     #[test]
     fn built_in_scenarios_parse_and_cite_source_or_rules() {
@@ -349,16 +346,35 @@ mod tests {
     #[test]
     fn variant_overrides_config_and_expectation() {
         let text = "title='x'\nabout='y'\nsteps='read t-0'\nexpect.kafka='valid'\n\
-                    [topic]\nsettings={a='1'}\n\
-                    [[variant]]\nname='v'\ntopic-settings={a='2'}\n\
+                    [topic]\nconfig={a='1'}\n\
+                    [[variant]]\nname='v'\ntopic-config={a='2'}\n\
                     expect.kafka={anomalies=['lost-write']}";
         let variants = Scenario::parse("s", text).unwrap().variants();
         assert_eq!(variants.len(), 1);
         assert_eq!(variants[0].name, "s/v");
-        assert_eq!(variants[0].topic.settings["a"], "2");
+        assert_eq!(variants[0].topic.config["a"], "2");
         let lost = Expectation::anomalies(vec!["lost-write".into()]);
         assert_eq!(variants[0].expected(SystemKind::Kafka), lost);
         assert_eq!(variants[0].expected(SystemKind::Highwater), Expectation::Valid);
+    }
+
+    #[test]
+    fn stored_scenario_is_read_through_the_migration_and_keeps_its_digested_keys() {
+        let text = |[step, config, of_systems, of_topic]: [&str; 4]| {
+            format!(
+                "title='x'\nabout='y'\nsteps='{step} n1 from n2'\ncluster.{config}.a='1'\n\
+                 topic.{config}.b='2'\n[[variant]]\nname='v'\n{of_systems}.kafka.c='3'\n{of_topic}.d='4'"
+            )
+        };
+        let stored = text(["cut", "settings", "settings-of", "topic-settings"]);
+        let written = text(["partition", "config", "system-config", "topic-config"]);
+        let scenario = Scenario::parse("s", &written).unwrap();
+        assert!(Scenario::parse("s", &stored).unwrap_err().contains("unknown field `settings`"));
+        assert_eq!(Scenario::parse("s", &upgrade_scenario(&stored)).unwrap(), scenario);
+        let digested = with_digested_keys(serde_json::json!(scenario));
+        assert_eq!(digested["topic"]["settings"]["b"], "2");
+        assert_eq!(digested["variant"][0]["settings-of"]["kafka"]["c"], "3");
+        assert!(!digested.to_string().contains("config"), "{digested}");
     }
 
     #[test]

@@ -2,7 +2,6 @@
 
 use serde_json::{Value as Json, json};
 use workloads::registry::TRANSACTIONAL;
-use workloads::take_codec;
 
 use super::file::{ClusterShape, LoadShape, Scenario, TopicShape};
 use super::plan::defaults;
@@ -22,8 +21,6 @@ impl Scenario {
             "nemesis-interval" if plan.incident_interval_ms.is_some() => true,
             _ => implied.get(name) != Some(value),
         });
-        let mut producer = queue.producer.clone();
-        take_codec(&mut producer);
         let transactional = plan.workload.split(',').filter(|name| TRANSACTIONAL.contains(name));
         let expected = steps.map(|it| it.expected.clone()).filter(|it| *it != Expectation::Valid);
         let mut scenario = Self {
@@ -33,7 +30,7 @@ impl Scenario {
                 brokers: cluster.brokers,
                 controllers: cluster.controllers,
                 first_id: cluster.system.definition().topology().first_id,
-                settings: cluster.system_config.clone(),
+                config: cluster.system_config.clone(),
                 follower_reads: cluster.features.follower_reads,
                 log_dirs: cluster.features.log_dirs.unwrap_or(1),
                 zones: cluster.features.zones.unwrap_or(1),
@@ -45,7 +42,7 @@ impl Scenario {
                 partitions: queue.partitions_per_topic,
                 replication_factor: Some(plan.replication_factor)
                     .filter(|factor| *factor != cluster.brokers.min(3) || cluster.has_standbys()),
-                settings: plan.topic_config.clone(),
+                config: plan.topic_config.clone(),
             },
             load: LoadShape {
                 rate: queue.rate_per_s,
@@ -56,7 +53,7 @@ impl Scenario {
                 static_members: queue.consumer.static_membership,
                 workloads: transactional.filter(|_| steps.is_some()).map(str::to_owned).collect(),
             },
-            producer: producer.extra,
+            producer: queue.producer.extra.clone(),
             consumer: queue.consumer.extra.clone(),
             expect: expected.map(|it| (cluster.system.portable_name(), it)).into_iter().collect(),
             lane: plan.lanes.clone(),
@@ -84,7 +81,7 @@ pub fn scenario_file(plan: &Plan) -> Result<String, Failure> {
         stored["cluster"] = json!(plan.clone().with_scenario(steps.clone())?.cluster);
     }
     if plan.has_episodes() {
-        // Earlier releases stored an interval that episodes did not use.
+        // Episodes do not use this interval, so no option of theirs sets it.
         stored["nemesis"]["interval_ms"] = json!(Plan::default().nemesis.interval_ms);
     }
     let plan: Plan = serde_json::from_value(stored.clone()).map_err(anyhow::Error::from)?;
@@ -137,7 +134,7 @@ mod tests {
             "",
             "--nemesis none --target n1 --seed 18446744073709551615 --name x --keep-data",
             "--nemesis all --backend docker --stock-timeouts --node-log broker=debug",
-            "--nemesis-script=1s~kill~leader~as~k;2s~cut~n1~from~n2;3s~heal~k;4s~reconnect;\
+            "--nemesis-script=1s~kill~leader~as~k;2s~partition~n1~from~n2;3s~heal~k;4s~heal-partition;\
              5s~partition~halves --nemesis-trigger election",
             "--system kafka:3.9.1 --upgrade-to kafka:4.1.1 --rollback --tiered-storage --stock-jvm \
              --client java:3.9.1 --workload queue,eos --topics a --warm-up 1500ms",
@@ -146,6 +143,7 @@ mod tests {
              --probe-jitter 9 --partition halves --ready-limit 9s --recovery-limit 8s \
              --replication-factor 2 --poll-share 0.3 --consumers 1 --partitions 400",
             "--nemesis-rhythm incidents --nemesis-interval 10s",
+            "--workload txn --extra-topics --compare-after-restart --compression zstd",
             "--compression gzip --producer-config compression.type=zstd",
         ] {
             assert_round_trip(&plan(flags).unwrap(), "any");

@@ -143,9 +143,7 @@ impl Scenario {
         let patch = defaults().then(&self.tables(cluster.system)).then(&given);
         let mut plan = patch.draft().map_err(blame)?;
         for name in &self.load.workloads {
-            if plan.workload.split(',').all(|known| known != name) {
-                plan.workload = format!("{},{name}", plan.workload);
-            }
+            plan.add_workloads(&[name]);
         }
         plan.plain_lanes = self.plain_lanes;
         let expected = self.expectation(&cluster, &plan.client);
@@ -223,7 +221,7 @@ impl Scenario {
         let lone = system.definition().topology().has_standbys.then_some(1);
         workload.replication_factor =
             Some(self.topic.replication_factor.or(lone).unwrap_or(self.replication_factor()));
-        workload.topic_config = Some(Config::list(&self.topic.settings));
+        workload.topic_config = Some(Config::list(&self.topic.config));
         workload.rate = Some(self.load.rate);
         workload.poll_share = Some(self.load.poll_share);
         workload.producers = Some(self.load.producers);

@@ -36,9 +36,8 @@ impl Scenario {
     /// Returns the scenario on `brokers`, if it declares more and does not depend on them.
     pub fn reduced_to(&self, brokers: u32) -> Option<Self> {
         let cluster = &self.cluster;
-        let of_systems = cluster.settings_of.values().flat_map(|it| it.keys());
-        let mut configs =
-            cluster.settings.keys().chain(self.topic.settings.keys()).chain(of_systems);
+        let of_systems = cluster.system_config.values().flat_map(|it| it.keys());
+        let mut configs = cluster.config.keys().chain(self.topic.config.keys()).chain(of_systems);
         let systems = [SystemKind::Kafka, SystemKind::Highwater];
         let is_reducible = cluster.brokers > brokers
             && self.topic.replication_factor.is_none_or(|factor| factor <= brokers)

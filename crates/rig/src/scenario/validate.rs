@@ -42,7 +42,7 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
         ));
     }
     let systems = SystemKind::ALL.map(SystemKind::name);
-    let mut by_name = scenario.expect.keys().chain(scenario.cluster.settings_of.keys());
+    let mut by_name = scenario.expect.keys().chain(scenario.cluster.system_config.keys());
     if let Some(name) =
         by_name.find(|name| !systems.contains(&name.as_str()) && !name.starts_with("./"))
     {
@@ -53,7 +53,7 @@ pub(super) fn check(scenario: &Scenario, steps: &[Step]) -> Result<(), String> {
             "`replication-factor` must be between 1 and {brokers}, the number of brokers"
         ));
     }
-    check_topic_settings(None, &topic.settings)
+    check_topic_settings(None, &topic.config)
         .map_err(|reason| format!("`topic.config`: {reason}"))?;
     if let Some(unknown) = unknown_name(scenario) {
         return Err(unknown.to_string());
@@ -556,7 +556,8 @@ mod tests {
 
     #[test]
     fn references_to_earlier_steps_are_accepted() {
-        let steps = "let L,F = leader of t-1, n2\ncut L from F\nreconnect L from F\nkill L";
+        let steps =
+            "let L,F = leader of t-1, n2\npartition L from F\nheal-partition L from F\nkill L";
         parse(steps, "[topic]\npartitions=2").unwrap();
         parse("attempt 5 to t-0 acks=0\ntry start n1\nlet F,G = followers of t-0", "").unwrap();
         parse("stop n1\nunregister n1\ntry unregister n2", "").unwrap();

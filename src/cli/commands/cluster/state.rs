@@ -7,8 +7,12 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use cluster::{NodeSpec, start_ticks};
+use history::format::Format;
+use rig::migrate::first_format;
 use rig::plan::system::BackendKind;
 use serde::{Deserialize, Serialize};
+
+const FORMAT: Format = first_format("cluster.json");
 
 /// The stored description of a running cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -70,8 +74,9 @@ impl ClusterState {
                 return Err(error).with_context(|| format!("cannot read {}", path.display()));
             }
         };
-        let state: Self = serde_json::from_str(&text)
-            .with_context(|| format!("{} is corrupt; remove it", path.display()))?;
+        let state: Self = FORMAT.parse(text.as_bytes()).with_context(|| {
+            format!("cannot read {}; remove it if no cluster is running", path.display())
+        })?;
         let gone = state.holder.is_some_and(|holder| !holder.is_alive());
         Ok((!gone).then_some(state))
     }
@@ -82,7 +87,7 @@ impl ClusterState {
         let write = || -> io::Result<()> {
             fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))?;
             let fresh = path.with_extension("new");
-            fs::write(&fresh, serde_json::to_vec_pretty(self)?)?;
+            fs::write(&fresh, serde_json::to_vec_pretty(&FORMAT.stamp(self))?)?;
             fs::rename(&fresh, &path)
         };
         write().with_context(|| format!("cannot write {}", path.display()))

@@ -303,8 +303,7 @@ impl<'a> Incident<'a> {
             )));
         }
         if let Some(limit) = self.args.test.patch.workload.time_limit {
-            let limit_ms = limit.as_millis();
-            plan.nemesis.script.retain(|step| u128::from(step.at_ms) <= limit_ms);
+            plan.nemesis.script.retain(|step| step.time() <= Some(limit));
         }
         Ok(Replay {
             plan: self.overridden(plan)?,
@@ -484,7 +483,7 @@ fn recorded_plan(input: &Input) -> Result<Option<Plan>, Failure> {
     if let Some(run_dir) = &input.run_dir {
         let mut test =
             run_dir.read_test().map_err(|error| Failure::bad_data(format!("{error:#}")))?;
-        // Older plans hold the requested version, even if `KAFKA_HOME` provided a different one.
+        // The version that the installed software reported overrides the requested one.
         if let Some(version) = test.versions.remove(test.plan.cluster.system.name()) {
             test.plan.cluster.version = version;
         }

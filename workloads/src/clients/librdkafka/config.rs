@@ -1,6 +1,5 @@
 //! Converts plans to librdkafka configs.
 
-use crate::shared::codec::take_codec;
 use crate::shared::plan::{ConsumerPlan, Isolation, ProducerPlan};
 use rdkafka::ClientConfig;
 use rdkafka::config::RDKafkaLogLevel;
@@ -44,8 +43,6 @@ fn base(bootstrap: &str, client_id: &str) -> ClientConfig {
 
 pub fn producer(plan: &ProducerPlan, bootstrap: &str, client_id: &str) -> ClientConfig {
     let mut config = base(bootstrap, client_id);
-    let mut plan = plan.clone();
-    let codec = take_codec(&mut plan);
     let idempotent = plan.is_idempotent();
     if idempotent {
         // A sequence gap makes librdkafka bump the producer epoch, after which brokers cannot
@@ -66,7 +63,7 @@ pub fn producer(plan: &ProducerPlan, bootstrap: &str, client_id: &str) -> Client
         .set("batch.num.messages", plan.batch_records.to_string())
         .set("max.in.flight.requests.per.connection", plan.max_in_flight.to_string())
         .set("request.timeout.ms", plan.request_timeout_ms.to_string())
-        .set("compression.type", codec.as_str());
+        .set("compression.type", plan.compression.as_str());
     if let Some(retries) = retries {
         config.set("message.send.max.retries", retries.to_string());
     }

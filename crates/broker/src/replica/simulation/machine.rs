@@ -248,7 +248,7 @@ impl Process {
         let Some(from) = partition.fetch_from(leader, epoch) else { return Ok(None) };
         let (broker_epoch, log_start) = (self.broker_epoch(), from.log_start);
         let request = ReadRequest {
-            asker: Requester::Follower(FetchedByFollower {
+            requester: Requester::Follower(FetchedByFollower {
                 from: self.node(),
                 broker_epoch,
                 log_start,

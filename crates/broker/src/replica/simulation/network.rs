@@ -216,9 +216,9 @@ impl Cluster {
 /// it only fetches again.
 fn rejected(leader: &Partition, fetch: PartitionFetch, error: ResponseError) -> Option<Message> {
     let (from, broker_epoch) = (fetch.partition.me, BrokerEpoch::BYPASS);
-    let asker =
+    let requester =
         Requester::Follower(FetchedByFollower { from, broker_epoch, log_start: Offset::ZERO });
-    let (latest, _) = leader.latest(&asker, Some(fetch.epoch)).ok()?;
-    let (earliest, _) = leader.earliest(&asker, Some(fetch.epoch)).ok()?;
+    let (latest, _) = leader.latest(&requester, Some(fetch.epoch)).ok()?;
+    let (earliest, _) = leader.earliest(&requester, Some(fetch.epoch)).ok()?;
     (error == ResponseError::OffsetOutOfRange).then_some(Message::Range(fetch, (earliest, latest)))
 }

@@ -23,14 +23,14 @@ struct Fetched {
 
 fn fetch_all(
     partition: &Partition,
-    (asker, isolation): (Requester, Isolation),
+    (requester, isolation): (Requester, Isolation),
     mut from: Offset,
     max_bytes: usize,
 ) -> Result<Fetched> {
     let mut entries = Vec::new();
     loop {
         let request = ReadRequest {
-            asker,
+            requester,
             from,
             max_bytes,
             at_least_one: true,
@@ -115,9 +115,9 @@ pub(super) fn check_position(partition: &Partition, position: Offset) -> Result<
 
 /// Checks the lookups of the earliest offset, of each timestamp in `log`, and of the largest.
 pub(super) fn check_lookups(partition: &Partition, log: &[Rc<Entry>], start: Offset) -> Result<()> {
-    let asker = &Requester::Observer;
+    let requester = &Requester::Observer;
     let (earliest, _) =
-        partition.earliest(if partition.progress().leads { &CONSUMER } else { asker }, None)?;
+        partition.earliest(if partition.progress().leads { &CONSUMER } else { requester }, None)?;
     ensure!(earliest == start, "the earliest offset is {earliest}, but the log starts at {start}");
     let mut times = Vec::new();
     for entry in log {
@@ -128,11 +128,12 @@ pub(super) fn check_lookups(partition: &Partition, log: &[Rc<Entry>], start: Off
     let first_at = |time_ms| times.iter().find(|(ms, _)| *ms >= time_ms).copied();
     let distinct: BTreeSet<i64> = times.iter().map(|(time_ms, _)| *time_ms).collect();
     for time_ms in &distinct {
-        let found = partition.offset_for_timestamp(asker, *time_ms, None)?.map(|it| (it.0, it.1));
+        let found =
+            partition.offset_for_timestamp(requester, *time_ms, None)?.map(|it| (it.0, it.1));
         let expected = first_at(*time_ms);
         ensure!(found == expected, "a lookup by time finds {found:?}, expected {expected:?}");
     }
-    let found = partition.offset_of_max_timestamp(asker, None)?.map(|it| (it.0, it.1));
+    let found = partition.offset_of_max_timestamp(requester, None)?.map(|it| (it.0, it.1));
     let expected = distinct.last().copied().and_then(first_at);
     ensure!(found == expected, "the largest timestamp is {found:?}, expected {expected:?}");
     Ok(())

@@ -25,7 +25,7 @@ const ABANDONED: u32 = 1;
 type Position = (Requester, Offset, Option<LeaderEpoch>, Option<LeaderEpoch>);
 
 const fn position(it: &ReadRequest) -> Position {
-    (it.asker, it.from, it.current_leader_epoch, it.last_fetched_epoch)
+    (it.requester, it.from, it.current_leader_epoch, it.last_fetched_epoch)
 }
 
 #[derive(Default)]
@@ -67,7 +67,7 @@ impl Sessions {
         leader: &Arc<Partition>,
         request: &ReadRequest,
     ) -> Result<Option<ResponseError>> {
-        let Requester::Follower(follower) = request.asker else { unreachable!() };
+        let Requester::Follower(follower) = request.requester else { unreachable!() };
         let session = self.open.entry(connection).or_default();
         if session.position.replace(position(request)) != Some(position(request)) {
             session.watchlist.activate(0);

@@ -123,7 +123,7 @@ fn append(leader: &Replica, count: i32) -> Result<Offset, ResponseError> {
 
 fn read_as(requester: Requester, from: i64, last_fetched_epoch: Option<i32>) -> ReadRequest {
     ReadRequest {
-        asker: requester,
+        requester,
         from: Offset(from),
         max_bytes: 1 << 20,
         at_least_one: true,

@@ -254,7 +254,7 @@ fn read_all(
             };
             let read = if target.gets_records { read } else { read.without_records() };
             let (mut found, transactions) = replica.read_isolated(&read, target.isolation)?;
-            Ok((lease_or_read(&mut found, request, &read.asker)?, found, transactions))
+            Ok((lease_or_read(&mut found, request, &read.requester)?, found, transactions))
         });
         let mut data = PartitionData::default().with_partition_index(target.index);
         match outcome {

@@ -144,7 +144,7 @@ fn needing(step: &str, scenario: &Scenario, trial: Trial) -> Ended {
 
 fn with_config() -> Scenario {
     let mut start = scenario(RECORDED);
-    start.cluster.settings.insert("log.cleaner.backoff.ms".into(), "100".into());
+    start.cluster.config.insert("log.cleaner.backoff.ms".into(), "100".into());
     start
 }
 
@@ -154,7 +154,7 @@ fn attempts_that_are_killed_beside_others_are_repeated_alone() {
         if trial.is_repeat { needing("kill", scenario, trial) } else { Ended::Killed }
     });
     let Minimized { scenario, confirmation, .. } = found.unwrap();
-    assert_eq!((&*scenario.steps, scenario.cluster.settings.len()), ("load on\nkill n1", 0));
+    assert_eq!((&*scenario.steps, scenario.cluster.config.len()), ("load on\nkill n1", 0));
     assert_eq!(confirmation, Some(Tally { reproduced: 10, conclusive: 10, inconclusive: 10 }));
     assert_eq!(undecided, Undecided::default());
 }
@@ -164,8 +164,7 @@ fn step_or_config_without_which_no_attempt_has_a_verdict_is_reported() {
     for lack in [Ended::Killed, Ended::Untestable] {
         let (found, undecided) = scripted(with_config(), |scenario, trial| {
             assert!(!trial.is_repeat || lack == Ended::Killed);
-            let is_judged =
-                scenario.steps.contains("pause") && !scenario.cluster.settings.is_empty();
+            let is_judged = scenario.steps.contains("pause") && !scenario.cluster.config.is_empty();
             if is_judged { needing("kill", scenario, trial) } else { lack }
         });
         assert_eq!(found.unwrap().scenario.steps, "load on\npause n3\nkill n1");

@@ -150,7 +150,7 @@ pub struct Rule {
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&ProxyRule::from(self.clone()).recorded_text())
+        ProxyRule::from(self.clone()).fmt(f)
     }
 }
 
@@ -189,20 +189,6 @@ impl ProxyRule {
     ) -> Self {
         let [from, to] = ends.map(|nodes| nodes.into_iter().map(Endpoint::Node).collect());
         Self { action, side, api: message.0, from, to, skip: 0, limit: None }
-    }
-
-    /// Formats a rule between nodes in the wording that histories store.
-    pub fn recorded_text(&self) -> String {
-        let (side, selection) = (self.side, self.selection());
-        let text = match self.action {
-            ClientAction::Hold => format!("hold {side} {selection}"),
-            ClientAction::Drop => format!("lose {side} {selection}"),
-            ClientAction::Reject(error) if side == Side::Requests && error.status().is_none() => {
-                format!("refuse {selection} with {error}")
-            }
-            _ => return self.to_string(),
-        };
-        if self.skip > 0 { format!("{text} after {}", self.skip) } else { text }
     }
 }
 

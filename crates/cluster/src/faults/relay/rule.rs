@@ -140,7 +140,7 @@ impl ProxyRule {
     }
 
     /// Formats the API and the endpoints, as in `Fetch from n1 to n2,n3`.
-    pub(super) fn selection(&self) -> String {
+    fn selection(&self) -> String {
         let [from, to] = [&self.from, &self.to]
             .map(|ends| ends.iter().map(ToString::to_string).collect::<Vec<_>>().join(","));
         format!("{} from {from} to {to}", self.api)
@@ -155,8 +155,7 @@ impl ProxyRule {
 /// Formats the rule as a scenario step.
 impl fmt::Display for ProxyRule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let side = if self.side == Side::Requests { "requests" } else { "responses" };
-        let messages = format!("{side} {}", self.selection());
+        let messages = format!("{} {}", self.side, self.selection());
         match self.action {
             ClientAction::Hold => write!(f, "hold {messages}")?,
             ClientAction::Detach => write!(f, "detach {messages}")?,

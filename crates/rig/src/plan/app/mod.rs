@@ -48,16 +48,11 @@ pub struct AppPlan {
     /// The time without progress after which a wait for the application ends.
     pub patience_ms: u64,
     /// The number of partitions of each input topic, output topic and further topic in `topics`.
-    #[serde(default)]
     pub inputs: BTreeMap<String, i32>,
-    #[serde(default)]
     pub outputs: BTreeMap<String, i32>,
-    #[serde(default)]
     pub other_topics: BTreeMap<String, i32>,
-    /// `None` in a stored plan that predates this field and the numbers of partitions.
-    #[serde(default)]
+    /// `None` if the plan does not record it, nor the numbers of partitions and `has_reference`.
     pub guarantee: Option<Guarantee>,
-    #[serde(default)]
     pub has_reference: bool,
 }
 

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
-use nemesis::{Rhythm, ScriptStep};
+use nemesis::{Rhythm, Step};
 use workloads::ProducerPlan;
-use workloads::set_codec;
+use workloads::registry::{EXTRA_TOPICS, RESTART};
 
 use super::PlanPatch;
 use super::options::{
@@ -163,6 +163,9 @@ impl WorkloadOptions {
             plan.workload = names.iter().map(|name| name.trim()).collect::<Vec<_>>().join(",");
             plan.select_share_client();
         }
+        if self.extra_topics == Some(true) {
+            plan.add_workloads(&EXTRA_TOPICS);
+        }
         set_ms(&mut plan.warm_up_ms, "--warm-up", self.warm_up, millis_or_zero)?;
         set_ms(&mut plan.time_limit_ms, "--time-limit", self.time_limit, millis)?;
         plan.whole_cycle &= self.time_limit.is_none();
@@ -179,7 +182,6 @@ impl WorkloadOptions {
         set(&mut queue.partitions_per_topic, self.partitions.as_ref());
         set(&mut queue.producers, self.producers.as_ref());
         set(&mut queue.pipelined_producers, self.pipelined_producers.as_ref());
-        set(&mut queue.extra_topics, self.extra_topics.as_ref());
         set(&mut queue.consumers, self.consumers.as_ref());
         set(&mut queue.rate_per_s, self.rate.as_ref());
         set(&mut queue.poll_share, self.poll_share.as_ref());
@@ -199,9 +201,7 @@ impl ProducerOptions {
         set_ms(&mut plan.linger_ms, "--linger", self.linger, small_millis)?;
         let timeout = self.delivery_timeout;
         set_ms(&mut plan.delivery_timeout_ms, "--delivery-timeout", timeout, small_millis)?;
-        if let Some(codec) = self.compression {
-            set_codec(plan, codec);
-        }
+        set(&mut plan.compression, self.compression.as_ref());
         if let Some(bytes) = self.value_bytes.filter(|bytes| *bytes > MAX_VALUE_BYTES) {
             let reason = format!("--value-bytes {bytes}: must be in 0..={MAX_VALUE_BYTES}");
             return Err(Failure::usage(reason));
@@ -271,7 +271,9 @@ impl NemesisOptions {
         let steps = &mut plan.last_steps;
         set(&mut steps.final_restart, self.final_restart.as_ref());
         set(&mut steps.final_election, self.final_election.as_ref());
-        set(&mut steps.compare_after_restart, self.compare_after_restart.as_ref());
+        if self.compare_after_restart == Some(true) {
+            plan.add_workloads(&[RESTART]);
+        }
         Ok(())
     }
 
@@ -282,7 +284,7 @@ impl NemesisOptions {
 }
 
 /// Parses the value of `--nemesis-script`: steps, or `@FILE`.
-fn read_script(script: &str) -> Result<Vec<ScriptStep>, Failure> {
+fn read_script(script: &str) -> Result<Vec<Step>, Failure> {
     let text = match script.strip_prefix('@') {
         Some(path) => written_text(Path::new(path))
             .map_err(|error| Failure::usage(format!("--nemesis-script {script}: {error}")))?,

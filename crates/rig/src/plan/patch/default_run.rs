@@ -227,7 +227,13 @@ mod tests {
             ("--system kafka --acks 1 --rate 200", "queue,mix", "kafka-queue"),
             ("--workload queue", "queue", "highwater-queue"),
             ("--workload txn", "txn", "highwater-txn"),
-            ("--compare-after-restart", "queue", "highwater-queue"),
+            ("--compare-after-restart", "queue,restart", "highwater-queue"),
+            (
+                "--workload txn,log --extra-topics",
+                "txn,log,groups,admin,conformance",
+                "highwater-txn-log",
+            ),
+            ("--workload log --extra-topics=false", "log", "highwater-log"),
             ("--nemesis kill", "queue", "highwater-queue"),
             ("--nemesis kill --workload mix", "mix", "highwater-mix"),
         ] {

@@ -3,12 +3,10 @@
 //! The groups of options are built without `..Default::default()`, so that a new option does not
 //! compile until it is described here.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
-use nemesis::{Inject, Rhythm, ScriptStep, StepAction};
+use nemesis::{Rhythm, script_text};
 use workloads::ProducerPlan;
-use workloads::{Codec, take_codec};
 
 use super::PlanPatch;
 use super::options::{
@@ -25,7 +23,7 @@ impl PlanPatch {
         Self {
             cluster: cluster(&plan.cluster),
             workload: WorkloadOptions {
-                workload: Some(plan.workload.split(',').map(str::to_owned).collect()),
+                workload: Some(plan.workload_names().into_iter().map(str::to_owned).collect()),
                 time_limit: (!plan.completes_cycle())
                     .then(|| Duration::from_millis(plan.time_limit_ms)),
                 warm_up: Some(Duration::from_millis(plan.warm_up_ms)),
@@ -38,12 +36,13 @@ impl PlanPatch {
                 producers: Some(queue.producers),
                 pipelined_producers: Some(queue.pipelined_producers),
                 vary_records: plan.vary_records,
-                extra_topics: Some(queue.extra_topics),
+                // `workload` has those that it added.
+                extra_topics: None,
                 consumers: Some(queue.consumers),
                 client: Some(plan.client.clone()),
                 app: plan.cluster.app.as_ref().map(|app| app.file.clone()),
             },
-            producer: producer(queue.producer.clone()),
+            producer: producer(&queue.producer),
             consumer: ConsumerOptions {
                 consumer_mode: Some(consumer.mode),
                 commits: Some(consumer.commits),
@@ -107,8 +106,7 @@ fn cluster(plan: &ClusterPlan) -> ClusterOptions {
     }
 }
 
-fn producer(mut plan: ProducerPlan) -> ProducerOptions {
-    let codec: Codec = take_codec(&mut plan);
+fn producer(plan: &ProducerPlan) -> ProducerOptions {
     ProducerOptions {
         acks: Some(plan.acks),
         idempotence: plan.idempotence,
@@ -117,7 +115,7 @@ fn producer(mut plan: ProducerPlan) -> ProducerOptions {
         max_in_flight: Some(plan.max_in_flight),
         delivery_timeout: Some(Duration::from_millis(plan.delivery_timeout_ms.into())),
         value_bytes: Some(plan.value_bytes),
-        compression: Some(codec),
+        compression: Some(plan.compression),
         producer_config: Some(Config::list(&plan.extra)),
     }
 }
@@ -144,7 +142,7 @@ fn nemesis(plan: &Plan) -> NemesisOptions {
         nemesis_script: has_script.then(|| script_text(&nemesis.script)),
         final_restart: Some(plan.last_steps.final_restart),
         final_election: Some(plan.last_steps.final_election),
-        compare_after_restart: Some(plan.last_steps.compare_after_restart),
+        compare_after_restart: None,
         recovery_limit: Some(Duration::from_millis(plan.recovery_limit_ms)),
         slo: Some(plan.slos.clone()),
         left_out: Some(left_out.collect()),
@@ -152,23 +150,4 @@ fn nemesis(plan: &Plan) -> NemesisOptions {
         slow_nodes: Some(plan.slow_nodes),
         keeps_unsynced: Some(plan.keeps_unsynced),
     }
-}
-
-/// Formats steps for [`nemesis::parse_script`].
-fn script_text(steps: &[ScriptStep]) -> String {
-    let mut text = String::new();
-    for ScriptStep { at_ms, id, action } in steps {
-        let words = match action {
-            StepAction::Inject(Inject { fault, target, partition, .. }) => {
-                let shape = partition.map(|shape| format!(" {shape}")).unwrap_or_default();
-                let target = target.as_ref().map(|it| format!(" {it}")).unwrap_or_default();
-                format!("{fault}{shape}{target} as f{id}")
-            }
-            StepAction::FaultStep(step) => format!("{step} as f{id}"),
-            StepAction::HealStep(step) => step.to_string(),
-            StepAction::Heal => format!("heal f{id}"),
-        };
-        let _ = writeln!(text, "{at_ms}ms {words}");
-    }
-    text
 }

@@ -51,8 +51,8 @@ use super::flag::GivenFlag;
 use super::scope::Scope;
 use crate::process::exit::Failure;
 
-/// The former and the current key of each renamed option. Its flag has the former as an alias.
-const FORMER_NAMES: [(&str, &str); 2] =
+/// Other spellings of flags that are also keys, each with the name of its option.
+const OTHER_SPELLINGS: [(&str, &str); 2] =
     [("partition", "network-partition"), ("reassign-every", "resubscribe-every")];
 
 /// The options that one source sets.
@@ -187,12 +187,12 @@ impl PlanPatch {
     }
 
     fn set(&mut self, name: &str, value: &Value) -> Result<(), String> {
-        let current = FORMER_NAMES.iter().find(|(former, _)| *former == name).map(|it| it.1);
+        let meant = OTHER_SPELLINGS.iter().find(|(other, _)| *other == name).map(|it| it.1);
         let mut names = Vec::new();
         for (known, slot) in self.slots() {
-            if known == current.unwrap_or(name) {
+            if known == meant.unwrap_or(name) {
                 if slot.get().is_some() {
-                    return Err(format!("`{known}` is set twice, once under its former name"));
+                    return Err(format!("`{known}` is set twice, once in another spelling"));
                 }
                 return slot.set(value).map_err(|reason| format!("`{name}`: {reason}"));
             }

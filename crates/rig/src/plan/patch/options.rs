@@ -7,11 +7,11 @@ use std::time::Duration;
 use checkers::{ANOMALIES, Class};
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use cluster::no_such;
+use history::lane::Codec;
 use history::{NodeEvent, SloLimit};
 use nemesis::Rhythm;
 use serde::de::DeserializeOwned;
 use tracing_subscriber::filter::Targets;
-use workloads::Codec;
 use workloads::{Acks, ConsumerMode};
 
 pub use super::value::Config;

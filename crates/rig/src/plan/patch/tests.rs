@@ -130,10 +130,14 @@ fn option_for_faults_is_unused_without_them() {
 #[test]
 fn compression_flag_replaces_any_codec() {
     let zstd = plan("--seed 1 --compression zstd").unwrap();
-    assert_eq!(PlanPatch::of(&zstd).producer.compression, Some(workloads::Codec::Zstd));
+    assert_eq!(PlanPatch::of(&zstd).producer.compression, Some(history::lane::Codec::Zstd));
     let lz4 = overridden(zstd.clone(), "--compression lz4");
     assert_eq!(lz4, plan("--seed 1 --compression lz4").unwrap());
-    assert_eq!(overridden(lz4, "--compression zstd"), zstd);
+    assert_eq!(overridden(lz4.clone(), "--compression zstd"), zstd);
+    assert_eq!(serde_json::json!(zstd)["queue"]["producer"]["compression"], "zstd");
+    let configured = plan("--seed 1 --producer-config compression.type=zstd").unwrap();
+    assert_eq!(overridden(configured.clone(), ""), zstd);
+    assert_eq!(overridden(configured, "--compression lz4"), lz4);
 }
 
 #[test]
@@ -175,7 +179,7 @@ fn user_configs_override_those_of_a_workload() {
 }
 
 #[test]
-fn former_keys_set_the_renamed_options() {
+fn other_spellings_set_the_same_options() {
     let read = |text: &str| toml::from_str::<PlanPatch>(text).map_err(|error| error.to_string());
     let current = read("network-partition = 'halves'\nresubscribe-every = '2s'").unwrap();
     assert_eq!(read("partition = 'halves'\nreassign-every = '2s'"), Ok(current));

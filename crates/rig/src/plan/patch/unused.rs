@@ -1,8 +1,7 @@
 //! Finds the options that have no effect on a plan.
 //!
-//! `test` only warns of them, because earlier releases accepted them. A scenario rejects those that
-//! conflict with its source of faults. It must accept the others, since any run can be printed as a
-//! scenario.
+//! `test` warns of them. A scenario rejects those that conflict with its source of faults. It must
+//! accept the others, since any run can be printed as a scenario.
 
 use nemesis::PartitionKind;
 use nemesis::{Action, EPISODE_FAULTS, NodeTarget, Program};

@@ -8,12 +8,12 @@ use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
 
+use history::lane::Codec;
 use history::{NodeEvent, SloLimit};
 use nemesis::Rhythm;
 use serde::de::DeserializeOwned;
 use toml::Value;
 use tracing_subscriber::filter::Targets;
-use workloads::Codec;
 use workloads::{Acks, ConsumerMode};
 
 use crate::plan::client::ClientChoice;

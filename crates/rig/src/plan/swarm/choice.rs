@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use cluster::kafka::DEFAULT_VERSION;
 use history::NodeEvent;
+use history::lane::Codec;
 use nemesis::NodeTarget;
 use nemesis::{FaultKind, Rhythm};
-use workloads::Codec;
 use workloads::ConsumerMode;
 use workloads::registry::EXTRA_TOPICS;
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use cluster::NodeName;
+use history::lane::Codec;
 use nemesis::FaultKind;
 use nemesis::NodeTarget;
 use rand::RngExt as _;
 use rand::seq::IndexedRandom as _;
-use workloads::Codec;
 use workloads::ConsumerMode;
 
 use super::choice::Choice;

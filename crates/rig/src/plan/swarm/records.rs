@@ -4,7 +4,7 @@
 //! A run has one value size up to 200 kB, or `--vary-records`, which goes up to 990 kB unless the
 //! run has episodes or small segments.
 
-use workloads::Codec;
+use history::lane::Codec;
 
 use super::choice::Choice;
 use super::configs::HIGH_LATENCY_LAG;
