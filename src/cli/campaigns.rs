@@ -26,21 +26,21 @@ pub(crate) fn finding(results: &Path, paths: &[PathBuf]) -> Result<Option<Locate
 }
 
 /// Returns the run of the campaign's most urgent finding or first difference, or else its first
-/// invalid run. The error says that there is none with a history.
-pub(crate) fn failed_run(campaign: &CampaignDir) -> Result<PathBuf, String> {
+/// invalid run. The inner error says that there is none with a history.
+pub(crate) fn failed_run(campaign: &CampaignDir) -> Result<Result<PathBuf, String>, Failure> {
     let is_failed = |run: &RunDir| {
         let verdict = run.read_verdict().ok().flatten();
         run.history().exists() && verdict.is_some_and(|verdict| verdict.valid == Validity::False)
     };
-    let run = match stored_report(&campaign.path) {
+    let run = match stored_report(&campaign.path)? {
         Some(report) => report.first_open_run(&campaign.path),
-        None if campaign.path.join("scenarios.json").exists() => different_run(&campaign.path),
+        None if campaign.path.join("scenarios.json").exists() => different_run(&campaign.path)?,
         None => campaign.runs().into_iter().find(is_failed).map(|run| run.path().to_owned()),
     };
     let (kind, dir) = (campaign.kind, shell_path(&campaign.path));
-    run.ok_or_else(|| {
+    Ok(run.ok_or_else(|| {
         format!(
             "the {kind} has no failed run with a history; `highwater runs {dir}` lists its runs"
         )
-    })
+    }))
 }

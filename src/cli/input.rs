@@ -58,7 +58,7 @@ impl InputArgs {
             print_notice(&format!("using the finding's run {}", shell_path(run)));
             paths = vec![run.clone()];
         } else if let Some(campaign) = campaigns::named(results, &paths) {
-            let run = campaigns::failed_run(&campaign).map_err(Failure::bad_data)?;
+            let run = campaigns::failed_run(&campaign)?.map_err(Failure::bad_data)?;
             print_notice(&format!("using the {}'s run {}", campaign.kind, shell_path(&run)));
             paths = vec![run];
         }

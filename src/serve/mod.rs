@@ -123,7 +123,8 @@ async fn start((State(site), Query(filter)): At<Filter>) -> Response {
         let latest =
             site.rows.night_names().into_iter().next().filter(|_| filter == Filter::default());
         let night = latest.map(|name| format!("nightly/{name}"));
-        match night.and_then(|name| nights::night(&site.rows.place(&name)?.path, &name)) {
+        let page = night.and_then(|name| Some(nights::night(&site.rows.place(&name)?.path, &name)));
+        match page.transpose()?.flatten() {
             Some(page) => Ok(page),
             None => site.rows.runs(&filter).map(|rows| pages::runs(&rows, &filter)),
         }
@@ -133,8 +134,7 @@ async fn start((State(site), Query(filter)): At<Filter>) -> Response {
 
 async fn night(State(site): State<Arc<Site>>, AtPath(name): AtPath<String>) -> Response {
     let Some(Place { path, .. }) = site.rows.place(&name) else { return gone() };
-    let page = spawn_blocking(move || nights::night(&path, &name)).await;
-    page.ok().flatten().map_or_else(gone, |page| Html(page).into_response())
+    shown_if_found(move || nights::night(&path, &name)).await
 }
 
 async fn findings(State(site): State<Arc<Site>>) -> Response {
@@ -142,7 +142,13 @@ async fn findings(State(site): State<Arc<Site>>) -> Response {
 }
 
 async fn finding(State(site): State<Arc<Site>>, AtPath(id): AtPath<String>) -> Response {
-    match spawn_blocking(move || nights::finding(site.rows.results(), &id)).await {
+    shown_if_found(move || nights::finding(site.rows.results(), &id)).await
+}
+
+async fn shown_if_found(
+    render: impl FnOnce() -> Result<Option<String>, Failure> + Send + 'static,
+) -> Response {
+    match spawn_blocking(render).await {
         Ok(Ok(page)) => page.map_or_else(gone, |page| Html(page).into_response()),
         Ok(Err(failure)) => problem(&failure.message),
         Err(error) => problem(&error.to_string()),
@@ -187,16 +193,18 @@ async fn runs_json((State(site), Query(filter)): At<Filter>) -> Response {
 
 async fn nights(State(site): State<Arc<Site>>) -> Response {
     shown(move || {
-        let all = site.rows.nights();
-        Ok(nights::grid(&all, &site.rows.points(&all)))
+        let all = site.rows.nights()?;
+        Ok(nights::grid(&all, &site.rows.points(&all)?))
     })
     .await
 }
 
 async fn nights_json(State(site): State<Arc<Site>>) -> Response {
-    spawn_blocking(move || site.rows.nights())
-        .await
-        .map_or_else(|error| problem(&error.to_string()), |nights| Json(nights).into_response())
+    match spawn_blocking(move || site.rows.nights()).await {
+        Ok(Ok(nights)) => Json(nights).into_response(),
+        Ok(Err(failure)) => problem(&failure.message),
+        Err(error) => problem(&error.to_string()),
+    }
 }
 
 async fn compare((State(site), Query(pairs)): At<Vec<(String, String)>>) -> Response {

@@ -15,25 +15,28 @@ use super::rows::{Nights, TestCaseInNight};
 
 /// Renders the report of the night or hunt in `dir`, which is `name` within the results. Returns
 /// `None` if it is neither.
-pub(super) fn night(dir: &Path, name: &str) -> Option<String> {
+pub(super) fn night(dir: &Path, name: &str) -> Result<Option<String>, Failure> {
     let dir = &near(dir);
-    let report = stored_report(dir)?;
-    let (store, _) = name.trim_end_matches('/').rsplit_once('/')?;
-    let own = format!("{store}/{}", dir.file_name()?.display());
+    let (Some(report), Some((store, _)), Some(own)) =
+        (stored_report(dir)?, name.trim_end_matches('/').rsplit_once('/'), dir.file_name())
+    else {
+        return Ok(None);
+    };
+    let own = format!("{store}/{}", own.display());
     let links = Links {
         run: &|it| address("run", &format!("{own}/{}", it.parent().unwrap_or(it).display())),
         night: &|night| Some(address("night", &format!("{store}/{night}"))),
         finding: &|id| address("finding", id),
     };
     let body = html! {
-        (page_body(&report, dir, &trend(dir, &report), &links))
+        (page_body(&report, dir, &trend(dir, &report)?, &links))
         p {
             a href=(format!("/runs?name={}", address("", &own).trim_start_matches('/'))) { "Runs" } " \u{b7} "
             a href=(address("file", &own)) { "Files" } " \u{b7} "
             a href="/findings" { "Findings of all nights" }
         }
     };
-    Some(page(&report.title(), false, &body))
+    Ok(Some(page(&report.title(), false, &body)))
 }
 
 /// Renders the register of `results`.
@@ -48,7 +51,7 @@ pub(super) fn findings(results: &Path) -> Result<String, Failure> {
 pub(super) fn finding(results: &Path, id: &str) -> Result<Option<String>, Failure> {
     let register = Register::read(results)?;
     let Ok(finding) = register.find(id) else { return Ok(None) };
-    let (dir, nights) = (results.join(finding.run()), night_names(results));
+    let (dir, nights) = (results.join(finding.run()), night_names(results)?);
     let run = store::find(&dir, &dir.to_string_lossy()).ok();
     let run = run.as_ref().and_then(|run| run.path().strip_prefix(results).ok());
     let links = FindingLinks {
@@ -139,10 +142,10 @@ mod tests {
         fs::write(dir.join("runs/a/entry.json"), entry).unwrap();
         fs::write(dir.join("summary.json"), r#"{"outcome": "unknown", "spent_ms": 1}"#).unwrap();
         let rows = Rows::new(results.path().to_owned());
-        let nights = rows.nights();
-        let own = night(&dir, "nightly/1").unwrap();
+        let nights = rows.nights().unwrap();
+        let own = night(&dir, "nightly/1").unwrap().unwrap();
         assert!(own.contains("&lt;b&gt;missed"), "{own}");
-        for page in [own, grid(&nights, &rows.points(&nights))] {
+        for page in [own, grid(&nights, &rows.points(&nights).unwrap())] {
             assert!(
                 page.contains("INCOMPLETE") && page.contains("no verdict for 1 required test case"),
                 "{page}"

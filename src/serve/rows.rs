@@ -180,15 +180,16 @@ impl Rows {
     }
 
     /// Returns the result and the builds of each of `nights`.
-    pub(super) fn points(&self, nights: &Nights) -> Vec<Option<Point>> {
+    pub(super) fn points(&self, nights: &Nights) -> Result<Vec<Option<Point>>, Failure> {
         nights.nights.iter().map(|name| point(&self.store.join("nightly").join(name))).collect()
     }
 
     /// Builds the grid of the most recent nightlies.
-    pub(super) fn nights(&self) -> Nights {
+    pub(super) fn nights(&self) -> Result<Nights, Failure> {
         let (folder, mut names) = (self.store.join("nightly"), self.night_names());
         names.truncate(MAX_NIGHTS);
-        let all: Vec<Vec<Entry>> = names.iter().map(|name| entries(&folder.join(name))).collect();
+        let all = names.iter().map(|name| entries(&folder.join(name)));
+        let all = all.collect::<Result<Vec<_>, _>>()?;
         let mut nights = side_by_side(names, &all);
         for one in nights.cases.iter_mut().flat_map(|row| &mut row.nights).flatten() {
             // Link to the report in the nested run directory, if it was kept.
@@ -201,7 +202,7 @@ impl Rows {
                 one.has_report = true;
             }
         }
-        nights
+        Ok(nights)
     }
 
     /// Compares `runs`, with one column per run.

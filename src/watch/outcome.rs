@@ -5,6 +5,7 @@ use std::fs::{self, File};
 use std::io::{self, BufReader};
 
 use anyhow::Context as _;
+use campaign::migrate::AVAILABILITY;
 use checkers::{CheckedWindow, Verdict, check_in_windows};
 use checkers::{Validity, Windowing};
 use chrono::SecondsFormat;

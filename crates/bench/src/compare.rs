@@ -28,7 +28,7 @@ pub struct Comparison {
     pub(crate) only_new: Vec<String>,
     /// Cases that failed in at least one round.
     pub(crate) failures: Vec<Failures>,
-    /// Metrics written by a newer version. They are not compared, because this version does not
+    /// Metrics that this build does not measure. They are not compared, because it does not
     /// know whether higher or lower is better.
     pub(crate) unknown_metrics: BTreeSet<String>,
 }

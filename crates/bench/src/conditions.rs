@@ -117,7 +117,7 @@ mod tests {
     fn bench(document: Value) -> StoredBench {
         let mut document = document;
         document["turns"] = json!([]);
-        serde_json::from_value(document).unwrap()
+        crate::FORMAT.read(document).unwrap()
     }
 
     #[test]

@@ -18,6 +18,7 @@
 //! | `stats`, `summary`, `table` | medians, ranges and ratios, and the text report |
 //! | `machine` | host properties |
 //! | `baseline`, `stored` | loading an earlier benchmark |
+//! | `migrate` | the number of that format, and its upgrade |
 //! | `compare`, `conditions` | changes, their significance, and differing conditions |
 //! | `change_table` | the text report of a comparison |
 //!
@@ -36,6 +37,7 @@ mod file;
 mod machine;
 mod memory;
 mod metric;
+mod migrate;
 mod plan;
 mod record;
 mod record_size;
@@ -61,6 +63,7 @@ pub use change_table::{changes, regressions};
 pub use compare::{Comparison, compare};
 pub use conditions::differences;
 pub use file::BenchFile;
+pub use migrate::FORMAT;
 pub use plan::BenchPlan;
 pub use rounds::{BenchDir, run};
 pub use stored::StoredBench;

@@ -16,6 +16,7 @@ use tracing::{info, warn};
 
 use super::file::BenchFile;
 use super::machine::{Machine, load_1min};
+use super::migrate::FORMAT;
 use super::plan::BenchPlan;
 use super::record::{Taken, TurnRecord};
 use super::schedule::turns;
@@ -58,6 +59,7 @@ impl BenchDir {
     }
 
     fn write(&self, file: &BenchFile) -> Result<()> {
+        let file = &FORMAT.stamp(file);
         write_json(&self.path.join("bench.json"), file)?;
         self.out.as_ref().map_or(Ok(()), |out| write_json(out, file))
     }

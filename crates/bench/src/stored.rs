@@ -1,4 +1,4 @@
-//! Reads a `bench.json`, tolerating other versions and text encodings.
+//! Reads a `bench.json`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -9,29 +9,23 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::file::BenchFile;
+use super::migrate::FORMAT;
 
-/// The parts of a `bench.json` that comparisons use. Only `turns` is required and unknown fields
-/// are ignored, so that files from other versions can be read.
+/// The parts of a `bench.json` that comparisons use.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize)]
 pub struct StoredBench {
     /// Source path, or `None` for the current run.
     #[serde(skip)]
     pub file: Option<PathBuf>,
     /// UTC, RFC 3339.
-    #[serde(default)]
     pub started_at: String,
-    #[serde(default)]
     pub plan: Value,
-    #[serde(default)]
     pub machine: Value,
     /// Versions of the driver, librdkafka and Java.
-    #[serde(default)]
     pub versions: Value,
     /// librdkafka config.
-    #[serde(default)]
     pub(crate) client_settings: Value,
     /// Version and config of each system.
-    #[serde(default)]
     pub systems: BTreeMap<String, Value>,
     /// All trials, in order.
     pub(crate) turns: Vec<StoredTurn>,
@@ -45,7 +39,6 @@ pub(crate) struct StoredTurn {
     /// The system's label in the plan.
     pub system: String,
     /// One-minute load average before the trial.
-    #[serde(default)]
     pub(crate) load_1min_before: Option<f64>,
     /// Measurements in order, including failed ones.
     pub(crate) measurements: Vec<StoredMeasurement>,
@@ -143,7 +136,7 @@ fn parse(bytes: &[u8]) -> Result<StoredBench, String> {
     }
     let value: Value =
         serde_json::from_str(&text).map_err(|error| format!("it is not JSON: {error}"))?;
-    let bench: StoredBench = serde_json::from_value(value).map_err(|error| {
+    let bench: StoredBench = FORMAT.read(value).map_err(|error| {
         let version = env!("CARGO_PKG_VERSION");
         format!("not a bench.json that highwater {version} can read: {error}")
     })?;
@@ -190,6 +183,7 @@ mod tests {
             (&SMALL.as_bytes()[..60], "it is not JSON: EOF while parsing"),
             (b"{\"plan\": {}}", "not a bench.json that highwater"),
             (b"{\"plan\": {}}", "missing field `turns`"),
+            (b"{\"format\": 99, \"turns\": []}", "format 99"),
             (b"{\"turns\": []}", "nothing was measured"),
             (&compressed, "is it compressed?"),
             (b"\xff\xfe{", "it is not JSON"),

@@ -61,7 +61,7 @@ pub(crate) fn summarise(systems: &[String], turns: &[TurnRecord]) -> Vec<Row> {
                     .map(move |metric| row(systems, turns, &case, metric))
             })
         })
-        // A metric may belong to only some cases, or be missing from an earlier release's file.
+        // A metric may belong to only some cases.
         .filter(|row| row.systems.iter().any(|it| it.spread.is_some() || it.failed_rounds > 0))
         .collect()
 }

@@ -10,6 +10,8 @@
 //! | `findings/` | the register, which follows each defect from night to night |
 //! | `known/` | known issues |
 //! | `diagnosis/` | the findings of a stored run |
+//! | `migrate/` | the formats of the stored JSON files, and their upgrades |
+//! | `stored_file.rs` | reads those files |
 //! | `result/` | findings, and the result of one job |
 //! | `directories.rs` | lists directories |
 //!
@@ -23,6 +25,7 @@ mod directories;
 pub mod findings;
 pub mod hunt;
 pub mod known;
+pub mod migrate;
 pub mod night;
 pub mod notify;
 pub mod prove;
@@ -31,6 +34,7 @@ pub mod reporting;
 mod result;
 pub mod rounds;
 mod runner;
+pub mod stored_file;
 pub mod track_record;
 
 pub use code_coverage::{CoverageFiles, Executed};

@@ -61,7 +61,9 @@ async fn measure(
         old.map(|old| StoredBench::of(&file).map(|new| compare(old, &new))).transpose()?;
     match args.output.format {
         Format::Json => {
-            super::stored::print_json(&Printed { file: &file, comparison: comparison.as_ref() })?;
+            super::stored::print_json(
+                &bench::FORMAT.stamp(&Printed { file: &file, comparison: comparison.as_ref() }),
+            )?;
         }
         Format::Human => {
             let changes = comparison.as_ref().map(|it| format!("\n{}", render(it, &args.against)));

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use campaign::Conclusion;
 use campaign::bisect::{Options, Subject, bisect as search};
+use campaign::migrate::BISECTION;
 use rig::plan::system::SystemChoice;
 use rig::process::console::Console;
 use rig::process::exit::{Exit, Failure};
@@ -66,7 +67,7 @@ pub(super) fn bisect(args: &BisectArgs) -> Result<Exit, Failure> {
     let result = runtime()?
         .block_on(async { search(&subject, &options, dir.path(), &Interrupts::watch()?).await })?;
     match args.output.format {
-        Format::Json => print_json(&result)?,
+        Format::Json => print_json(&BISECTION.stamp(&result))?,
         Format::Human => console.print(&result.text())?,
     }
     match result.conclusion {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use campaign::comparison::{
     Column, Comparison, Sample, compare as side_by_side, directory_names, markdown, sample, text,
 };
+use campaign::migrate::COMPARISON;
 use campaign::night::{entries, stored_report};
 use campaign::{Job, Outcome, Timeout, run_one};
 use checkers::Validity;
@@ -65,8 +66,9 @@ pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
     let nights: Vec<_> =
         args.runs.iter().filter_map(|name| Some((name, night(results, name)?))).collect();
     if nights.len() == args.runs.len() {
-        let nights = nights.into_iter().map(|(name, night)| (name.clone(), cases(name, &night)));
-        print(&by_case(args, &nights.collect::<Vec<_>>(), seed)?)?;
+        let nights =
+            nights.into_iter().map(|(name, night)| Ok((name.clone(), cases(name, &night)?)));
+        print(&by_case(args, &nights.collect::<Result<Vec<_>, Failure>>()?, seed)?)?;
         return Ok(Exit::Valid);
     }
     let columns =
@@ -179,7 +181,7 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
                        build with --release";
         comparison.warnings.push(warning.to_owned());
     }
-    write_json(&dir.path().join("comparison.json"), &comparison)?;
+    write_json(&dir.path().join("comparison.json"), &COMPARISON.stamp(&comparison))?;
     let page = dir.path().join("comparison.md");
     fs::write(&page, markdown(&comparison))
         .map_err(|error| Failure::internal(format!("{}: {error}", page.display())))?;
@@ -197,7 +199,7 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
 
 fn render(args: &CompareArgs, comparison: &Comparison) -> Result<String, Failure> {
     Ok(match args.test.output.format {
-        Format::Json => serde_json::to_string_pretty(comparison)
+        Format::Json => serde_json::to_string_pretty(&COMPARISON.stamp(comparison))
             .map_err(|error| Failure::internal(error.to_string()))?,
         Format::Human if args.markdown => markdown(comparison),
         Format::Human => text(comparison),
@@ -214,7 +216,7 @@ fn night(results: &Path, name: &str) -> Option<PathBuf> {
 /// Loads a stored nightly or a single run as a column with one sample per run.
 fn stored(results: &Path, text: &str) -> Result<Column, Failure> {
     if let Some(night) = night(results, text) {
-        let samples = cases(text, &night).into_values().flat_map(|column| column.samples);
+        let samples = cases(text, &night)?.into_values().flat_map(|column| column.samples);
         return Ok(Column { name: text.to_owned(), samples: samples.collect() });
     }
     let run = store::find(results, text).map_err(super::stored::bad_data)?;
@@ -222,10 +224,10 @@ fn stored(results: &Path, text: &str) -> Result<Column, Failure> {
 }
 
 /// Groups a nightly's runs by suite test case.
-fn cases(name: &str, night: &Path) -> BTreeMap<String, Column> {
+fn cases(name: &str, night: &Path) -> Result<BTreeMap<String, Column>, Failure> {
     // A path says little in a table, unless it is the only name that the night has.
-    let title = stored_report(night).map_or_else(|| name.to_owned(), |report| report.title());
-    let samples = entries(night).into_iter().filter_map(|entry| {
+    let title = stored_report(night)?.map_or_else(|| name.to_owned(), |report| report.title());
+    let samples = entries(night)?.into_iter().filter_map(|entry| {
         let verdict = match entry.outcome {
             Outcome::Passed => Validity::True,
             Outcome::Failed | Outcome::Known => Validity::False,
@@ -247,5 +249,5 @@ fn cases(name: &str, night: &Path) -> BTreeMap<String, Column> {
             .or_insert_with(|| Column { name: title.clone(), samples: Vec::new() });
         column.samples.push(sample);
     }
-    cases
+    Ok(cases)
 }

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use campaign::comparison::behavior::{Deliberate, Side, compare, compared_rounds, page};
 use campaign::comparison::directory_names;
+use campaign::migrate::COMPARED_SCENARIOS;
+use campaign::stored_file;
 use campaign::write_file;
 use report::page::leave_page;
 use rig::plan::patch::PlanPatch;
@@ -15,6 +17,7 @@ use rig::run::build::Build;
 use rig::run::client_driver;
 use rig::run::store::{RunDir, can_store_in, near, write_json};
 use rig::scenario::{CommonShape, Scenario, find};
+use serde::de::IgnoredAny;
 use tracing::{info, warn};
 
 use crate::cli::{CompareArgs, Format, given_flags};
@@ -54,6 +57,8 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     let plans = patches.into_iter().map(|flags| plans(args, flags, seed, &scenarios));
     let plans = plans.collect::<Result<Vec<_>, _>>()?;
     let dir = directory(args)?;
+    // The report that is there will be replaced.
+    stored_file::read_if_intact::<IgnoredAny>(COMPARED_SCENARIOS, &dir.join("scenarios.json"))?;
     let systems = args.systems.iter().zip(directory_names(&args.systems)).zip(plans);
     let sides = systems
         .map(|((name, own), (plans, build))| Side::open(name.clone(), dir.join(own), plans, build));
@@ -67,7 +72,7 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
         warn!("--accept: no difference matches {}", unused.join(", "));
     }
     let html = dir.join("scenarios.html");
-    write_json(&dir.join("scenarios.json"), &report)?;
+    write_json(&dir.join("scenarios.json"), &COMPARED_SCENARIOS.stamp(&report))?;
     // A campaign's valid runs write no report themselves.
     for run in report.linked_runs().filter(|it| !it.path().join("report.html").exists()) {
         if let Ok(Some(verdict)) = run.read_verdict() {
@@ -87,7 +92,7 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
         ));
     }
     match args.test.output.format {
-        Format::Json => super::stored::print_json(&report)?,
+        Format::Json => super::stored::print_json(&COMPARED_SCENARIOS.stamp(&report))?,
         Format::Human if args.markdown => console.print(&report.markdown())?,
         Format::Human => console.print(&format!("{}\n{}", report.text(), files.join("\n")))?,
     }

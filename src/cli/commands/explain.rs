@@ -120,12 +120,12 @@ fn without_subject(input: &Input, overview: Option<&Overview>) -> String {
 }
 
 /// Names the flag that shows everything, and the command that reduces `main` if it is a violation.
-fn next_steps(input: &Input, paths: &[PathBuf], main: &Explanation) -> String {
+fn next_steps(input: &Input, paths: &[PathBuf], main: &Explanation) -> Result<String, Failure> {
     let mut text = "\nAdd --all for every cause and its whole timeline.\n".to_owned();
     let is_violation = |name: &&String| input.verdict.broken().any(|it| it == *name);
     let anomaly = main.subject.anomaly.as_ref().filter(is_violation);
     let Some(anomaly) = anomaly.filter(|_| paths.iter().all(|it| it.as_os_str() != "-")) else {
-        return text;
+        return Ok(text);
     };
     let run = input.run_dir.as_ref().map(|it| vec![near(it.path())]);
     let mut words: Vec<_> =
@@ -133,12 +133,12 @@ fn next_steps(input: &Input, paths: &[PathBuf], main: &Explanation) -> String {
     let flags = given_flags(std::env::args_os());
     let flags = flags.iter().filter(|it| it.name != "format").flat_map(GivenFlag::words);
     words.extend(flags.map(|it| shell_path(Path::new(&it))));
-    let system = input.run_dir.as_ref().and_then(|it| relative_system_of(it.path()));
+    let system = input.run_dir.as_ref().map_or(Ok(None), |it| relative_system_of(it.path()))?;
     words.extend(system.map(|it| format!("--system {}", shell_path(Path::new(&it)))));
     let own = main.subject.diagnoses.first().filter(|it| it.anomaly == *anomaly);
     let target = own.and_then(Diagnosis::known_cause).map_or(anomaly.as_str(), |it| it.id());
     let _ = writeln!(text, "Next: highwater shrink {} --anomaly {target}", words.join(" "));
-    text
+    Ok(text)
 }
 
 /// Prints an explanation of each selected subject.
@@ -148,7 +148,7 @@ fn next_steps(input: &Input, paths: &[PathBuf], main: &Explanation) -> String {
 pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
     let (input, mut selector) = args.split_selector();
     if let Some(campaign) = campaigns::named(&args.results, &input.paths)
-        && let Err(reason) = campaigns::failed_run(&campaign)
+        && let Err(reason) = campaigns::failed_run(&campaign)?
         && selector.is_none()
     {
         return match args.format {
@@ -195,7 +195,7 @@ pub(super) fn explain(args: &ExplainArgs) -> Result<Exit, Failure> {
         let started_ns = history.source.info.started_ns;
         let body = match explanations.first() {
             Some(main) if is_brief => {
-                tail += &next_steps(&input, &paths, main);
+                tail += &next_steps(&input, &paths, main)?;
                 let others = selector.is_none().then_some((verdict, &diagnoses[..]));
                 let other_lines = if overview.is_some() { 0 } else { head.lines().count() };
                 Screenful { main, others, started_ns }.text(other_lines + tail.lines().count())

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use campaign::hunt::{Findings, Hunt, Opening, hunt as search};
 use campaign::known::{self, KnownIssues};
+use campaign::migrate::HUNT;
 use campaign::notify::{Announcement, Webhook};
 use campaign::reporting::Extent;
 use campaign::rounds::{Search, conflicting_option};
@@ -146,7 +147,7 @@ fn publish(
     console: &Console,
     webhook: Option<Webhook>,
 ) -> Result<(), Failure> {
-    write_json(&dir.join("hunt.json"), findings)?;
+    write_json(&dir.join("hunt.json"), &HUNT.stamp(findings))?;
     let report = findings.report(dir, begun_at).located_in(dir);
     report.write(&near(dir), &[])?;
     if let Some(webhook) = webhook {
@@ -159,7 +160,7 @@ fn publish(
     }
     let extent = if output.verbose > 0 { Extent::WithDetails } else { Extent::Brief };
     match output.format {
-        Format::Json => super::stored::print_json(findings),
+        Format::Json => super::stored::print_json(&HUNT.stamp(findings)),
         Format::Human => console.print(&report.text(&near(dir), extent)),
     }
 }

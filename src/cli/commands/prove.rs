@@ -1,9 +1,10 @@
 //! `highwater prove`.
 
 use std::fs;
-use std::path::Path;
 
+use campaign::migrate::PROOF;
 use campaign::prove::{Case, Proof, Settings, catalog, page, prove as run_proof, text};
+use campaign::stored_file;
 use cluster::no_such;
 use rig::plan::ClusterPlan;
 use rig::plan::durations::millis;
@@ -21,7 +22,8 @@ use crate::cli::{Format, ProveArgs};
 ///
 /// Fails if the build has no seeded bugs, a bug name is unknown, or the rig itself fails.
 pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
-    let earlier = args.resume.as_deref().map(read).transpose()?;
+    let earlier =
+        args.resume.as_deref().map(|path| stored_file::read::<Proof>(PROOF, path)).transpose()?;
     let cases = select_cases(earlier.as_ref().map_or(&args.bugs, |proof| &proof.settings.bugs))?;
     if !cfg!(feature = "seeded-bugs") {
         return Err(Failure::usage(
@@ -61,13 +63,13 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
         let otherwise = if line.cut_short { "interrupted" } else { "not caught" };
         info!("{}: {}", line.bug, how.unwrap_or_else(|| otherwise.to_owned()));
         // Save progress so that an interrupted proof can be resumed.
-        write_json(&stored, proof).map_err(Failure::from)
+        write_json(&stored, &PROOF.stamp(proof)).map_err(Failure::from)
     };
     let proof = super::runtime()?.block_on(async {
         let interrupts = Interrupts::watch()?;
         run_proof(&cases, &settings, &done, &interrupts, summary).await
     })?;
-    write_json(&stored, &proof)?;
+    write_json(&stored, &PROOF.stamp(&proof))?;
     for path in [Some(&dir.path().join("proof.md")), args.page.as_ref()].into_iter().flatten() {
         // Read the existing file to preserve its section for the other mode (scenarios or random
         // runs).
@@ -76,17 +78,10 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
             .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;
     }
     match args.output.format {
-        Format::Json => super::stored::print_json(&proof)?,
+        Format::Json => super::stored::print_json(&PROOF.stamp(&proof))?,
         Format::Human => console.print(&text(&proof))?,
     }
     Ok(proof.validity().into())
-}
-
-/// Loads a stored proof.
-fn read(path: &Path) -> Result<Proof, Failure> {
-    let invalid = |reason: String| Failure::bad_data(format!("{}: {reason}", path.display()));
-    let text = fs::read_to_string(path).map_err(|error| invalid(error.to_string()))?;
-    serde_json::from_str(&text).map_err(|error| invalid(format!("invalid proof file: {error}")))
 }
 
 fn select_cases(names: &[String]) -> Result<Vec<Case>, Failure> {

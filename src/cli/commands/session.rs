@@ -17,7 +17,7 @@ use crate::known_issues::known_of;
 /// Returns `None` unless `--plan` names a session, and `args` request a run.
 pub(super) fn run_if_given(args: &TestArgs) -> Option<Result<Exit, Failure>> {
     let file = args.plan.as_ref().filter(|_| !args.print_plan && !args.print_scenario)?;
-    Some(run(&Session::read(file)?, file, args))
+    Some(Session::read(file).transpose()?.and_then(|session| run(&session, file, args)))
 }
 
 /// Returns the exit code of the round that ended the session early.

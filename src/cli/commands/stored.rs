@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use campaign::known::{notices, notices_of_run};
+use campaign::migrate::REPORT;
 use campaign::night::stored_report;
 use campaign::reporting::Extent;
 use checkers::{Verdict, counted};
@@ -37,10 +38,11 @@ pub(super) fn runs(args: &RunsArgs) -> Result<Exit, Failure> {
     }
     let mut text = lines(&rows);
     for campaign in CampaignDir::list(results) {
-        let result = stored_report(&campaign.path).map_or_else(
-            || counted(campaign.runs().len() as u64, "stored run"),
-            |report| report.headline(),
-        );
+        let result = match stored_report(&campaign.path) {
+            Ok(Some(report)) => report.headline(),
+            Ok(None) => counted(campaign.runs().len() as u64, "stored run"),
+            Err(failure) => sanitized(&failure.message).to_string(),
+        };
         let name = sanitized(&short_name(&campaign.path));
         let _ = writeln!(text, "{name:<48} {:<14} {result}", campaign.kind);
     }
@@ -173,10 +175,12 @@ pub(super) fn notices_of(input: &Input) -> Vec<String> {
 
 /// Prints the report of a night or a hunt. Other campaigns have none, and list their runs.
 fn show_campaign(campaign: &CampaignDir, args: &ShowArgs) -> Result<Exit, Failure> {
-    let Some(report) = stored_report(&campaign.path) else { return runs_of(campaign, args.format) };
+    let Some(report) = stored_report(&campaign.path)? else {
+        return runs_of(campaign, args.format);
+    };
     let extent = if args.all { Extent::WithDetails } else { Extent::Brief };
     match args.format {
-        Format::Json => print_json(&report)?,
+        Format::Json => print_json(&REPORT.stamp(&report))?,
         Format::Human => print(&report.text(&campaign.path, extent))?,
     }
     Ok(Exit::Valid)

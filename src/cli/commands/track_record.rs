@@ -4,6 +4,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
+use campaign::migrate::TRACK_RECORD_ROW;
 use campaign::track_record::{Case, Row, page, play, text};
 use campaign::write_file;
 use checkers::Validity;
@@ -14,6 +15,7 @@ use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
 use rig::run::store::{RunDir, can_store_in, write_json};
 use rig::scenario::{Scenario, find, track_record as built_in};
+use serde::Serialize;
 use tracing::info;
 
 use crate::cli::Format;
@@ -38,16 +40,20 @@ pub(super) fn track_record(args: &TrackRecordArgs) -> Result<Exit, Failure> {
                 write_file(path, &page(&read_page(path)?, &row))?;
             }
             rows.push(row);
-            write_json(&dir.path().join("track-record.json"), &rows)?;
+            write_json(&dir.path().join("track-record.json"), &stamped(&rows))?;
         }
         Ok::<_, Failure>(rows)
     })?;
     match args.output.format {
-        Format::Json => super::stored::print_json(&rows)?,
+        Format::Json => super::stored::print_json(&stamped(&rows))?,
         Format::Human => console.print(&text(&rows))?,
     }
     let initial = if rows.len() < count { Validity::Unknown } else { Validity::True };
     Ok(rows.iter().map(Row::validity).fold(initial, Validity::merge).into())
+}
+
+fn stamped(rows: &[Row]) -> Vec<impl Serialize> {
+    rows.iter().map(|row| TRACK_RECORD_ROW.stamp(row)).collect()
 }
 
 fn read_page(path: &Path) -> Result<String, Failure> {

@@ -24,15 +24,16 @@ use campaign::CoverageFiles;
 use campaign::bisect::Bisection;
 use campaign::comparison::behavior::Deliberate;
 use campaign::findings::Register;
-use campaign::known;
 use campaign::night::{Entry, Manifest, Suite};
 use campaign::prove::Proof;
 use campaign::replay::{ClusterTrials, Trials as _};
 use campaign::reporting::Report;
+use campaign::{known, migrate};
 use checkers::Verdict;
 use highwater::{Failure, Plan};
 use history::ObserverKind;
 use history::fault::{Evidence, FaultEvent};
+use history::format::Format;
 use history::{Draft, Event, Process};
 use nemesis::hooks::Journal;
 use nemesis::{Action, Injection, Step, spaced};
@@ -64,13 +65,13 @@ const READERS: &[(&str, Reader)] = &[
     (r"/file-calls\.json", file_calls),
     (r"/faults\.jsonl", journal),
     (r"/cleanup\.json", leftovers),
-    (r"/(night|superseded)\.json", round_trip::<Manifest>),
-    (r"/entry(-\d+)?\.json", round_trip::<Entry>),
-    (r"/proof\.json", round_trip::<Proof>),
+    (r"/(night|superseded)\.json", |path| upgraded::<Manifest>(migrate::NIGHT, path)),
+    (r"/entry(-\d+)?\.json", entry),
+    (r"/proof\.json", |path| upgraded::<Proof>(migrate::PROOF, path)),
     (r"/findings\.json", register),
-    (r"/report\.json", round_trip::<Report>),
-    (r"/bisect\.json", round_trip::<Bisection>),
-    (r"/build\.json", round_trip::<Build>),
+    (r"/report\.json", |path| upgraded::<Report>(migrate::REPORT, path)),
+    (r"/bisect\.json", |path| upgraded::<Bisection>(migrate::BISECTION, path)),
+    (r"/build\.json", |path| upgraded::<Build>(migrate::COMPARED_BUILD, path)),
     (r"/shrink\.json", shrink_trials),
     (r"/jacoco\.exec", execution_data),
     (r"/inputs/accept\.toml", accepted_differences),
@@ -204,6 +205,33 @@ fn assert_same_step(of: &str, now: &Step, then: &Value) {
     assert_eq!(&json!({ "at_ms": at_ms, "id": id, "action": action }), then, "{of}");
 }
 
+fn upgraded<T: Serialize + DeserializeOwned>(format: Format, path: &Path) {
+    assert_upgrade_keeps::<T>(format, path, &read_json(path));
+}
+
+fn assert_upgrade_keeps<T: Serialize + DeserializeOwned>(
+    format: Format,
+    path: &Path,
+    kept: &Value,
+) {
+    let of = path.to_string_lossy();
+    let now: T = format.read(read_json(path)).unwrap_or_else(|error| panic!("{of}: {error}"));
+    assert_contains(&of, &json!(format.stamp(&now)), kept);
+}
+
+/// The migration lists the operations that a session could not trace among what it has omitted.
+fn entry(path: &Path) {
+    let mut then = read_json(path);
+    if let Some(Value::Object(counts)) = then.get_mut("experiments")
+        && let Some(Value::Array(untraced)) = counts.remove("untraced")
+    {
+        let omitted = counts["omitted"].as_array_mut().expect("a list");
+        let names = untraced.iter().map(|it| it.as_str().expect("a name"));
+        omitted.extend(names.map(|it| json!(format!("precise faults in {it} (not traced)"))));
+    }
+    assert_upgrade_keeps::<Entry>(migrate::ENTRY, path, &then);
+}
+
 /// The migration drops the fingerprints that accepted an anomaly by its name, and nothing else.
 fn register(path: &Path) {
     fn migrate(value: &mut Value) {
@@ -216,10 +244,9 @@ fn register(path: &Path) {
             _ => {}
         }
     }
-    let (of, mut then) = (path.to_string_lossy(), read_json(path));
-    let now = Register::deserialize(&then).unwrap_or_else(|error| panic!("{of}: {error}"));
+    let mut then = read_json(path);
     migrate(&mut then);
-    assert_contains(&of, &json!(now), &then);
+    assert_upgrade_keeps::<Register>(migrate::FINDINGS, path, &then);
 }
 
 fn json_lines(path: &Path) -> Vec<Value> {

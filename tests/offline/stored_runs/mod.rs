@@ -1,6 +1,7 @@
 //! Compatibility with data stored by earlier releases (CONTRIBUTING.md, "Promises").
 
 mod archive;
+mod campaign_formats;
 mod explanations;
 mod facts;
 mod follow_ups;

@@ -90,7 +90,7 @@ fn shard_stored_by_c4ee98d0_merges_to_the_same_coverage() {
 fn comparison_stored_by_c4ee98d0_names_a_run_that_differed() {
     let directory = stored_by("c4ee98d0");
     let comparison = directory.path().join("results/behavior/20270103T160202.212Z");
-    assert!(different_run(&comparison).is_some());
+    assert!(different_run(&comparison).expect("a comparison").is_some());
 }
 
 #[test]

@@ -6,16 +6,18 @@ use std::time::Instant;
 
 use rig::process::exit::Failure;
 use rig::process::interrupt::Interrupts;
-use rig::run::store::{read_json, write_json};
+use rig::run::store::write_json;
 use tracing::info;
 
 use super::result::Bisection;
 use super::subject::Subject;
 use crate::directories::subdirectories;
 use crate::known::KnownIssues;
+use crate::migrate::BISECTION;
 use crate::result::bisection::{Search, Step, Trial};
 use crate::result::{Attempt, Finding, Rate, RunRecord, Target};
 use crate::runner::{Runner, cpus, default_jobs, expecting_job, repeat_on, strip};
+use crate::stored_file;
 use checkers::diagnosis::DefectId;
 
 const FILE: &str = "bisect.json";
@@ -50,14 +52,14 @@ pub async fn bisect(
         max_attempts: options.max_attempts,
         // A single build is one step of a search that something else directs.
         earlier: if options.systems.len() == 1 {
-            Rate::sum([earlier_rate(dir, &key), subject.measured])
+            Rate::sum([earlier_rate(dir, &key)?, subject.measured])
         } else {
             Rate::default()
         },
     };
     loop {
         let result = Bisection::new(key.clone(), subject.name(), search.clone());
-        write_json(&dir.join(FILE), &result)?;
+        write_json(&dir.join(FILE), &BISECTION.stamp(&result))?;
         match search.next() {
             Step::Try(position) if !interrupts.is_stopped() => {
                 let dir = dir.join(format!("build-{}", position + 1));
@@ -76,11 +78,13 @@ pub async fn bisect(
 }
 
 /// Returns the rate on the bad builds of the bisections beside `dir` that have the same `key`.
-fn earlier_rate(dir: &Path, key: &str) -> Rate {
+fn earlier_rate(dir: &Path, key: &str) -> Result<Rate, Failure> {
     let others = dir.parent().map(subdirectories).unwrap_or_default();
-    let stored = others.iter().filter_map(|other| read_json::<Bisection>(&other.join(FILE)).ok());
-    let trials = stored.filter(|it| it.key == key).flat_map(|it| it.search.builds);
-    Rate::sum(trials.filter(Trial::is_bad).map(|trial| trial.rate()))
+    let stored = others.iter().map(|it| stored_file::read_if_intact(BISECTION, &it.join(FILE)));
+    let stored: Vec<Option<Bisection>> = stored.collect::<Result<_, _>>()?;
+    let trials =
+        stored.into_iter().flatten().filter(|it| it.key == key).flat_map(|it| it.search.builds);
+    Ok(Rate::sum(trials.filter(Trial::is_bad).map(|trial| trial.rate())))
 }
 
 /// As many attempts on one build as run at once.
@@ -182,7 +186,7 @@ mod tests {
         let (earlier, stored) = (results.path().join("1"), include_str!("bisect-1.json"));
         crate::runner::write_file(&earlier.join(FILE), stored).unwrap();
         let key = serde_json::from_str::<Bisection>(stored).unwrap().key;
-        let rate = |key| earlier_rate(&results.path().join("2"), key);
+        let rate = |key| earlier_rate(&results.path().join("2"), key).unwrap();
         assert_eq!([rate(&key), rate("other")], [Rate { hits: 4, runs: 4 }, Rate::default()]);
     }
 

@@ -6,9 +6,11 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use nix::fcntl::{Flock, FlockArg};
 use rig::process::exit::Failure;
-use rig::run::store::{read_json, write_json};
+use rig::run::store::write_json;
 
 use super::register::Register;
+use crate::migrate::FINDINGS;
+use crate::stored_file;
 
 fn path(results: &Path) -> PathBuf {
     results.join(Register::FILE)
@@ -21,13 +23,9 @@ impl Register {
     /// Reads the register of `results`, which is empty before the first night.
     ///
     /// # Errors
-    /// Fails if the file is damaged. Starting over would drop every acceptance.
+    /// Fails if the file is damaged or of a newer format. Starting over would drop every acceptance.
     pub fn read(results: &Path) -> Result<Self, Failure> {
-        let path = path(results);
-        if !path.exists() {
-            return Ok(Self::default());
-        }
-        read_json(&path).map_err(|error| Failure::bad_data(format!("{error:#}")))
+        stored_file::read_or_default(FINDINGS, &path(results))
     }
 
     /// Like [`Self::read`], but fails without any night. A wrong path must not look like a clean record.
@@ -56,7 +54,7 @@ impl Register {
         let _lock = locked().with_context(|| format!("cannot lock {}", lock.display()))?;
         let mut register = Self::read(results)?;
         let result = change(&mut register)?;
-        write_json(&path, &register)?;
+        write_json(&path, &FINDINGS.stamp(&register))?;
         Ok(result)
     }
 }

@@ -23,7 +23,7 @@ use std::path::PathBuf;
 use checkers::Class;
 use checkers::counted;
 use checkers::diagnosis::{Cause, DefectId, Identified};
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::{Deserialize, Serialize};
 
 use crate::known::{Accepted, Issue, is_same_defect, names_mechanism};
 use crate::result::{Assessment, Finding, Harm, LOST_WRITE, Outcome};
@@ -51,7 +51,6 @@ pub(crate) struct Run<'a> {
 
 /// A kind of occurrence. A restriction that is `None` does not apply.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Fingerprint {
     pub(super) defect: String,
     /// The anomaly and its check. `None` for any finding that leads the defect.
@@ -71,28 +70,13 @@ pub(super) struct Fingerprint {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[serde(rename = "cell")]
     pub(super) case: Option<String>,
-    /// Applies together with `case`. Earlier releases did not store it.
+    /// Applies together with `case`.
     #[serde(skip_serializing_if = "Option::is_none")]
     configs: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     seed: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     harm: Option<Harm>,
-}
-
-/// Reads stored fingerprints. Earlier releases also had ones that accepted an anomaly by its name alone.
-pub(super) fn read_all<'de, D: Deserializer<'de>>(
-    input: D,
-) -> Result<BTreeSet<Fingerprint>, D::Error> {
-    #[derive(Deserialize)]
-    struct Stored {
-        #[serde(default)]
-        is_precursor: bool,
-        #[serde(flatten)]
-        fingerprint: Fingerprint,
-    }
-    let stored = Vec::<Stored>::deserialize(input)?.into_iter();
-    Ok(stored.filter(|it| !it.is_precursor).map(|it| it.fingerprint).collect())
 }
 
 impl Fingerprint {
@@ -169,7 +153,7 @@ impl Fingerprint {
     pub(super) fn covers(&self, finding: &Finding, run: &Run<'_>) -> bool {
         let Assessment { fault_kinds, root_exception, .. } = run.assessment;
         let is_same = match &self.label {
-            // Earlier releases named a lane's mechanism after its label.
+            // The label of a lane's mechanism is one of its names.
             None if finding.has_mechanism() && self.defect == finding.label() => true,
             None => {
                 is_same_defect(&self.defect, &finding.own_name())
@@ -263,8 +247,8 @@ pub(super) fn names_of(finding: &Finding) -> Vec<String> {
     [own_names(finding), vec![finding.defect()]].concat()
 }
 
-/// Like [`names_of`], without a defect that only lists `finding`. Earlier releases named a defect after
-/// its whole check id.
+/// Like [`names_of`], without a defect that only lists `finding`. They include its label, because a
+/// register never renames a finding.
 pub(super) fn own_names(finding: &Finding) -> Vec<String> {
     let is_own = finding.symptom_of.is_none() || finding.is_companion();
     let lead = finding.reached_by.clone().or_else(|| (!is_own).then(|| finding.defect()));

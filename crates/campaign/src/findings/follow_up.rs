@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use rig::run::build::Build;
 use serde::{Deserialize, Serialize};
 
-use super::fingerprint::{Fingerprint, names_of, read_all};
+use super::fingerprint::{Fingerprint, names_of};
 use crate::known::lacking;
 use crate::result::bisection::{Conclusion, Search, Step, Trial};
 use crate::result::{Finding, Harm, Rate};
@@ -61,7 +61,6 @@ pub(crate) struct FollowUp {
     /// The directory of the run with the finding, relative to the results directory.
     pub(crate) run: PathBuf,
     /// What an acceptance of that run would cover.
-    #[serde(deserialize_with = "read_all")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
     /// The names under which an attempt may show the finding.
     pub(crate) defects: Vec<String>,
@@ -69,7 +68,7 @@ pub(crate) struct FollowUp {
     /// Why `shrink` has ended without a test.
     pub(crate) shrink_failure: Option<String>,
     pub(crate) test: Option<RegressionTest>,
-    /// True if the attempts run the test instead of the plan of `run`, as in earlier releases.
+    /// True if the attempts run the test instead of the plan of `run`.
     pub(crate) runs_test: bool,
     /// The build that had the finding.
     pub(crate) own: Tried,
@@ -78,6 +77,10 @@ pub(crate) struct FollowUp {
     /// first comparison.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lacking: Option<BTreeSet<String>>,
+    /// True if only the names of the defects on the baseline are known, and not their harm. Such
+    /// attempts justify no further acceptance, so the next night repeats them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_compared_by_name: bool,
     /// The builds that were kept before `own`, oldest first.
     pub(crate) earlier: Vec<Tried>,
     /// Why no attempt can be made.
@@ -216,11 +219,11 @@ impl FollowUp {
 
     /// Returns the violations of the run that the baseline has not shown.
     pub(super) fn missing_in_baseline(&self) -> BTreeSet<&str> {
-        self.lacking.as_ref().map_or_else(
-            // Earlier releases accepted a run without comparing it.
-            || self.defects.iter().filter(|_| !self.has_accepted).map(String::as_str).collect(),
-            |lacking| lacking.iter().map(String::as_str).collect(),
-        )
+        match &self.lacking {
+            Some(lacking) => lacking.iter().map(String::as_str).collect(),
+            None if self.is_compared_by_name && self.has_accepted => BTreeSet::new(),
+            None => self.defects.iter().map(String::as_str).collect(),
+        }
     }
 
     /// Returns `None` without a baseline. A run with several defects is the baseline's only if that has
@@ -246,13 +249,12 @@ impl FollowUp {
 
     /// Sets the baseline. The attempts on another build, or on one that was unusable, are discarded.
     pub(crate) fn set_baseline(&mut self, baseline: Option<&Tried>) {
-        // Earlier releases compared only the names of the defects.
-        let is_compared = |it: &Tried| self.lacking.is_some() || !it.trial.is_bad();
         let is_same = |(old, new): (&Tried, &Tried)| {
-            old.build.is_same(&new.build) && !old.trial.is_unusable && is_compared(old)
+            old.build.is_same(&new.build) && !old.trial.is_unusable && !self.is_compared_by_name
         };
         if !self.baseline.as_ref().zip(baseline).is_some_and(is_same) {
             (self.baseline, self.lacking, self.has_accepted) = (baseline.cloned(), None, false);
+            self.is_compared_by_name = false;
         }
     }
 

@@ -21,7 +21,7 @@ use checkers::{ANOMALIES, Class};
 use serde::{Deserialize, Serialize};
 
 use super::conclusions::Conclusions;
-use super::fingerprint::{Fingerprint, read_all};
+use super::fingerprint::Fingerprint;
 use super::follow_up::{FollowUp, Tried};
 use crate::known::LastDay;
 use crate::result::{Rate, Release, is_within};
@@ -66,7 +66,7 @@ pub(crate) struct Stamp {
     pub(crate) shown_build: Option<String>,
     /// A digest of the suite and the broker configs.
     pub(crate) setup: String,
-    /// A digest of what each test case runs. Earlier releases did not store it.
+    /// A digest of what each test case runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) setups: BTreeMap<String, String>,
 }
@@ -115,7 +115,7 @@ pub(super) struct Example {
     /// Whether it lacks a lost write, whether its faults or requests are random, and its duration.
     pub(super) size: (bool, bool, u64),
     /// The occurrences in this run.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty", deserialize_with = "read_all")]
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
     /// The output of `explain`, which outlasts the run's history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -132,7 +132,6 @@ impl Example {
 /// A team's decision that a finding does not fail the night.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Acceptance {
-    #[serde(deserialize_with = "read_all")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) reason: Option<String>,
@@ -146,7 +145,6 @@ pub(super) struct Acceptance {
 pub(super) struct BaselineShare {
     /// The identity of that build.
     pub(super) build: String,
-    #[serde(deserialize_with = "read_all")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
 }
 
@@ -171,7 +169,6 @@ pub struct Tracked {
     pub(crate) class: Class,
     pub(crate) anomalies: BTreeSet<String>,
     /// The occurrences that have failed a night, or left it incomplete.
-    #[serde(deserialize_with = "read_all")]
     pub(super) fingerprints: BTreeSet<Fingerprint>,
     pub(super) example: Example,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -223,7 +223,7 @@ impl Register {
             self.findings[position].merged.insert(name.clone());
             Some(position)
         });
-        // It may be there under a related cause, or under the name of an earlier release. Its symptoms
+        // It may be there under a related cause, or under its label. Its symptoms
         // name its own cause.
         if let Some(position) = position.filter(|_| finding.is_diagnosed())
             && self.of(system, &name).is_none()

@@ -1,9 +1,10 @@
 use super::*;
+use crate::migrate::FINDINGS;
 
 #[test]
 fn register_of_the_first_format_is_read_completely() {
     let stored: serde_json::Value = include_str!("findings-1.json").parse().unwrap();
-    let register: Register = serde_json::from_value(stored.clone()).unwrap();
+    let register: Register = FINDINGS.read(stored.clone()).unwrap();
     assert_eq!(serde_json::json!(register), stored);
     assert_eq!(register.find("isr.member-lost-records").unwrap().state(), State::Fixed);
 }
@@ -14,7 +15,7 @@ fn split_names_and_reached_findings_are_read_completely_and_precursors_are_dropp
     stored["findings"][0]["separate"] = serde_json::json!(["duplicate"]);
     stored["findings"][0]["fingerprints"] =
         serde_json::json!([{"defect": "a.b"}, {"defect": "isr-invalid", "is_precursor": true}]);
-    let register: Register = serde_json::from_value(stored.clone()).unwrap();
+    let register: Register = FINDINGS.read(stored.clone()).unwrap();
     stored["findings"][0]["fingerprints"] = serde_json::json!([{"defect": "a.b"}]);
     assert_eq!(serde_json::json!(register), stored);
     let stored = r#"{"anomaly":"duplicate","class":"safety","example":"","symptom_of":"a.b","reached_by":"c.d"}"#;
@@ -29,7 +30,7 @@ fn follow_up_and_acceptance_by_the_baseline_are_read_completely() {
     let baseline = serde_json::json!({"build": "kafka 4.4.0", "fingerprints": []});
     stored["findings"][0]["acceptance"] =
         serde_json::json!({"fingerprints": [], "until": "2027-04-02", "baseline": baseline});
-    let register: Register = serde_json::from_value(stored.clone()).unwrap();
+    let register: Register = FINDINGS.read(stored.clone()).unwrap();
     for parent in ["", "/example", "/follow_up"] {
         let all = stored.pointer_mut(&format!("/findings/0{parent}/fingerprints")).unwrap();
         all.as_array_mut().unwrap().retain(|it| it["is_precursor"] != true);
@@ -43,7 +44,7 @@ fn follow_up_and_acceptance_by_the_baseline_are_read_completely() {
 #[test]
 fn filed_acceptance_and_comparison_with_the_baseline_are_read_completely() {
     let stored: serde_json::Value = include_str!("findings-with-filed.json").parse().unwrap();
-    let register: Register = serde_json::from_value(stored.clone()).unwrap();
+    let register: Register = FINDINGS.read(stored.clone()).unwrap();
     assert_eq!(serde_json::json!(register), stored);
 }
 

@@ -116,7 +116,7 @@ pub struct Findings {
     pub(crate) file_calls: BTreeSet<String>,
     #[serde(rename = "situations")]
     pub(crate) risky_states: RiskyStateCounts,
-    /// The reached part of `risky_states`, under the name that earlier releases gave their coverage.
+    /// The reached part of `risky_states`.
     pub(crate) transitions: RiskyStateCounts,
     #[serde(skip_serializing_if = "Pairs::is_empty")]
     pub(crate) pairs: Pairs,

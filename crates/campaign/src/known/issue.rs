@@ -6,7 +6,7 @@
 //! - A run that has a known finding and also lacks evidence is unknown.
 //! - On a build that has run an issue's scenario, that result takes precedence over `versions`.
 //! - An entry with `fixed` and `anomaly` may omit `signature`. It then never matches, and is named
-//!   next to new findings with that anomaly in earlier releases.
+//!   next to new findings with that anomaly in the releases before the fix.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -154,7 +154,7 @@ impl Issue {
         Self::ids_of(finding).any(|id| own().any(|it| it.covers(id)))
     }
 
-    /// A former check id stands for several rules of lanes, among which `anomaly` still chooses.
+    /// The check id of a preset stands for several rules of lanes, among which `anomaly` still chooses.
     fn has_anomaly_of(&self, finding: &Finding) -> bool {
         self.anomaly.as_ref().is_none_or(|anomaly| *anomaly == finding.anomaly)
             || (finding.is_of_lane()

@@ -28,7 +28,7 @@ pub(crate) fn triaged(violations: &[(&str, Option<&str>)], issues: &str) -> RunR
 const LOSS: (&str, Option<&str>) = ("lost-write", Some("a.b"));
 
 #[test]
-fn cause_or_former_check_id_matches_the_lanes_that_replaced_its_workload() {
+fn cause_or_check_id_of_a_preset_matches_its_lanes() {
     for (signature, lane, matches) in [
         ("scram.user-lost-after-restart", "lane.lost-credential", true),
         ("scram.user-lost-after-restart", "lane.lost-credential.without-restart", false),
@@ -41,7 +41,7 @@ fn cause_or_former_check_id_matches_the_lanes_that_replaced_its_workload() {
 }
 
 #[test]
-fn former_check_id_matches_only_the_rule_with_its_anomaly() {
+fn check_id_of_a_preset_matches_only_the_rule_with_its_anomaly() {
     let entry = ENTRY.replace("a.b", "producer.resent-batch") + "anomaly = 'sequence-refused'";
     for (anomaly, lane, expected) in [
         ("sequence-refused", "lane.rejected-sequence", Outcome::Known),

@@ -13,7 +13,8 @@ use crate::findings::Register;
 /// the working directory.
 fn file_of(results: &Path, register: &Register, finding: &str) -> Result<Option<PathBuf>, Failure> {
     let system = &register.find(finding)?.system;
-    let latest = Store::new(results, None).nights().find(|(_, it)| it.has_system(system));
+    let latest =
+        Store::new(results, None).nights()?.into_iter().find(|(_, it)| it.has_system(system));
     let Some(paths) = latest.and_then(|(_, it)| it.acceptances) else { return Ok(None) };
     let found = paths.iter().find(|it| it.is_file()).cloned();
     found.map(Some).ok_or_else(|| {

@@ -76,8 +76,8 @@ impl TestCase {
         &self.info.name
     }
 
-    /// Returns the name for a plan or a progress line. Stored nights identify a test case by its name,
-    /// so that of rounds still has their former one.
+    /// Returns the name for a plan or a progress line. The name of a test case of rounds does not
+    /// say so, and cannot change, because stored nights and acceptances refer to it.
     pub fn title(&self) -> String {
         match self.kind {
             Kind::Rounds => format!("{} (rounds)", self.name()),

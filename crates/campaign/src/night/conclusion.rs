@@ -47,7 +47,7 @@ pub(super) fn settle(
         }
         Ok(())
     };
-    let mut attempts = attempts(&frame.dir);
+    let mut attempts = attempts(&frame.dir)?;
     let register = if manifest.shard.is_some() {
         let register = manifest.register(results)?;
         decide(&register, tonight)?;

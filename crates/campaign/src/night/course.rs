@@ -33,7 +33,7 @@ pub async fn play(
     let quota_bytes = quota_bytes.saturating_sub(follow_ups.map_or(0, FollowUps::bytes));
     let mut evicted = Vec::new();
     loop {
-        let archive = Store::new(results, night.manifest.shard).archive(quota_bytes);
+        let archive = Store::new(results, night.manifest.shard).archive(quota_bytes)?;
         let mut over = run(night, dir, archive, interrupts, &mut on_entry).await?;
         evicted.extend(over.evicted.iter().map(|run| near(run)));
         let frame = Frame { evicted: evicted.clone(), ..frame_of(night, dir, &over) };

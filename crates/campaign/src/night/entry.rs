@@ -7,15 +7,16 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use checkers::Class;
 use report::figures::Figures;
-use rig::run::store::{read_json, write_json};
+use rig::process::exit::Failure;
+use rig::run::store::write_json;
 use serde::{Deserialize, Serialize};
 
 use crate::directories::subdirectories;
-use crate::result::{
-    Assessment, Ending, Evidence, Execution, Finding, Outcome, Policy, decide, labels,
-};
+use crate::migrate::ENTRY;
+use crate::result::{Assessment, Evidence, Finding, Outcome, Policy, decide, labels};
 use crate::rounds::Coverage;
 use crate::runner::Priority;
+use crate::stored_file;
 
 const FILE: &str = "entry.json";
 /// The directory of a night with its attempts, in one subdirectory for each follow-up.
@@ -81,13 +82,13 @@ pub struct Entry {
     /// Metrics for comparison with other runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub figures: Option<Figures>,
-    /// True if the run aimed at the risky states of replication. Earlier releases did not store it.
+    /// True if the run aimed at the risky states of replication.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) steered: bool,
-    /// True for a scenario, whose steps do not depend on the seed. Earlier releases did not store it.
+    /// True for a scenario, whose steps do not depend on the seed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_scenario: bool,
-    /// The version and the hash of the software under test. Earlier releases did not store it.
+    /// The version and the hash of the software under test, if the run has recorded them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) build: Option<String>,
     /// The same with its commit or label, if it has one.
@@ -102,10 +103,10 @@ pub struct Entry {
     /// The results of a session of rounds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) experiments: Option<Coverage>,
-    /// What the run showed, unless it passed. Earlier releases did not store it.
+    /// What the run showed, unless it passed or was skipped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) evidence: Option<Evidence>,
-    /// Classes, findings and checks. Empty in entries stored by earlier releases.
+    /// Classes, findings and checks.
     #[serde(flatten)]
     pub(crate) assessment: Assessment,
 }
@@ -140,8 +141,8 @@ impl Entry {
     /// Returns the entry as `policy` decides it.
     pub(super) fn decided(&self, policy: Policy<'_>) -> Self {
         let mut entry = self.clone();
-        let evidence = self.evidence.clone().unwrap_or_else(|| self.legacy_evidence());
-        entry.outcome = entry.assessment.adopt(decide(&evidence, policy));
+        let Some(evidence) = &self.evidence else { return entry };
+        entry.outcome = entry.assessment.adopt(decide(evidence, policy));
         let assessment = &entry.assessment;
         if entry.outcome != self.outcome || assessment.findings != self.failures() {
             entry.anomalies = assessment.anomalies();
@@ -153,36 +154,6 @@ impl Entry {
                 };
         }
         entry
-    }
-
-    /// Derives the evidence of an entry that an earlier release stored. That has the gaps that were
-    /// findings among its violations, and no others.
-    fn legacy_evidence(&self) -> Evidence {
-        let Assessment { classes, findings, unconfirmed, reasons, .. } = &self.assessment;
-        let all = self.assessment.violations().cloned();
-        let (mut mismatches, violations): (Vec<_>, _) =
-            all.partition(|it| it.check.as_deref() == Some(&*self.case));
-        let has_failed = self.outcome == Outcome::Failed;
-        let run = Execution {
-            ending: match self.outcome {
-                Outcome::Unavailable => Ending::Unavailable,
-                Outcome::Unknown if unconfirmed.is_empty() => Ending::Incomplete,
-                _ if reasons.is_empty() => Ending::Complete,
-                _ => Ending::Incomplete,
-            },
-            missed_expectation: !mismatches.is_empty()
-                || (has_failed && (self.assessment.missed_expectation || findings.is_empty())),
-            violations,
-            classes: classes.clone(),
-            reasons: reasons.clone(),
-            ..Execution::default()
-        };
-        Evidence {
-            run,
-            corroborated: Some(findings.iter().map(Finding::identity).collect()),
-            mismatch: mismatches.pop().or_else(|| Some(self.mismatch())),
-            ..Evidence::default()
-        }
     }
 
     /// Returns the findings that fail the run. A scenario or a seeded bug also fails without a
@@ -255,32 +226,33 @@ impl Entry {
         self.assessment.worst().map_or_else(|| self.run.clone(), |worst| worst.evidence(&self.run))
     }
 
-    pub(super) fn read(folder: &Path) -> Option<Self> {
-        read_json(&folder.join(FILE)).ok()
+    pub(super) fn read(folder: &Path) -> Result<Option<Self>, Failure> {
+        stored_file::read_if_intact(ENTRY, &folder.join(FILE))
     }
 
     /// Writes `entry.json` into the run directory `folder`.
     pub fn write(&self, folder: &Path) -> Result<()> {
-        write_json(&folder.join(FILE), self)
+        write_json(&folder.join(FILE), &ENTRY.stamp(self))
     }
 }
 
 /// Reads the entries of `night` in completion order. Interrupted runs have no entry and are
 /// skipped.
-pub fn entries(night: &Path) -> Vec<Entry> {
+pub fn entries(night: &Path) -> Result<Vec<Entry>, Failure> {
     in_order(subdirectories(&night.join("runs")))
 }
 
 /// Reads the attempts that the follow-ups of `night` have made on its own builds.
-pub(super) fn attempts(night: &Path) -> Vec<Entry> {
+pub(super) fn attempts(night: &Path) -> Result<Vec<Entry>, Failure> {
     let follow_ups = subdirectories(&night.join(ATTEMPTS_DIR));
     in_order(follow_ups.iter().flat_map(|it| subdirectories(it)))
 }
 
-fn in_order(folders: impl IntoIterator<Item = PathBuf>) -> Vec<Entry> {
-    let mut entries: Vec<Entry> = folders.into_iter().filter_map(|it| Entry::read(&it)).collect();
+fn in_order(folders: impl IntoIterator<Item = PathBuf>) -> Result<Vec<Entry>, Failure> {
+    let stored = folders.into_iter().filter_map(|it| Entry::read(&it).transpose());
+    let mut entries = stored.collect::<Result<Vec<_>, _>>()?;
     entries.sort_by_key(|entry| entry.ended_ms);
-    entries
+    Ok(entries)
 }
 
 #[cfg(test)]
@@ -289,6 +261,11 @@ impl Entry {
         let mismatch = Some(Self::example(case, Outcome::Failed).mismatch());
         let evidence = Some(Evidence { mismatch, ..record.evidence });
         Self { assessment: record.assessment, evidence, ..Self::example(case, record.outcome) }
+    }
+
+    /// Returns the entry as it is read from a file of format 1 that has only its decision.
+    pub(crate) fn with_derived_evidence(self) -> Self {
+        ENTRY.read(serde_json::json!(Self { evidence: None, ..self })).unwrap()
     }
 
     /// Builds a minimal entry for tests.
@@ -328,7 +305,7 @@ mod tests {
     #[test]
     fn stored_evidence_is_read_completely_and_gives_the_stored_decision() {
         let stored: serde_json::Value = include_str!("entry-with-evidence.json").parse().unwrap();
-        let entry: Entry = serde_json::from_value(stored.clone()).unwrap();
+        let entry: Entry = ENTRY.read(stored.clone()).unwrap();
         assert_eq!(serde_json::json!(entry)["evidence"], stored["evidence"]);
         let is_accepted = &|finding: &Finding| finding.anomaly == "unchecked-fetch";
         assert_eq!(entry.decided(Policy { is_issue: &|_| false, is_accepted }), entry);
@@ -338,7 +315,7 @@ mod tests {
     #[test]
     fn attempt_and_its_harm_are_read_completely() {
         let stored: serde_json::Value = include_str!("entry-of-attempt.json").parse().unwrap();
-        let entry: Entry = serde_json::from_value(stored.clone()).unwrap();
+        let entry: Entry = ENTRY.read(stored.clone()).unwrap();
         assert_eq!(serde_json::json!(entry), stored);
     }
 
@@ -346,7 +323,7 @@ mod tests {
     fn entry_with_a_known_finding_is_read() {
         let known = r#""known", "known": [{"anomaly": "lost-write", "class": "safety",
             "example": "", "signature": {"id": "a.b", "system": "kafka", "version": "4.4.0"}}]"#;
-        let entry: Entry = serde_json::from_str(&FORMAT_1.replace(r#""failed""#, known)).unwrap();
+        let entry: Entry = ENTRY.parse(FORMAT_1.replace(r#""failed""#, known).as_bytes()).unwrap();
         assert_eq!(
             (entry.outcome, entry.assessment.known[0].cause_or_crash().map(DefectId::as_str)),
             (Outcome::Known, Some("a.b"))
@@ -355,7 +332,9 @@ mod tests {
 
     #[test]
     fn entries_of_the_first_format_are_read() {
-        let entry: Entry = serde_json::from_str(FORMAT_1).unwrap();
+        let entry: Entry = ENTRY.parse(FORMAT_1.as_bytes()).unwrap();
+        assert_eq!(entry.decided(Policy::of_issues(&|_| false)).failures(), entry.failures());
+        assert_eq!(entry.decided(Policy::of_issues(&|_| true)).outcome, Outcome::Failed);
         assert_eq!((entry.outcome, entry.why), (Outcome::Failed, Why::FailedLately));
         let figures = entry.figures.unwrap();
         assert_eq!(figures.faults["kill"].times, 2);

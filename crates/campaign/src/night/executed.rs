@@ -73,7 +73,8 @@ fn compared(
     (results, night): (&Path, &Path),
     manifest: &Manifest,
 ) -> Result<Executed> {
-    let nights = Store::new(results, None).nights().filter(|_| manifest.shard.is_none());
+    let nights =
+        Store::new(results, None).nights()?.into_iter().filter(|_| manifest.shard.is_none());
     for (dir, earlier) in nights.filter(|it| it.0.file_name() != night.file_name()) {
         if let Some(before) = CoverageFiles::of_build(&dir, software).methods()? {
             return Ok(methods.executed(Some((&earlier.begun_at, &before))));

@@ -198,7 +198,9 @@ impl FollowUps {
             // The former steps of a test case would fail tonight's build for something that it no
             // longer runs.
             let is_outdated = |run: &Path| {
-                Origin::of(&self.results, run).is_some_and(|it| it.has_changed(&night.manifest))
+                // Ignore the error: the finding's turn reports it.
+                let origin = Origin::of(&self.results, run).ok().flatten();
+                origin.is_some_and(|it| it.has_changed(&night.manifest))
             };
             tracked.follow_up.take_if(|it| {
                 it.own.build.is_same(build) && !it.is_finished() && is_outdated(&it.run)

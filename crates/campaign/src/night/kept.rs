@@ -15,11 +15,13 @@ use nix::fcntl::{Flock, FlockArg};
 use rig::plan::ClusterPlan;
 use rig::process::exit::Failure;
 use rig::run::build::Build;
-use rig::run::store::{read_json, write_json};
+use rig::run::store::write_json;
 use serde::{Deserialize, Serialize};
 
 use crate::directories::subdirectories;
 use crate::findings::Tried;
+use crate::migrate::KEPT_BUILDS;
+use crate::stored_file;
 
 const INDEX_FILE: &str = "builds.json";
 /// The name of the executable or the distribution in a build's directory.
@@ -74,12 +76,16 @@ impl KeptBuilds {
         quota_bytes: u64,
     ) -> Result<Self, Failure> {
         let dir = results.join("nightly/builds");
-        let update = || -> anyhow::Result<Self> {
+        let context = || format!("cannot keep the builds in {}", dir.display());
+        let lock = || -> anyhow::Result<Flock<File>> {
             fs::create_dir_all(&dir)?;
-            let _lock = Flock::lock(File::create(dir.join("lock"))?, FlockArg::LockExclusive)
-                .map_err(|it| it.1)?;
-            let index = dir.join(INDEX_FILE);
-            let stored = if index.exists() { read_json(&index)? } else { Self::default() };
+            let file = File::create(dir.join("lock"))?;
+            Ok(Flock::lock(file, FlockArg::LockExclusive).map_err(|it| it.1)?)
+        };
+        let _lock = lock().with_context(context)?;
+        let index = dir.join(INDEX_FILE);
+        let stored: Self = stored_file::read_or_default(KEPT_BUILDS, &index)?;
+        let update = || -> anyhow::Result<Self> {
             let mut kept = Self { dir: dir.clone(), ..stored };
             current.iter().filter(|it| it.can_be_kept()).try_for_each(|it| kept.add(it))?;
             let needed: Vec<_> =
@@ -89,7 +95,7 @@ impl KeptBuilds {
             {
                 kept.builds.remove(position);
             }
-            write_json(&index, &kept)?;
+            write_json(&index, &KEPT_BUILDS.stamp(&kept))?;
             let listed: Vec<_> = kept.builds.iter().filter_map(|it| kept.dir_of(it)).collect();
             subdirectories(&dir)
                 .iter()
@@ -97,7 +103,7 @@ impl KeptBuilds {
                 .try_for_each(fs::remove_dir_all)?;
             Ok(kept)
         };
-        Ok(update().with_context(|| format!("cannot keep the builds in {}", dir.display()))?)
+        Ok(update().with_context(context)?)
     }
 
     fn dir_of(&self, kept: &Kept) -> Option<PathBuf> {
@@ -270,7 +276,7 @@ mod tests {
     #[test]
     fn index_of_the_first_format_is_read_completely() {
         let stored: serde_json::Value = include_str!("builds-1.json").parse().unwrap();
-        let kept: KeptBuilds = serde_json::from_value(stored.clone()).unwrap();
+        let kept: KeptBuilds = KEPT_BUILDS.read(stored.clone()).unwrap();
         assert_eq!(serde_json::json!(kept), stored);
     }
 }

@@ -6,14 +6,16 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use rig::process::exit::Failure;
-use rig::run::store::{near, read_json};
+use rig::run::store::near;
 
 use super::entry::{Entry, entries};
 use super::executed;
 use super::shards::{Attempt, ShardReport, select};
 use super::store::{MANIFEST_FILE, Manifest, SUMMARY_FILE, Store};
 use crate::directories::subdirectories;
+use crate::migrate::{NIGHT, SUMMARY};
 use crate::runner::{Shard, copy_tree};
+use crate::stored_file::{self, Stored};
 
 /// The search depth, which suffices for `DIR/ARTIFACT/results/nightly-shard-I-of-N/TIMESTAMP`.
 const MAX_DEPTH: usize = 4;
@@ -34,7 +36,7 @@ pub struct Merged {
 /// Merges the newest sharded night under `sources`, or the newest with `seed`, into `store`.
 pub fn merge(sources: &[PathBuf], seed: Option<u64>, store: &Store<'_>) -> Result<Merged, Failure> {
     let mut ignored = Vec::new();
-    let found = find_shards(sources, &mut ignored);
+    let found = find_shards(sources, &mut ignored)?;
     let candidates = found.values().filter(|it| seed.is_none_or(|seed| seed == it.seed));
     let Some(newest) = candidates.max_by_key(|manifest| &manifest.begun_at) else {
         let with_seed = seed.map(|seed| format!(" --seed {seed}")).unwrap_or_default();
@@ -42,7 +44,7 @@ pub fn merge(sources: &[PathBuf], seed: Option<u64>, store: &Store<'_>) -> Resul
         return Err(Failure::bad_data(ignored.join("; ")));
     };
     let mut night = newest.clone();
-    let attempts = attempts_of(&mut night, &found, &mut ignored);
+    let attempts = attempts_of(&mut night, &found, &mut ignored)?;
     let dir = store.create_night()?;
     let mut shards = Vec::new();
     for shard in newest.shard.into_iter().flat_map(Shard::all) {
@@ -56,27 +58,33 @@ pub fn merge(sources: &[PathBuf], seed: Option<u64>, store: &Store<'_>) -> Resul
     let manifest = Manifest { begun_at, shard: None, merged: true, ..night };
     // An earlier merge of this night leaves the history, but keeps its files.
     for (earlier, _) in
-        store.nights().filter(|(_, it)| it.merged && it.difference(newest).is_none())
+        store.nights()?.into_iter().filter(|(_, it)| it.merged && it.difference(newest).is_none())
     {
         fs::rename(earlier.join(MANIFEST_FILE), earlier.join("superseded.json"))
             .with_context(|| format!("cannot supersede {}", earlier.display()))?;
     }
     manifest.write(&dir)?;
     let spent_ms = shards.iter().map(|shard| shard.spent_ms).max().unwrap_or(0);
-    Ok(Merged { entries: entries(&dir), dir, manifest, shards, spent_ms, ignored })
+    Ok(Merged { entries: entries(&dir)?, dir, manifest, shards, spent_ms, ignored })
 }
 
 /// Returns the shards of all nights under `sources`, by canonical path. A source without shards is
 /// not an error, because that is what a lost machine leaves behind.
-fn find_shards(sources: &[PathBuf], ignored: &mut Vec<String>) -> BTreeMap<PathBuf, Manifest> {
+fn find_shards(
+    sources: &[PathBuf],
+    ignored: &mut Vec<String>,
+) -> Result<BTreeMap<PathBuf, Manifest>, Failure> {
     let mut found = BTreeMap::new();
     for source in sources {
         let nights = source.canonicalize().map(|dir| nights_under(dir, MAX_DEPTH));
         let mut shards = BTreeMap::new();
         for night in nights.iter().flatten() {
-            match Manifest::read(night) {
-                Ok(manifest) => shards.extend(manifest.shard.map(|_| (night.clone(), manifest))),
-                Err(error) => ignored.push(format!("{error:#}")),
+            match stored_file::open::<Manifest>(NIGHT, &night.join(MANIFEST_FILE))? {
+                Stored::Intact(manifest) => {
+                    shards.extend(manifest.shard.map(|_| (night.clone(), manifest)))
+                }
+                Stored::Damaged(reason) => ignored.push(reason),
+                Stored::Missing => {}
             }
         }
         if shards.is_empty() {
@@ -85,7 +93,7 @@ fn find_shards(sources: &[PathBuf], ignored: &mut Vec<String>) -> BTreeMap<PathB
         }
         found.append(&mut shards);
     }
-    found
+    Ok(found)
 }
 
 fn nights_under(dir: PathBuf, depth: usize) -> Vec<PathBuf> {
@@ -101,7 +109,7 @@ fn attempts_of(
     night: &mut Manifest,
     found: &BTreeMap<PathBuf, Manifest>,
     ignored: &mut Vec<String>,
-) -> Vec<Attempt> {
+) -> Result<Vec<Attempt>, Failure> {
     let mut attempts = Vec::new();
     let mut other_seeds = BTreeSet::new();
     for (dir, manifest) in found {
@@ -113,13 +121,13 @@ fn attempts_of(
             night.software.merge(&manifest.software);
             night.omitted.extend(manifest.omitted.iter().cloned());
             // Read the summary first, in case the shard finishes in between.
-            let ending = read_json(&dir.join(SUMMARY_FILE)).ok();
+            let ending = stored_file::read_if_intact(SUMMARY, &dir.join(SUMMARY_FILE))?;
             let begun_at = manifest.begun_at.clone();
             attempts.push(Attempt {
                 dir: dir.clone(),
                 shard,
                 begun_at,
-                entries: entries(dir),
+                entries: entries(dir)?,
                 ending,
             });
         }
@@ -127,7 +135,7 @@ fn attempts_of(
     if !other_seeds.is_empty() {
         ignored.push(format!("nights whose seed is not {} ({})", night.seed, other_seeds.len()));
     }
-    attempts
+    Ok(attempts)
 }
 
 fn copy_run(attempt: &Attempt, entry: &Entry, night: &Path) -> anyhow::Result<()> {
@@ -200,7 +208,7 @@ mod tests {
         let expected =
             ["shard 1/2 finished (runs: 2, attempts: 2)", "shard 2/2 finished (runs: 1)"];
         assert_eq!(states(&fixture.merge()), expected);
-        let history = Store::new(fixture.0.path(), "1/2".parse().ok()).history(None);
+        let history = Store::new(fixture.0.path(), "1/2".parse().ok()).history(None).unwrap();
         assert_eq!(history.iter().map(Vec::len).collect::<Vec<_>>(), [3]);
     }
 

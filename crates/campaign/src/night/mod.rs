@@ -80,6 +80,6 @@ pub use outline::progress;
 pub use reproducer::explain_findings;
 pub use run::Night;
 pub use store::{Manifest, SUMMARY_FILE, Store};
-pub use stored::{night_names, point, stored_report, trend};
+pub use stored::{check_formats, night_names, point, stored_report, trend};
 pub use suite::{FollowUpPlan, Suite, built_in, generated};
 pub use summary::{Frame, Summary, summary};

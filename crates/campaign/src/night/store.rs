@@ -8,7 +8,7 @@ use anyhow::Result;
 use nix::fcntl::{Flock, FlockArg};
 use rig::process::exit::Failure;
 use rig::run::build::Build;
-use rig::run::store::{RunDir, read_json, write_json};
+use rig::run::store::{RunDir, write_json};
 use serde::{Deserialize, Serialize};
 
 use super::case::TestCaseInfo;
@@ -17,8 +17,10 @@ use super::software::Builds;
 use crate::directories::subdirectories;
 use crate::findings::Register;
 use crate::known::{Issue, KnownIssues};
+use crate::migrate::NIGHT;
 use crate::result::Outcome;
 use crate::runner::{Archive, Shard};
+use crate::stored_file;
 
 pub(super) const MANIFEST_FILE: &str = "night.json";
 /// The file that marks a night as finished.
@@ -41,21 +43,21 @@ pub struct Manifest {
     /// True if `nightly merge` wrote the night.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub merged: bool,
-    #[serde(default)]
     pub known_issues: Vec<Issue>,
     /// The first known-issues file of the suite, which takes the acceptances: as the suite names it, and
     /// its absolute path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acceptances: Option<[PathBuf; 2]>,
-    /// A digest of what each test case runs. Empty in nights of earlier releases.
+    /// A digest of what each test case runs.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub setups: BTreeMap<String, String>,
-    /// The test cases of all shards. Empty in nights of earlier releases.
-    #[serde(default)]
+    /// The test cases of all shards.
     #[serde(rename = "cells")]
     pub cases: Vec<TestCaseInfo>,
-    /// The builds that this shard tests. Empty in nights of earlier releases.
-    #[serde(default)]
+    /// True if the night did not record `cases`, which is then empty.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unlisted_cases: bool,
+    /// The builds that this shard tests.
     pub software: Builds,
     /// What the night runs without, with the reasons.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -63,12 +65,13 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    pub(super) fn read(night: &Path) -> Result<Self> {
-        read_json(&night.join(MANIFEST_FILE))
+    /// Returns `None` if `night` has no intact manifest.
+    pub(super) fn read(night: &Path) -> Result<Option<Self>, Failure> {
+        stored_file::read_if_intact(NIGHT, &night.join(MANIFEST_FILE))
     }
 
     pub fn write(&self, night: &Path) -> Result<()> {
-        write_json(&night.join(MANIFEST_FILE), self)
+        write_json(&night.join(MANIFEST_FILE), &NIGHT.stamp(self))
     }
 
     pub(super) fn exists(night: &Path) -> bool {
@@ -129,7 +132,7 @@ impl Manifest {
             ("list of known issues", self.known_issues != other.known_issues),
             (
                 "list of test cases or versions",
-                !other.cases.is_empty() && self.cases != other.cases,
+                !other.has_unlisted_cases && self.cases != other.cases,
             ),
             ("software under test", self.software.conflicts_with(&other.software)),
         ];
@@ -170,31 +173,39 @@ impl<'a> Store<'a> {
     }
 
     /// Returns the stored nights, newest first.
-    pub(super) fn nights(&self) -> impl Iterator<Item = (PathBuf, Manifest)> + use<> {
-        let dirs = subdirectories(&self.results.join(self.name())).into_iter().rev();
-        dirs.filter_map(|dir| Manifest::read(&dir).ok().map(|manifest| (dir, manifest)))
+    pub(super) fn nights(&self) -> Result<Vec<(PathBuf, Manifest)>, Failure> {
+        let mut nights = Vec::new();
+        for dir in subdirectories(&self.results.join(self.name())).into_iter().rev() {
+            nights.extend(Manifest::read(&dir)?.map(|manifest| (dir, manifest)));
+        }
+        Ok(nights)
     }
 
     /// Returns the newest night if it is unfinished and has the parameters of `new`. Its seed must
     /// match only if `seed` is given.
-    pub fn unfinished(&self, new: &Manifest, seed: Option<u64>) -> Option<(PathBuf, Manifest)> {
-        let (dir, last) = self.nights().next()?;
+    pub fn unfinished(
+        &self,
+        new: &Manifest,
+        seed: Option<u64>,
+    ) -> Result<Option<(PathBuf, Manifest)>, Failure> {
+        let Some((dir, last)) = self.nights()?.into_iter().next() else { return Ok(None) };
         let seed = seed.unwrap_or(last.seed);
         let resumed = Manifest { begun_at: last.begun_at.clone(), seed, ..new.clone() };
         let can_resume = !dir.join(SUMMARY_FILE).exists()
             && !last.merged
             && last.budget_ms == new.budget_ms
             && resumed.difference(&last).is_none();
-        can_resume.then_some((dir, resumed))
+        Ok(can_resume.then_some((dir, resumed)))
     }
 
     /// Returns the entries of the nights other than `current`, newest first. A shard sees the
     /// complete nights, and those of its own that have not been merged into one.
-    pub fn history(&self, current: Option<&Path>) -> Vec<Vec<Entry>> {
-        let complete = Self::new(self.results, None).nights();
-        let mut nights: Vec<_> = complete.take(NIGHTS_BEFORE + 1).collect();
+    pub fn history(&self, current: Option<&Path>) -> Result<Vec<Vec<Entry>>, Failure> {
+        let mut nights = Self::new(self.results, None).nights()?;
+        nights.truncate(NIGHTS_BEFORE + 1);
         if self.shard.is_some() {
-            let mut own: Vec<_> = self.nights().take(NIGHTS_BEFORE + 1).collect();
+            let mut own = self.nights()?;
+            own.truncate(NIGHTS_BEFORE + 1);
             own.retain(|(_, own)| nights.iter().all(|(_, it)| it.difference(own).is_some()));
             nights.extend(own);
         }
@@ -204,15 +215,15 @@ impl<'a> Store<'a> {
     }
 
     /// Returns the archive of the stored runs that did not pass, evicting those over the quota.
-    pub fn archive(&self, quota_bytes: u64) -> Archive {
+    pub fn archive(&self, quota_bytes: u64) -> Result<Archive, Failure> {
         let mut archive = Archive::new(quota_bytes);
         for night in subdirectories(&self.results.join(self.name())) {
-            let all = [entries(&night), attempts(&night)];
+            let all = [entries(&night)?, attempts(&night)?];
             for entry in all.iter().flatten().filter(|entry| entry.outcome != Outcome::Passed) {
                 archive.track(&night.join(&entry.run), entry.priority());
             }
         }
-        archive
+        Ok(archive)
     }
 }
 
@@ -223,22 +234,29 @@ mod tests {
     #[test]
     fn setups_and_the_file_for_acceptances_are_read_completely() {
         let stored: serde_json::Value = include_str!("night-with-setups.json").parse().unwrap();
-        let manifest: Manifest = serde_json::from_value(stored.clone()).unwrap();
+        let manifest: Manifest = NIGHT.read(stored.clone()).unwrap();
         assert_eq!(serde_json::json!(manifest), stored);
     }
 
     #[test]
-    fn night_of_an_earlier_release_resumes_only_with_the_same_parameters() {
+    fn night_with_unlisted_cases_resumes_only_with_the_same_parameters() {
         let results = tempfile::tempdir().unwrap();
         let store = Store::new(results.path(), None);
         let dir = store.create_night().unwrap();
         let stored = r#"{"begun_at":"t","suite":"s","system_config":[],"seed":7,"budget_ms":9}"#;
         fs::write(dir.join(MANIFEST_FILE), stored).unwrap();
-        let new = Manifest { suite: "s".into(), budget_ms: 9, ..Manifest::default() };
-        assert_eq!(store.unfinished(&new, None).unwrap().1.seed, 7);
-        assert!(store.unfinished(&new, Some(8)).is_none());
-        assert!(store.unfinished(&Manifest { suite: "t".into(), ..new.clone() }, None).is_none());
+        let listed: Manifest = NIGHT.parse(include_bytes!("night-with-setups.json")).unwrap();
+        let cases = listed.cases;
+        let new = Manifest { suite: "s".into(), budget_ms: 9, cases, ..Manifest::default() };
+        assert_eq!(store.unfinished(&new, None).unwrap().unwrap().1.seed, 7);
+        assert!(store.unfinished(&new, Some(8)).unwrap().is_none());
+        assert!(
+            store
+                .unfinished(&Manifest { suite: "t".into(), ..new.clone() }, None)
+                .unwrap()
+                .is_none()
+        );
         fs::write(dir.join(SUMMARY_FILE), "{}").unwrap();
-        assert!(store.unfinished(&new, None).is_none());
+        assert!(store.unfinished(&new, None).unwrap().is_none());
     }
 }

@@ -36,14 +36,14 @@ use crate::runner::{JobTemplate, Timeout, run_flags};
 const GENERATED: &str = include_str!("suite.toml");
 
 /// The keys of [`GENERATED`] that have another name in the built-in suite.
-const FORMER_NAMES: [(&str, &str); 3] =
+const BUILT_IN_NAMES: [(&str, &str); 3] =
     [("targeted", "steered"), ("random", "drawn"), ("chained", "incidents")];
 
 /// Returns the suite of a night without a file. Stored nights and acceptances refer to its test
 /// cases by name, so those never change.
 pub fn built_in() -> String {
-    FORMER_NAMES.iter().fold(GENERATED.to_owned(), |text, (name, former)| {
-        text.replace(&format!("\n{name} ="), &format!("\n{former} ="))
+    BUILT_IN_NAMES.iter().fold(GENERATED.to_owned(), |text, (name, built_in)| {
+        text.replace(&format!("\n{name} ="), &format!("\n{built_in} ="))
     })
 }
 

@@ -175,7 +175,7 @@ fn page_has_the_parts_of_the_text_in_their_order_and_escapes_them() {
         assert!(parts.map(|part| page.find(part).unwrap()).is_sorted(), "{page}");
         assert!(!page.contains("<b>"), "{page}");
     }
-    assert!(stored_report(dir.path()).unwrap().headline().starts_with("FAILED"));
+    assert!(stored_report(dir.path()).unwrap().unwrap().headline().starts_with("FAILED"));
 }
 
 #[test]

@@ -276,17 +276,16 @@ fn acceptance_covers_only_occurrences_like_the_accepted_one() {
             true,
         ),
         (
-            Entry::example(SCENARIO, Outcome::Failed),
-            Entry::example(SCENARIO, Outcome::Failed),
+            Entry::example(SCENARIO, Outcome::Failed).with_derived_evidence(),
+            Entry::example(SCENARIO, Outcome::Failed).with_derived_evidence(),
             true,
         ),
     ]
     .into_iter()
     .enumerate()
     {
-        // Earlier releases stored no evidence.
-        let legacy = Entry { evidence: None, ..later.clone() };
-        for (later, is_filed) in [(legacy, false), (later.clone(), false), (later, true)] {
+        let derived = later.clone().with_derived_evidence();
+        for (later, is_filed) in [(derived, false), (later.clone(), false), (later, true)] {
             let mut nights = Nights::new("");
             let first = nights.run("1", vec![accepted.clone()]);
             let id = first.findings[0].id.as_ref().unwrap();
@@ -381,7 +380,7 @@ fn accepted_violation_does_not_excuse_a_missing_anomaly_or_missing_evidence() {
     let unread = with_gap(lost(), "ledger", GapOrigin::Host);
     for (run, expected) in [(missed, Status::Failed), (unread, Status::Incomplete)] {
         let run = entry(SCENARIO, record_of(run));
-        for run in [Entry { evidence: None, ..run.clone() }, run] {
+        for run in [run.clone().with_derived_evidence(), run] {
             let mut nights = Nights::new("");
             nights.run("1", vec![loss(SCENARIO, "a.b")]);
             nights.accept("a.b", "2026-12-31");

@@ -54,7 +54,7 @@ impl Turn<'_> {
     /// Does the finding's tasks up to `stage`, until the turn ends. Returns true if any had a result.
     pub(super) async fn take(&self, stage: Stage) -> Result<bool, Failure> {
         let Some(mut follow_up) = self.tracked.follow_up.clone() else { return Ok(false) };
-        let Some(Origin { entry: first, .. }) = Origin::of(self.results, &follow_up.run) else {
+        let Some(Origin { entry: first, .. }) = Origin::of(self.results, &follow_up.run)? else {
             follow_up.problem = Some("the run of the finding is gone".to_owned());
             return self.store(&follow_up).map(|()| true);
         };

@@ -44,7 +44,7 @@ pub fn recorded_steps(plan: &Plan, history: &History, partition: &Key) -> Record
             let blocks = executed_blocks(&own, &executed);
             steps = blocks.into_iter().flat_map(|block| block.1).collect();
         } else if let Some(last) = executed.max_by_key(|step| step.number) {
-            // Search from the step's number on, because older releases numbered episodes lower.
+            // The program is generated again, and may have steps that the recorded number omits.
             let first = last.number.and_then(|it| usize::try_from(it).ok()).unwrap_or(usize::MAX);
             let action = upgrade_steps(&last.step).parse::<Step>().ok().map(|step| step.action);
             let is_last = |number: &usize| Some(&steps[number - 1].action) == action.as_ref();

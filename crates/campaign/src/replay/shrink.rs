@@ -14,7 +14,7 @@ use rig::plan::patch::PlanPatch;
 use rig::plan::{Expectation, Plan};
 use rig::process::exit::Failure;
 use rig::run::build::Build;
-use rig::run::store::{RunDir, read_json, write_json};
+use rig::run::store::{RunDir, write_json};
 use rig::scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use tracing::info;
@@ -22,8 +22,10 @@ use tracing::info;
 use super::attempts::{Attempts, Limits, Results};
 use super::reduce::{HOST_OPTIONS, TIMING_CONFIGS};
 use super::trial::{Purpose, Satisfied, Trial, TrialResult, Trials};
+use crate::migrate::SHRINK;
 use crate::result::{Attempt, Target};
 use crate::runner::SEEDED_BUGS;
+use crate::stored_file;
 
 /// The configs that can make a correct broker lose records.
 const UNSAFE_CONFIGS: [&str; 2] = ["min.insync.replicas", "unclean.leader.election.enable"];
@@ -32,13 +34,12 @@ const STATE_FILE: &str = "shrink.json";
 /// The stored state of a search. The trial results are enough to resume it, because the search is
 /// otherwise deterministic.
 #[derive(Default, Serialize, Deserialize)]
-#[serde(default)]
 struct State {
-    /// The TOML source of the smallest scenario. Only earlier releases store it.
+    /// The TOML source of a scenario that has reproduced the target without a trial in `trials`.
     #[serde(skip_serializing_if = "Option::is_none")]
     best: Option<String>,
     trials: BTreeMap<String, TrialResult>,
-    /// The build on which the trials ran. Earlier releases do not store it.
+    /// The build on which the trials ran, if that is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     build: Option<Build>,
 }
@@ -76,11 +77,21 @@ impl<'a> ClusterTrials<'a> {
         plan: &Plan,
         dir: PathBuf,
         deadline: Option<Instant>,
-    ) -> Self {
+    ) -> Result<Self, Failure> {
         let flags = PlanPatch::of(plan).filtered(|name, _| HOST_OPTIONS.contains(&name));
-        let state = read_json(&dir.join(STATE_FILE)).unwrap_or_default();
+        let state = stored_file::read_if_intact(SHRINK, &dir.join(STATE_FILE))?.unwrap_or_default();
         let (target, substitutes, started) = (attempts.target.clone(), Vec::new(), Instant::now());
-        Self { attempts, target, substitutes, flags, dir, state, deadline, started, slowest: None }
+        Ok(Self {
+            attempts,
+            target,
+            substitutes,
+            flags,
+            dir,
+            state,
+            deadline,
+            started,
+            slowest: None,
+        })
     }
 
     /// Lets the search settle for one of `anomalies`, with any cause. A missed deadline is no
@@ -108,15 +119,14 @@ impl<'a> ClusterTrials<'a> {
         self.state.set_build(build);
     }
 
-    /// Returns the smallest scenario so far, if the search was started by an earlier release that
-    /// stored it.
+    /// Returns the stored scenario from which the search can also start, if there is one.
     pub fn resumed(&self) -> Option<Scenario> {
         Scenario::parse("replay", &rig::migrate::upgrade_scenario(self.state.best.as_ref()?)).ok()
     }
 
     /// Discards the stored results, so that the next search makes new attempts.
     pub fn reset(&self) -> Result<(), Failure> {
-        Ok(write_json(&self.dir.join(STATE_FILE), &State::default())?)
+        Ok(write_json(&self.dir.join(STATE_FILE), &SHRINK.stamp(&State::default()))?)
     }
 
     /// Returns the plans of a trial. A scenario file stores no seed, so each attempt gets another.
@@ -275,7 +285,7 @@ impl Trials for ClusterTrials<'_> {
         if !self.has_ended() && !limits.has_expired() {
             self.state.trials.append(&mut found);
         }
-        write_json(&self.dir.join(STATE_FILE), &self.state)?;
+        write_json(&self.dir.join(STATE_FILE), &SHRINK.stamp(&self.state))?;
         let result = |id| self.state.trials.get(id).or(found.get(id)).cloned().unwrap_or_default();
         Ok(ids.iter().map(result).collect())
     }

@@ -198,7 +198,7 @@ mod tests {
     #[test]
     fn report_of_the_first_format_is_read_completely() {
         let stored: serde_json::Value = include_str!("report-1.json").parse().unwrap();
-        let report: Report = serde_json::from_value(stored.clone()).unwrap();
+        let report: Report = crate::migrate::REPORT.read(stored.clone()).unwrap();
         assert_eq!(serde_json::json!(report), stored);
         assert_eq!(report.headline(), "FAILED: 1 ongoing finding; 9 runs in 1 min 21 s");
     }

@@ -8,20 +8,22 @@ use anyhow::Context as _;
 use maud::html;
 use report::page::url_path;
 use rig::process::exit::Failure;
-use rig::run::store::{self, RunDir, read_json, write_json};
+use rig::run::store::{self, RunDir, write_json};
 
 use super::content::Report;
 use super::finding_page::{FindingLinks, finding_body};
 use super::page::{FINDINGS_DIR, Point, page, standalone};
 use crate::findings::Register;
+use crate::migrate::REPORT;
+use crate::stored_file;
 
 const FILE: &str = "report.json";
 const LIST_FILE: &str = "files.txt";
 
 impl Report {
-    /// Reads the report of the campaign in `dir`. Earlier releases stored none.
-    pub(crate) fn read(dir: &Path) -> Option<Self> {
-        read_json(&dir.join(FILE)).ok()
+    /// Reads the report of the campaign in `dir`, if it has stored one.
+    pub(crate) fn read(dir: &Path) -> Result<Option<Self>, Failure> {
+        stored_file::read_if_intact(REPORT, &dir.join(FILE))
     }
 
     /// Removes the report of a campaign that is resumed.
@@ -37,7 +39,7 @@ impl Report {
             let path = dir.join(name);
             fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
         }
-        Ok(write_json(&dir.join(FILE), self)?)
+        Ok(write_json(&dir.join(FILE), &REPORT.stamp(self))?)
     }
 
     /// Writes the page and the regression test of each finding that `register` has. They link only to

@@ -17,7 +17,6 @@ pub(crate) const fn is_open(origin: GapOrigin) -> bool {
 
 /// Everything from which the outcome of a job follows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Evidence {
     pub(crate) run: Execution,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -69,7 +68,6 @@ pub(crate) struct Gap {
 
 /// What one child process showed. A scenario with variants has several verdicts.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Execution {
     pub(crate) ending: Ending,
     /// True if a signal, a cancellation or the end of the budget ended it early.

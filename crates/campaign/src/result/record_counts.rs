@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 
 /// Counts from the verdicts of some runs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct RecordCounts {
     pub(crate) acknowledged: u64,
     /// The acknowledged writes that started before the last fault ended.

@@ -18,7 +18,6 @@ use workloads::rng::Stream;
 
 /// What the rounds on one release have covered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Aims {
     /// The number of aimed rounds with each episode.
     episodes: BTreeMap<String, u64>,
@@ -88,7 +87,7 @@ mod tests {
     fn aims() -> Aims {
         let all: Map<_, _> = Operation::ALL.iter().map(|it| (it.name().into(), json!(1))).collect();
         let pairs = json!({ "empty-epoch": all, "deposed-leader": { "read": 3 } });
-        from_value(json!({ "pairs": pairs })).unwrap()
+        from_value(json!({ "episodes": {}, "pairs": pairs })).unwrap()
     }
 
     #[test]

@@ -19,7 +19,6 @@ const MAX_LISTED_LEADS: usize = 10;
 
 /// The results of rounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct Tally {
     /// The faults were verified, most lanes were judged, and none has an open gap.
     pub(super) judged: u64,
@@ -42,7 +41,6 @@ impl Tally {
 
 /// The results of generated lanes, without their reruns.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub(super) struct LaneCounts {
     /// Valid or failed.
     pub(super) judged: u64,
@@ -108,25 +106,22 @@ pub(super) struct Lead {
 
 /// The results of some sessions, and the state of the search after them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
 pub(crate) struct Coverage {
     #[serde(flatten)]
     pub(super) tally: Tally,
-    /// `None` in the summaries of releases without lanes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) lanes: Option<LaneCounts>,
+    pub(super) lanes: LaneCounts,
     /// By the root exception and the message's template.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) leads: BTreeMap<String, Lead>,
     /// The classes of precise fault that this or an earlier campaign has judged.
     pub(super) covered: usize,
     /// The classes that traces have shown.
     pub(super) enumerated: usize,
-    /// The operations that an earlier release could not trace.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
-    untraced: BTreeSet<String>,
+    /// True if no other shard has those classes, so that the counts of shards add up.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_own_classes: bool,
     /// The faults that the host could not set up and the avoided triggers, with the reasons.
-    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) omitted: BTreeSet<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) shard: Option<Shard>,
@@ -142,13 +137,12 @@ impl Coverage {
     }
 
     pub(super) fn failed_lanes(&mut self, signature: &str) -> &mut FailedLanes {
-        self.lanes.get_or_insert_default().failed.entry(signature.to_owned()).or_default()
+        self.lanes.failed.entry(signature.to_owned()).or_default()
     }
 
     /// Updates the paths of a session whose directory was moved.
     pub(crate) fn relocate(&mut self, from: &Path, to: &Path) {
-        let failed = self.lanes.iter_mut().flat_map(|lanes| lanes.failed.values_mut());
-        for reduced in failed.filter_map(|failed| failed.reduced.as_mut()) {
+        for reduced in self.lanes.failed.values_mut().filter_map(|failed| failed.reduced.as_mut()) {
             if let Ok(relative) = reduced.scenario.strip_prefix(from) {
                 reduced.scenario = to.join(relative);
             }
@@ -164,33 +158,28 @@ impl Coverage {
             for (name, lead) in &one.leads {
                 total.add_lead(name.clone(), lead.clone());
             }
-            if let Some(lanes) = &one.lanes {
-                total.lanes.get_or_insert_default().add(lanes);
-            }
+            total.lanes.add(&one.lanes);
         }
         for one in latest.values() {
-            // Shards have the same classes, except in releases without lanes.
-            let combine = if one.lanes.is_some() { usize::max } else { usize::saturating_add };
+            let combine = if one.has_own_classes { usize::saturating_add } else { usize::max };
             total.covered = combine(total.covered, one.covered);
             total.enumerated = combine(total.enumerated, one.enumerated);
             total.omitted.extend(one.omitted.iter().cloned());
-            total.untraced.extend(one.untraced.iter().cloned());
         }
         (!latest.is_empty()).then_some(total)
     }
 
     /// Lists the failed lanes and the leads. `scope` follows the titles.
     pub(crate) fn sections(&self, scope: &str) -> [Section; 2] {
-        let failed =
-            self.lanes.iter().flat_map(|lanes| &lanes.failed).map(|(signature, failed)| {
-                let item = Item::new(format!("{signature} x {}", failed.lanes));
-                match &failed.reduced {
-                    Some(Reduced { steps, faults, scenario }) => item
-                        .detail(format!("It recurs with {steps} steps and {faults}."))
-                        .field("file", shell_path(scenario)),
-                    None => item,
-                }
-            });
+        let failed = self.lanes.failed.iter().map(|(signature, failed)| {
+            let item = Item::new(format!("{signature} x {}", failed.lanes));
+            match &failed.reduced {
+                Some(Reduced { steps, faults, scenario }) => item
+                    .detail(format!("It recurs with {steps} steps and {faults}."))
+                    .field("file", shell_path(scenario)),
+                None => item,
+            }
+        });
         let mut leads = Vec::from_iter(&self.leads);
         leads.sort_by_key(|(_, lead)| Reverse(lead.count));
         let more = leads.len().saturating_sub(MAX_LISTED_LEADS);
@@ -213,15 +202,11 @@ impl fmt::Display for Coverage {
         let Tally { judged, unreached, unknown } = self.tally;
         let rounds = counted(judged, "round");
         write!(f, "{rounds} of faults checked, {unreached} without effect, {unknown} unknown")?;
-        if let Some(LaneCounts { judged, unknown, failed, further_failures }) = &self.lanes {
-            let failures: u64 = failed.values().map(|it| it.lanes).sum();
-            let failed = failures.saturating_sub(*further_failures);
-            let lanes = counted(*judged, "request sequence");
-            write!(f, "; {lanes} checked ({failed} failed), {unknown} unknown")?;
-        }
-        if !self.untraced.is_empty() {
-            write!(f, "; not traced: {}", Vec::from_iter(self.untraced.clone()).join(", "))?;
-        }
+        let LaneCounts { judged, unknown, failed, further_failures } = &self.lanes;
+        let failures: u64 = failed.values().map(|it| it.lanes).sum();
+        let failed = failures.saturating_sub(*further_failures);
+        let lanes = counted(*judged, "request sequence");
+        write!(f, "; {lanes} checked ({failed} failed), {unknown} unknown")?;
         match self.leads.len() {
             0 => Ok(()),
             count => write!(f, "; {} of unexpected log error", counted(count as u64, "kind")),

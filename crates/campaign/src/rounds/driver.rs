@@ -296,7 +296,7 @@ impl Driver<'_, '_> {
         }
         let counts = LaneCounts::of(&played.lanes);
         let (judged, unknown) = (counts.judged, counts.unknown);
-        coverage.lanes.get_or_insert_default().add(&counts);
+        coverage.lanes.add(&counts);
         let mut tally = Tally::default();
         let is_open = played.lanes.has_open_gap(verdict);
         match cluster_validity(verdict) {

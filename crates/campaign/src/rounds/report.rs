@@ -6,15 +6,18 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::time::Duration;
 
-use rig::run::store::{list, read_json, write_json};
+use rig::run::store::{list, write_json};
 use serde::{Deserialize, Serialize};
+use tracing::warn;
 
 use super::aims::Aims;
 use super::coverage::{Coverage, Tally};
 use crate::known::KnownIssues;
+use crate::migrate::SESSION_REPORT;
 use crate::result::{
     Assessment, Finding, Outcome, RecordCounts, RiskyStateCounts, Rounds, RunRecord,
 };
+use crate::stored_file;
 
 const FILE: &str = "rounds.json";
 
@@ -28,13 +31,10 @@ pub(crate) struct SessionReport {
     pub(super) failures: BTreeMap<String, LaneFinding>,
     #[serde(rename = "situations")]
     pub(super) risky_states: RiskyStateCounts,
-    #[serde(default)]
     pub(super) aims: Aims,
     /// The sum over all rounds.
-    #[serde(default)]
     pub(super) records: RecordCounts,
     /// The time spent on rerunning and shrinking failed lanes.
-    #[serde(default)]
     pub(super) reduction_time: Duration,
 }
 
@@ -53,13 +53,15 @@ impl LaneFinding {
 }
 
 impl SessionReport {
-    /// Reads the report of the job in `dir`, which is empty if no round has finished.
+    /// Reads the report of the job in `dir`, which is empty if no round has finished. An unreadable
+    /// one also leaves the job without a verdict.
     pub(crate) fn read(dir: &Path) -> Self {
-        read_json(&dir.join(FILE)).unwrap_or_default()
+        let stored = stored_file::read_or_default(SESSION_REPORT, &dir.join(FILE));
+        stored.inspect_err(|failure| warn!("{failure}")).unwrap_or_default()
     }
 
     pub(super) fn write(&self, dir: &Path) -> anyhow::Result<()> {
-        write_json(&dir.join(FILE), self)
+        write_json(&dir.join(FILE), &SESSION_REPORT.stamp(self))
     }
 
     /// Adds the lanes' results to `record`, which so far describes only the cluster.

@@ -242,7 +242,6 @@ impl Search {
         if self.aiming.remove(&seed).is_some_and(|all| all.iter().any(|it| !aims.is_tried(*it))) {
             self.ordinal = FIRST_AIMED_SESSION;
         }
-        coverage.lanes.get_or_insert_default();
         coverage.covered = classes.values().filter(|tally| tally.judged > 0).count();
         (coverage.enumerated, coverage.shard) = (classes.len(), self.shard);
         coverage.omitted.extend(self.without_disks.clone());

@@ -9,13 +9,16 @@ use rig::plan::durations::as_millis;
 use rig::process::exit::Failure;
 use rig::run::store::read_json;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 use super::aims::Aims;
 use super::avoid::avoids_triggers;
 use super::claims::Claims;
 use crate::known::KnownIssues;
+use crate::migrate::SESSION;
 use crate::result::Release;
 use crate::runner::{Job, Timeout, store_plan};
+use crate::stored_file;
 
 /// The longest that the last round and its reductions may take, in recovery limits.
 const MAX_OVERTIME: u32 = 12;
@@ -34,15 +37,12 @@ pub struct Session {
     /// The earlier attempts at each class of precise fault.
     pub(super) attempts: BTreeMap<String, u64>,
     /// What earlier sessions have covered.
-    #[serde(default)]
     pub(super) aims: Aims,
     /// True if every round is aimed.
-    #[serde(default)]
     pub(super) tries_episodes: bool,
     /// `None` if failures are only rerun, and not shrunk.
     pub(super) claims: Option<Claims>,
     /// No further failure is shrunk once reductions have taken this long.
-    #[serde(default)]
     pub(super) reduction_budget: Duration,
 }
 
@@ -81,13 +81,14 @@ impl Session {
     }
 
     /// Returns the session in `file`, unless it holds something else.
-    pub fn read(file: &Path) -> Option<Self> {
-        read_json(file).ok()
+    pub fn read(file: &Path) -> Result<Option<Self>, Failure> {
+        let is_session = read_json::<Value>(file).is_ok_and(|it| it.get("goal").is_some());
+        is_session.then(|| stored_file::read(SESSION, file)).transpose()
     }
 
     /// Stores the session in `dir`, and returns the job that runs it.
     pub(crate) fn job(&self, dir: PathBuf) -> Result<Job, Failure> {
-        let args = vec!["test".to_owned(), store_plan(&serde_json::json!(self), &dir)?];
+        let args = vec!["test".to_owned(), store_plan(&json!(SESSION.stamp(self)), &dir)?];
         let timeout = Timeout::expecting(as_millis(self.limit));
         Ok(Job { is_session: true, ..Job::new(args, dir, timeout) })
     }

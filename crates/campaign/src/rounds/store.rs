@@ -5,25 +5,24 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use rig::process::exit::Failure;
-use rig::run::store::{read_json, write_json};
+use rig::run::store::write_json;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
+use tracing::warn;
 
 use super::aims::Aims;
 use super::coverage::Tally;
+use crate::migrate::ROUNDS_STORE;
 use crate::runner::Shard;
-
-const FORMAT: u64 = 1;
+use crate::stored_file::{self, Stored};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Store {
-    format: u64,
     /// Every class that a trace has shown.
-    #[serde(default)]
     pub(super) classes: BTreeMap<String, Tally>,
     #[serde(default, skip_serializing_if = "Aims::is_empty")]
     pub(super) aims: Aims,
-    /// The traces and attempts of earlier releases, which may share the directory.
+    /// The fields that the search does not use. They are written back unchanged.
     #[serde(flatten)]
     others: Map<String, Value>,
 }
@@ -42,18 +41,13 @@ fn file_stem(release: &str) -> String {
 impl Store {
     /// Reads the store, which is empty if the file does not exist.
     pub(super) fn read(path: &Path) -> Result<Self, Failure> {
-        if !path.exists() {
-            return Ok(Self { format: FORMAT, ..Self::default() });
+        match stored_file::open(ROUNDS_STORE, path)? {
+            Stored::Missing => Ok(Self::default()),
+            Stored::Damaged(reason) => Err(Failure::bad_data(format!(
+                "{reason}; delete the file to start the search over"
+            ))),
+            Stored::Intact(store) => Ok(store),
         }
-        let unreadable = |reason: String| {
-            Failure::bad_data(format!("{reason}; delete the file to start the search over"))
-        };
-        let json: Value = read_json(path).map_err(|error| unreadable(format!("{error:#}")))?;
-        let (path, format) = (path.display(), &json["format"]);
-        if *format != FORMAT {
-            return Err(unreadable(format!("{path} has format {format}, expected {FORMAT}")));
-        }
-        serde_json::from_value(json).map_err(|error| unreadable(format!("{path}: {error}")))
     }
 
     pub(super) fn add(&mut self, classes: &BTreeMap<String, Tally>, aims: &Aims) {
@@ -65,12 +59,13 @@ impl Store {
 
     pub(super) fn write(&self, path: &Path) -> anyhow::Result<()> {
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        write_json(path, self)
+        write_json(path, &ROUNDS_STORE.stamp(self))
     }
 }
 
 /// Adds up the stores of `release` other than `own`, so that neither a concurrent shard nor another
-/// number of shards repeats their faults. An unreadable store is reported by its own campaign.
+/// number of shards repeats their faults. Their counts only steer the search, so it goes on
+/// without a store that it cannot read.
 pub(super) fn sum_of_others(own: &Path, release: &str) -> Store {
     let mut sum = Store::default();
     let stem = file_stem(release);
@@ -78,7 +73,7 @@ pub(super) fn sum_of_others(own: &Path, release: &str) -> Store {
         let (path, name) = (entry.path(), entry.file_name());
         let shard = name.to_str().and_then(|it| it.strip_prefix(&stem)?.strip_suffix(".json"));
         if path != own && shard.is_some_and(|it| it.is_empty() || it.starts_with("-shard-")) {
-            let other = Store::read(&path).unwrap_or_default();
+            let other = Store::read(&path).inspect_err(|it| warn!("{it}")).unwrap_or_default();
             sum.add(&other.classes, &other.aims);
         }
     }
@@ -101,7 +96,7 @@ mod tests {
             ("kafka 4.4.10", "2/2", 16),
         ] {
             let classes = [("a".to_owned(), Tally { judged, ..Tally::default() })].into();
-            let store = Store { format: FORMAT, classes, ..Store::default() };
+            let store = Store { classes, ..Store::default() };
             store.write(&path(release, shard)).unwrap();
         }
         let sum = sum_of_others(&path("kafka 4.4.1", "1/2"), "kafka 4.4.1");

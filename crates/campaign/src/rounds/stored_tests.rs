@@ -10,7 +10,9 @@ fn read_whole(text: &str) -> Store {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, text).unwrap();
     let store = Store::read(file.path()).unwrap();
-    assert_eq!(json!(store), text.parse::<Value>().unwrap());
+    let mut stored: Value = text.parse().unwrap();
+    stored.as_object_mut().unwrap().remove("format");
+    assert_eq!(json!(store), stored);
     store
 }
 

@@ -86,7 +86,7 @@ fn lane_with_two_signatures_counts_as_one_failed_lane() {
     let counts = LaneCounts::of(&JudgedLanes::new(&from_value(verdict).unwrap()));
     assert_eq!(counts.failed.values().map(|it| it.lanes).collect::<Vec<_>>(), [2, 1]);
     let mut one = Coverage::default();
-    one.lanes.replace(counts);
+    one.lanes.add(&counts);
     let total = Coverage::combine([&one, &one]).unwrap().to_string();
     assert!(total.ends_with("6 request sequences checked (4 failed), 0 unknown"), "{total}");
 }
@@ -100,7 +100,10 @@ fn only_a_session_that_starts_later_confirms_a_missed_deadline() {
     for concurrent in [1..3, 3..4] {
         for seed in concurrent.clone() {
             search.next_job(seed, Goal::AllFindings, dir(seed), Duration::MAX).unwrap();
-            assert_eq!(Session::read(&dir(seed).join("plan.json")).unwrap().base.seed, seed);
+            assert_eq!(
+                Session::read(&dir(seed).join("plan.json")).unwrap().unwrap().base.seed,
+                seed
+            );
         }
         for seed in concurrent {
             report("stuck-hw", false).write(&dir(seed)).unwrap();
@@ -121,7 +124,7 @@ fn aimed_sessions_follow_each_other_until_every_episode_has_run() {
         let dir = root.path().join(seed.to_string());
         search.next_job(seed, Goal::AllFindings, dir.clone(), Duration::MAX).unwrap();
         let (session, mut report) =
-            (Session::read(&dir.join("plan.json")).unwrap(), SessionReport::default());
+            (Session::read(&dir.join("plan.json")).unwrap().unwrap(), SessionReport::default());
         for aim in aims(&session.base).into_iter().filter(|_| seed >= 2) {
             report.aims.count_episode(aim);
         }
@@ -140,7 +143,7 @@ fn sessions_share_one_budget_for_shrinking() {
     let budgets = [1, 2, 3].map(|seed: u64| {
         let dir = root.path().join(seed.to_string());
         search.next_job(seed, Goal::AllFindings, dir.clone(), Duration::from_secs(1_000 / seed));
-        let session = Session::read(&dir.join("plan.json")).unwrap();
+        let session = Session::read(&dir.join("plan.json")).unwrap().unwrap();
         let reduction_time = Duration::from_secs(70);
         SessionReport { reduction_time, ..SessionReport::default() }.write(&dir).unwrap();
         search.finish(seed, &mut RunRecord { dir, ..record(&[]) }).unwrap();
@@ -198,7 +201,7 @@ fn lane_that_fails_by_chance_shrinks_but_not_to_one_that_failed_by_luck() {
 }
 
 #[test]
-fn store_of_an_earlier_release_keeps_its_contents() {
+fn store_of_the_first_format_keeps_its_contents() {
     let dir = tempfile::tempdir().unwrap();
     let (path, old) = (dir.path().join("store.json"), include_str!("store-1.json"));
     fs::write(&path, old).unwrap();
@@ -208,6 +211,7 @@ fn store_of_an_earlier_release_keeps_its_contents() {
     assert_eq!(Store::read(&path).unwrap(), store);
     let mut written: Value = serde_json::from_slice(&fs::read(&path).unwrap()).unwrap();
     written.as_object_mut().unwrap().remove("classes");
+    assert_eq!(std::mem::replace(&mut written["format"], 1.into()), 2);
     assert_eq!(written, serde_json::from_str::<Value>(old).unwrap());
 }
 
@@ -215,7 +219,8 @@ fn store_of_an_earlier_release_keeps_its_contents() {
 fn stored_summaries_add_up_and_keep_the_smallest_scenario() {
     let stored = |steps: u32| {
         let text = format!(
-            r#"{{"judged": 1, "lanes": {{"judged": 39, "unknown": 1, "failed": {{"lane.a": {{"lanes": 2,
+            r#"{{"judged": 1, "unreached": 0, "unknown": 0, "covered": 0, "enumerated": 0,
+                "lanes": {{"judged": 39, "unknown": 1, "further_failures": 0, "failed": {{"lane.a": {{"lanes": 2,
                 "reduced": {{"steps": {steps}, "faults": "kill", "scenario": "s"}}}}}}}},
                 "leads": {{"E: t": {{"count": 3, "example": "e", "seed": {steps}, "faults": "kill"}}}}}}"#
         );

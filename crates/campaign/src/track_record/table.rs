@@ -155,7 +155,7 @@ pub fn page(before: &str, row: &Row) -> String {
     let table: Vec<&str> =
         rest.split_inclusive('\n').take_while(|line| line.starts_with('|')).collect();
     let tail = &rest[table.concat().len()..];
-    // Ignore escapes in the bug's name, which earlier releases wrote without them.
+    // Ignore escapes in the bug's name, which a page may have with or without them.
     let lines = table
         .into_iter()
         .chain([new.as_str()])

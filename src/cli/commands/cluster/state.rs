@@ -6,13 +6,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
+use campaign::migrate::CLUSTER_STATE;
+use campaign::stored_file::{self, Stored};
 use cluster::{NodeSpec, start_ticks};
-use history::format::Format;
-use rig::migrate::first_format;
 use rig::plan::system::BackendKind;
+use rig::process::exit::Failure;
 use serde::{Deserialize, Serialize};
-
-const FORMAT: Format = first_format("cluster.json");
 
 /// The stored description of a running cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -65,18 +64,15 @@ impl Holder {
 
 impl ClusterState {
     /// Reads the state file. Returns `None` if it is missing or the holder has exited.
-    pub(super) fn read() -> Result<Option<Self>> {
+    pub(super) fn read() -> Result<Option<Self>, Failure> {
         let path = path()?;
-        let text = match fs::read_to_string(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => {
-                return Err(error).with_context(|| format!("cannot read {}", path.display()));
+        let state: Self = match stored_file::open(CLUSTER_STATE, &path)? {
+            Stored::Missing => return Ok(None),
+            Stored::Damaged(reason) => {
+                return Err(Failure::internal(format!("{reason}; remove it")));
             }
+            Stored::Intact(state) => state,
         };
-        let state: Self = FORMAT.parse(text.as_bytes()).with_context(|| {
-            format!("cannot read {}; remove it if no cluster is running", path.display())
-        })?;
         let gone = state.holder.is_some_and(|holder| !holder.is_alive());
         Ok((!gone).then_some(state))
     }
@@ -87,7 +83,7 @@ impl ClusterState {
         let write = || -> io::Result<()> {
             fs::create_dir_all(path.parent().unwrap_or(Path::new(".")))?;
             let fresh = path.with_extension("new");
-            fs::write(&fresh, serde_json::to_vec_pretty(&FORMAT.stamp(self))?)?;
+            fs::write(&fresh, serde_json::to_vec_pretty(&CLUSTER_STATE.stamp(self))?)?;
             fs::rename(&fresh, &path)
         };
         write().with_context(|| format!("cannot write {}", path.display()))

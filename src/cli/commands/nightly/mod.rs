@@ -85,11 +85,12 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
     }
     let store = Store::new(&args.results, args.shard);
     let _lock = (!args.dry_run).then(|| store.lock()).transpose()?;
+    night::check_formats(&args.results, args.shard)?;
     let blocked = prepare_cases(&mut cases, &mut manifest, args.dry_run)?;
     let prepare = || FollowUps::prepare(&plan, &args.results, (&cases, &mut manifest), args.keep);
     let follow_ups = (!args.dry_run).then(prepare).transpose()?.flatten();
-    let (dir, resumed) = store.unfinished(&manifest, seed).filter(|_| !args.new).unzip();
-    let mut done = dir.as_deref().map(entries).unwrap_or_default();
+    let (dir, resumed) = store.unfinished(&manifest, seed)?.filter(|_| !args.new).unzip();
+    let mut done = dir.as_deref().map(entries).transpose()?.unwrap_or_default();
     // The host may have gained the missing prerequisites since.
     done.retain(|entry| !entry.is_skipped());
     let mut night = Night {
@@ -97,7 +98,7 @@ fn start(args: &NightlyArgs) -> Result<Exit, Failure> {
         manifest: resumed.unwrap_or(manifest),
         blocked,
         cases,
-        nights: store.history(dir.as_deref()),
+        nights: store.history(dir.as_deref())?,
         done,
         jobs: args.jobs.map_or(default_jobs(SystemKind::Highwater), usize::from),
         scratch: args.scratch.clone(),
@@ -214,15 +215,16 @@ fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     can_store_in(&args.results)?;
     let store = Store::new(&args.results, None);
     let _lock = store.lock()?;
+    night::check_formats(&args.results, None)?;
     let mut night = night::merge(&args.dirs, args.seed, &store)?;
     let output = Output::begin(&args.output, &night.dir, webhook)?;
     let frame = Frame {
         shards: night.shards,
         ignored: night.ignored,
-        evicted: store.archive(args.keep).into_evicted(),
+        evicted: store.archive(args.keep)?.into_evicted(),
         ..Frame::of(&night.dir, &night.manifest, night.spent_ms)
     };
-    let history = store.history(Some(&night.dir));
+    let history = store.history(Some(&night.dir))?;
     let frame = conclude(&args.results, &night.manifest, &mut night.entries, &history, frame)?;
     let frame = runtime()?
         .block_on(async { explain_findings(&args.results, frame, &Interrupts::watch()?).await })?;

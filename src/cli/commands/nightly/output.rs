@@ -5,6 +5,7 @@ use std::path::Path;
 
 use campaign::Outcome;
 use campaign::findings::Register;
+use campaign::migrate::SUMMARY;
 use campaign::night::{SUMMARY_FILE, Summary, junit, trend};
 use campaign::notify::Webhook;
 use campaign::reporting::{Extent, Report};
@@ -41,7 +42,7 @@ impl Output {
     pub(super) fn finish(&self, results: &Path, summary: &Summary<'_>) -> Result<Exit, Failure> {
         let dir = &summary.frame.dir;
         let report = summary.report().located_in(dir);
-        report.write(dir, &trend(dir, &report))?;
+        report.write(dir, &trend(dir, &report)?)?;
         report.write_findings((dir, &summary.frame.night), results, &summary.frame.register)?;
         let path = dir.join("junit.xml");
         junit(summary, &report)
@@ -50,7 +51,7 @@ impl Output {
             .map_err(|error| Failure::internal(format!("{}: {error}", path.display())))?;
         // Without this file, the next invocation resumes the night.
         if !summary.frame.interrupted {
-            write_json(&dir.join(SUMMARY_FILE), summary)?;
+            write_json(&dir.join(SUMMARY_FILE), &SUMMARY.stamp(summary))?;
         }
         if let Some(webhook) = &self.webhook {
             let announcement = summary.unannounced(&report.headline());
@@ -64,7 +65,7 @@ impl Output {
         let hint =
             if summary.frame.interrupted { "run the same command again to resume" } else { "" };
         match self.format {
-            Format::Json => print_json(summary)?,
+            Format::Json => print_json(&SUMMARY.stamp(summary))?,
             Format::Human => self.console.print(&(report.text(dir, self.extent) + hint))?,
         }
         Ok(match summary.outcome {

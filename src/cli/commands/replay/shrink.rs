@@ -79,7 +79,7 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
         let interrupts = &Interrupts::watch()?;
         let attempts = Attempts { target: &searched, jobs: incident.search_jobs(plan), interrupts };
         let deadline = started.checked_add(args.budget);
-        let mut trials = ClusterTrials::new(attempts, plan, dir.clone(), deadline);
+        let mut trials = ClusterTrials::new(attempts, plan, dir.clone(), deadline)?;
         trials.set_build(&builds.replayed);
         trials.allow_substitutes(&incident.target.anomalies);
         let last = [trials.resumed(), recorded.scenario.clone()];

@@ -7,9 +7,9 @@ use checkers::Validity;
 use report::document::Document;
 use report::plain_text::shell_path;
 use report::table::{Format, Text};
-use rig::process::exit::Exit;
+use rig::process::exit::{Exit, Failure};
 use rig::run::build::Build;
-use rig::run::store::{RunDir, read_json};
+use rig::run::store::RunDir;
 use serde::Serialize;
 use toml::Value;
 
@@ -17,7 +17,9 @@ use super::cell::Status;
 use super::compared::{Compared, Difference};
 use super::outcome::Outcome;
 use super::responses::groups::Responses;
+use crate::migrate::COMPARED_SCENARIOS;
 use crate::result::plan_command;
+use crate::stored_file;
 
 #[derive(Debug, Serialize)]
 pub struct Report {
@@ -32,7 +34,7 @@ pub struct Report {
 #[derive(Debug, Serialize)]
 pub(super) struct Tested {
     pub(super) system: String,
-    /// `None` for the stored runs of an earlier release.
+    /// `None` for stored runs whose build is not recorded.
     pub(super) build: Option<Build>,
 }
 
@@ -174,8 +176,12 @@ fn telling_run<'a>(runs: impl Iterator<Item = &'a PathBuf>) -> Option<&'a PathBu
 }
 
 /// Returns the run that made the comparison of scenarios in `dir` fail, if any did.
-pub fn different_run(dir: &Path) -> Option<PathBuf> {
-    let stored: serde_json::Value = read_json(&dir.join("scenarios.json")).ok()?;
+pub fn different_run(dir: &Path) -> Result<Option<PathBuf>, Failure> {
+    let stored = stored_file::read_if_intact(COMPARED_SCENARIOS, &dir.join("scenarios.json"))?;
+    Ok(stored.as_ref().and_then(first_different_run))
+}
+
+fn first_different_run(stored: &serde_json::Value) -> Option<PathBuf> {
     let different = serde_json::json!(Outcome::Different);
     let first = stored["scenarios"].as_array()?.iter().find(|it| it["outcome"] == different)?;
     let runs = first["runs"].as_array()?.iter().filter_map(|it| Some(it.as_str()?.into()));

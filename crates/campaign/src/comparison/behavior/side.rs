@@ -10,11 +10,13 @@ use nemesis::{Action, Step};
 use rig::plan::{ClusterPlan, Plan};
 use rig::process::exit::Failure;
 use rig::run::build::Build;
-use rig::run::store::{self, RunDir, TestFile, read_json};
+use rig::run::store::{self, RunDir, TestFile};
 use serde_json::json;
 
 use super::timeline::Timeline;
+use crate::migrate::COMPARED_BUILD;
 use crate::runner::write_file;
+use crate::stored_file;
 
 /// The file with the build that a side played last.
 const BUILD_FILE: &str = "build.json";
@@ -25,7 +27,7 @@ pub struct Side {
     pub(super) dir: PathBuf,
     /// One plan per scenario, in the same order on every side.
     pub(super) plans: Vec<Plan>,
-    /// `None` for the stored runs of an earlier release.
+    /// `None` for stored runs whose build is not recorded.
     pub(super) build: Option<Build>,
 }
 
@@ -42,10 +44,11 @@ impl Side {
             plan.cluster.client_proxies |= plan.program()?.steps.iter().any(is_fallible_send);
         }
         let file = dir.join(BUILD_FILE);
+        let last = stored_file::read_if_intact(COMPARED_BUILD, &file)?;
         if let Some(build) = &build {
-            write_file(&file, &json!(build).to_string())?;
+            write_file(&file, &json!(COMPARED_BUILD.stamp(build)).to_string())?;
         }
-        Ok(Self { name, dir, plans, build: build.or_else(|| read_json(&file).ok()) })
+        Ok(Self { name, dir, plans, build: build.or(last) })
     }
 
     /// Returns the directory for `plan`, and its stored run. A run of another scenario, build,
@@ -82,7 +85,7 @@ impl Side {
 
     fn is_same_test(&self, test: &TestFile, plan: &Plan) -> bool {
         let stored = &test.plan;
-        // Earlier releases used no proxies to observe errors.
+        // The proxies only observe errors, so a run counts with or without them.
         let without_proxies = |plan: &Plan| -> ClusterPlan {
             let mut cluster = plan.cluster.clone();
             cluster.client_proxies = false;

@@ -152,7 +152,7 @@ impl Team {
             manifest,
             cases,
             blocked: BTreeMap::new(),
-            nights: store.history(None),
+            nights: store.history(None).unwrap(),
             followed_up_at_ms: None,
             done: Vec::new(),
             jobs: 1,

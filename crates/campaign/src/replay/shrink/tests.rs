@@ -1,16 +1,16 @@
-//! Reads the states that `shrink` of earlier releases wrote for a run of the scenario `acks-1-loss`.
+//! Reads the states of format 1 that `shrink` wrote for a run of the scenario `acks-1-loss`.
 
 use std::time::Duration;
 
 use serde_json::{Value, json};
 
 use super::super::fixtures::scenario;
-use super::{Purpose, State, Trial, with_waits_within};
+use super::{Purpose, SHRINK, State, Trial, with_waits_within};
 
 #[test]
 fn state_written_by_8f52f42c_keeps_its_trials() {
     let text = include_str!("../../../../../tests/stored/shrink-8f52f42c.json");
-    let state: State = serde_json::from_str(text).unwrap();
+    let state: State = SHRINK.parse(text.as_bytes()).unwrap();
     assert!(!state.trials.is_empty());
     assert_eq!(json!(state), text.parse::<Value>().unwrap());
 }
@@ -26,7 +26,7 @@ fn trial_has_the_id_under_which_8f52f42c_stored_it_and_its_repeat_another() {
 #[test]
 fn state_written_by_877d77e4_keeps_its_build() {
     let text = include_str!("../../../../../tests/stored/shrink-877d77e4.json");
-    let state: State = serde_json::from_str(text).unwrap();
+    let state: State = SHRINK.parse(text.as_bytes()).unwrap();
     assert!(state.build.is_some());
     assert_eq!(json!(state), text.parse::<Value>().unwrap());
 }
@@ -34,7 +34,7 @@ fn state_written_by_877d77e4_keeps_its_build() {
 #[test]
 fn trials_of_another_build_are_not_resumed() {
     let text = include_str!("../../../../../tests/stored/shrink-8f52f42c.json");
-    let mut state: State = serde_json::from_str(text).unwrap();
+    let mut state: State = SHRINK.parse(text.as_bytes()).unwrap();
     for (hash, is_kept) in [("a", true), ("a", true), ("b", false)] {
         state
             .set_build(&serde_json::from_value(json!({ "version": "1", "sha256": hash })).unwrap());
