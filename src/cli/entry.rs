@@ -1,11 +1,13 @@
 //! The entry point of the command-line program.
 
 use std::io::Write as _;
-use std::process::ExitCode;
+use std::os::unix::process::CommandExt as _;
+use std::process::{Command, ExitCode};
 
 use clap::Parser as _;
 use cluster::kubernetes::{AGENT_ARGUMENT, run_agent};
 use cluster::namespaces::sandbox;
+use rig::plan::secrets;
 use rig::process::exit::{Exit, Failure};
 use rig::process::parent::end_with_parent;
 use rig::process::screen;
@@ -46,7 +48,7 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
         run_agent().map(|()| Exit::Valid).map_err(Failure::unavailable)
     } else {
         end_with_parent();
-        program()
+        hide_credentials_in_arguments().and_then(|()| program())
     };
     screen::drain();
     match result {
@@ -56,6 +58,19 @@ pub(super) fn run_process(program: impl FnOnce() -> Result<Exit, Failure>) -> Ex
             failure.exit.into()
         }
     }
+}
+
+/// Executes this program again with its credentials in the environment, if its arguments have any.
+/// Every user can read the arguments of this process, and of those that repeat them.
+fn hide_credentials_in_arguments() -> Result<(), Failure> {
+    let given: Vec<_> = std::env::args_os().skip(1).collect();
+    let concealed = secrets::conceal_arguments(&given);
+    if concealed == given {
+        return Ok(());
+    }
+    let exec = |program| Command::new(program).args(concealed).envs(secrets::environment()).exec();
+    let error = std::env::current_exe().map_or_else(|error| error, exec);
+    Err(Failure::internal(format!("cannot restart without credentials in the arguments: {error}")))
 }
 
 pub(super) fn run_command_line() -> Result<Exit, Failure> {

@@ -19,7 +19,7 @@ pub(crate) struct FindingsArgs {
 
 #[derive(Args)]
 pub(crate) struct NotifyArgs {
-    /// Post findings to this webhook when they appear or come back.
+    /// Post findings to this webhook when they appear or come back, and a result that is incomplete.
     ///
     /// Prefer the environment variable, because other users of the host can read a command line.
     #[arg(long, value_name = "URL", env = URL_VARIABLE, hide_env_values = true, help_heading = "Campaign (findings)")]

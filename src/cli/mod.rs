@@ -172,7 +172,7 @@ pub(crate) enum Command {
     /// Compare behavior and performance across systems or stored runs.
     ///
     /// Runs the same plan on each system, unless stored runs are given. Accepts all flags of
-    /// `test`.
+    /// `test`. Exits with the code of the worst verdict, whether the runs are new or stored.
     Compare(Box<CompareArgs>),
     /// Benchmark systems against each other.
     ///

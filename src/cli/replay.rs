@@ -72,8 +72,10 @@ pub(crate) struct ShrinkArgs {
     #[arg(long, default_value = "30m", value_name = "TIME", value_parser = rig::plan::durations::duration)]
     pub(crate) budget: Duration,
     /// Output file for the minimized scenario.
-    #[arg(long, short = 'o', default_value = "scenario.toml", value_name = "FILE")]
-    pub(crate) scenario: PathBuf,
+    ///
+    /// Defaults to scenario.toml, or if that exists, to scenario-2.toml and so on.
+    #[arg(long, short = 'o', value_name = "FILE")]
+    pub(crate) scenario: Option<PathBuf>,
     /// Output file for the same steps as a test that fails until the bug is fixed.
     ///
     /// Defaults to regression.toml beside the attempts in the results directory.

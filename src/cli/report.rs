@@ -75,7 +75,8 @@ pub(crate) struct ReportArgs {
     /// Output file for the HTML report.
     ///
     /// Defaults to report.html in the run directory or the current directory. For a single input
-    /// file, defaults to its path with the extension .html.
+    /// file, defaults to its path with the extension .html. Outside a run directory, an existing
+    /// file stays, and the report gets a number, as in report-2.html.
     #[arg(long, value_name = "FILE")]
     pub(crate) output: Option<PathBuf>,
     /// Write an SVG chart instead of the HTML report.

@@ -45,8 +45,9 @@ pub(crate) enum ScenarioCommand {
     /// Run scenarios.
     ///
     /// Exits with 0 if all gave the expected result, 1 if any did not, 69 if a cluster could not be
-    /// started, and 2 if any was inconclusive. Flags override a scenario's configs and options, and
-    /// include those of `test` that its tables and steps leave open.
+    /// started, and 2 if any was inconclusive or the system supports none. Flags override a
+    /// scenario's configs and options, and include those of `test` that its tables and steps leave
+    /// open.
     Run(Box<ScenarioArgs>),
 }
 

@@ -2,11 +2,12 @@
 
 use std::fs;
 use std::path::PathBuf;
+use std::process::Command;
 
 use libtest_mimic::Trial;
 use serde_json::Value;
 
-use crate::driver::{highwater, json, output_text, wrapped_broker};
+use crate::driver::{PROGRAM, highwater, json, output_text, wrapped_broker};
 use crate::evidence::TestDir;
 use crate::needs::Need::{Kafka, Maven, Namespaces, OneCore};
 use crate::needs::trial;
@@ -58,9 +59,16 @@ fn shrink() {
     let tables = "cluster = { brokers = 1, controllers = 1 }\n\
                   expect.highwater.anomalies = [\"lost-write\"]";
     let failed = play(&dir, &steps, tables, &[]).display().to_string();
-    let file = dir.path().join("small.toml").display().to_string();
-    let flags = ["--anomaly=lost-write", "--attempts=1", "--confirm=1", "-o", &file];
-    run(&dir, &[&["shrink", &failed][..], &flags].concat(), 0);
+    let [own, file] = ["scenario.toml", "scenario-2.toml"].map(|name| dir.path().join(name));
+    fs::write(&own, "mine").expect("a file");
+    let flags = ["--anomaly=lost-write", "--attempts=1", "--confirm=1", "--results=."];
+    let mut command = Command::new(PROGRAM);
+    let output = command.current_dir(dir.path()).args(["shrink", &failed]).args(flags).output();
+    let output = output.expect("the command runs");
+    let is_named = output.stdout.ends_with(b"\nscenario-2.toml\n");
+    assert!(output.status.success() && is_named, "{}", output_text(&output));
+    assert_eq!(fs::read_to_string(own).expect("a file"), "mine");
+    let file = file.display().to_string();
     let small = fs::read_to_string(&file).expect("a scenario");
     assert!(small.contains("replace-disk") && !small.contains("pause"), "{small}");
     assert_eq!(run(&dir, &["scenario", "run", &file], 0)[0]["outcome"], "as-expected");
@@ -68,7 +76,7 @@ fn shrink() {
     let (results, test) = (dir.path().display().to_string(), format!("{file}.test"));
     let flags = ["--budget=1ms", "--results", &results, "-o", &file, "--regression-test", &test];
     let output = output_text(&highwater(&[&["shrink", &failed][..], &flags].concat()));
-    assert!(output.contains("small.toml.test was not written"), "{output}");
+    assert!(output.contains("scenario-2.toml.test was not written"), "{output}");
 }
 
 fn other_default() {

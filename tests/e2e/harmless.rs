@@ -10,10 +10,11 @@ use std::process::Command;
 use std::thread::{self, JoinHandle};
 
 use libtest_mimic::Trial;
+use nix::sys::signal::Signal;
 
-use crate::driver::{PROGRAM, output_text};
+use crate::driver::{PROGRAM, Running, eventually, output_text, processes_naming};
 use crate::evidence::TestDir;
-use crate::needs::Need::{Namespaces, OneCore};
+use crate::needs::Need::{Docker, Namespaces, OneCore, Serial};
 use crate::needs::trial;
 use crate::system_directory::MANIFEST;
 
@@ -26,6 +27,12 @@ pub(crate) fn trials() -> Vec<Trial> {
             &[Namespaces, OneCore],
             marker_secret_reaches_nodes_but_no_output,
         ),
+        trial("harmless::killed_run_leaves_no_secret", &[Namespaces], || {
+            killed_run_leaves_no_secret("namespaces");
+        }),
+        trial("harmless::killed_run_in_docker_leaves_no_secret", &[Docker, Serial], || {
+            killed_run_leaves_no_secret("docker");
+        }),
         trial(
             "harmless::comma_in_results_is_rejected",
             &[Namespaces],
@@ -107,12 +114,18 @@ fn marker_secret_reaches_nodes_but_no_output() {
     run(&format!("test {flags} --print-scenario"), 0, reference);
     run(&format!("test --system-config=ssl.key.password:{MARKER}"), 64, "KEY=VALUE");
     run(&format!("test --topic-config=vendor.token={MARKER}"), 64, "credential");
+    let step = format!("--nemesis-script=1s configure-broker n1 with ssl.key.password={MARKER}");
+    expect(command(&dir, "test").arg(step), 64, "is a credential");
 
     let suite = dir.path().join("suite.toml");
     fs::write(&suite, format!("systems = ['./acme']\nflags = '{node}'")).unwrap();
-    run("nightly suite.toml --budget=1s", 64, "remove the credential");
+    let (url, server) = webhook();
+    run(&format!("nightly suite.toml --budget=1s --notify={url}"), 64, "remove the credential");
+    assert!(server.join().unwrap().contains("INCOMPLETE: it ended with error code 64"));
     fs::write(&suite, "systems = ['./acme']\nflags = '--nemesis=none'").unwrap();
-    run(&format!("nightly suite.toml --budget=1s {node}"), 2, "did not fit");
+    let (url, server) = webhook();
+    run(&format!("nightly suite.toml --budget=1s {node} --notify={url}"), 2, "did not fit");
+    assert!(server.join().unwrap().contains(r#""status":"incomplete""#));
 
     let (url, server) = webhook();
     let hunt =
@@ -131,6 +144,29 @@ fn marker_secret_reaches_nodes_but_no_output() {
     run(repeat, 64, "set HIGHWATER_SECRET_SSL_KEY_PASSWORD");
     expect(command(&dir, repeat).env("HIGHWATER_SECRET_SSL_KEY_PASSWORD", MARKER), 0, "VALID");
     assert_no_marker(&dir.path().join("results"));
+}
+
+fn killed_run_leaves_no_secret(backend: &str) {
+    let dir = TestDir::new();
+    // Other tests have the marker alone in their arguments.
+    let secret = format!("{MARKER}-{backend}");
+    let config = format!("--system-config=ssl.key.password={secret}");
+    let flags = ["--brokers=1", "--nemesis=none", "--time-limit=5m", "--backend", backend, &config];
+    let mut running = Running::start("highwater", dir.path(), &flags);
+    running.await_log("ready after");
+    let stored = dir.path().join("latest/n1/config/server.properties");
+    let is_masked = |text: String| text.contains("ssl.key.password=[hidden]");
+    eventually("the masked config", || fs::read_to_string(&stored).is_ok_and(is_masked));
+    assert_no_marker(dir.path());
+    assert_eq!(processes_naming(&secret), [""; 0]);
+    running.signal(Signal::SIGKILL);
+    running.wait();
+    assert_no_marker(dir.path());
+    eventually("the removal of the private files", || {
+        let dirs = fs::read_dir("/dev/shm").unwrap().flatten();
+        let configs = dirs.map(|it| it.path().join("n1/config/server.properties"));
+        !configs.filter_map(|it| fs::read_to_string(it).ok()).any(|it| it.contains(&secret))
+    });
 }
 
 fn comma_in_results_is_rejected() {

@@ -73,6 +73,7 @@ pub(crate) fn killed_nightly_resumes() {
     // Comparing a nightly run with itself keeps the test cases separate and finds no differences.
     let night = dir.to_string_lossy();
     let compared = highwater(&["compare", &night, &night, "--format", "json"]);
+    assert_eq!(compared.status.code(), Some(0), "{}", output_text(&compared));
     let compared: Value = serde_json::from_slice(&compared.stdout).expect("JSON");
     let compared = compared.as_object().expect("an object of cells");
     // Scenario test cases have no metrics.

@@ -42,6 +42,7 @@ pub(crate) fn described_system_runs_but_is_not_replayed_implicitly() {
     let scenarios = ["scenario", "run", "intercepted-clients", "bad-links", "--system", &system];
     let text = run(&scenarios, 0);
     assert!(text.contains("bad-links on acme: unsupported: it needs 3 brokers"), "{text}");
+    run(&["scenario", "run", "bad-links", "--system", &system], 2);
     assert_eq!(json(dir.path(), "verdict.json")["checks"]["disks"]["status"], "skipped");
 
     let history = format!("{results}/shared.jsonl");

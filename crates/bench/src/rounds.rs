@@ -18,7 +18,7 @@ use super::file::BenchFile;
 use super::machine::{Machine, load_1min};
 use super::migrate::FORMAT;
 use super::plan::BenchPlan;
-use super::record::{Taken, TurnRecord};
+use super::record::TurnRecord;
 use super::schedule::turns;
 use super::summary::summarise;
 use super::turn::TurnOf;
@@ -143,32 +143,28 @@ impl BenchFile {
             summary: Vec::new(),
         }
     }
-
-    /// Returns true if the run was not interrupted and every measurement succeeded.
-    pub fn is_complete(&self) -> bool {
-        let measured = |record: &TurnRecord| {
-            record.measurements.iter().all(|one| matches!(one.taken, Taken::Measured(_)))
-        };
-        !self.interrupted && self.turns.iter().all(measured)
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::plan::tests::plan;
+    use crate::stored::StoredBench;
     use crate::summary::tests::turn;
 
     #[test]
-    fn bench_is_incomplete_after_failure_or_interrupt() {
-        let mut file = BenchFile::begin(&plan("--systems kafka").unwrap());
+    fn bench_is_incomplete_after_failure_or_interrupt_and_without_a_round() {
+        let mut file = BenchFile::begin(&plan("--systems kafka --rounds 2").unwrap());
+        let is_complete = |file: &BenchFile| StoredBench::of(file).unwrap().is_complete();
         file.turns = vec![turn(1, "kafka", "1KiB", Some(1.0))];
-        assert!(file.is_complete());
+        assert!(!is_complete(&file));
+        file.turns.push(turn(2, "kafka", "1KiB", Some(1.0)));
+        assert!(is_complete(&file));
         file.interrupted = true;
-        assert!(!file.is_complete());
+        assert!(!is_complete(&file));
         file.interrupted = false;
-        file.turns.push(turn(2, "kafka", "1KiB", None));
-        assert!(!file.is_complete());
+        file.turns[1] = turn(2, "kafka", "1KiB", None);
+        assert!(!is_complete(&file));
     }
 
     #[test]

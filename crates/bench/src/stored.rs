@@ -27,6 +27,8 @@ pub struct StoredBench {
     pub(crate) client_settings: Value,
     /// Version and config of each system.
     pub systems: BTreeMap<String, Value>,
+    #[serde(default)]
+    pub(crate) interrupted: bool,
     /// All trials, in order.
     pub(crate) turns: Vec<StoredTurn>,
 }
@@ -73,6 +75,17 @@ impl StoredBench {
         let bytes = fs::read(&file).map_err(|error| wrong(&file, &error))?;
         let bench = parse(&bytes).map_err(|why| wrong(&file, &why))?;
         Ok(Self { file: Some(file), ..bench })
+    }
+
+    /// Returns true if it has all planned rounds, and every measurement succeeded. A killed benchmark
+    /// is not marked as interrupted.
+    pub fn is_complete(&self) -> bool {
+        let systems = self.plan["systems"].as_array().map_or(1, Vec::len) as u64;
+        let planned = self.plan["rounds"].as_u64().unwrap_or(1).saturating_mul(systems);
+        let mut measurements = self.turns.iter().flat_map(|turn| &turn.measurements);
+        !self.interrupted
+            && self.turns.len() as u64 >= planned
+            && !measurements.any(StoredMeasurement::has_failed)
     }
 
     /// Returns the distinct measures and cases that have values, by system.

@@ -1,4 +1,5 @@
-//! Posts new findings and fixes to a webhook. The URL is a credential, so no message or file contains it.
+//! Posts new findings, fixes and incomplete campaigns to a webhook. The URL is a credential, so no
+//! message or file contains it.
 //!
 //! A request times out after 10 s. Connection errors, timeouts and the statuses 408, 429 and 5xx
 //! are retried twice, after `Retry-After` (at most 30 s) if given. A Slack message has the first
@@ -16,6 +17,7 @@ use serde_json::{Value, json};
 use tracing::{error, info};
 
 use crate::findings::{NewFinding, NewFindings};
+use crate::reporting::Status;
 
 /// The environment variable that holds the URL.
 pub const URL_VARIABLE: &str = "HIGHWATER_NOTIFY_URL";
@@ -37,8 +39,9 @@ pub enum Payload {
 }
 
 /// What a campaign announces. This is the JSON payload.
-#[derive(Clone, Debug, Default, Serialize)]
+#[derive(Clone, Debug, Serialize)]
 pub struct Announcement {
+    pub status: Status,
     pub summary: String,
     pub builds: Vec<String>,
     pub findings: NewFindings,
@@ -55,6 +58,15 @@ pub struct Fix {
 }
 
 impl Announcement {
+    /// Announces a campaign that an error has ended. Omits its message, which may quote any input.
+    pub fn of_error(command: &str, failure: &Failure) -> Self {
+        let (status, code) = (Status::Incomplete, failure.exit as u8);
+        let summary =
+            format!("Highwater {command}: {}: it ended with error code {code}", status.name());
+        let (builds, findings, fixed) = Default::default();
+        Self { status, summary, builds, findings, fixed }
+    }
+
     /// Returns the ids of the findings that the register has.
     pub fn ids(&self) -> Vec<String> {
         self.findings.ids().into_iter().chain(self.fixed.iter().map(|it| it.id.clone())).collect()
@@ -99,10 +111,12 @@ impl Webhook {
         Ok(Self { url, payload, timeout: REQUEST_TIMEOUT, backoff: BACKOFF })
     }
 
-    /// Posts `announcement`, if it has a finding or a fix. A failure is only logged, so that the exit
-    /// code still reports the findings. Returns true if the webhook has received it.
+    /// Posts `announcement`, if it has a finding or a fix, or if silence would suggest a pass. A failure
+    /// is only logged, so that the exit code still reports the findings. Returns true if the webhook has
+    /// received it.
     pub async fn notify(&self, announcement: &Announcement) -> bool {
-        if announcement.findings.0.is_empty() && announcement.fixed.is_empty() {
+        let Announcement { status, findings, fixed, .. } = announcement;
+        if findings.0.is_empty() && fixed.is_empty() && *status != Status::Incomplete {
             return false;
         }
         let body = match self.payload {
@@ -111,8 +125,8 @@ impl Webhook {
         };
         let posted = self.post(&body).await;
         match &posted {
-            Ok(()) => info!("posted the findings to the webhook"),
-            Err(reason) => error!("failed to post the new findings: {reason}"),
+            Ok(()) => info!("posted the result to the webhook"),
+            Err(reason) => error!("failed to post the result: {reason}"),
         }
         posted.is_ok()
     }
@@ -152,7 +166,7 @@ impl Webhook {
 }
 
 /// Builds a message from `plain_text` sections, because Slack has no escape for `*` or `_`.
-fn slack_message(Announcement { summary, builds, findings, fixed }: &Announcement) -> Value {
+fn slack_message(Announcement { summary, builds, findings, fixed, .. }: &Announcement) -> Value {
     let of_finding = |it: &NewFinding| {
         [&it.title(), &it.example, &it.explain(), &it.command]
             .map(|line| slack_line(line))
@@ -216,7 +230,9 @@ mod tests {
         Announcement {
             summary: summary.to_owned(),
             findings: NewFindings(findings),
-            ..Announcement::default()
+            status: Status::Failed,
+            builds: Vec::new(),
+            fixed: Vec::new(),
         }
     }
 
@@ -237,7 +253,7 @@ mod tests {
     }
 
     /// Returns the bodies that a server receives if it responds with `statuses` in turn.
-    async fn received(statuses: [u16; 4], findings: &NewFindings) -> Vec<Value> {
+    async fn received(statuses: [u16; 4], announced: &Announcement) -> Vec<Value> {
         let (listener, webhook) = listen().await;
         let bodies = Arc::new(Mutex::new(Vec::new()));
         let shared = Arc::clone(&bodies);
@@ -247,18 +263,25 @@ mod tests {
             std::future::ready(StatusCode::from_u16(statuses[bodies.len() - 1]).unwrap())
         });
         tokio::spawn(axum::serve(listener, router).into_future());
-        webhook.notify(&announcement("headline", findings.0.clone())).await;
+        webhook.notify(announced).await;
         bodies.lock().unwrap().clone()
     }
 
     #[tokio::test]
     async fn only_transient_failures_are_retried_and_at_most_twice() {
         for (statuses, requests) in [([429, 200, 200, 200], 2), ([503; 4], 3), ([404; 4], 1)] {
-            let bodies = received(statuses, &findings()).await;
+            let bodies = received(statuses, &announcement("headline", findings().0)).await;
             assert_eq!(bodies.len(), requests, "{statuses:?}");
             assert_eq!(bodies[0]["findings"][0]["name"], "lost-write");
         }
-        assert!(received([200; 4], &NewFindings::default()).await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn campaign_without_news_is_posted_only_if_it_is_incomplete() {
+        let of = |status| Announcement { status, ..announcement("headline", Vec::new()) };
+        assert!(received([200; 4], &of(Status::Passed)).await.is_empty());
+        assert!(received([200; 4], &of(Status::Failed)).await.is_empty());
+        assert_eq!(received([200; 4], &of(Status::Incomplete)).await[0]["status"], "incomplete");
     }
 
     #[tokio::test]

@@ -65,6 +65,7 @@ pub use mechanisms::file_calls::{
     AtCall, AwaitedCalls, CallMet, CallPattern, CallSeen, Crashed, FileCall, FileError, Side,
 };
 pub use mechanisms::trace;
+pub use nodes::config::node_secrets::hide_named_secrets;
 pub use nodes::config::server_properties;
 pub use nodes::node;
 pub use nodes::node::{Launch, NodeName, NodeSpec, Role};
@@ -72,6 +73,7 @@ pub use nodes::node_logs::log_patterns;
 pub use nodes::node_logs::log_tail::LogTail;
 pub use nodes::node_logs::log_tail::{take_final_shortages, take_shortages};
 pub use nodes::node_logs::shortage::scan_log_for_exhaustion;
+pub use nodes::private_files::storage::remove_private_files;
 pub use nodes::system::{ClockSource, ReadyCheck, System, SystemError, SystemOptions};
 pub use operations::admin::{
     Operation, add_partitions, elect_preferred_leaders, set_broker_config,

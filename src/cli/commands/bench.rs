@@ -57,8 +57,8 @@ async fn measure(
     }
     let prepared = prepare_all(plan)?;
     let file = run(file, &prepared, &dir, &interrupts).await?;
-    let comparison =
-        old.map(|old| StoredBench::of(&file).map(|new| compare(old, &new))).transpose()?;
+    let new = StoredBench::of(&file)?;
+    let comparison = old.map(|old| compare(old, &new));
     match args.output.format {
         Format::Json => {
             super::stored::print_json(
@@ -71,8 +71,7 @@ async fn measure(
             console.print(&format!("{}{}{files}", report(&file), changes.unwrap_or_default()))?;
         }
     }
-    let compared = comparison.map_or(Exit::Valid, |comparison| exit(&comparison, &args.against));
-    Ok(if compared == Exit::Valid && !file.is_complete() { Exit::Unknown } else { compared })
+    Ok(exit(&new, comparison.as_ref(), &args.against))
 }
 
 /// The JSON output: the fields of `bench.json` plus the comparison with the baseline.
@@ -100,7 +99,7 @@ fn compare_stored(args: &BenchArgs, old: &Path, new: &Path) -> Result<Exit, Fail
         Format::Json => super::stored::print_json(&comparison)?,
         Format::Human => print(&render(&comparison, &args.against))?,
     }
-    Ok(exit(&comparison, &args.against))
+    Ok(exit(&after, Some(&comparison), &args.against))
 }
 
 fn render(comparison: &Comparison, args: &AgainstArgs) -> String {
@@ -111,7 +110,11 @@ fn render(comparison: &Comparison, args: &AgainstArgs) -> String {
     format!("{}{regressions}", changes(comparison))
 }
 
-/// Returns the exit code. A regression fails the command only with `--fail-if-worse`.
-fn exit(comparison: &Comparison, args: &AgainstArgs) -> Exit {
-    args.fail_if_worse.map_or(Exit::Valid, |percent| comparison.exit(percent))
+/// Returns the exit code for `new`, whether it has just been measured or is stored. A regression fails
+/// the command only with `--fail-if-worse`.
+fn exit(new: &StoredBench, comparison: Option<&Comparison>, args: &AgainstArgs) -> Exit {
+    match comparison.zip(args.fail_if_worse).map(|(it, percent)| it.exit(percent)) {
+        None | Some(Exit::Valid) if !new.is_complete() => Exit::Unknown,
+        exit => exit.unwrap_or(Exit::Valid),
+    }
 }

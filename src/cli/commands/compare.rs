@@ -66,16 +66,27 @@ pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
     let nights: Vec<_> =
         args.runs.iter().filter_map(|name| Some((name, night(results, name)?))).collect();
     if nights.len() == args.runs.len() {
+        let worst = worst(nights.iter().map(|(_, night)| validity_of_night(night)));
         let nights =
             nights.into_iter().map(|(name, night)| Ok((name.clone(), cases(name, &night)?)));
         print(&by_case(args, &nights.collect::<Result<Vec<_>, Failure>>()?, seed)?)?;
-        return Ok(Exit::Valid);
+        return Ok(worst.into());
     }
-    let columns =
-        args.runs.iter().map(|run| stored(results, run)).collect::<Result<Vec<_>, _>>()?;
+    let (columns, verdicts): (Vec<_>, Vec<_>) =
+        args.runs.iter().map(|run| stored(results, run)).collect::<Result<_, _>>()?;
     let comparison = side_by_side(&columns, seed);
     render(args, &comparison).and_then(|render| print(&render))?;
-    Ok(Exit::Valid)
+    Ok(worst(verdicts).into())
+}
+
+/// Returns the verdict that decides the exit code, whether the runs are new or stored.
+fn worst(verdicts: impl IntoIterator<Item = Validity>) -> Validity {
+    verdicts.into_iter().max().unwrap_or(Validity::Unknown)
+}
+
+/// A night counts with its status, which allows for its known issues and its missing runs.
+fn validity_of_night(night: &Path) -> Validity {
+    stored_report(night).map_or(Validity::Unknown, |report| report.status.into())
 }
 
 /// Compares nightlies per suite test case, because test cases differ in system, faults and load.
@@ -186,15 +197,9 @@ fn run_and_compare(args: &CompareArgs, seed: u64) -> Result<Exit, Failure> {
     fs::write(&page, markdown(&comparison))
         .map_err(|error| Failure::internal(format!("{}: {error}", page.display())))?;
     console.print(&render(args, &comparison)?)?;
-    let samples = || columns.iter().flat_map(|column| &column.samples);
-    let has = |wanted: Validity| samples().any(|one| one.verdict == wanted.to_string());
-    Ok(if has(Validity::False) {
-        Exit::Invalid
-    } else if has(Validity::True) {
-        Exit::Valid
-    } else {
-        Exit::Unknown
-    })
+    let verdicts = columns.iter().flat_map(|column| &column.samples).map(|it| it.verdict);
+    let is_interrupted = columns.iter().any(|it| it.samples.len() < usize::from(args.seeds));
+    Ok(worst(verdicts.chain(is_interrupted.then_some(Validity::Unknown))).into())
 }
 
 fn render(args: &CompareArgs, comparison: &Comparison) -> Result<String, Failure> {
@@ -214,13 +219,16 @@ fn night(results: &Path, name: &str) -> Option<PathBuf> {
 }
 
 /// Loads a stored nightly or a single run as a column with one sample per run.
-fn stored(results: &Path, text: &str) -> Result<Column, Failure> {
+fn stored(results: &Path, text: &str) -> Result<(Column, Validity), Failure> {
     if let Some(night) = night(results, text) {
         let samples = cases(text, &night)?.into_values().flat_map(|column| column.samples);
-        return Ok(Column { name: text.to_owned(), samples: samples.collect() });
+        let column = Column { name: text.to_owned(), samples: samples.collect() };
+        return Ok((column, validity_of_night(&night)));
     }
     let run = store::find(results, text).map_err(super::stored::bad_data)?;
-    Ok(Column { name: text.to_owned(), samples: vec![sample(&run)?] })
+    let sample = sample(&run)?;
+    let validity = sample.verdict;
+    Ok((Column { name: text.to_owned(), samples: vec![sample] }, validity))
 }
 
 /// Groups a nightly's runs by suite test case.
@@ -236,7 +244,7 @@ fn cases(name: &str, night: &Path) -> Result<BTreeMap<String, Column>, Failure> 
         };
         let sample = Sample {
             seed: entry.seed,
-            verdict: verdict.to_string(),
+            verdict,
             anomalies: entry.anomalies,
             figures: entry.figures?,
         };

@@ -13,6 +13,7 @@ use rig::plan::patch::PlanPatch;
 use rig::plan::{ClusterPlan, Plan, fresh_seed};
 use rig::process::console::Console;
 use rig::process::exit::{Exit, Failure};
+use rig::process::new_file::write_new;
 use rig::run::build::Build;
 use rig::run::client_driver;
 use rig::run::store::{RunDir, can_store_in, near, write_json};
@@ -85,7 +86,7 @@ pub(super) fn compare_scenarios(args: &CompareArgs) -> Result<Exit, Failure> {
     // The user may have added the reasons in place.
     let is_in_use = args.accept.iter().any(|it| it.canonicalize().is_ok_and(|it| it == file));
     if let Some(template) = report.acceptance_template().filter(|_| !is_in_use) {
-        write_file(&file, &template)?;
+        let file = write_new(&file, &template)?;
         files.push(format!(
             "to accept  copy {}, add the reasons, and add --accept with the copy",
             near(&file).display()

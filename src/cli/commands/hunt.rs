@@ -152,6 +152,7 @@ fn publish(
     report.write(&near(dir), &[])?;
     if let Some(webhook) = webhook {
         runtime()?.block_on(webhook.notify(&Announcement {
+            status: report.status,
             summary: format!("Highwater hunt from seed {}: {}", findings.seed, report.headline()),
             builds: findings.software.iter().map(Build::to_string).collect(),
             findings: findings.defects.failing.clone(),

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use report::page::{Known, page_of_input, svg_chart};
 use rig::process::console::print;
 use rig::process::exit::{Exit, Failure};
+use rig::process::new_file::write_new;
 use rig::run::input::Input;
 
 use super::explain::overview_of;
@@ -23,15 +24,20 @@ pub(super) fn report(args: &ReportArgs) -> Result<Exit, Failure> {
     if let Some(dir) = &args.bundle {
         return super::bundle::write(args, &input, dir);
     }
-    let (path, contents) = match &args.svg {
-        Some(path) => (path.clone(), svg_chart(&input.history, &input.verdict)),
-        None => (
-            args.output.clone().unwrap_or_else(|| default_path(args, &input)),
-            page_of_input(&input, overview_of(&input, None)?.as_ref(), &known_of(&input))?,
-        ),
+    let contents = match &args.svg {
+        Some(_) => svg_chart(&input.history, &input.verdict),
+        None => page_of_input(&input, overview_of(&input, None)?.as_ref(), &known_of(&input))?,
     };
-    fs::write(&path, contents)
-        .map_err(|error| Failure::usage(format!("cannot write {}: {error}", path.display())))?;
+    let of_run = input.run_dir.as_ref().map(|run| run.path().join("report.html"));
+    let path = match args.svg.clone().or_else(|| args.output.clone()).or(of_run) {
+        Some(path) => {
+            fs::write(&path, contents).map_err(|error| {
+                Failure::usage(format!("cannot write {}: {error}", path.display()))
+            })?;
+            path
+        }
+        None => write_new(&usual_path(&args.input.paths), &contents)?,
+    };
     print(&path.display().to_string())?;
     Ok(Exit::Valid)
 }
@@ -44,10 +50,9 @@ fn known_of(input: &Input) -> Known {
     }
 }
 
-fn default_path(args: &ReportArgs, input: &Input) -> PathBuf {
-    match (&input.run_dir, args.input.paths.as_slice()) {
-        (Some(run), _) => run.path().join("report.html"),
-        (None, [file]) if file.is_file() => file.with_extension("html"),
+fn usual_path(inputs: &[PathBuf]) -> PathBuf {
+    match inputs {
+        [file] if file.is_file() => file.with_extension("html"),
         _ => "report.html".into(),
     }
 }

@@ -215,7 +215,9 @@ async fn play_all(
         Exit::Invalid
     } else if let Some(failure) = unavailable {
         return Err(failure);
-    } else if outcomes().any(|outcome| matches!(outcome, Outcome::Unknown(_))) {
+    } else if outcomes().any(|outcome| matches!(outcome, Outcome::Unknown(_)))
+        || outcomes().all(|outcome| matches!(outcome, Outcome::Unsupported(_)))
+    {
         Exit::Unknown
     } else {
         Exit::Valid

@@ -39,6 +39,38 @@ fn run_stored_by_c959a88d_can_be_explained_and_replayed() {
 }
 
 #[test]
+fn comparison_of_stored_runs_exits_with_their_worst_verdict() {
+    let directory = stored_by("c959a88d");
+    let [valid, invalid] = ["steps", "loss"].map(|name| directory.path().join(name));
+    let compare = ["compare", &*valid.to_string_lossy()].map(str::to_owned);
+    let compare = compare.each_ref().map(String::as_str);
+    stdout_of(&compare, &valid, 0);
+    stdout_of(&compare, &invalid, 1);
+    // A run that was killed at its start has no verdict.
+    fs::remove_file(invalid.join("verdict.json")).expect("a verdict");
+    let history = fs::read_to_string(invalid.join("history.jsonl")).expect("a history");
+    let start: String = history.split_inclusive('\n').take(3).collect();
+    fs::write(invalid.join("history.jsonl"), start).expect("a history");
+    stdout_of(&compare, &invalid, 2);
+}
+
+#[test]
+fn report_of_a_history_replaces_only_a_file_that_is_named() {
+    let directory = stored_by("c959a88d");
+    let [history, own] = ["h.jsonl", "h.html"].map(|name| directory.path().join(name));
+    fs::copy(directory.path().join("loss/history.jsonl"), &history).expect("a history");
+    fs::write(&own, "mine").expect("a file");
+    let read = |path: &Path| fs::read_to_string(path).expect("a file");
+    let written = stdout_of(&["report"], &history, 0);
+    assert!(
+        written.ends_with("h-2.html\n") && read(written.trim().as_ref()).contains("lost-write")
+    );
+    assert_eq!(read(&own), "mine");
+    stdout_of(&["report", "--output", &own.to_string_lossy()], &history, 0);
+    assert!(read(&own).contains("lost-write"));
+}
+
+#[test]
 fn shard_stored_by_c959a88d_can_be_merged() {
     let directory = stored_by("c959a88d");
     let results = format!("--results={}/merged", directory.path().display());

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use checkers::Validity;
 use report::figures::{Figures, Latencies, UnderFault};
 
 use super::Sample;
@@ -74,8 +75,8 @@ const FAULT_TIMES: [(&str, Named<UnderFault>); 4] = [
 /// Returns the metrics that are above zero in any of `runs`, and the share of valid runs.
 pub(super) fn metrics<'a>(runs: &[&'a Sample]) -> Vec<Metric<'a>> {
     let mut all = vec![
-        Metric::share(VALID_RUNS, |run| run.verdict == "valid"),
-        Metric::share("unknown runs", |run| run.verdict == "unknown"),
+        Metric::share(VALID_RUNS, |run| run.verdict == Validity::True),
+        Metric::share("unknown runs", |run| run.verdict == Validity::Unknown),
     ];
     let each = || runs.iter().copied();
     for name in each().flat_map(|run| &run.anomalies).collect::<BTreeSet<_>>() {

@@ -15,6 +15,7 @@ mod stored;
 mod table;
 mod warnings;
 
+use checkers::Validity;
 use metrics::{Metric, Unit, metrics};
 use report::figures::Figures;
 use report::statistics::{
@@ -25,18 +26,17 @@ pub use stored::sample;
 pub use table::{markdown, text};
 
 /// The result and metrics of one run.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
     pub seed: u64,
-    /// `valid`, `invalid`, `unknown`.
-    pub verdict: String,
+    pub verdict: Validity,
     /// Names of the anomalies that failed the run.
     pub anomalies: Vec<String>,
     pub figures: Figures,
 }
 
 /// The runs of one system or one nightly.
-#[derive(Clone, Debug, PartialEq, Serialize)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Column {
     pub name: String,
     pub samples: Vec<Sample>,
@@ -156,7 +156,7 @@ mod tests {
     fn column(name: &str, p99: &[f64], error: Option<&str>) -> Column {
         let samples = p99.iter().copied().zip(1..).map(|(p99, seed)| Sample {
             seed,
-            verdict: if error.is_some() && seed == 1 { "invalid" } else { "valid" }.to_owned(),
+            verdict: if error.is_some() && seed == 1 { Validity::False } else { Validity::True },
             anomalies: Vec::new(),
             figures: Figures {
                 quiet: Latencies { send_p99_ms: Some(p99), ..Latencies::default() },

@@ -26,7 +26,7 @@ pub fn sample(run: &RunDir) -> Result<Sample, Failure> {
     figures.missed_faults = names.filter(|name| !figures.faults.contains_key(name)).collect();
     Ok(Sample {
         seed: test.plan.seed,
-        verdict: verdict.valid.to_string(),
+        verdict: verdict.valid,
         anomalies: verdict.broken().map(str::to_owned).collect(),
         figures,
     })

@@ -20,7 +20,7 @@ use crate::code_coverage::Executed;
 use crate::findings::{Defects, NewFindings, Register, Sighting, State, Tracked};
 use crate::known::{IssueStatus, KnownIssues, statuses};
 use crate::notify::{Announcement, Fix};
-use crate::reporting::Status;
+use crate::reporting::{Report, Status};
 use crate::result::{Assessment, Finding, LOST_WRITE, Outcome, RiskyStateCounts};
 use crate::rounds::Coverage;
 use crate::runner::Shard;
@@ -370,7 +370,8 @@ impl Summary<'_> {
 
     /// Returns the findings that fail the night and that no webhook has received since they appeared or
     /// came back, and tonight's fixes of those that one has received.
-    pub fn unannounced(&self, headline: &str) -> Announcement {
+    pub fn unannounced(&self, report: &Report) -> Announcement {
+        let headline = report.headline();
         let Frame { register, software, night, .. } = &self.frame;
         let mut findings = self.defects.failing.clone();
         findings
@@ -384,6 +385,7 @@ impl Summary<'_> {
         };
         let builds: BTreeSet<_> = software.iter().map(|(_, build, _)| build.to_string()).collect();
         Announcement {
+            status: report.status,
             summary: format!("Highwater nightly on {}: {headline}", self.frame.host),
             builds: Vec::from_iter(builds),
             findings,

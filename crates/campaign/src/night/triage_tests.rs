@@ -71,7 +71,8 @@ impl Nights {
         let frame = Frame::of(&dir, &self.manifest, 1_000);
         let frame = conclude(results, &self.manifest, &mut runs, &self.earlier, frame).unwrap();
         let summary = summary(&self.manifest.cases, &runs, &self.earlier, frame);
-        let (report, ids) = (summary.report(), summary.unannounced("").ids());
+        let report = summary.report();
+        let ids = summary.unannounced(&report).ids();
         self.change(|register| register.announce(&ids));
         self.posted.push(ids.len());
         self.earlier.insert(0, runs);

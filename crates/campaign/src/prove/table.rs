@@ -128,11 +128,11 @@ impl BugResult {
 }
 
 impl Proof {
-    /// Returns `True` if all bugs are proven, `Unknown` if the rest were interrupted, and `False`
-    /// otherwise.
+    /// Returns `True` if all bugs are proven, `Unknown` if the rest were interrupted or none can be
+    /// observed, and `False` otherwise.
     pub fn validity(&self) -> Validity {
         let all = |is: fn(&BugResult) -> bool| self.lines.iter().all(is);
-        if all(BugResult::is_proven) {
+        if all(BugResult::is_proven) && !all(|line| line.caught.is_none()) {
             Validity::True
         } else if all(|line| line.is_proven() || line.cut_short) {
             Validity::Unknown
@@ -276,7 +276,8 @@ mod tests {
             (vec![good()], Validity::True),
             (vec![good(), line(None, true)], Validity::False),
             (vec![line(Some(1), false)], Validity::False),
-            (vec![hidden], Validity::True),
+            (vec![good(), hidden.clone()], Validity::True),
+            (vec![hidden], Validity::Unknown),
             (vec![good(), cut()], Validity::Unknown),
             (vec![line(None, true), cut()], Validity::False),
         ] {

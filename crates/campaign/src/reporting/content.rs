@@ -1,5 +1,6 @@
 //! The parts of a report.
 
+use checkers::Validity;
 use checkers::counted;
 use report::table::Table;
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,16 @@ impl Status {
             Self::Passed => "PASSED",
             Self::Failed => "FAILED",
             Self::Incomplete => "INCOMPLETE",
+        }
+    }
+}
+
+impl From<Status> for Validity {
+    fn from(status: Status) -> Self {
+        match status {
+            Status::Passed => Self::True,
+            Status::Failed => Self::False,
+            Status::Incomplete => Self::Unknown,
         }
     }
 }

@@ -1,17 +1,17 @@
 //! The files and commands of one auxiliary node.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::{env, fmt};
 
 use super::definition::{CommandLine, NodeDefinition};
 use crate::nodes::auxiliary_launch::AuxiliaryLaunch;
-use crate::nodes::config::node_secrets;
 use crate::nodes::node::NodeName;
 use crate::nodes::node_logs::log_excerpt::excerpt;
+use crate::nodes::private_files;
 use crate::shared::text::placeholders::Syntax;
 
 /// Appended to a line of a log that its process did not finish.
@@ -39,6 +39,16 @@ pub struct AuxiliarySpec {
     pub values: BTreeMap<String, String>,
     /// The host directories that those values refer to.
     pub read_only: Vec<PathBuf>,
+}
+
+impl AuxiliarySpec {
+    /// Returns the node's templates, variables and commands, each with its name.
+    pub(crate) fn configs(&self) -> impl Iterator<Item = (String, String)> {
+        let files =
+            self.files.iter().map(|(name, text)| (name.display().to_string(), text.clone()));
+        let commands = self.definition.commands().map(|it| ("command".to_owned(), it.0.join(" ")));
+        files.chain(self.definition.env.clone()).chain(commands)
+    }
 }
 
 /// Omits the environment, which may hold credentials.
@@ -105,25 +115,29 @@ impl AuxiliaryNode {
 
     /// Returns the node's own directories, and the one that all auxiliary nodes share.
     fn directories(&self) -> [PathBuf; 4] {
-        let [config, data, logs] = ["config", "data", "logs"].map(|name| self.dir.join(name));
-        [config, data, logs, self.dir.with_file_name("shared").join("data")]
+        let parent = private_files::parent_of_originals(&self.dir);
+        let [config, logs] = ["config", "logs"].map(|name| parent.join(name));
+        [config, self.dir.join("data"), logs, self.dir.with_file_name("shared").join("data")]
     }
 
     /// Returns the file that collects stdout across restarts.
     pub fn stdout_log(&self) -> PathBuf {
-        self.dir.join("logs/stdout.log")
+        private_files::parent_of_originals(&self.dir).join("logs/stdout.log")
     }
 
     /// Returns the files for stdout and stderr whose names start with `prefix`.
     pub(super) fn logs(&self, prefix: &str) -> [PathBuf; 2] {
-        ["stdout", "stderr"].map(|stream| self.dir.join(format!("logs/{prefix}{stream}.log")))
+        let parent = private_files::parent_of_originals(&self.dir);
+        ["stdout", "stderr"].map(|stream| parent.join(format!("logs/{prefix}{stream}.log")))
     }
 
     /// Returns the end of the node's output. Starts with a line break, to follow a message.
     pub fn log_tail(&self) -> String {
+        private_files::update_copies(&self.dir);
         let tails = self.logs("").map(|path| {
             let lines = indented_excerpt(&self.hide_secrets(&read_tail(&path).unwrap_or_default()));
-            (!lines.is_empty()).then(|| format!("\nlast lines of {}:{lines}", path.display()))
+            let stored = self.dir.join("logs").join(path.file_name()?);
+            (!lines.is_empty()).then(|| format!("\nlast lines of {}:{lines}", stored.display()))
         });
         let tails: String = tails.into_iter().flatten().collect();
         if tails.is_empty() { format!("\n{} has printed nothing", self.name) } else { tails }
@@ -162,32 +176,16 @@ impl AuxiliaryNode {
             env,
             work_dir: self.spec.work_dir.clone(),
             writable: self.directories(),
+            private_dir: private_files::root(&self.dir),
             read_only: self.spec.read_only.clone(),
             logs,
             drops_root: self.name.service_name().is_some(),
         })
     }
 
-    /// Masks the credentials from the node's environment and templates in its files.
-    pub(super) fn erase_secrets(&self) -> io::Result<()> {
-        let [config, _, logs, _] = self.directories();
-        node_secrets::erase_in(&config, &logs, &self.configs())
-    }
-
-    /// Masks those credentials in something that the node has printed.
+    /// Masks the cluster's credentials in something that the node has printed.
     pub fn hide_secrets(&self, text: &str) -> String {
-        node_secrets::hide_values(text, &self.configs())
-    }
-
-    fn configs(&self) -> BTreeMap<String, String> {
-        let lines = self.spec.files.values().flat_map(|text| text.lines());
-        let pairs = lines.filter_map(|line| line.split_once(['=', ':']));
-        let mut configs: BTreeMap<String, String> =
-            pairs.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect();
-        let inherited = env::vars_os()
-            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        configs.extend(inherited.chain(self.definition().env.clone()));
-        configs
+        private_files::hide_secrets(&self.dir, text)
     }
 }
 

@@ -257,13 +257,4 @@ impl AuxiliaryNodes {
         let node = self.query.as_ref().or(self.nodes.last());
         node.map_or_else(|| text.to_owned(), |node| node.expand(text))
     }
-
-    /// Masks the credentials in the files of the nodes, which must have stopped.
-    pub(crate) fn erase_secrets(&self) {
-        for node in self.nodes.iter().chain(&self.query) {
-            if let Err(error) = node.erase_secrets() {
-                warn!("{}: its config files and logs may contain credentials: {error}", node.name);
-            }
-        }
-    }
 }

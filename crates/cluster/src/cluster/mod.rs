@@ -10,7 +10,7 @@ pub(crate) mod shortages;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -20,7 +20,7 @@ use history::Key;
 use history::fault::CrashedValue;
 use serde_json::{Value, json};
 use tracing::{debug, info, warn};
-use wire::security::{HIDDEN, is_secret};
+use wire::security::{HIDDEN, SECRET_VARIABLE_PREFIX, is_secret};
 
 use crate::auxiliary::node::{AuxiliarySpec, SERVICE_PREFIX};
 use crate::auxiliary::nodes::AuxiliaryNodes;
@@ -30,9 +30,10 @@ use crate::external::unmanaged::Unmanaged;
 use crate::faults::network::Network;
 use crate::faults::relay::Proxies;
 use crate::faults::storage::disk::Disks;
-use crate::nodes::config::node_secrets;
+use crate::nodes::config::node_secrets::mask_of;
 use crate::nodes::node::{CLIENT_PORT, Launch, NodeName, NodeSpec, OBSERVER_PORT, Role};
 use crate::nodes::node_logs::log_excerpt::excerpt;
+use crate::nodes::private_files;
 use crate::nodes::system::{System, SystemError};
 use crate::shared::deadline::{hard_limit, watch_process};
 
@@ -112,6 +113,11 @@ impl Cluster {
         values.insert("driver".to_owned(), driver.to_string());
         values.insert("bootstrap".to_owned(), bootstrap_of(&nodes));
         values.extend(nodes.first().map(|it| ("first-address".to_owned(), it.address.to_string())));
+        let mask = mask_of(&all_configs(&*system, &nodes, &others));
+        let node_dirs = nodes.iter().map(|node| &*node.dir);
+        private_files::open(dir, node_dirs, mask).map_err(|error| {
+            BackendError::cannot("create a private directory for the credentials", &error)
+        })?;
         let mut auxiliary = AuxiliaryNodes::empty(Arc::clone(&backend));
         for (spec, address) in others.into_iter().zip(addresses.into_iter().skip(roles.len())) {
             auxiliary.add(spec, address, dir, &values)?;
@@ -214,11 +220,13 @@ impl Cluster {
         for launch in commands {
             let output = self.backend.exec(node, &launch, hard_limit(FORMAT_TIMEOUT)).await?;
             if output.code != 0 {
-                let printed = format!("{}\n{}", output.stdout, output.stderr);
+                let printed = node.hide_secrets(&format!("{}\n{}", output.stdout, output.stderr));
                 let mut lines = excerpt(&printed);
-                let path = node.logs_dir().join("format.log");
+                let path = node.stored_log().with_file_name("format.log");
                 let location = format!("(full output in {})", path.display());
-                lines.extend(std::fs::write(&path, &printed).is_ok().then_some(location.as_str()));
+                let written = std::fs::write(node.logs_dir().join("format.log"), &printed);
+                private_files::update_copies(&node.dir);
+                lines.extend(written.is_ok().then_some(location.as_str()));
                 return Err(SystemError::Prepare {
                     node: node.name,
                     code: output.code,
@@ -234,8 +242,8 @@ impl Cluster {
     pub fn settings(&self) -> BTreeMap<NodeName, BTreeMap<String, String>> {
         let masked = |node: &NodeSpec| {
             let mut configs = self.system.settings(node, &self.nodes);
-            for (_, value) in configs.iter_mut().filter(|(name, _)| is_secret(name)) {
-                HIDDEN.clone_into(value);
+            for (name, value) in &mut configs {
+                *value = if is_secret(name) { HIDDEN.to_owned() } else { node.hide_secrets(value) };
             }
             (node.name, configs)
         };
@@ -369,15 +377,23 @@ impl Cluster {
         }
         info!("shutting down the cluster");
         let destroyed = self.backend.destroy().await;
-        for node in &self.nodes {
-            if let Err(error) = node_secrets::erase(node, &self.system.settings(node, &self.nodes))
-            {
-                warn!("{}: its config files and logs may contain credentials: {error}", node.name);
-            }
+        if let Some(Err(error)) = self.any_node_dir().map(private_files::close) {
+            warn!("the nodes' stored config files and logs may be incomplete: {error}");
         }
-        self.auxiliary.erase_secrets();
         let unmounted = self.disks.as_ref().map_or(Ok(()), |disks| disks.unmount_all());
         destroyed.and(unmounted)
+    }
+
+    /// Lets the files that hold credentials outlive this process, like the nodes. Returns their
+    /// directory, if there are any.
+    pub fn keep_private_files(&self) -> Result<Option<PathBuf>, BackendError> {
+        let kept = self.any_node_dir().map_or(Ok(None), private_files::keep);
+        kept.map_err(|error| BackendError::cannot("keep the nodes' private files", &error))
+    }
+
+    fn any_node_dir(&self) -> Option<&Path> {
+        let auxiliary = self.auxiliary.all().iter().map(|it| &*it.dir);
+        self.nodes.iter().map(|it| &*it.dir).chain(auxiliary).next()
     }
 
     /// Returns a node's spec, or an error if the cluster has no such node.
@@ -388,6 +404,34 @@ impl Cluster {
             reason: "no such node in this cluster".into(),
         })
     }
+}
+
+/// Returns the names and values of everything that the nodes are given.
+fn all_configs(
+    system: &dyn System,
+    nodes: &[NodeSpec],
+    others: &[AuxiliarySpec],
+) -> Vec<(String, String)> {
+    let mut configs = Vec::new();
+    for node in nodes {
+        configs.extend(system.settings(node, nodes));
+        configs.extend(system.other_configs(node, nodes));
+    }
+    // A config with any name can refer to a variable.
+    let is_used = |(_, value): &(String, String)| configs.iter().any(|it| it.1 == *value);
+    let referred = variables().filter(|(name, _)| name.starts_with(SECRET_VARIABLE_PREFIX));
+    let referred: Vec<_> = referred.filter(is_used).collect();
+    configs.extend(referred);
+    if !others.is_empty() {
+        // Auxiliary nodes inherit the environment.
+        configs.extend(others.iter().flat_map(AuxiliarySpec::configs).chain(variables()));
+    }
+    configs
+}
+
+fn variables() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()))
 }
 
 fn bootstrap_of(nodes: &[NodeSpec]) -> String {

@@ -39,7 +39,7 @@ impl Cluster {
         let patterns = self.system().log_patterns();
         let found = self.nodes().iter().flat_map(|node| {
             // Treat an unreadable log as empty: a node that was never started has none.
-            let excerpts = scan(&node.stdout_log(), &patterns).unwrap_or_default();
+            let excerpts = scan(&node.stored_log(), &patterns).unwrap_or_default();
             shortage_values(node.name, excerpts, kills.remove(&node.name))
         });
         found.collect()

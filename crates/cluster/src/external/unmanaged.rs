@@ -80,6 +80,10 @@ impl System for DiscoveredSystem {
         self.base.settings(node, all)
     }
 
+    fn other_configs(&self, node: &NodeSpec, all: &[NodeSpec]) -> Vec<(String, String)> {
+        self.base.other_configs(node, all)
+    }
+
     fn write_config(&self, node: &NodeSpec, all: &[NodeSpec]) -> Result<(), SystemError> {
         self.base.write_config(node, all)
     }

@@ -38,6 +38,8 @@ pub struct AuxiliaryLaunch {
     pub(crate) work_dir: PathBuf,
     /// The directories that the process may write to.
     pub(crate) writable: [PathBuf; 4],
+    /// The directory of mode 0700 that has some of those, if the cluster has credentials.
+    pub(crate) private_dir: Option<PathBuf>,
     /// Other host directories that a container can read.
     pub(crate) read_only: Vec<PathBuf>,
     /// The existing files to which stdout and stderr are appended.
@@ -49,12 +51,26 @@ pub struct AuxiliaryLaunch {
 impl AuxiliaryLaunch {
     /// Returns the command that runs `argv` under the init script.
     pub(crate) fn under_init(&self, argv: &[String]) -> Vec<String> {
-        // Some shells remove the variables whose names they cannot expand, such as `group.id`.
-        let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
-        let others = self.env.iter().filter(|(name, _)| !is_name(name));
-        let pairs: Vec<String> = others.map(|(name, value)| format!("{name}={value}")).collect();
         let mut command = Vec::from(["/bin/sh", "-c", INIT, "highwater"].map(str::to_owned));
-        command.extend((!pairs.is_empty()).then(|| "env".to_owned()));
-        [command, pairs, argv.to_vec()].concat()
+        let pairs = self.unusual_variables().map(|(alias, _)| format!(r#""${alias}" "#));
+        let pairs: String = pairs.collect();
+        if !pairs.is_empty() {
+            let script = format!(r#"exec env {pairs}"$@""#);
+            command.extend(["/bin/sh", "-c", &script, "highwater"].map(str::to_owned));
+        }
+        [command, argv.to_vec()].concat()
+    }
+
+    /// Returns the variables to start [`Self::under_init`] with.
+    pub(crate) fn environment(&self) -> impl Iterator<Item = (String, String)> {
+        self.env.clone().into_iter().chain(self.unusual_variables())
+    }
+
+    /// Some shells remove the variables whose names they cannot expand, such as `group.id`. Returns
+    /// an ordinary variable with `NAME=VALUE` for each, since other users could read an argument.
+    fn unusual_variables(&self) -> impl Iterator<Item = (String, String)> {
+        let is_name = |name: &str| name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        let others = self.env.iter().filter(move |(name, _)| !is_name(name)).enumerate();
+        others.map(|(at, (name, value))| (format!("HIGHWATER_ENV_{at}"), format!("{name}={value}")))
     }
 }

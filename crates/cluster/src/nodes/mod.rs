@@ -8,4 +8,5 @@ pub(crate) mod link;
 pub mod node;
 pub(crate) mod node_logs;
 pub(crate) mod node_name;
+pub(crate) mod private_files;
 pub(crate) mod system;

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::nodes::advertised;
 pub use crate::nodes::node_name::NodeName;
+use crate::nodes::{advertised, private_files};
 
 /// A node's `process.roles`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -50,7 +50,8 @@ pub struct NodeSpec {
     pub role: Role,
     /// The node's only address, which is stable across restarts.
     pub address: Ipv4Addr,
-    /// Absolute path of the directory that contains `config`, `data` and `logs`.
+    /// Absolute path of the directory that contains `config`, `data` and `logs`. In a cluster with
+    /// credentials, `config` and `logs` are masked copies.
     pub dir: PathBuf,
 }
 
@@ -72,7 +73,7 @@ impl NodeSpec {
     }
 
     pub fn config_dir(&self) -> PathBuf {
-        self.dir.join("config")
+        private_files::parent_of_originals(&self.dir).join("config")
     }
 
     /// Returns the directory for persistent data (`log.dirs`).
@@ -82,7 +83,7 @@ impl NodeSpec {
 
     /// Returns the directory for application logs, including `stdout.log`.
     pub fn logs_dir(&self) -> PathBuf {
-        self.dir.join("logs")
+        private_files::parent_of_originals(&self.dir).join("logs")
     }
 
     /// Returns the path of the file with the node's wall clock offset in seconds, such as
@@ -94,6 +95,18 @@ impl NodeSpec {
     /// Returns the path of the file that collects stdout and stderr across restarts.
     pub fn stdout_log(&self) -> PathBuf {
         self.logs_dir().join("stdout.log")
+    }
+
+    /// Returns the path of [`Self::stdout_log`] in the results, where it has no credentials, after
+    /// bringing it up to date.
+    pub fn stored_log(&self) -> PathBuf {
+        private_files::update_copies(&self.dir);
+        self.dir.join("logs/stdout.log")
+    }
+
+    /// Masks the cluster's credentials in something that the node has printed.
+    pub(crate) fn hide_secrets(&self, text: &str) -> String {
+        private_files::hide_secrets(&self.dir, text)
     }
 
     /// Creates a broker spec for tests.

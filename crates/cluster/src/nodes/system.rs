@@ -33,6 +33,12 @@ pub trait System: Send + Sync {
     /// Returns the configs for `node` in a cluster of `all` nodes.
     fn settings(&self, node: &NodeSpec, all: &[NodeSpec]) -> BTreeMap<String, String>;
 
+    /// Returns the names and values that the node gets in another way than its [`Self::settings`],
+    /// so that the credentials among them can be kept out of the results.
+    fn other_configs(&self, _node: &NodeSpec, _all: &[NodeSpec]) -> Vec<(String, String)> {
+        Vec::new()
+    }
+
     /// Writes the node's configuration files to its directory.
     ///
     /// # Errors

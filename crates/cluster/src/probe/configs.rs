@@ -37,7 +37,13 @@ pub async fn effective_configs(
     let broker = requests::config_resource(resource::BROKER, &id_of(node.name).to_string(), None);
     let request = requests::describe_configs(vec![broker]).with_include_synonyms(true);
     let response = send_to_port(node, port, versions::DESCRIBE_CONFIGS, &request, timeout).await?;
-    read(&response).map_err(|reason| WireError::Refused { address: node.endpoint(port), reason })
+    let rejected = |reason| WireError::Refused { address: node.endpoint(port), reason };
+    let mut configs = read(&response).map_err(rejected)?;
+    // A node withholds only the values that it knows to be credentials.
+    for value in configs.values_mut().filter_map(|config| config.value.as_mut()) {
+        *value = node.hide_secrets(value);
+    }
+    Ok(configs)
 }
 
 /// Returns the configs that the broker `node` has for `topic`, including the defaults.

@@ -187,9 +187,9 @@ pub(crate) fn log_tail(nodes: &[NodeSpec], node: NodeName) -> String {
     let Some(spec) = nodes.iter().find(|spec| spec.name == node && !spec.is_external()) else {
         return String::new();
     };
-    let path = spec.stdout_log();
-    let log = match fs::read(&path) {
-        Ok(log) => String::from_utf8_lossy(&log).into_owned(),
+    let path = spec.stored_log();
+    let log = match fs::read(spec.stdout_log()) {
+        Ok(log) => spec.hide_secrets(&String::from_utf8_lossy(&log)),
         Err(error) => return format!("\n{node} has no log ({}: {error})", path.display()),
     };
     format!("\nlast lines of {}:\n  {}", path.display(), excerpt(&log).join("\n  "))

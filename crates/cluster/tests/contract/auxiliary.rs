@@ -109,7 +109,10 @@ async fn check_faults(cluster: &Cluster, dir: &Path) {
 
     cluster.terminate(APP, Signal::Term).await.unwrap();
     assert_eq!(cluster.backend().wait_stopped(APP, TIMEOUT).await.unwrap(), 143);
-    assert_eq!(read(&dir.join("logs/stdout.log")), format!("cut{INCOMPLETE_LINE}\ngraceful\n"));
+    assert_eq!(
+        read(&cluster.auxiliary()[0].stdout_log()),
+        format!("cut{INCOMPLETE_LINE}\ngraceful\n")
+    );
     stays_idle(QUIET_PERIOD).await;
     cluster.start(APP).await.unwrap();
     ticks_again().await;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use cluster::security::is_secret;
+use nemesis::Action;
 
 use crate::systems::{SystemKind, kafka_configs};
 
@@ -36,6 +37,14 @@ pub(crate) fn check_system_settings(
     let checked =
         settings.keys().try_for_each(|name| system.definition().check_broker_config(name));
     checked.map_err(|error| error.to_string())
+}
+
+/// Rejects a step that sets a credential, which the history and the nodes' data would keep.
+pub(crate) fn check_step_config(action: &Action) -> Result<(), String> {
+    match action.config_name().filter(|name| is_secret(name)) {
+        Some(name) => Err(format!("{name} is a credential, and steps are stored with results")),
+        None => Ok(()),
+    }
 }
 
 #[cfg(test)]

@@ -8,13 +8,11 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::env;
+use std::ffi::OsString;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use cluster::security::{Secret, is_secret};
+use cluster::security::{SECRET_VARIABLE_PREFIX as PREFIX, Secret, is_secret, url_passwords};
 use serde::Serializer;
-
-/// Only such variables are read, so that a stored plan cannot reveal others.
-const PREFIX: &str = "HIGHWATER_SECRET_";
 
 /// The values that this process has replaced, by variable.
 static CONCEALED: Mutex<BTreeMap<String, Secret>> = Mutex::new(BTreeMap::new());
@@ -30,9 +28,13 @@ pub fn variable(value: &str) -> Option<&str> {
     (name.starts_with(PREFIX) && name.chars().all(is_legal)).then_some(name)
 }
 
+fn is_credential(name: &str, value: &str) -> bool {
+    is_secret(name) || url_passwords(value).next().is_some()
+}
+
 /// Returns the value of config `name`, or a reference to it if it is a credential.
 fn conceal(name: &str, value: &str) -> String {
-    if !is_secret(name) || value.is_empty() || variable(value).is_some() {
+    if !is_credential(name, value) || value.is_empty() || variable(value).is_some() {
         return value.to_owned();
     }
     let stem = name.to_ascii_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
@@ -56,11 +58,32 @@ fn lookup(concealed: &BTreeMap<String, Secret>, variable: &str) -> Option<Secret
 /// error would print the value.
 pub fn parse_config(config: &str) -> Result<String, Infallible> {
     Ok(match config.split_once('=') {
-        Some((name, value)) if is_secret(name) && !name.starts_with('@') => {
+        Some((name, value)) if is_credential(name, value) && !name.starts_with('@') => {
             format!("{name}={}", conceal(name.trim(), value.trim()))
         }
         _ => config.to_owned(),
     })
+}
+
+/// Returns a command line with a reference for each credential of `--system-config`.
+pub fn conceal_arguments(arguments: &[OsString]) -> Vec<OsString> {
+    let is_flag = |word: &str| ["--system-config", "--broker-config"].contains(&word);
+    let mut concealed = arguments.to_vec();
+    let words = arguments.iter().map(|it| it.to_str().unwrap_or_default());
+    let mut previous = "";
+    for (at, word) in words.enumerate().take_while(|(_, word)| *word != "--") {
+        let (flag, config) = match word.split_once('=') {
+            _ if is_flag(previous) => ("", word),
+            Some((flag, config)) if is_flag(flag) => (&word[..=flag.len()], config),
+            _ => ("", ""),
+        };
+        if !config.is_empty() {
+            let Ok(config) = parse_config(config);
+            concealed[at] = format!("{flag}{config}").into();
+        }
+        previous = word;
+    }
+    concealed
 }
 
 pub(super) fn serialize<S: Serializer>(
@@ -93,7 +116,20 @@ mod tests {
         assert_eq!(reference("value-2"), "${env:HIGHWATER_SECRET_VENDOR_A_TOKEN_2}");
         assert_eq!(resolve(&reference("value-1")).unwrap().expose(), "value-1");
         assert_eq!(parse_config("log.roll.ms= 5").unwrap(), "log.roll.ms= 5");
+        let url = parse_config("rsm.url=s3://a:hunter2@b").unwrap();
+        assert_eq!(url, "rsm.url=${env:HIGHWATER_SECRET_RSM_URL}");
         assert_eq!(resolve("${env:PATH}"), None);
+    }
+
+    #[test]
+    fn only_credentials_of_brokers_are_replaced_in_a_command_line() {
+        let words = |line: &str| line.split(' ').map(OsString::from).collect::<Vec<_>>();
+        let line = "--system-config c.token=A --system-config=d.token=B --system-config=e=1 \
+                    -- --system-config=f.token=2";
+        let expected = line
+            .replace("=A", "=${env:HIGHWATER_SECRET_C_TOKEN}")
+            .replace("=B", "=${env:HIGHWATER_SECRET_D_TOKEN}");
+        assert_eq!(conceal_arguments(&words(line)), words(&expected));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use workloads::registry::{REGISTRY, with_queue};
 
 use super::app::AppPlan;
 use super::client::ClientChoice;
-use super::config_validation::{check_system_settings, check_topic_settings};
+use super::config_validation::{check_step_config, check_system_settings, check_topic_settings};
 use super::system::BackendKind;
 use super::{ClusterPlan, Plan};
 use crate::process::exit::Failure;
@@ -218,6 +218,8 @@ fn check_script(script: &Program, cluster: &ClusterPlan, queue: &QueuePlan) -> R
         names: BTreeSet::new(),
     };
     for step in &script.steps {
+        check_step_config(&step.action)
+            .map_err(|reason| Failure::usage(format!("--nemesis-script: {reason}")))?;
         let inject = match &step.action {
             Action::Inject(inject) => inject,
             Action::FaultStep(fault_step) => {

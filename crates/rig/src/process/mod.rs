@@ -4,6 +4,7 @@ pub mod console;
 pub mod exit;
 pub mod interrupt;
 pub(crate) mod log_line;
+pub mod new_file;
 pub mod output;
 pub mod parent;
 pub mod quoting;

@@ -148,7 +148,7 @@ impl Follower {
         while let Some(line) = lines.next_segment().await? {
             let line = String::from_utf8_lossy(&line);
             let Some(text) = self.cursor.advance(&line) else { continue };
-            let text = security::current().redact(text) + "\n";
+            let text = cluster::hide_named_secrets(&security::current().redact(text)) + "\n";
             self.bytes += text.len();
             if self.bytes > MAX_BYTES_PER_POD {
                 return Err(io::Error::other("it exceeds 1 GiB"));

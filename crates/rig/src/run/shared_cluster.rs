@@ -168,7 +168,7 @@ impl<'a> SharedCluster<'a> {
         verdict: &Verdict,
     ) -> Result<RunDir, Failure> {
         let (source, kept) = (self.context.run_dir, RunDir::create_beside(results, name)?);
-        let logs = self.host.nodes().iter().map(NodeSpec::stdout_log);
+        let logs = self.host.nodes().iter().map(NodeSpec::stored_log);
         for file in logs.chain([source.history()]) {
             let Ok(relative) = file.strip_prefix(source.path()) else { continue };
             let copy = kept.path().join(relative);
@@ -190,7 +190,7 @@ impl<'a> SharedCluster<'a> {
         let mut messages = Vec::new();
         for node in self.host.nodes() {
             let (path, position) =
-                (node.stdout_log(), self.log_positions.entry(node.name).or_default());
+                (node.stored_log(), self.log_positions.entry(node.name).or_default());
             let parsed =
                 read_from(&path, position).map_err(anyhow::Error::from).and_then(|bytes| {
                     let input = import::Input { name: node.name.to_string(), bytes };

@@ -12,9 +12,9 @@
 //! | `verdict.json` | checker results | last |
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
-use std::os::unix::fs::symlink;
+use std::fs::{self, Permissions};
+use std::io::{self, Write as _};
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
@@ -28,6 +28,7 @@ use nix::unistd::{AccessFlags, access};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::{Map, Value};
+use tempfile::Builder;
 
 use super::build::Build;
 use crate::migrate::{TEST_FILE, first_format};
@@ -157,7 +158,8 @@ impl RunDir {
         for (link, newest) in [(parent.join("latest"), own), (results.join("latest"), all)] {
             let _ = match newest {
                 Some(newest) => point_latest(&link, &newest),
-                None => fs::remove_file(&link),
+                None if link.is_symlink() => fs::remove_file(&link),
+                None => Ok(()),
             };
         }
         // Remove the parent directory if it is empty. This fails harmlessly if it holds other runs.
@@ -335,23 +337,25 @@ pub(super) fn subdirectories(dir: &Path) -> Result<Vec<PathBuf>> {
         .collect())
 }
 
-/// Replaces a symlink atomically.
+/// Replaces a symlink atomically. Anything else with its name is the user's, and stays.
 fn point_latest(link: &Path, target: &Path) -> io::Result<()> {
-    let fresh = link.with_extension("new");
-    let _ = fs::remove_file(&fresh);
-    symlink(target, &fresh)?;
-    fs::rename(&fresh, link)
+    if link.exists() && !link.is_symlink() {
+        return Err(io::ErrorKind::AlreadyExists.into());
+    }
+    let fresh = Builder::new().make_in(link.with_file_name("."), |path| symlink(target, path))?;
+    Ok(fresh.persist(link)?)
 }
 
 /// Writes a JSON file atomically.
 pub fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
-    let fresh = path.with_extension("json.new");
     let write = || -> Result<()> {
         let mut text = serde_json::to_vec_pretty(value)?;
         text.push(b'\n');
-        fs::write(&fresh, text)?;
-        fs::File::open(&fresh)?.sync_all()?;
-        fs::rename(&fresh, path)?;
+        let mode = Permissions::from_mode(0o666);
+        let mut fresh = Builder::new().permissions(mode).tempfile_in(path.with_file_name("."))?;
+        fresh.write_all(&text)?;
+        fresh.as_file().sync_all()?;
+        fresh.persist(path)?;
         Ok(())
     };
     write().with_context(|| format!("cannot write {}", path.display()))
@@ -373,6 +377,16 @@ pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn files_of_the_user_survive_links_and_temporary_files_with_their_names() {
+        let results = tempfile::tempdir().unwrap();
+        let own = ["latest", "latest.new", "a.json.new"].map(|name| results.path().join(name));
+        own.iter().for_each(|path| fs::write(path, "mine").unwrap());
+        write_json(&results.path().join("a.json"), &1).unwrap();
+        RunDir::create(results.path(), "name").unwrap().discard(results.path());
+        assert_eq!(own.map(|path| fs::read_to_string(path).unwrap()), ["mine"; 3]);
+    }
 
     #[test]
     fn runs_that_start_in_the_same_millisecond_get_their_own_directories() {

@@ -16,7 +16,7 @@ use workloads::registry::TRANSACTIONAL;
 use super::file::Scenario;
 use super::unknown_name::UnknownName;
 use crate::plan::ClusterPlan;
-use crate::plan::config_validation::check_topic_settings;
+use crate::plan::config_validation::{check_step_config, check_topic_settings};
 use crate::plan::system::SystemKind;
 
 const MAX_PARTITIONS: u32 = 10_000;
@@ -223,6 +223,7 @@ impl<'a> Known<'a> {
         if let Some(id) = step.id.filter(|id| !self.ids.insert(*id)) {
             return Err(format!("an earlier step also ends with `as {id}`"));
         }
+        check_step_config(&step.action)?;
         let has_effect = |effect| step.fault().is_some_and(|fault| fault.has_effect(effect));
         match &step.action {
             Action::Configure(_, name, value) => {

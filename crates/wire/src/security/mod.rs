@@ -26,7 +26,7 @@ use std::sync::OnceLock;
 
 pub use self::properties::{ClientProperties, PropertyError, is_security_property};
 use self::sasl::Sasl;
-pub use self::secrets::{HIDDEN, hide_secret, is_secret};
+pub use self::secrets::{HIDDEN, SECRET_VARIABLE_PREFIX, hide_secret, is_secret, url_passwords};
 pub use self::secrets::{Secret, redact};
 use self::tls::Tls;
 use self::token::Token;

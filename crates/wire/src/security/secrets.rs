@@ -10,6 +10,10 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// The replacement for a secret, as in Kafka's logs.
 pub const HIDDEN: &str = "[hidden]";
 
+/// The prefix of the environment variables that a config can refer to. Only those are read, so that
+/// a stored plan cannot reveal others.
+pub const SECRET_VARIABLE_PREFIX: &str = "HIGHWATER_SECRET_";
+
 /// Number of dropped secrets that stay registered. This bounds the memory for refreshed tokens.
 const MAX_DROPPED: usize = 256;
 
@@ -84,12 +88,22 @@ pub fn is_secret(name: &str) -> bool {
             || ENDINGS.iter().any(|ending| name.ends_with(ending)))
 }
 
+/// Returns the password of each `SCHEME://USER:PASSWORD@HOST` in `text`.
+pub fn url_passwords(text: &str) -> impl Iterator<Item = &str> {
+    text.split("://").skip(1).filter_map(|url| {
+        let authority = url.split(|c: char| c.is_whitespace() || "/\"'".contains(c)).next()?;
+        Some(authority.rsplit_once('@')?.0.split_once(':')?.1).filter(|it| !it.is_empty())
+    })
+}
+
 /// Masks the value of `NAME=VALUE` if it is a credential, even if the separator is mistyped.
 pub fn hide_secret(config: &str) -> String {
     const SEPARATORS: [char; 3] = ['=', ':', ' '];
     match config.trim_start().split_inclusive(SEPARATORS).next() {
         Some(name) if is_secret(name.trim_end_matches(SEPARATORS)) => format!("{name}{HIDDEN}"),
-        _ => config.to_owned(),
+        _ => url_passwords(config).fold(config.to_owned(), |text, password| {
+            text.replace(&format!(":{password}@"), &format!(":{HIDDEN}@"))
+        }),
     }
 }
 
@@ -106,6 +120,12 @@ mod tests {
         for name in ["key", "key.serializer", "secret.refresh.ms", "token.endpoint.url"] {
             assert!(!is_secret(name), "{name}");
         }
+    }
+
+    #[test]
+    fn password_of_a_url_is_masked_and_a_port_is_not() {
+        assert_eq!(hide_secret("db=pg://app:a@b@db:1/x"), "db=pg://app:[hidden]@db:1/x");
+        assert_eq!(url_passwords("A://h:1,B://h:2 pg://app@db:1/x:y@z").count(), 0);
     }
 
     #[test]

@@ -64,6 +64,12 @@ pub(super) fn keep_in_docker(
 ) -> Result<(), Failure> {
     super::super::runtime()?.block_on(async {
         let cluster = start_cluster(args, plan, dir, Lifetime::Kept).await?;
+        if let Some(private) = cluster.keep_private_files()? {
+            let private = private.display();
+            info!(
+                "the configs have credentials, so the nodes log to {private} until `cluster down`"
+            );
+        }
         write_state(&cluster, BackendKind::Docker, dir, None).await
     })
 }

@@ -92,6 +92,7 @@ fn down() -> Result<Exit, Failure> {
         let names = [removed.containers, removed.networks].concat();
         summary.push(format!("removed {}", names.join(", ")));
     }
+    cluster::remove_private_files();
     ClusterState::remove()?;
     if summary.is_empty() {
         summary.push("no cluster is running; nothing to clean up".into());

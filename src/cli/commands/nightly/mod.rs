@@ -12,6 +12,7 @@ use campaign::night::{
     self, FollowUpPlan, FollowUps, Frame, Manifest, Night, Store, Suite, TestCase, cases_of_shard,
     conclude, entries, explain_findings, label_builds, prepare_cases, progress, summary,
 };
+use campaign::notify::Announcement;
 use campaign::{Outcome, Shard, default_jobs, known};
 use chrono::{Datelike as _, Utc};
 use rig::plan::durations::{as_millis, millis};
@@ -28,6 +29,7 @@ use tracing::info;
 
 use self::output::Output;
 use super::runtime;
+use crate::cli::findings::NotifyArgs;
 use crate::cli::{FetchArgs, MergeArgs, NightlyArgs, NightlyCommand};
 
 /// The file that `nightly init` writes by default.
@@ -41,10 +43,19 @@ pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
     match &args.command {
         Some(NightlyCommand::Init { file }) => init(file),
         Some(NightlyCommand::KnownIssues) => print(&known::built_in()?).map(|()| Exit::Valid),
-        Some(NightlyCommand::Merge(args)) => merge(args),
+        Some(NightlyCommand::Merge(args)) => announcing_error(&args.notify, merge(args)),
         Some(NightlyCommand::Fetch(args)) => fetch(args),
-        None => start(args),
+        None if args.dry_run => start(args),
+        None => announcing_error(&args.findings.notify, start(args)),
     }
+}
+
+/// Posts an error too, because a night without a notification is taken to have passed.
+fn announcing_error(args: &NotifyArgs, result: Result<Exit, Failure>) -> Result<Exit, Failure> {
+    if let (Err(failure), Ok(Some(webhook))) = (&result, args.webhook()) {
+        runtime()?.block_on(webhook.notify(&Announcement::of_error("nightly", failure)));
+    }
+    result
 }
 
 fn fetch(args: &FetchArgs) -> Result<Exit, Failure> {

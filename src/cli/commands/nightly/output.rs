@@ -54,7 +54,7 @@ impl Output {
             write_json(&dir.join(SUMMARY_FILE), &SUMMARY.stamp(summary))?;
         }
         if let Some(webhook) = &self.webhook {
-            let announcement = summary.unannounced(&report.headline());
+            let announcement = summary.unannounced(&report);
             if runtime()?.block_on(webhook.notify(&announcement)) && !summary.is_shard() {
                 Register::update(results, |register| {
                     register.announce(&announcement.ids());

@@ -15,6 +15,7 @@ use checkers::listed;
 use rig::process::console::{Console, print, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
+use rig::process::quoting::sanitized;
 use rig::run::store::{RunDir, can_store_in};
 use rig::scenario::Expectation;
 use serde_json::json;
@@ -46,11 +47,13 @@ pub(super) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     if let Some(text) = scenario_text(&incident, &replay)? {
         write_file(&dir.path().join("scenario.toml"), &text)?;
     }
-    let results = runtime()?.block_on(async {
+    let (results, is_interrupted) = runtime()?.block_on(async {
         let interrupts = &Interrupts::watch()?;
         let attempts = Attempts { target, jobs: incident.jobs(&replay.plan), interrupts };
         let plans = std::iter::repeat_n(replay.plan.clone(), args.attempts.into());
-        attempts.run(plans, dir.path(), |tally| args.until_reproduced && tally.reproduced > 0).await
+        let is_decided = |tally: Tally| args.until_reproduced && tally.reproduced > 0;
+        let results = attempts.run(plans, dir.path(), is_decided).await?;
+        Ok::<_, Failure>((results, interrupts.is_stopped()))
     })?;
     let (tally, main) = (results.tally, &target.narrowed(incident.diagnosis.as_ref()));
     let summary = Summary { main, causes: &incident.causes, results: &results };
@@ -77,11 +80,24 @@ pub(super) fn replay(args: &ReplayArgs) -> Result<Exit, Failure> {
     } else {
         console.print(&[summary.lines(), builds.lines()].concat().join("\n"))?;
     }
-    Ok(match tally {
-        Tally { conclusive: 0, .. } => Exit::Unknown,
-        Tally { reproduced: 0, .. } => Exit::Valid,
-        _ => Exit::Invalid,
-    })
+    let shortfall = match replay.unsupported.first() {
+        Some(fault) => Some(format!("the attempts lacked the incident's `{fault}` events")),
+        None => is_interrupted.then(|| "the replay was interrupted".to_owned()),
+    };
+    let exit = exit_of(tally, shortfall.is_some());
+    if let Some(reason) = shortfall.filter(|_| exit == Exit::Unknown) {
+        print_notice(&format!("the result is inconclusive, because {}", sanitized(&reason)));
+    }
+    Ok(exit)
+}
+
+/// A replay that did less than was asked can show an anomaly, but not its absence.
+const fn exit_of(tally: Tally, is_partial: bool) -> Exit {
+    match tally {
+        Tally { reproduced: 1.., .. } => Exit::Invalid,
+        Tally { conclusive: 1.., .. } if !is_partial => Exit::Valid,
+        _ => Exit::Unknown,
+    }
 }
 
 /// Prints where the plan comes from. Returns true if a flag asks only for the plan or scenario.
@@ -161,4 +177,19 @@ fn console(incident: &Incident<'_>, dir: &Path) -> Result<Console, Failure> {
         .map_err(|error| Failure::internal(format!("failed to create driver.log: {error}")))?;
     info!("attempts are stored in {}", dir.display());
     Ok(console)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_whole_replay_with_a_verdict_shows_that_an_anomaly_is_absent() {
+        let exits = [(0, 2, false), (0, 2, true), (0, 0, false), (1, 2, true)].map(
+            |(reproduced, conclusive, is_partial)| {
+                exit_of(Tally { reproduced, conclusive, inconclusive: 1 }, is_partial)
+            },
+        );
+        assert_eq!(exits, [Exit::Valid, Exit::Unknown, Exit::Unknown, Exit::Invalid]);
+    }
 }

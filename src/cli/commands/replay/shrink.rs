@@ -15,6 +15,7 @@ use rig::plan::Plan;
 use rig::process::console::print_notice;
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
+use rig::process::new_file::write_new;
 use rig::process::quoting::shell_path;
 use rig::run::store::{RunDir, can_store_in, near};
 use rig::scenario::{Expectation, Scenario};
@@ -103,9 +104,9 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
         (substitute.as_ref().map(|_| target), substitute.as_ref().unwrap_or(target));
     let tally = found.as_ref().and_then(|it| it.confirmation);
     let files = found.as_ref().map(|it| write_files(args, (target, plan), it, &dir)).transpose()?;
-    let (text, regression_test) = files.unzip();
-    let (file, regression_test) =
-        (text.as_ref().map(|_| args.scenario.display().to_string()), regression_test.flatten());
+    let (scenario, regression_test) = files.unzip();
+    let (text, file) = scenario.map(|(text, path)| (text, path.display().to_string())).unzip();
+    let regression_test = regression_test.flatten();
     let unwritten =
         args.regression_test.as_ref().filter(|_| regression_test.is_none()).map(|it| {
             format!("{} was not written, because no scenario is confirmed.", shell_path(it))
@@ -192,13 +193,13 @@ fn lane_step_count(scenario: &Scenario) -> u64 {
 }
 
 /// Writes the scenario and, if it is confirmed, its regression test. Returns the scenario's text and
-/// the test's path.
+/// path, and the test's path.
 fn write_files(
     args: &ShrinkArgs,
     (target, plan): (&Target, &Plan),
     found: &Minimized,
     dir: &Path,
-) -> Result<(String, Option<PathBuf>), Failure> {
+) -> Result<((String, PathBuf), Option<PathBuf>), Failure> {
     let steps = found.scenario.parsed_steps().map_err(Failure::internal)?;
     let mut scenario = Scenario {
         title: title(target, &steps),
@@ -208,16 +209,24 @@ fn write_files(
     let mut regression_test = None;
     if target.outage().is_none() {
         if let Some(tally) = found.confirmation {
-            let path = args.regression_test.clone().unwrap_or_else(|| dir.join("regression.toml"));
-            write_file(&path, &as_regression_test(&scenario, target, tally).to_toml()?)?;
+            let text = as_regression_test(&scenario, target, tally).to_toml()?;
+            let path = write(args.regression_test.as_deref(), &dir.join("regression.toml"), &text)?;
             regression_test = Some(near(&path));
         }
         let expected = Expectation::anomalies(target.anomalies.clone());
         scenario.expect.insert(plan.cluster.system.portable_name(), expected);
     }
     let text = scenario.to_toml()?;
-    write_file(&args.scenario, &text)?;
-    Ok((text, regression_test))
+    let path = write(args.scenario.as_deref(), Path::new("scenario.toml"), &text)?;
+    Ok(((text, path), regression_test))
+}
+
+/// Replaces a file only if the user has `named` it.
+fn write(named: Option<&Path>, usual: &Path, text: &str) -> Result<PathBuf, Failure> {
+    match named {
+        Some(path) => write_file(path, text).map(|()| path.to_owned()),
+        None => write_new(usual, text),
+    }
 }
 
 fn result_lines(
@@ -295,7 +304,7 @@ fn load_for_shrink(args: &ShrinkArgs) -> Result<Incident<'_>, Failure> {
             "--min-rate (--share) must be greater than 0 and at most 1, got {min_rate}"
         )));
     }
-    if args.regression_test.as_ref() == Some(&args.scenario) {
+    if args.scenario.is_some() && args.regression_test == args.scenario {
         return Err(Failure::usage("--regression-test and --scenario name the same file"));
     }
     let incident = Incident::load(&args.incident)?;

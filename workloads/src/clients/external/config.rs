@@ -40,6 +40,17 @@ const LIBRDKAFKA_ONLY: &[&str] = &[
 const REQUIRED: &[&str] =
     &["acks", "bootstrap.servers", "group.id", "security.protocol", "transactional.id"];
 
+/// The configs that decide a guarantee, and are required if the user sets them under either name.
+const GUARANTEES: &[&str] = &[
+    "auto.offset.reset",
+    "enable.auto.commit",
+    "enable.idempotence",
+    "isolation.level",
+    "max.in.flight.requests.per.connection",
+    "request.required.acks",
+    "retries",
+];
+
 pub(super) fn producer(names: ConfigNames, spec: &ProducerSpec) -> Config {
     let plan = &spec.plan;
     let mut config = entries(&librdkafka::producer_for(spec));
@@ -139,7 +150,11 @@ fn to_java(mut config: Config, overrides: &Config) -> Config {
 /// neither library knows is probably misspelled.
 pub(super) fn may_be_ignored(name: &str, overrides: &Config) -> bool {
     let is_known = |value| ClientConfig::new().set(name, value).create_native_config().is_ok();
-    !REQUIRED.contains(&name) && overrides.get(name).is_none_or(is_known)
+    let is_set = overrides
+        .keys()
+        .any(|it| it == name || JAVA_NAMES.iter().any(|pair| pair.0 == *it && pair.1 == name));
+    let is_required = REQUIRED.contains(&name) || (is_set && GUARANTEES.contains(&name));
+    !is_required && overrides.get(name).is_none_or(is_known)
 }
 
 #[cfg(test)]
@@ -182,5 +197,12 @@ mod tests {
         let overrides = pairs(&[("batch.num.messages", "1"), ("lingr.ms", "1")]);
         let names = ["batch.num.messages", "check.crcs", "lingr.ms", "security.protocol"];
         assert_eq!(names.map(|name| may_be_ignored(name, &overrides)), [true, true, false, false]);
+    }
+
+    #[test]
+    fn config_of_a_guarantee_may_be_ignored_only_if_the_user_did_not_set_it() {
+        let overrides = pairs(&[("enable.idempotence", "true"), ("message.send.max.retries", "3")]);
+        let names = ["enable.idempotence", "retries", "isolation.level"];
+        assert_eq!(names.map(|name| may_be_ignored(name, &overrides)), [false, false, true]);
     }
 }

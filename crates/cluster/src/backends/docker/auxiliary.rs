@@ -65,7 +65,7 @@ pub(super) async fn create_request(
     command.extend(launch.under_init(&argv));
     let writable = launch.writable.iter().map(|dir| bind(dir, dir, false));
     let mounts = writable.chain(launch.read_only.iter().map(|dir| bind(dir, dir, true)));
-    let env = launch.env.iter().map(|(name, value)| format!("{name}={value}"));
+    let env = launch.environment().map(|(name, value)| format!("{name}={value}"));
     let mut body = template.body(node, &command);
     body["Image"] = json!(image);
     body["User"] = json!(user);

@@ -13,6 +13,7 @@ use super::engine_error::EngineError;
 use super::labels;
 use crate::backend::Status;
 use crate::nodes::node::{Launch, NodeName, NodeSpec};
+use crate::nodes::private_files::parent_of_originals;
 
 /// Configuration shared by all containers of a run.
 #[derive(Clone, Debug)]
@@ -48,6 +49,8 @@ impl ContainerTemplate {
         holder: &str,
     ) -> Value {
         let mut mounts = vec![bind(&node.dir, &node.dir, false)];
+        let private = parent_of_originals(&node.dir);
+        mounts.extend((private != node.dir).then(|| bind(&private, &private, false)));
         mounts.extend(launch.read_only.iter().map(|path| bind(path, path, true)));
         let mut body = self.body(node.name, command);
         body["WorkingDir"] = json!(node.dir);

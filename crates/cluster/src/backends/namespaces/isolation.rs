@@ -54,7 +54,8 @@ pub(super) fn spawn(launch: &AuxiliaryLaunch) -> io::Result<Child> {
         launch.logs.each_ref().map(|log| OpenOptions::new().append(true).open(log));
     let argv = launch.under_init(&launch.argv);
     let mut command = Command::new(&argv[0]);
-    command.args(&argv[1..]).env_remove(PARENT).envs(&launch.env).current_dir(&launch.work_dir);
+    command.args(&argv[1..]).env_remove(PARENT).envs(launch.environment());
+    command.current_dir(&launch.work_dir);
     // With its own process group, the process does not receive the terminal's Ctrl-C.
     command.stdin(Stdio::null()).stdout(stdout?).stderr(stderr?).process_group(0);
     #[expect(unsafe_code, reason = "only the child can mount its /proc or change its user")]
@@ -84,7 +85,7 @@ fn user_for(launch: &AuxiliaryLaunch) -> io::Result<User> {
         let map = |id: u32| format!("{NOBODY} {id} 1");
         return Ok(User::Mapped(map(geteuid().as_raw()), map(getegid().as_raw())));
     };
-    for dir in &launch.writable {
+    for dir in launch.writable.iter().chain(&launch.private_dir) {
         chown(dir, Some(owner.uid()), Some(owner.gid()))?;
     }
     Ok(User::Other(owner.uid().into(), owner.gid().into()))

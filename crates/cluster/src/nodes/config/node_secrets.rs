@@ -1,84 +1,123 @@
-//! Removes credentials from the files of a node that has stopped.
+//! Finds the credentials among what a node is given, in each form in which a file may have them.
+//!
+//! A config, a variable or a file is a credential as a whole if its name says so. Any other can still
+//! contain some, as a JDBC URL, a JVM's options or a template does. Those are found by the name before
+//! them, whatever the syntax. A false match only masks a harmless word.
 
-use std::collections::BTreeMap;
-use std::path::Path;
-use std::{fs, io};
+use wire::security::{HIDDEN, is_secret, url_passwords};
 
-use wire::security::{HIDDEN, hide_secret, is_secret};
+use super::server_properties::escape;
+use crate::nodes::private_files::mask::Mask;
 
-use crate::nodes::node::NodeSpec;
+const QUOTES: [char; 2] = ['"', '\''];
+/// Values that start or end a table, or say that there is no credential.
+const NO_VALUES: [&str; 9] = ["{", "[", "|", "}", "};", "true", "false", "null", HIDDEN];
 
-/// A shorter value, such as `1` or `kafka`, also occurs in unrelated text.
-const MIN_SECRET_CHARS: usize = 8;
-
-/// Masks the credentials among `configs` in the node's config files and logs.
-pub(crate) fn erase(node: &NodeSpec, configs: &BTreeMap<String, String>) -> io::Result<()> {
-    erase_in(&node.config_dir(), &node.logs_dir(), configs)
+/// Returns the mask for the credentials in `configs`, which are names and values.
+pub(crate) fn mask_of(configs: &[(String, String)]) -> Mask {
+    let credentials = configs.iter().flat_map(|(name, value)| {
+        let is_whole = is_secret(name) || value.contains("PRIVATE KEY-----");
+        let whole = is_whole.then(|| parts_of(value)).into_iter().flatten();
+        whole.chain(credentials_in(value))
+    });
+    mask(credentials)
 }
 
-/// Like [`erase`], for a node with these directories.
-pub(crate) fn erase_in(
-    config_dir: &Path,
-    logs_dir: &Path,
-    configs: &BTreeMap<String, String>,
-) -> io::Result<()> {
-    if !configs.keys().any(|name| is_secret(name)) {
-        return Ok(());
-    }
-    let by_value = |text: &str| hide_values(text, configs);
-    let by_name = |text: &str| text.split('\n').map(hide_secret).collect::<Vec<_>>().join("\n");
-    let configs = rewrite(config_dir, &|text| by_value(&by_name(text)));
-    rewrite(logs_dir, &by_value).and(configs)
+/// Masks the credentials that `line` names, for a node whose configs the rig does not know.
+pub fn hide_named_secrets(line: &str) -> String {
+    mask(credentials_in(line)).in_config(line)
 }
 
-/// Masks the credentials among `configs` wherever `text` has them.
-pub(crate) fn hide_values(text: &str, configs: &BTreeMap<String, String>) -> String {
-    let secrets = configs.iter().filter(|(name, _)| is_secret(name)).map(|(_, value)| value);
-    // A log may quote only the password of a JAAS config.
-    let quoted = secrets.clone().flat_map(|value| value.split(['"', '\'']).skip(1).step_by(2));
-    let parts = secrets.flat_map(|it| it.lines()).chain(quoted);
-    let parts = parts.filter(|part| part.len() >= MIN_SECRET_CHARS);
-    parts.fold(text.to_owned(), |text, part| text.replace(part, HIDDEN))
+fn mask<'a>(credentials: impl Iterator<Item = &'a str>) -> Mask {
+    let forms = |part: &str| {
+        let json = serde_json::Value::from(part).to_string();
+        [part.to_owned(), escape(part), json[1..json.len() - 1].to_owned()]
+    };
+    Mask::new(credentials.map(str::trim).filter(|it| !NO_VALUES.contains(it)).flat_map(forms))
 }
 
-fn rewrite(dir: &Path, change: &dyn Fn(&str) -> String) -> io::Result<()> {
-    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
-        let (path, kind) = (entry.path(), entry.file_type()?);
-        if kind.is_dir() {
-            rewrite(&path, change)?;
-        } else if kind.is_file() {
-            let bytes = fs::read(&path)?;
-            let text = String::from_utf8_lossy(&bytes);
-            let changed = change(&text);
-            if changed != text {
-                fs::write(&path, changed)?;
-            }
-        }
-    }
-    Ok(())
+/// Returns the lines of a credential and its quoted parts, which a log may have alone.
+fn parts_of(value: &str) -> impl Iterator<Item = &str> {
+    let quoted = QUOTES.into_iter().flat_map(|quote| value.split(quote).skip(1).step_by(2));
+    value.lines().chain(quoted).chain([value])
+}
+
+/// Returns the passwords of the URLs in `text`, and the values after the name of a credential, as in
+/// `NAME=VALUE`, `"NAME": "VALUE"`, `<NAME>VALUE` and `--NAME VALUE`.
+fn credentials_in(text: &str) -> impl Iterator<Item = &str> {
+    let is_jaas = text.contains("LoginModule");
+    let named = text.lines().flat_map(move |line| {
+        line.match_indices(['=', ':', '>', ' ']).flat_map(move |(at, separator)| {
+            let before = &line[..at];
+            let before = if separator == " " { before } else { before.trim_end() };
+            let before = before.strip_suffix(QUOTES).unwrap_or(before);
+            let start = before.trim_end_matches(|c: char| c.is_alphanumeric() || "._-".contains(c));
+            let (name, rest) = (&before[start.len()..], line[at + 1..].trim_start());
+            let is_name = match separator {
+                " " => name.starts_with("--"),
+                ">" => start.ends_with('<'),
+                _ => true,
+            };
+            let is_credential =
+                is_name && (is_secret(name) || is_jaas && name.starts_with("user_"));
+            // In a properties or YAML file, a value reaches to the end of its line.
+            let whole = || start.trim_start().is_empty().then_some(rest);
+            is_credential.then(|| [Some(first_word(rest)), whole()]).into_iter().flatten().flatten()
+        })
+    });
+    named.chain(url_passwords(text))
+}
+
+fn first_word(text: &str) -> &str {
+    let end = match text.chars().next().filter(|it| QUOTES.contains(it)) {
+        Some(quote) => text[1..].split(quote).next(),
+        None => text.split([' ', '\t', ';', ',', '&', '<', '"', '\'']).next(),
+    };
+    end.unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::nodes::config::server_properties;
-    use crate::nodes::node::NodeName;
 
     #[test]
-    fn credentials_are_masked_in_configs_and_logs() {
-        let dir = tempfile::tempdir().unwrap();
-        let node = NodeSpec::external(NodeName::new(1), "a:1", dir.path());
-        let configs =
-            [("a.password", "1"), ("node.id", "1"), ("sasl.jaas.config", "M p=\"hunter22\";")];
-        let configs = configs.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-        server_properties::write(&node, &configs).unwrap();
-        let log = node.logs_dir().join("stdout.log");
-        fs::write(&log, "node 1 rejected hunter22\n").unwrap();
-        erase(&node, &configs).unwrap();
-        assert_eq!(fs::read_to_string(log).unwrap(), "node 1 rejected [hidden]\n");
+    fn credential_is_found_in_each_syntax_and_a_harmless_value_is_not() {
+        for (name, value, is_masked) in [
+            ("ssl.key.password", "hunter22", true),
+            ("sasl.jaas.config", "M required p=\"hunter22\";", true),
+            ("sasl.jaas.config", "M required password=hunter22;", true),
+            ("login.conf", "PlainLoginModule required\n  user_admin=\"hunter22\";", true),
+            ("a.properties", "a=1\nkey.password = hunter22", true),
+            ("a.yaml", "db:\n  password: hunter22 # staging", true),
+            ("a.json", r#"{"user": "a", "token": "hunter22"}"#, true),
+            ("a.xml", "<db><password>hunter22</password></db>", true),
+            ("a.pem", "-----BEGIN PRIVATE KEY-----\nhunter22\n", true),
+            ("command", "app --user a --password hunter22 -v", true),
+            ("OPTS", "-Xmx1g -Djavax.net.ssl.keyStorePassword=hunter22 -ea", true),
+            ("DSN", "postgres://app:hunter22@db/orders", true),
+            ("DSN", "jdbc:postgresql://db/orders?password=hunter22&ssl=true", true),
+            ("DSN", "postgres://hunter22@db:5432/orders", false),
+            ("a.properties", "# Change the password hunter22\nuser_id=hunter22", false),
+            ("broker.rack", "hunter22", false),
+        ] {
+            let masked = mask_of(&[(name.to_owned(), value.to_owned())]).in_log("got hunter22");
+            assert_eq!(masked, if is_masked { "got [hidden]" } else { "got hunter22" }, "{value}");
+        }
+    }
+
+    #[test]
+    fn escaped_forms_of_a_credential_are_masked() {
+        let mask = mask_of(&[("password".to_owned(), "sch\\lüssel".to_owned())]);
+        assert_eq!(mask.in_log("sch\\\\l\\u00fcssel sch\\\\lüssel"), "[hidden] [hidden]");
+    }
+
+    #[test]
+    fn line_of_an_unknown_node_loses_only_the_credentials_that_it_names() {
         assert_eq!(
-            fs::read_to_string(server_properties::config_file(&node)).unwrap(),
-            "a.password=[hidden]\nnode.id=1\nsasl.jaas.config=[hidden]\n"
+            hide_named_secrets("INFO id=1 KAFKA_SSL_KEY_PASSWORD=abc rack=a"),
+            "INFO id=1 KAFKA_SSL_KEY_PASSWORD=[hidden] rack=a"
         );
+        let unset = "\tssl.key.password = null";
+        assert_eq!(hide_named_secrets(unset), unset);
     }
 }

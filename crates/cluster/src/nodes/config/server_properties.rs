@@ -133,7 +133,7 @@ pub fn properties(settings: &BTreeMap<String, String>) -> String {
 
 /// Escapes backslashes, line breaks and non-ASCII characters. Java reads properties files as
 /// Latin-1.
-fn escape(value: &str) -> String {
+pub(super) fn escape(value: &str) -> String {
     let mut text = String::with_capacity(value.len());
     for letter in value.chars() {
         match letter {

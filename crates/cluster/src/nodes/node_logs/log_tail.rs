@@ -88,10 +88,10 @@ impl LogTail {
             self.line_number += 1;
             let line = std::mem::take(&mut self.line);
             let line = String::from_utf8_lossy(&line);
-            note_exhaustion(&line, &self.exhaustion_patterns, &mut self.shortages);
-            let line = line.trim_end();
-            for parsed in self.parse(line) {
-                let value = self.value_of(parsed, line);
+            let masked = self.node.hide_secrets(&line);
+            note_exhaustion(&masked, &self.exhaustion_patterns, &mut self.shortages);
+            for parsed in self.parse(line.trim_end()) {
+                let value = self.value_of(parsed, masked.trim_end());
                 self.events.extend(value);
             }
         }
@@ -142,7 +142,7 @@ pub fn take_shortages(tail: &mut LogTail) -> Vec<ShortageValue> {
 /// node can leave, and the description of an external `kill`.
 pub fn take_final_shortages(tail: &mut LogTail, kill: Option<String>) -> Vec<ShortageValue> {
     tail.read_shortages();
-    let unfinished = String::from_utf8_lossy(&tail.line);
+    let unfinished = tail.node.hide_secrets(&String::from_utf8_lossy(&tail.line));
     note_exhaustion(&unfinished, &tail.exhaustion_patterns, &mut tail.shortages);
     shortage_values(tail.node.name, std::mem::take(&mut tail.shortages), kill)
 }

@@ -67,12 +67,13 @@ impl Cluster {
             ReadyCheck::Log(text) => {
                 let log = tokio::fs::read(node.stdout_log()).await.unwrap_or_default();
                 (!String::from_utf8_lossy(&log).contains(text))
-                    .then(|| format!("it has not printed `{text}`"))
+                    .then(|| node.hide_secrets(&format!("it has not printed `{text}`")))
             }
             ReadyCheck::Command(launch) => {
                 match self.backend().exec(node, launch, hard_limit(ATTEMPT_TIMEOUT)).await {
                     Ok(output) => (output.code != 0).then(|| {
                         let last_line = output.stderr.lines().last().unwrap_or("no error output");
+                        let last_line = node.hide_secrets(last_line);
                         format!(
                             "the readiness command exited with code {} ({last_line})",
                             output.code

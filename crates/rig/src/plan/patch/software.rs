@@ -89,10 +89,14 @@ fn check_jvm_option(option: &str, backend: BackendKind) -> Result<(), String> {
     let is_missing = |agent: &std::path::Path| {
         !agent.is_absolute() || (backend == BackendKind::Namespaces && !agent.is_file())
     };
+    // An agent's options, or the value of a property, can have names of their own.
+    let names = option.split_inclusive('=').filter_map(|part| part.strip_suffix('='));
+    let mut names =
+        names.filter_map(|part| part.rsplit([',', ';', ':', '&', '?', ' ', '/']).next());
+    if let Some(name) = names.find(|name| is_secret(name)) {
+        return Err(format!("{name} may be a credential, and the options are stored with the run"));
+    }
     match property {
-        Some((name, _)) if is_secret(name) => {
-            Err(format!("-D{name} may be a credential, and the options are stored with the run"))
-        }
         _ if !option.starts_with('-') => Err(format!("`{option}` does not start with `-`")),
         None if option.contains(" -") => Err("give each option a flag of its own".to_owned()),
         _ if JvmOptions::agent_of(option).is_some_and(is_missing) => {

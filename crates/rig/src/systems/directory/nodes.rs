@@ -122,6 +122,15 @@ impl System for Configured {
         settings
     }
 
+    fn other_configs(&self, node: &NodeSpec, all: &[NodeSpec]) -> Vec<(String, String)> {
+        let values = self.values(node, all);
+        let files = self.system.manifest.files.iter();
+        let files = files.map(|(name, text)| (name.display().to_string(), text.render(&values)));
+        let launch = self.launch(node, all);
+        let command = ("command".to_owned(), launch.argv.join(" "));
+        files.chain(launch.env).chain([command]).collect()
+    }
+
     fn write_config(&self, node: &NodeSpec, all: &[NodeSpec]) -> Result<(), SystemError> {
         let write = |name: &Path, text: String| {
             let path = node.config_dir().join(name);

@@ -38,6 +38,7 @@ use super::engine_error::EngineError;
 use super::monitor::Monitor;
 use super::stream::split_outputs;
 use crate::backend::BackendError;
+use crate::nodes::config::node_secrets::hide_named_secrets;
 use crate::nodes::node::{NodeName, Role};
 use crate::shared::text::suggestions::no_such;
 
@@ -229,6 +230,7 @@ impl Project {
                 } else {
                     <[String; 2]>::from(split_outputs(&bytes)).concat()
                 };
+                let text: String = text.split_inclusive('\n').map(hide_named_secrets).collect();
                 let logs = dir.join(node.to_string()).join("logs");
                 fs::create_dir_all(&logs)?;
                 anyhow::Ok(fs::write(logs.join("stdout.log"), security::current().redact(&text))?)
