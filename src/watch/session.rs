@@ -99,7 +99,7 @@ impl Session<'_> {
         let no_steps = Program::default();
         let config = run_config(plan, &no_steps);
         note(ObserverEvent::RunConfig(config.clone()));
-        note(ObserverEvent::Promise(promise(plan, cluster).unwrap_or_default()));
+        note(ObserverEvent::Promise(promise(plan, cluster, &[]).unwrap_or_default()));
         // The user's servers may outlive the current brokers.
         let servers = plan.cluster.existing.iter().map(|existing| existing.bootstrap.clone());
         let servers = servers.chain([cluster.bootstrap()]).collect::<Vec<_>>().join(",");

@@ -248,6 +248,11 @@ fn whole_runs() -> Vec<Trial> {
         runs::disk_full_heals_during_power_off,
     ));
     trials.push(trial(
+        "runs::highwater_lose_tail_spares_synced_records",
+        &[Namespaces],
+        runs::lose_tail_spares_synced_records,
+    ));
+    trials.push(trial(
         "system_directory::prepared_files_survive_a_power_loss",
         &[Namespaces, Disks],
         system_directory::prepared_files_survive_a_power_loss,

@@ -140,6 +140,11 @@ fn stays_valid(time_limit: &str, script: &str) -> TestDir {
     results
 }
 
+/// With fsync, no record is unsynced, so `lose-tail` must tear nothing even on every replica.
+pub(crate) fn lose_tail_spares_synced_records() {
+    stays_valid("3s", "1s lose-tail n1,n2,n3 as a; 1500ms heal a");
+}
+
 /// A node must not keep running after its disk loses power, or it could see a sync succeed and
 /// acknowledge lost data. Most such nodes would exit on an I/O error, which the exit codes reveal.
 pub(crate) fn power_off_kills_the_nodes() {

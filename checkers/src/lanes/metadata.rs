@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::FlushPolicy;
 use history::lane::{AdminRequest, Batch, Configs, NewTopic, TopicView, View};
 
 use super::broken::Now;
@@ -489,13 +490,17 @@ impl<'a> Metadata<'a> {
 
     /// Returns true if every broker syncs each write before it acknowledges it.
     pub(super) fn is_synced(&self) -> bool {
-        let all = |name, value| {
-            self.defaults.iter().all(|it| it.get::<str>(name).is_some_and(|it| it == value))
+        let [messages, _] = FlushPolicy::TOPIC_CONFIGS;
+        let overrides = self.values(messages);
+        let syncs = |defaults: &Configs, of_topic: Option<&str>| {
+            let default = |name: &str| defaults.get::<str>(name).map(String::as_str);
+            FlushPolicy::of(|name| if name == messages { of_topic } else { default(name) })
+                .syncs_each_write()
         };
-        let is_overridden = self.values("flush.messages").iter().any(|it| *it != "1");
-        !self.defaults.is_empty()
-            && (all("log.durability", "fsync")
-                || (all("log.flush.interval.messages", "1") && !is_overridden))
+        let always_syncs = |defaults: &&Configs| {
+            syncs(defaults, None) && overrides.iter().all(|it| syncs(defaults, Some(it)))
+        };
+        !self.defaults.is_empty() && self.defaults.iter().all(always_syncs)
     }
 
     /// Counts an attempt to write `batch`.

@@ -53,10 +53,12 @@ pub use external::health::{check_health, intolerance, responds};
 pub use external::impairments::{Impairments, IsrRoles};
 pub use external::visibility::missing_acl;
 pub use faults::relay::produce_errors::{ProduceErrors, ProduceFilter};
+pub use faults::storage::config_changes::ConfigTarget;
 pub use faults::storage::corruption::Corruption;
 pub use faults::storage::disk::isolate_mounts;
 pub use faults::storage::disk::{DiskFault, check_disk_support};
 pub use faults::storage::log_dirs::log_dir_configs;
+pub use faults::storage::lost_tail::LostTails;
 pub use faults::storage::on_disk::ReplicaLog;
 pub use faults::storage::slow_image::serve_disk_image_if_requested;
 pub use faults::{network, relay};
@@ -74,7 +76,7 @@ pub use nodes::node_logs::log_tail::LogTail;
 pub use nodes::node_logs::log_tail::{take_final_shortages, take_shortages};
 pub use nodes::node_logs::shortage::scan_log_for_exhaustion;
 pub use nodes::private_files::storage::remove_private_files;
-pub use nodes::system::{ClockSource, ReadyCheck, System, SystemError, SystemOptions};
+pub use nodes::system::{ClockSource, ReadyCheck, RoleConfigs, System, SystemError, SystemOptions};
 pub use operations::admin::{
     Operation, add_partitions, elect_preferred_leaders, set_broker_config,
 };

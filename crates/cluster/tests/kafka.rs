@@ -56,9 +56,7 @@ fn run(roles: &'static [Role], case: Case) -> Result<(), Failed> {
         let backend: Arc<dyn Backend> = Arc::new(Namespaces::new());
         let options = SystemOptions {
             overrides: [("num.recovery.threads.per.data.dir".into(), "3".into())].into(),
-            stock_timeouts: false,
-            stock_jvm: false,
-            own_clocks: false,
+            ..SystemOptions::default()
         };
         let system = Box::new(Kafka::new(distribution, options, 7)?);
         let roles: Vec<_> = (1..).map(NodeName::new).zip(roles.iter().copied()).collect();

@@ -99,6 +99,7 @@ pub use replicas::recovery::{INTERRUPTED, RECOVERY, RecoveryValue};
 pub use run::cleanup_config::{CleanupConfig, CleanupValue};
 pub use run::discovery::{DiscoveryValue, LEADER_PROBES, OMITTED_PREFIX, TrailingBytesValue};
 pub use run::header::{HEADER, Header, VERSION};
+pub use run::flush_policy::FlushPolicy;
 pub use run::promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue, TopicPromise};
 pub use run::reported_configs::ReportedConfig;
 pub use run::run_config::{PLAN, RETENTION, RUN_CONFIG, Retention, RetentionValue, RunConfigValue};

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use cluster::{Cluster, NodeName};
+use cluster::{Cluster, LostTails, NodeName};
 use history::Effect;
 use history::fault::{Evidence, FaultTargets};
 
@@ -19,8 +19,10 @@ pub(crate) static FAULT: FaultSpec = FaultSpec {
     name: "lose-tail",
     heal_name: "start",
     sentence: "Kill the node, and tear a batch near the end of each log of the `queue` topics, as a \
-        power loss can. It takes the records above the recovery point for unsynced, so use \
-        `power-off` on a broker that syncs each write. Healed by restarting the node.",
+        power loss can. It takes only records above the recovery point that no flush config can \
+        have synced. A log that syncs each write loses nothing. If a flush interval leaves open \
+        what was synced, the log stays intact and the step fails; use `power-off` there. Healed by \
+        restarting the node.",
     effects: &[Effect::Crash, Effect::UnsyncedDataLoss],
     needs: Needs::Nothing,
     victims: Victims::Target,
@@ -51,9 +53,16 @@ impl Fault for LoseTail {
         let mut results = self.0.kill(cluster).await;
         for node in &self.0.injected {
             match (cluster.lose_tails(*node).await, results.evidence.get_mut(&node.to_string())) {
-                (Ok(offsets), Some(of_kill)) => {
-                    let torn = Evidence { lost_from: Some(offsets), ..Evidence::default() };
+                (Ok(LostTails { lost_from, undetermined }), Some(of_kill)) => {
+                    let torn = Evidence { lost_from: Some(lost_from), ..Evidence::default() };
                     *of_kill = torn.with_details(of_kill.take());
+                    if let Some(partition) = undetermined.first() {
+                        let problem = format!(
+                            "a flush interval may have synced any record of {partition}, so it \
+                             was not torn; use power-off"
+                        );
+                        results.problems.insert(node.to_string(), problem);
+                    }
                 }
                 (Ok(_), None) => {}
                 (Err(error), _) => {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use cluster::{Cluster, NodeName, set_broker_config};
+use cluster::{Cluster, ConfigTarget, NodeName, set_broker_config};
 use history::Effect;
 use history::fault::FaultTargets;
 use rand::seq::IndexedRandom as _;
@@ -100,6 +100,9 @@ impl Reconfigure {
         };
         let mut results = TargetResults::default();
         for broker in brokers {
+            // A request without a response may still be applied.
+            let of = broker.map_or(ConfigTarget::AllBrokers, |it| ConfigTarget::Broker(it.name));
+            cluster.note_config(of, &self.name, value);
             let result = set_broker_config(nodes, broker, (&self.name, value), TIMEOUT).await;
             let target = broker.map_or_else(|| "all".to_owned(), |broker| broker.name.to_string());
             results.add(&target, result.map(|()| json!({ "accepted": true })));

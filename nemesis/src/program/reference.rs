@@ -156,7 +156,7 @@ const DISKS: &[Row] = &[
     (
         &["lose-tail L"],
         "kills the nodes, and tears one of the last 16 batches above the recovery point in each of \
-         their logs of `[topic]`. Unlike `power-off`, it needs no root",
+         their logs of `[topic]`, unless a flush config may have synced it. Unlike `power-off`, it needs no root",
     ),
     (
         &["fill-disk L", "fill-disk L but 64KiB", "fail-disk L", "slow-disk L"],

@@ -34,7 +34,7 @@ pub(super) fn prove(args: &ProveArgs) -> Result<Exit, Failure> {
     let configs = args.system_config.iter().cloned().map(Config).collect();
     let options = ClusterOptions { system_config: Some(configs), ..ClusterOptions::default() };
     // `--resume` must not need the files among them.
-    let configs = Config::list(&ClusterPlan::from_args(&options)?.system_config);
+    let configs = Config::list(&ClusterPlan::from_args(&options)?.configs());
     can_store_in(&args.results)?;
     rig::plan::preflight::namespaces()?;
     let dir = RunDir::create_beside(&args.results, "proof")?;

@@ -8,14 +8,11 @@
 //! Only where the test itself has weakened a partition, as a lane does that has a single replica, can a
 //! fault excuse a lost record. A run in which the queue has no acknowledged write tests no guarantee.
 
-use history::{History, Outcome, TopicPromise};
+use history::{FlushPolicy, History, Outcome, TopicPromise};
 
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::assignments::Nodes;
 use crate::model::replicas::lane_topics::LanePartition;
-
-/// The topic configs that decide when a replica syncs its log.
-const FLUSH_CONFIGS: [&str; 2] = ["flush.messages", "flush.ms"];
 
 /// The protection of one partition of the queue.
 #[derive(Debug, PartialEq, Eq)]
@@ -60,7 +57,7 @@ impl<'a> Guarantee<'a> {
     /// Returns true if no fault excuses the loss of a record of `log`, whose replicas are on `nodes`.
     pub(super) fn covers(&self, log: &ReplicatedLog<'_>, nodes: &[String]) -> bool {
         let Some(LanePartition { topic, .. }) = &log.lane else { return true };
-        let flushes_alike = FLUSH_CONFIGS.iter().all(|name| {
+        let flushes_alike = FlushPolicy::TOPIC_CONFIGS.iter().all(|name| {
             let of_queue =
                 self.history.plan.as_ref().and_then(|it| it["topic_config"][name].as_str());
             topic.values(name).iter().all(|own| *own == of_queue || *own == Some("1"))

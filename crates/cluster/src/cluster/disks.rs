@@ -2,20 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use history::Key;
 use history::fault::Evidence;
+use history::{Key, topic_of};
 use serde_json::{Value, json};
 use tokio::task::spawn_blocking;
 
 use super::{Cluster, KILL_TIMEOUT};
 use crate::backend::{BackendError, Status};
+use crate::faults::storage::config_changes::ConfigTarget;
 use crate::faults::storage::corruption::Corruption;
 use crate::faults::storage::disk::{DiskFault, Disks};
-use crate::faults::storage::lost_tail::lose_tails;
+use crate::faults::storage::lost_tail::{LostTails, lose_tails};
 use crate::mechanisms::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::nodes::node::{NodeName, NodeSpec};
 use crate::shared::deadline::hard_limit;
@@ -178,10 +179,28 @@ impl Cluster {
         corrupt(self.spec(node)?).map_err(|error| state_error(error.to_string()))
     }
 
+    /// Notes a dynamic config, so that no fault takes a record that it had synced for unsynced. A
+    /// change without a value deletes the config.
+    pub fn note_config(&self, target: ConfigTarget, name: &str, value: Option<&str>) {
+        let mut changes = self.config_changes.lock().unwrap_or_else(PoisonError::into_inner);
+        changes.push(target, name, value);
+    }
+
+    /// Notes that the run's partitions are still empty, so that no earlier config has synced them.
+    pub fn note_start_of_writes(&self) {
+        self.config_changes.lock().unwrap_or_else(PoisonError::into_inner).start_writes();
+    }
+
     /// Damages the unsynced end of each log that the stopped `node` has of the run's partitions.
-    /// Returns the first lost offset of each.
-    pub async fn lose_tails(&self, node: NodeName) -> Result<BTreeMap<String, i64>, BackendError> {
-        self.corrupt_files(node, |spec| lose_tails(spec, self.keys())).await
+    pub async fn lose_tails(&self, node: NodeName) -> Result<LostTails, BackendError> {
+        self.corrupt_files(node, |spec| {
+            let configs = self.system.settings(spec, &self.nodes);
+            let changes = self.config_changes.lock().unwrap_or_else(PoisonError::into_inner);
+            lose_tails(spec, self.keys(), |key| {
+                changes.flush_policies((node, &configs), topic_of(key.as_str()))
+            })
+        })
+        .await
     }
 
     /// Flushes the node's file system, if it has a dedicated disk.

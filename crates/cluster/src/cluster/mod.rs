@@ -29,6 +29,7 @@ use crate::external::features::Discovery;
 use crate::external::unmanaged::Unmanaged;
 use crate::faults::network::Network;
 use crate::faults::relay::Proxies;
+use crate::faults::storage::config_changes::ConfigChanges;
 use crate::faults::storage::disk::Disks;
 use crate::nodes::config::node_secrets::mask_of;
 use crate::nodes::node::{CLIENT_PORT, Launch, NodeName, NodeSpec, OBSERVER_PORT, Role};
@@ -56,6 +57,7 @@ pub struct Cluster {
     /// Held while a node starts, so that concurrent heals cannot start it twice.
     starting: tokio::sync::Mutex<()>,
     disks: Option<Arc<Disks>>,
+    config_changes: Mutex<ConfigChanges>,
     proxies: Proxies,
     pub(crate) discovery: OnceLock<Discovery>,
     has_failed_service: AtomicBool,
@@ -146,6 +148,7 @@ impl Cluster {
             has_failed_service: AtomicBool::new(false),
             upgrade: None,
             killed_by_others,
+            config_changes: Mutex::default(),
         })
     }
 
@@ -170,6 +173,7 @@ impl Cluster {
             has_failed_service: AtomicBool::new(false),
             upgrade: None,
             killed_by_others,
+            config_changes: Mutex::default(),
         }
     }
 

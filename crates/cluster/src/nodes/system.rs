@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use history::{Capability, LogPattern, SystemValue};
+use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::backend::BackendError;
-use crate::nodes::node::{Launch, NodeName, NodeSpec};
+use crate::nodes::node::{Launch, NodeName, NodeSpec, Role};
 use crate::nodes::node_logs::log_patterns;
 
 /// User options for a cluster's configuration.
@@ -15,12 +16,56 @@ use crate::nodes::node_logs::log_patterns;
 pub struct SystemOptions {
     /// Configs for every node, with the highest precedence.
     pub overrides: BTreeMap<String, String>,
+    /// The exceptions to `overrides` on nodes with a single role.
+    pub role_configs: RoleConfigs,
     /// Keep Kafka's default timeouts.
     pub stock_timeouts: bool,
     /// Use the JVM flags of Kafka's start scripts.
     pub stock_jvm: bool,
     /// Allow each node's wall clock to be skewed (see [`NodeSpec::clock_file`]).
     pub own_clocks: bool,
+}
+
+impl SystemOptions {
+    /// Returns the configs of a node with `role`.
+    pub fn overrides_of(&self, role: Role) -> BTreeMap<String, String> {
+        let mut configs = self.overrides.clone();
+        configs.retain(|name, _| role == Role::Combined || !self.role_configs.has(name));
+        let own = self.role_configs.iter().filter(|it| it.0 == role);
+        configs.extend(own.map(|(_, name, value)| (name.clone(), value.clone())));
+        configs
+    }
+}
+
+/// The configs in which brokers and dedicated controllers differ. One that only the other role has
+/// is omitted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RoleConfigs {
+    pub brokers: BTreeMap<String, String>,
+    pub controllers: BTreeMap<String, String>,
+}
+
+impl RoleConfigs {
+    pub fn is_empty(&self) -> bool {
+        self.brokers.is_empty() && self.controllers.is_empty()
+    }
+
+    /// Returns true if the roles differ in this config.
+    pub fn has(&self, name: &str) -> bool {
+        self.brokers.contains_key(name) || self.controllers.contains_key(name)
+    }
+
+    /// Returns the role, name and value of each config.
+    pub fn iter(&self) -> impl Iterator<Item = (Role, &String, &String)> {
+        let roles = [(Role::Broker, &self.brokers), (Role::Controller, &self.controllers)];
+        roles.into_iter().flat_map(|(role, all)| all.iter().map(move |it| (role, it.0, it.1)))
+    }
+
+    pub fn retain(&mut self, keep: impl Fn(&str, &str) -> bool) {
+        self.brokers.retain(|name, value| keep(name, value));
+        self.controllers.retain(|name, value| keep(name, value));
+    }
 }
 
 /// A Kafka-compatible system, described so that any backend can run it.

@@ -49,7 +49,7 @@ impl Redactor {
     pub(super) fn add_plan(&mut self, plan: &Plan) {
         let Plan { cluster, queue, topic_config, client, .. } = plan;
         let configs =
-            [&cluster.system_config, topic_config, &queue.producer.extra, &queue.consumer.extra];
+            [&cluster.configs(), topic_config, &queue.producer.extra, &queue.consumer.extra];
         for (name, value) in configs.into_iter().flatten() {
             if !is_portable_config(name, value) {
                 let secret = secrets::resolve(value);

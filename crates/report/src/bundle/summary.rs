@@ -17,9 +17,11 @@ use crate::table::{Format, Table, Text};
 /// The number of timeline rows besides the evidence.
 const MAX_CONTEXT_ROWS: usize = 40;
 
-fn scopes(plan: &Plan) -> [(&'static str, &BTreeMap<String, String>); 4] {
+fn scopes(plan: &Plan) -> [(&'static str, &BTreeMap<String, String>); 6] {
     [
         ("node", &plan.cluster.system_config),
+        ("broker", &plan.cluster.role_configs.brokers),
+        ("controller", &plan.cluster.role_configs.controllers),
         ("topic", &plan.topic_config),
         ("producer", &plan.queue.producer.extra),
         ("consumer", &plan.queue.consumer.extra),

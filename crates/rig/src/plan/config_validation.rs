@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 
+use cluster::Role;
 use cluster::security::is_secret;
 use nemesis::Action;
 
+use super::role_configs::split_key;
 use crate::systems::{SystemKind, kafka_configs};
 
 /// Validates topic configs for `system`, which is `None` if they apply to several systems.
@@ -34,9 +36,15 @@ pub(crate) fn check_system_settings(
     system: SystemKind,
     settings: &BTreeMap<String, String>,
 ) -> Result<(), String> {
-    let checked =
-        settings.keys().try_for_each(|name| system.definition().check_broker_config(name));
-    checked.map_err(|error| error.to_string())
+    settings.keys().map(|key| split_key(key)).try_for_each(|(role, name)| {
+        if role != Role::Combined && is_secret(name) {
+            return Err(format!("{name} is a credential, which only all nodes can get"));
+        }
+        if name.contains(':') && !matches!(system, SystemKind::Directory(_)) {
+            return Err(format!("`{name}`: expected `broker:` or `controller:` before the name"));
+        }
+        system.definition().check_broker_config(name).map_err(|error| error.to_string())
+    })
 }
 
 /// Rejects a step that sets a credential, which the history and the nodes' data would keep.

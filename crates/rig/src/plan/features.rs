@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use cluster::kafka::{DYNAMIC_QUORUM, FAULTY_REMOTE_STORAGE, KafkaBuild};
+use cluster::kafka::{DYNAMIC_QUORUM, ELR, FAULTY_REMOTE_STORAGE, KafkaBuild};
 use cluster::kafka::{TIERED_TOPIC_CONFIGS, apache_release};
 use cluster::{NodeName, log_dir_configs};
 use history::{Capability, Effect};
@@ -12,7 +12,7 @@ use nemesis::FaultKind;
 use semver::Version;
 use serde::{Deserialize, Serialize};
 
-use super::system::{SystemChoice, executable, split_build};
+use super::system::{SystemChoice, SystemKind, executable, split_build};
 use super::{ClusterPlan, Plan};
 use crate::process::exit::Failure;
 use crate::systems::SystemFlag;
@@ -159,6 +159,12 @@ impl ClusterPlan {
             && !self.has_dynamic_quorum()
         {
             return Err(format!("kraft.version={level}: must be 0, or 1 from Kafka 3.9 on"));
+        }
+        if self.system == SystemKind::Kafka && self.system_config.contains_key(ELR) {
+            let is_available = self.formatted_release().is_none_or(|it| it >= (4, 0));
+            if self.requested_elr().is_none_or(|is_on| is_on && !is_available) {
+                return Err(format!("{ELR} must be false, or true from Kafka 4.0 on"));
+            }
         }
         for (is_used, flag, capability) in [
             (follower_reads, SystemFlag::FollowerReads, None),

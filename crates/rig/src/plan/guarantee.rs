@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use cluster::Cluster;
+use cluster::{Cluster, Role};
 use history::COORDINATOR_TOPICS;
-use history::{Key, PromiseValue, TopicPromise};
+use history::{Key, PromiseValue, ReportedConfig, TopicPromise};
 
 use crate::plan::Plan;
 
@@ -13,13 +13,20 @@ const UNCLEAN: &str = "unclean.leader.election.enable";
 
 /// Returns the initial guarantees, or `None` if an existing cluster does not reveal its configs.
 /// They bind the high watermark whatever the producers' `acks`.
-pub fn promise(plan: &Plan, cluster: &Cluster) -> Option<PromiseValue> {
+pub fn promise(
+    plan: &Plan,
+    cluster: &Cluster,
+    reported: &[ReportedConfig],
+) -> Option<PromiseValue> {
     if cluster.is_external() && !plan.topic_config.contains_key(MIN_ISR) {
         return None;
     }
     let settings = cluster.settings();
-    let broker = cluster.nodes().iter().find(|node| node.role.is_broker())?;
-    let broker = settings.get(&broker.name)?;
+    let of_first = |has_role: fn(Role) -> bool| {
+        settings.get(&cluster.nodes().iter().find(|node| has_role(node.role))?.name)
+    };
+    let broker =
+        &in_effect(plan, of_first(Role::is_broker)?, of_first(Role::is_controller), reported);
     let replicas = usize::try_from(plan.replication_factor).ok()?;
     let mut promise = TopicPromise { replicas, min_isr: replicas.min(1), unclean: false };
     for name in [MIN_ISR, UNCLEAN] {
@@ -35,6 +42,36 @@ pub fn promise(plan: &Plan, cluster: &Cluster) -> Option<PromiseValue> {
     let topics = plan.queue.topics.iter().map(|topic| (topic.clone(), promise)).chain(of_app);
     let internal = of_coordinators(broker).filter(|_| !cluster.is_external());
     Some(PromiseValue { topics: topics.chain(internal).collect() })
+}
+
+/// Returns the configs of a broker, with the defaults that govern its topics.
+///
+/// Where the roles differ, the brokers report which `min.insync.replicas` has won. A value that no
+/// node was given is a defect, and lowers no guarantee. Brokers report their own
+/// `unclean.leader.election.enable`, although only that of the controllers counts.
+fn in_effect(
+    plan: &Plan,
+    broker: &BTreeMap<String, String>,
+    controller: Option<&BTreeMap<String, String>>,
+    reported: &[ReportedConfig],
+) -> BTreeMap<String, String> {
+    let mut configs = broker.clone();
+    for name in [MIN_ISR, UNCLEAN] {
+        if let Some(controller) = controller
+            && plan.cluster.deciding_role(name) == Role::Controller
+        {
+            configs.remove(name);
+            configs.extend(controller.get(name).map(|value| (name.to_owned(), value.clone())));
+        }
+    }
+    let confirmed =
+        reported.iter().filter(|it| it.name == MIN_ISR && it.planned.is_some() && !it.differs());
+    if let Some(lowest) = confirmed.filter_map(|it| it.value.parse::<usize>().ok()).min()
+        && !plan.topic_config.contains_key(MIN_ISR)
+    {
+        configs.insert(MIN_ISR.to_owned(), lowest.to_string());
+    }
+    configs
 }
 
 /// Returns the guarantees of the internal topics whose replication factor is in `broker`.
@@ -99,6 +136,29 @@ mod tests {
         let found: Vec<_> =
             of_coordinators(&broker).map(|(_, it)| (it.replicas, it.min_isr)).collect();
         assert_eq!(found, [(2, 2), (3, 1)]);
+    }
+
+    #[test]
+    fn reported_minimum_isr_counts_only_if_a_node_was_given_it() {
+        let configs = |min_isr: &str, unclean: &str| {
+            [(MIN_ISR, min_isr), (UNCLEAN, unclean)].map(|it| (it.0.into(), it.1.into())).into()
+        };
+        let report = |name: &str, value: &str, planned: &str| ReportedConfig {
+            name: name.to_owned(),
+            value: value.to_owned(),
+            planned: Some(planned.to_owned()),
+            nodes: [].into(),
+            topics: [].into(),
+        };
+        let (broker, controller) = (configs("3", "true"), configs("2", "false"));
+        for (reported, expected) in [
+            (report(UNCLEAN, "true", "true"), "2"),
+            (report(MIN_ISR, "3", "3"), "3"),
+            (report(MIN_ISR, "1", "3"), "2"),
+        ] {
+            let found = in_effect(&Plan::default(), &broker, Some(&controller), &[reported]);
+            assert_eq!(found, configs(expected, "false"));
+        }
     }
 
     #[test]

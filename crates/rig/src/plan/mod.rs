@@ -24,6 +24,7 @@ pub mod preflight;
 mod prerequisites;
 pub mod probing;
 pub mod resolve;
+mod role_configs;
 pub mod rounds;
 pub mod run_config;
 pub mod scope;
@@ -44,7 +45,7 @@ use std::sync::Arc;
 
 use cluster::probe::{Placement, TopicSpec};
 use cluster::security::{Secret, hide_secret};
-use cluster::{NodeName, Role, SystemOptions};
+use cluster::{NodeName, Role, RoleConfigs, SystemOptions};
 use history::lane::LanePlan;
 use history::{NodeEvent, SloLimit};
 use nemesis::{FaultKind, Needs, NemesisPlan, Rhythm};
@@ -80,6 +81,9 @@ pub struct ClusterPlan {
     /// an environment variable.
     #[serde(serialize_with = "secrets::serialize")]
     pub system_config: BTreeMap<String, String>,
+    /// The configs in which the roles differ. `system_config` has the value that decides.
+    #[serde(default, skip_serializing_if = "RoleConfigs::is_empty")]
+    pub role_configs: RoleConfigs,
     /// Keep the system's default timeouts.
     pub stock_timeouts: bool,
     /// Use the JVM options of Kafka's start scripts.
@@ -270,6 +274,7 @@ impl ClusterPlan {
         }));
         SystemOptions {
             overrides,
+            role_configs: self.configs_of_roles(),
             stock_timeouts: self.stock_timeouts,
             stock_jvm: self.stock_jvm,
             own_clocks: self.node_needs.contains(&Needs::Clocks),
@@ -324,13 +329,6 @@ impl ClusterPlan {
         let (software, options) = (self.software(), self.system_options());
         Setup { software, brokers: self.brokers, options, dir, seed }
     }
-
-    /// Sets a broker config, unless the user has set it or the nodes would not receive it.
-    pub fn add_default_config(&mut self, name: &str, value: &str) {
-        if self.system.definition().receives_config(name) {
-            self.system_config.entry(name.to_owned()).or_insert_with(|| value.to_owned());
-        }
-    }
 }
 
 impl Default for ClusterPlan {
@@ -343,6 +341,7 @@ impl Default for ClusterPlan {
             brokers: 3,
             controllers: 0,
             system_config: BTreeMap::new(),
+            role_configs: RoleConfigs::default(),
             stock_timeouts: false,
             stock_jvm: false,
             fixed_placement: false,

@@ -41,6 +41,7 @@ impl Plan {
             brokers: original.brokers,
             controllers: original.controllers,
             system_config: original.system_config,
+            role_configs: original.role_configs,
             stock_timeouts: original.stock_timeouts,
             stock_jvm: original.stock_jvm,
             fixed_placement: original.fixed_placement,
@@ -55,6 +56,7 @@ impl Plan {
             ..ClusterPlan::default()
         };
         self.config_files.clear();
+        self.cluster.role_configs.retain(is_portable_config);
         if let ClientChoice::Exec(command) = &mut self.client {
             command.clear();
         }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use cluster::kafka::apache_release;
+use cluster::kafka::{ELR, apache_release};
 use history::application::Guarantee;
 use history::lane::MIX;
-use history::{Capability, Key};
+use history::{Capability, FlushPolicy, Key};
 use nemesis::{APPLICATION_FAULTS, ApplicationConfig, STEERED_FAULTS, SteeredConfig};
 use nemesis::{FaultKind, Needs};
 
@@ -44,20 +44,28 @@ const MIN_FETCH_BYTES: f64 = 1_024.0;
 /// The longest that a run continues beyond its time limit to complete its cycle. A cycle ends by
 /// itself, but the clients need a limit.
 const MAX_OVERTIME_MS: u64 = 720_000;
-/// The topic configs with which a broker syncs its log without raising the recovery point on disk.
-const FLUSH_CONFIGS: [&str; 2] = ["flush.messages", "flush.ms"];
 
 impl ClusterPlan {
     /// Returns true if the cluster is known to have eligible leader replicas (KIP-966).
     pub(super) fn has_elr(&self) -> bool {
-        let configs = &self.system_config;
         let is_default = match self.system {
-            SystemKind::Kafka => apache_release(&self.version) >= Some((4, 1)),
-            system => system == SystemKind::Highwater,
+            SystemKind::Kafka => self.formatted_release() >= Some((4, 1)),
+            SystemKind::Highwater => true,
+            SystemKind::Directory(_) => return false,
         };
-        is_default
-            && configs.get("eligible.leader.replicas.enable").is_none_or(|it| it != "false")
-            && !configs.contains_key("metadata.version")
+        self.requested_elr().unwrap_or(is_default)
+    }
+
+    pub(super) fn requested_elr(&self) -> Option<bool> {
+        self.system_config.get(ELR)?.parse().ok()
+    }
+
+    /// Returns the Kafka release whose features the cluster starts with.
+    pub(super) fn formatted_release(&self) -> Option<(u32, u32)> {
+        match self.system_config.get("metadata.version") {
+            Some(level) => apache_release(level.split('-').next()?),
+            None => apache_release(&self.version),
+        }
     }
 }
 
@@ -96,11 +104,14 @@ impl Plan {
     }
 
     /// Returns true if one broker may lose its unsynced data. Without the ELR, a cluster promises to
-    /// survive no such loss. A broker that syncs its writes would lose less than its recovery point says.
+    /// survive no such loss. With a flush config, the recovery point does not show what is unsynced.
     pub(super) fn may_lose_unsynced(&self) -> bool {
-        !self.keeps_unsynced
-            && self.cluster.has_elr()
-            && FLUSH_CONFIGS.iter().all(|name| self.config_override(name).is_none())
+        !self.keeps_unsynced && self.cluster.has_elr() && !self.flush_policy().may_sync()
+    }
+
+    /// Returns the policy with which the test topics start.
+    pub(super) fn flush_policy(&self) -> FlushPolicy {
+        FlushPolicy::of(|name| self.config_override(name).map(String::as_str))
     }
 
     /// Returns true if the run's faults are steered episodes.

@@ -56,7 +56,7 @@ impl ClusterPlan {
             return Err(Failure::usage("--kafka-image needs --backend docker"));
         }
         self.check_features().map_err(Failure::usage)?;
-        check_system_settings(self.system, &self.system_config)
+        check_system_settings(self.system, &self.configs())
             .map_err(|reason| Failure::usage(format!("--system-config: {reason}")))
     }
 }

@@ -271,9 +271,7 @@ impl Run<'_> {
             Arc::new(ClientSet::new(self.workloads.clone()).with_application(app.clone()));
         let faults = Arc::new(ActiveFaults::default());
         adapted.record_system(&cluster, self.program, &*recorder);
-        let promise = promise(self.plan, &cluster);
-        self.record_promises(promise.as_ref(), test.build.as_ref());
-        Box::pin(reported_configs::record(self.plan, &cluster, &*recorder)).await;
+        let promise = Box::pin(self.record_configs(&cluster, test)).await;
         self.host.carried.record(&*recorder);
         let decisions = Box::pin(Decisions::start(self.plan, &cluster, recorder.clone())).await;
         let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
@@ -482,6 +480,18 @@ impl Run<'_> {
 
     /// Records the plan with its build, and the run config, durability guarantee and SLOs that the
     /// checkers enforce.
+    /// Records the plan and the configs that the brokers report. Returns the resulting guarantees.
+    async fn record_configs(&self, cluster: &Cluster, test: &TestFile) -> Option<PromiseValue> {
+        let reported = reported_configs::request(self.plan, cluster).await;
+        reported_configs::note_flush_configs(self.plan, cluster, &reported);
+        let promise = promise(self.plan, cluster, &reported);
+        self.record_promises(promise.as_ref(), test.build.as_ref());
+        if !reported.is_empty() {
+            self.recorder.record(ObserverEvent::ReportedConfigs(reported).into());
+        }
+        promise
+    }
+
     fn record_promises(&self, promise: Option<&PromiseValue>, build: Option<&Build>) {
         self.recorder.record(ObserverEvent::Plan(recorded_plan(self.plan, build)).into());
         self.recorder.record(ObserverEvent::RunConfig(run_config(self.plan, self.program)).into());

@@ -1,14 +1,14 @@
-//! Records the durability configs that the brokers report, because a build can have other defaults
+//! Requests the durability configs that the brokers report, because a build can have other defaults
 //! than the plan assumes, or ignore a config.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use cluster::Cluster;
 use cluster::probe::topic_configs;
+use cluster::{Cluster, ConfigTarget};
 use futures_util::future::join_all;
-use history::Record;
-use history::{ObserverEvent, ReportedConfig};
+use history::decision::MIN_ISR;
+use history::{FlushPolicy, ReportedConfig};
 use tracing::debug;
 
 use crate::plan::Plan;
@@ -28,11 +28,11 @@ const DURABILITY: [(&str, &str, Option<&str>); 7] = [
     ("unclean.leader.election.enable", "unclean.leader.election.enable", Some("false")),
 ];
 
-/// Records nothing for a broker without `DescribeConfigs`. The plan of an existing cluster has its
+/// Returns nothing for a broker without `DescribeConfigs`. The plan of an existing cluster has its
 /// configs already.
-pub(super) async fn record(plan: &Plan, cluster: &Cluster, recorder: &dyn Record) {
+pub(super) async fn request(plan: &Plan, cluster: &Cluster) -> Vec<ReportedConfig> {
     if cluster.is_external() {
-        return;
+        return Vec::new();
     }
     let brokers = cluster.nodes().iter().filter(|node| node.role.is_broker());
     let requests = brokers.map(|node| async move {
@@ -49,24 +49,47 @@ pub(super) async fn record(plan: &Plan, cluster: &Cluster, recorder: &dyn Record
         (node.name, topics)
     });
     let (settings, mut configs) = (cluster.settings(), Vec::new());
+    let controller = cluster.nodes().iter().find(|node| node.role.is_controller());
+    let of_controller =
+        controller.and_then(|it| settings.get(&it.name)).cloned().unwrap_or_default();
     for (node, topics) in join_all(requests).await {
         let of_broker = settings.get(&node).cloned().unwrap_or_default();
-        configs.extend(of_node(&node.to_string(), &topics, (&plan.topic_config, &of_broker)));
+        let given = [&plan.topic_config, &of_broker, &of_controller];
+        configs.extend(of_node(&node.to_string(), &topics, given));
     }
-    if !configs.is_empty() {
-        recorder.record(ObserverEvent::ReportedConfigs(merged(configs)).into());
+    merged(configs)
+}
+
+/// Gives `cluster` the flush configs of the test topics: those of the plan, and those that brokers
+/// have from elsewhere, such as a template of their system.
+pub(super) fn note_flush_configs(plan: &Plan, cluster: &Cluster, reported: &[ReportedConfig]) {
+    let unplanned = reported.iter().filter(|it| {
+        let policy = FlushPolicy::of(|name| (name == it.name).then_some(it.value.as_str()));
+        policy.may_sync() && (it.planned.is_none() || it.differs())
+    });
+    let planned = plan.topic_config.iter();
+    for (name, value) in planned.chain(unplanned.map(|it| (&it.name, &it.value))) {
+        for topic in &plan.queue.topics {
+            cluster.note_config(ConfigTarget::Topic(topic.clone()), name, Some(value));
+        }
     }
+    cluster.note_start_of_writes();
 }
 
 /// Returns one entry for each value that `node` reported for some `topics`.
 fn of_node(
     node: &str,
     topics: &[(String, Configs)],
-    (of_topics, of_broker): (&Configs, &Configs),
+    [of_topics, of_broker, of_controller]: [&Configs; 3],
 ) -> Vec<ReportedConfig> {
     let mut found = Vec::new();
     for (name, default, assumed) in DURABILITY {
-        let set = of_topics.get(name).or_else(|| of_broker.get(default));
+        let set = |reported: &String| {
+            // The system decides whether its controller's value outranks that of the broker.
+            let outranking =
+                of_controller.get(name).filter(|it| name == MIN_ISR && *it == reported);
+            of_topics.get(name).or(outranking).or_else(|| of_broker.get(default))
+        };
         let mut values = BTreeMap::<_, Vec<_>>::new();
         for (topic, value) in topics.iter().filter_map(|(topic, it)| Some((topic, it.get(name)?))) {
             values.entry(value).or_default().push(topic.clone());
@@ -74,7 +97,7 @@ fn of_node(
         found.extend(values.into_iter().map(|(value, topics)| ReportedConfig {
             name: name.to_owned(),
             value: value.clone(),
-            planned: set.map(String::as_str).or(assumed).map(str::to_owned),
+            planned: set(value).map(String::as_str).or(assumed).map(str::to_owned),
             nodes: [node.to_owned()].into(),
             topics: topics.into_iter().collect(),
         }));
@@ -102,13 +125,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn minimum_isr_of_either_role_agrees_with_the_plan() {
+        let configs = |value: &str| Configs::from([(MIN_ISR.into(), value.into())]);
+        let differs = |reported| {
+            let given = [&Configs::new(), &configs("3"), &configs("2")];
+            of_node("n1", &[("t".into(), configs(reported))], given)[0].differs()
+        };
+        assert_eq!(["1", "2", "3"].map(differs), [true, false, false]);
+    }
+
+    #[test]
     fn each_value_lists_the_nodes_and_topics_that_have_it() {
         let configs = |name: &str, value: &str| Configs::from([(name.into(), value.into())]);
         let of_broker = configs("log.flush.interval.messages", "1");
         let node = |name, values: [&str; 2]| {
             let topics = ["a", "b"].into_iter().zip(values);
             let topics = topics.map(|(topic, it)| (topic.into(), configs("flush.messages", it)));
-            of_node(name, &topics.collect::<Vec<_>>(), (&Configs::new(), &of_broker))
+            of_node(name, &topics.collect::<Vec<_>>(), [&Configs::new(), &of_broker, &of_broker])
         };
         let all = [node("n1", ["1", "1"]), node("n2", ["1", "9"]), node("n3", ["1", "1"])];
         let expected = [

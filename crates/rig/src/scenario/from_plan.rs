@@ -30,7 +30,7 @@ impl Scenario {
                 brokers: cluster.brokers,
                 controllers: cluster.controllers,
                 first_id: cluster.system.definition().topology().first_id,
-                config: cluster.system_config.clone(),
+                config: cluster.configs(),
                 follower_reads: cluster.features.follower_reads,
                 log_dirs: cluster.features.log_dirs.unwrap_or(1),
                 zones: cluster.features.zones.unwrap_or(1),

@@ -131,7 +131,7 @@ impl Scenario {
     pub(super) fn plan_for_any_app(&self, flags: &PlanPatch) -> Result<Plan, Failure> {
         self.check_flags(flags)?;
         let given = self.options.clone().then(flags);
-        let is_from_file = !self.options.is_empty();
+        let is_from_file = !self.options.is_empty() && !flags.has_files();
         let blame =
             |error: Failure| if is_from_file { Failure::bad_data(error.message) } else { error };
         let mut cluster = ClusterPlan::default();

@@ -17,7 +17,7 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
     let (system, features) = (cluster.system, scenario.cluster.features());
     let configs = scenario.node_configs(system);
     let mut cluster = ClusterPlan { features, ..cluster.clone() };
-    cluster.system_config.extend(configs.clone());
+    cluster.add_configs(configs.clone());
     if let Err(reason) = cluster.check_features() {
         return Some(reason);
     }

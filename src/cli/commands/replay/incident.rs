@@ -413,7 +413,8 @@ impl<'a> Incident<'a> {
         let plan = self.patch.apply(plan)?.resolve()?;
         // A system.toml may substitute configs into commands.
         let is_plain = |text: &str| text.chars().all(|c| c.is_alphanumeric() || "._,-".contains(c));
-        let unconfirmed = plan.cluster.system_config.iter().find(|(name, value)| {
+        let configs = plan.cluster.configs();
+        let unconfirmed = configs.iter().find(|(name, value)| {
             !(self.overrides_config(Scope::System, name) || is_plain(name) && is_plain(value))
         });
         match (plan.cluster.system, unconfirmed) {

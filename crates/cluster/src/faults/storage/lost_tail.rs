@@ -5,6 +5,10 @@
 //! therefore be missing after a power loss. Of those, the damage starts in the newer half, and among
 //! the last [`MAX_BATCHES`].
 //!
+//! A flush config syncs without updating the recovery point on disk. A log that syncs each write loses
+//! nothing. One that may have synced some of those batches stays intact too, but is reported, because a
+//! real power loss could take the rest.
+//!
 //! Logs alternate between the two [`Tear`]s. Recovery must drop the damaged batch and all later ones
 //! in either case. No other file is changed.
 
@@ -13,7 +17,7 @@ use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 
-use history::Key;
+use history::{FlushPolicy, Key};
 
 use super::on_disk::{RECOVERY_POINTS, offset_of, segments};
 use crate::nodes::node::NodeSpec;
@@ -39,28 +43,56 @@ struct Extent {
     bytes: usize,
 }
 
-/// Damages the replicas of `keys` on the stopped `node`. Returns the first lost offset of each that
-/// had unsynced records.
-pub(crate) fn lose_tails(node: &NodeSpec, keys: &[Key]) -> io::Result<BTreeMap<String, i64>> {
-    let mut lost = BTreeMap::new();
-    for (key, tear) in keys.iter().zip([Tear::Cut, Tear::Zeroed].into_iter().cycle()) {
-        if let Some(offset) = lose_tail(node, key, tear)? {
-            lost.insert(key.to_string(), offset);
-        }
-    }
-    Ok(lost)
+/// The logs of one node that had records above their recovery point, and do not sync each write.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct LostTails {
+    /// The first lost offset of each torn log.
+    pub lost_from: BTreeMap<String, i64>,
+    /// The intact logs, of which it is unknown how far they were synced.
+    pub undetermined: Vec<String>,
 }
 
-fn lose_tail(node: &NodeSpec, key: &Key, tear: Tear) -> io::Result<Option<i64>> {
+#[derive(Debug, PartialEq, Eq)]
+enum Tail {
+    Synced,
+    Undetermined,
+    LostFrom(i64),
+}
+
+/// Damages the replicas of `keys` on the stopped `node`. `policies` returns those that a replica has
+/// had, the current one last.
+pub(crate) fn lose_tails(
+    node: &NodeSpec,
+    keys: &[Key],
+    policies: impl Fn(&Key) -> Vec<FlushPolicy>,
+) -> io::Result<LostTails> {
+    let mut tails = LostTails::default();
+    for (key, tear) in keys.iter().zip([Tear::Cut, Tear::Zeroed].into_iter().cycle()) {
+        match lose_tail(node, key, tear, &policies(key))? {
+            Tail::Synced => {}
+            Tail::Undetermined => tails.undetermined.push(key.to_string()),
+            Tail::LostFrom(offset) => drop(tails.lost_from.insert(key.to_string(), offset)),
+        }
+    }
+    Ok(tails)
+}
+
+fn lose_tail(node: &NodeSpec, key: &Key, tear: Tear, policies: &[FlushPolicy]) -> io::Result<Tail> {
+    if policies.last().is_some_and(|it| it.syncs_each_write()) {
+        return Ok(Tail::Synced);
+    }
     let data = node.log_dir_of(key);
     let last = match segments(&data.join(key.as_str())) {
         Err(error) if error.kind() == io::ErrorKind::NotFound && data.is_dir() => None,
         found => found?.pop(),
     };
-    let Some((_, path)) = last else { return Ok(None) };
+    let Some((_, path)) = last else { return Ok(Tail::Synced) };
     let file = OpenOptions::new().read(true).write(true).open(path)?;
     let recovery_point = offset_of(&data.join(RECOVERY_POINTS), key)?.unwrap_or(0);
-    let Some(batch) = first_lost(&file, recovery_point)? else { return Ok(None) };
+    let Some((batch, end)) = first_lost(&file, recovery_point)? else { return Ok(Tail::Synced) };
+    if policies.iter().any(|it| it.may_sync_within(end.abs_diff(recovery_point))) {
+        return Ok(Tail::Undetermined);
+    }
     let records = batch.position + HEADER_BYTES as u64;
     match tear {
         // A batch that compaction has emptied has only a header.
@@ -69,11 +101,12 @@ fn lose_tail(node: &NodeSpec, key: &Key, tear: Tear) -> io::Result<Option<i64>> 
         }
         Tear::Zeroed | Tear::Cut => file.set_len(batch.position + batch.bytes as u64 / 2)?,
     }
-    Ok(Some(batch.first_offset))
+    Ok(Tail::LostFrom(batch.first_offset))
 }
 
-fn first_lost(segment: &File, recovery_point: i64) -> io::Result<Option<Extent>> {
-    let (length, mut position) = (segment.metadata()?.len(), 0);
+/// Returns the batch to tear, and the log end offset.
+fn first_lost(segment: &File, recovery_point: i64) -> io::Result<Option<(Extent, i64)>> {
+    let (length, mut position, mut end) = (segment.metadata()?.len(), 0, recovery_point);
     let (mut newest, mut header) = (VecDeque::new(), [0; HEADER_BYTES]);
     while position + HEADER_BYTES as u64 <= length {
         segment.read_exact_at(&mut header, position)?;
@@ -85,10 +118,11 @@ fn first_lost(segment: &File, recovery_point: i64) -> io::Result<Option<Extent>>
                 newest.pop_front();
             }
             newest.push_back(Extent { first_offset: mark.first, position, bytes });
+            end = mark.last.saturating_add(1);
         }
         position += bytes as u64;
     }
-    Ok(newest.get(newest.len() / 2).copied())
+    Ok(newest.get(newest.len() / 2).map(|batch| (*batch, end)))
 }
 
 #[cfg(test)]
@@ -99,7 +133,16 @@ mod tests {
     use crate::shared::batches::tests::{batch, mark};
 
     /// Returns what a log of `count` batches loses, and its segment before and after that.
-    fn damaged(count: i64, recovery_point: i64, tear: Tear) -> (Option<i64>, Vec<u8>, Vec<u8>) {
+    fn damaged(count: i64, recovery_point: i64, tear: Tear) -> (Tail, Vec<u8>, Vec<u8>) {
+        damaged_under(&[], count, recovery_point, tear)
+    }
+
+    fn damaged_under(
+        policies: &[FlushPolicy],
+        count: i64,
+        recovery_point: i64,
+        tear: Tear,
+    ) -> (Tail, Vec<u8>, Vec<u8>) {
         let dir = tempfile::tempdir().unwrap();
         let node = NodeSpec::sample(1, dir.path());
         let segment = node.data_dir().join("t-0/00000000000000000000.log");
@@ -113,7 +156,7 @@ mod tests {
         fs::write(&segment, &before).unwrap();
         let checkpoint = format!("0\n1\nt 0 {recovery_point}\n");
         fs::write(node.data_dir().join(RECOVERY_POINTS), checkpoint).unwrap();
-        let lost = lose_tail(&node, &Key::from("t-0"), tear).unwrap();
+        let lost = lose_tail(&node, &Key::from("t-0"), tear, policies).unwrap();
         (lost, before, fs::read(segment).unwrap())
     }
 
@@ -123,8 +166,28 @@ mod tests {
             [(100, 0, Some(84)), (10, 0, Some(5)), (10, 9, Some(9)), (10, 10, None), (0, 0, None)]
         {
             let (lost, before, after) = damaged(count, recovery_point, Tear::Cut);
-            assert_eq!(lost, expected, "{count} batches, synced up to {recovery_point}");
-            assert!(before.starts_with(&after) && (before == after) == lost.is_none());
+            let tail = expected.map_or(Tail::Synced, Tail::LostFrom);
+            assert_eq!(lost, tail, "{count} batches, synced up to {recovery_point}");
+            assert!(before.starts_with(&after) && (before == after) == expected.is_none());
+        }
+    }
+
+    #[test]
+    fn record_that_a_flush_config_may_have_synced_is_never_lost() {
+        for (configs, expected) in [
+            ("log.durability=fsync", Tail::Synced),
+            ("flush.ms=5 flush.messages=1", Tail::Synced),
+            ("flush.messages=1 segment.ms=9", Tail::Undetermined),
+            ("log.flush.interval.ms=200", Tail::Undetermined),
+            ("flush.messages=8", Tail::Undetermined),
+            ("flush.messages=9", Tail::LostFrom(6)),
+        ] {
+            let pairs = configs.split(' ').filter_map(|it| it.split_once('='));
+            let policies: Vec<_> =
+                pairs.map(|it| FlushPolicy::of(|name| (name == it.0).then_some(it.1))).collect();
+            let (tail, before, after) = damaged_under(&policies, 10, 2, Tear::Cut);
+            assert_eq!(before != after, matches!(expected, Tail::LostFrom(_)), "{configs}");
+            assert_eq!(tail, expected, "{configs}");
         }
     }
 
@@ -133,7 +196,7 @@ mod tests {
         let (lost, mut expected, after) = damaged(4, 0, Tear::Zeroed);
         let bytes = expected.len() / 4;
         expected[2 * bytes + HEADER_BYTES..3 * bytes].fill(0);
-        assert_eq!((lost, after), (Some(2), expected));
+        assert_eq!((lost, after), (Tail::LostFrom(2), expected));
     }
 
     #[test]
@@ -141,6 +204,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let node = NodeSpec::sample(1, dir.path());
         fs::create_dir_all(node.data_dir()).unwrap();
-        assert_eq!(lose_tails(&node, &[Key::from("t-0")]).unwrap(), BTreeMap::new());
+        let tails = lose_tails(&node, &[Key::from("t-0")], |_| Vec::new());
+        assert_eq!(tails.unwrap(), LostTails::default());
     }
 }

@@ -1,5 +1,6 @@
 //! The nodes' disks and data files: reading them, and injecting faults into them.
 
+pub(crate) mod config_changes;
 pub(crate) mod corruption;
 pub(crate) mod disk;
 pub(crate) mod log_dirs;

@@ -41,9 +41,9 @@ pub fn settings(
         }
     }
     map.extend(identity(node, all).map(|(key, value)| (key.to_owned(), value)));
-    map.extend(options.overrides.iter().map(|(name, value)| {
-        let value = expand_id(value, node.name.id());
-        (name.clone(), value.replace("{{data-dir}}", &node.data_dir().display().to_string()))
+    map.extend(options.overrides_of(node.role).into_iter().map(|(name, value)| {
+        let value = expand_id(&value, node.name.id());
+        (name, value.replace("{{data-dir}}", &node.data_dir().display().to_string()))
     }));
     map
 }

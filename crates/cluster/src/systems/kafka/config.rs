@@ -22,7 +22,7 @@ pub(super) fn settings(
     let mut settings = server_properties::settings(node, all, defaults, options);
     // Kafka before 3.9 rejects an advertised controller listener. Later releases default to the
     // address in `listeners`.
-    if !options.overrides.contains_key(ADVERTISED)
+    if !options.overrides_of(node.role).contains_key(ADVERTISED)
         && let Some(listeners) = settings.remove(ADVERTISED)
         && node.role.is_broker()
     {

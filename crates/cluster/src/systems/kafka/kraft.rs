@@ -18,8 +18,8 @@ use crate::systems::kafka::distribution::Distribution;
 use crate::systems::kafka::jvm::{HEAP, JVM, JvmOptions, STOCK};
 
 /// The in-repo broker's config for eligible leader replicas (KIP-966). The rig accepts it for Kafka
-/// too, so one override disables ELR in both systems.
-const ELR: &str = "eligible.leader.replicas.enable";
+/// too, so one override decides it in both systems.
+pub const ELR: &str = "eligible.leader.replicas.enable";
 /// A cluster feature (KIP-890) that the rig accepts as a config.
 const TRANSACTION_VERSION: &str = "transaction.version";
 /// The release whose features the cluster starts with, which the rig accepts as a config.
@@ -119,8 +119,10 @@ impl Kafka {
         let mut arguments = vec!["format", "-t", &self.cluster_id, "-c", &config];
         arguments.extend(quorum);
         // In Kafka, ELR is a cluster feature that is set when formatting, not a node config.
-        if self.options.overrides.get(ELR).is_some_and(|on| on == "false") {
-            arguments.extend(["--feature", "eligible.leader.replicas.version=0"]);
+        match self.options.overrides.get(ELR).map(String::as_str) {
+            Some("false") => arguments.extend(["--feature", "eligible.leader.replicas.version=0"]),
+            Some("true") => arguments.extend(["--feature", "eligible.leader.replicas.version=1"]),
+            _ => {}
         }
         let level = self.options.overrides.get(TRANSACTION_VERSION);
         let feature = level.map(|level| format!("{TRANSACTION_VERSION}={level}"));

@@ -39,7 +39,7 @@ pub use coverage::{COVERAGE_DIR, CoverageAgent, area_of};
 pub use distribution::IMAGE_JAR_DIRS;
 pub use failpoints::{Edge, Failpoint, FailpointAction, FailpointJournal, MethodName};
 pub use jvm::JvmOptions;
-pub use kraft::DYNAMIC_QUORUM;
+pub use kraft::{DYNAMIC_QUORUM, ELR};
 pub use remote_faults::{FAULTY_REMOTE_STORAGE, RemoteRule};
 
 /// The newest version that is known to run on Java 17.

@@ -1,23 +1,25 @@
-//! Reduces the sections of a file to one set of configs, because a run gives all nodes the same.
+//! Reduces the sections of a file to one set of configs for each role, because a run gives all
+//! brokers the same, and all controllers.
 //!
 //! Each section's properties are decided on their own, so nodes may differ in whatever the run does
-//! not apply, such as IDs and addresses. Then, for each config that some section can apply:
+//! not apply, such as IDs and addresses. Then, for each role, and each config that some section can
+//! apply:
 //!
-//! 1. A dedicated controller's value counts only if controllers read that config.
-//! 2. The values that count must be equal. Choosing one could hide the unsafe node.
-//! 3. If some brokers lack the config, it is applied with a note, unless it makes the others safer
-//!    than Kafka's default leaves them.
+//! 1. The nodes that set it must have the same value. Choosing one could hide the unsafe node.
+//! 2. If some nodes lack it, it is applied with a note, unless it makes the others safer than Kafka's
+//!    default leaves them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use cluster::Role;
+use history::FlushPolicy;
+
+use super::clients::canonical;
 use super::contents::{Contents, Property, Section, Skipped};
+use super::durability::{Unknown, durability_configs, essential_configs, includes};
 use super::record::{Applied, ConfigFile, NotApplied};
 use super::rules::{Decision, Recipient, decide, is_config_name};
 use super::source::Location;
-
-/// The prefixes of the configs that a KRaft controller reads from its own file.
-const READ_BY_CONTROLLERS: &str = "unclean.leader. default.replication.factor num.partitions \
-    auto.leader.rebalance. leader.imbalance. broker.session. controller. metadata. delete.topic.";
 
 /// A config that one section can apply.
 struct Candidate<'a> {
@@ -27,38 +29,51 @@ struct Candidate<'a> {
     value: String,
 }
 
+/// A section with the names of its unknown configs.
+struct Node<'a> {
+    section: &'a Section,
+    unknown: Vec<String>,
+}
+
+/// Returns what a file applies, and the durability configs whose values it does not reveal.
 pub(super) fn combine(
     path: &str,
     contents: Contents,
     recipient: Recipient,
-) -> Result<ConfigFile, String> {
+) -> Result<(ConfigFile, Vec<Unknown>), String> {
     let Contents { sections, mut skipped, mut notes, .. } = contents;
-    let mut candidates = Vec::new();
+    let (mut candidates, mut unknown, mut nodes) = (Vec::new(), Vec::new(), Vec::new());
     for section in &sections {
-        candidates.extend(decide_section(section, recipient, &mut skipped)?);
+        let (own, of_section) = decide_section(section, recipient, &mut skipped)?;
+        let names = of_section.iter().map(|it| it.name.clone()).collect();
+        nodes.push(Node { section, unknown: names });
+        candidates.extend(own);
+        unknown.extend(of_section);
     }
-    let (counted, uncounted): (Vec<_>, Vec<_>) = candidates.iter().partition(|it| {
-        !it.section.is_controller
-            || READ_BY_CONTROLLERS.split(' ').any(|prefix| it.name.starts_with(prefix))
-    });
     let mut by_name: BTreeMap<&str, Vec<&Candidate<'_>>> = BTreeMap::new();
-    for candidate in &counted {
+    for candidate in &candidates {
         by_name.entry(&candidate.property.name).or_default().push(candidate);
-    }
-    for Candidate { property, value, .. } in uncounted {
-        if by_name.get(property.name.as_str()).is_none_or(|it| it[0].value != *value) {
-            skipped.push(skip(property, "only a controller has this value, and brokers use it"));
-        }
     }
     let file_of = |at: &Location| (at.path != path).then(|| at.path.clone());
     let mut applied = Vec::new();
-    for Candidate { property, name, value, .. } in counted {
-        let Some(setters) = by_name.remove(property.name.as_str()) else { continue };
-        notes.extend(reconcile(path, &setters, &sections)?);
-        notes.extend(property.origin.iter().map(|origin| format!("{name}={value} is {origin}")));
-        let (line, file) = (property.at.line, file_of(&property.at));
-        applied.push(Applied { line, name: name.clone(), value: value.clone(), file });
+    for candidate in &candidates {
+        let Some(setters) = by_name.remove(candidate.property.name.as_str()) else { continue };
+        let mut of_role = |role| reconcile(path, role, (&setters, &nodes), &mut notes);
+        let chosen = match (of_role(Role::Broker)?, of_role(Role::Controller)?) {
+            (Some(a), Some(b)) if a.value == b.value => {
+                [(Role::Combined, Some(a)), (Role::Combined, None)]
+            }
+            (broker, controller) => [(Role::Broker, broker), (Role::Controller, controller)],
+        };
+        for (role, candidate) in chosen {
+            let Some(Candidate { property, name, value, .. }) = candidate else { continue };
+            notes
+                .extend(property.origin.iter().map(|origin| format!("{name}={value} is {origin}")));
+            let (line, file) = (property.at.line, file_of(&property.at));
+            applied.push(Applied { line, file, ..Applied::new(role, name.clone(), value.clone()) });
+        }
     }
+    notes.dedup();
     skipped.sort_by(|a, b| a.at.cmp(&b.at));
     // Nodes repeat each other, but one node's repeated line is a property of its own.
     let mut seen = BTreeSet::new();
@@ -72,14 +87,8 @@ pub(super) fn combine(
         file: file_of(&at),
     });
     let (scope, not_applied) = (recipient.scope, not_applied.collect());
-    Ok(ConfigFile {
-        path: path.to_owned(),
-        scope,
-        applied,
-        kafka_defaults: Vec::new(),
-        not_applied,
-        notes,
-    })
+    let (path, kafka_defaults) = (path.to_owned(), Vec::new());
+    Ok((ConfigFile { path, scope, applied, kafka_defaults, not_applied, notes }, unknown))
 }
 
 fn skip(Property { at, name, .. }: &Property, reason: &'static str) -> Skipped {
@@ -90,12 +99,17 @@ fn decide_section<'a>(
     section: &'a Section,
     recipient: Recipient,
     skipped: &mut Vec<Skipped>,
-) -> Result<Vec<Candidate<'a>>, String> {
+) -> Result<(Vec<Candidate<'a>>, Vec<Unknown>), String> {
     let properties = section.properties.iter().enumerate();
     let last: BTreeMap<&String, usize> = properties.clone().map(|(n, it)| (&it.name, n)).collect();
-    let mut candidates = Vec::new();
+    let (mut candidates, mut unknown) = (Vec::new(), Vec::new());
+    let mut add_unknown = |name: &str, is_placeholder, reason| {
+        unknown.push(Unknown { role: section.role, name: name.to_owned(), is_placeholder, reason });
+    };
+    let mut omitted = essential_configs(recipient.scope).to_vec();
     for (position, property) in properties {
         let Property { at, name, value, .. } = property;
+        omitted.retain(|it| *it != canonical(name));
         let decision = if last[name] == position {
             decide(recipient, name, value).map_err(|reason| format!("{at}: {reason}"))?
         } else if section.name.is_empty() {
@@ -108,46 +122,64 @@ fn decide_section<'a>(
                 candidates.push(Candidate { section, property, name, value });
             }
             Decision::Skip(reason) => skipped.push(skip(property, reason)),
+            Decision::Unknown(reason) => {
+                skipped.push(skip(property, reason));
+                if durability_configs(recipient.scope).contains(&canonical(name)) {
+                    add_unknown(canonical(name), true, format!("{at}: {reason}"));
+                }
+            }
         }
     }
-    Ok(candidates)
+    if let Some(reason) = &section.unread {
+        for name in omitted {
+            add_unknown(name, false, reason.clone());
+        }
+    }
+    Ok((candidates, unknown))
 }
 
-/// Fails unless one value can stand for all `setters` of a config. Returns a note if it will also
-/// reach brokers that lack it.
-fn reconcile(
+/// Returns the one among the `setters` of a config that stands for all nodes with `role`, and fails if
+/// none can. Adds a note if its value will also reach nodes that lack it.
+fn reconcile<'a, 'b>(
     path: &str,
-    setters: &[&Candidate<'_>],
-    sections: &[Section],
-) -> Result<Option<String>, String> {
-    let Candidate { section, name, value, .. } = setters[0];
+    role: Role,
+    (setters, nodes): (&[&'a Candidate<'b>], &[Node<'_>]),
+    notes: &mut Vec<String>,
+) -> Result<Option<&'a Candidate<'b>>, String> {
+    let mut setters = setters.to_vec();
+    setters.retain(|it| includes(it.section.role, role));
+    let Some(&first) = setters.first() else { return Ok(None) };
+    let Candidate { section, name, value, .. } = first;
     let describe =
         |it: &Candidate<'_>| format!("{} on {} ({})", it.value, it.section.name, it.property.at);
     let conflict = |other: String, choice: &str| {
         format!(
-            "{name} is {}, but {other}; a run gives all nodes the same configs, so select one \
-             service, as in @{path}#{choice}",
-            describe(setters[0])
+            "{name} is {}, but {other}; a run gives all nodes of a role the same configs, so \
+             select one service, as in @{path}#{choice}",
+            describe(first)
         )
     };
     if let Some(other) = setters.iter().find(|it| it.value != *value) {
         return Err(conflict(describe(other), &section.name));
     }
     let names: BTreeSet<&str> = setters.iter().map(|it| it.section.name.as_str()).collect();
-    let brokers = sections.iter().filter(|it| !it.is_controller).map(|it| it.name.as_str());
-    let lacking: Vec<&str> = brokers.filter(|it| !names.contains(it)).collect();
+    let peers =
+        nodes.iter().filter(|it| includes(it.section.role, role) && !it.unknown.contains(name));
+    let lacking: Vec<&str> =
+        peers.map(|it| it.section.name.as_str()).filter(|it| !names.contains(it)).collect();
     let is_safer_than_default = match name.as_str() {
         "min.insync.replicas" => value != "1",
-        name => name.starts_with("log.flush.interval."),
+        _ => FlushPolicy::of(|it| (it == name).then_some(value.as_str())).may_sync(),
     };
     match lacking.first() {
-        Some(broker) if is_safer_than_default => {
-            Err(conflict(format!("is not set on {broker}"), broker))
+        Some(node) if is_safer_than_default => {
+            return Err(conflict(format!("is not set on {node}"), node));
         }
-        Some(_) if setters.iter().any(|it| !it.section.is_controller) => Ok(Some(format!(
-            "{name} is applied to all nodes, although it is not set on {}",
+        Some(_) => notes.push(format!(
+            "{name} is applied to all nodes of a role, although it is not set on {}",
             lacking.join(", ")
-        ))),
-        _ => Ok(None),
+        )),
+        None => {}
     }
+    Ok(Some(first))
 }

@@ -1,5 +1,7 @@
 //! What a config file says, whatever its format is.
 
+use cluster::Role;
+
 use super::source::Location;
 
 /// Configs that a broker's file has at least one of, and a client's file never.
@@ -14,27 +16,50 @@ pub(super) struct Contents {
     pub(super) notes: Vec<String>,
     /// True if the format shows that the sections are brokers.
     pub(super) has_brokers: bool,
-    /// True if the brokers get further configs from a file that was not read.
-    pub(super) is_partial: bool,
+    /// True if the sections only extend the services of another compose file.
+    pub(super) is_fragment: bool,
+    /// The files that were read because a service mounts them.
+    pub(super) mounted: Vec<String>,
 }
 
 impl Contents {
-    /// Returns true if the file has everything that its brokers are started with.
-    pub(super) fn describes_brokers(&self) -> bool {
+    /// Returns true if the sections are nodes, and not just some of their configs.
+    pub(super) fn describes_nodes(&self) -> bool {
         let mut properties = self.sections.iter().flat_map(|it| &it.properties);
         let is_of_broker = |it: &Property| BROKER_ONLY.split(' ').any(|name| name == it.name);
-        !self.is_partial && (self.has_brokers || properties.any(is_of_broker))
+        self.has_brokers || properties.any(is_of_broker)
     }
 }
 
 /// The properties of one node, topic or client. Later ones take precedence.
-#[derive(Default)]
 pub(super) struct Section {
     /// Empty if the format has only one section.
     pub(super) name: String,
-    /// True for a controller that is not also a broker.
-    pub(super) is_controller: bool,
+    /// `Combined` also stands for a broker with `ZooKeeper`, a topic and a client.
+    pub(super) role: Role,
     pub(super) properties: Vec<Property>,
+    /// Describes a further source of its configs, which was not read.
+    pub(super) unread: Option<String>,
+}
+
+impl Section {
+    pub(super) fn new(name: String, properties: Vec<Property>) -> Self {
+        let role =
+            match properties.iter().rfind(|it| it.name == "process.roles").map(|it| &it.value) {
+                None => Role::Combined,
+                Some(Value::Text(roles)) => {
+                    let has = |role| roles.split(',').any(|it| it.trim() == role);
+                    match (has("broker"), has("controller")) {
+                        (true, true) => Role::Combined,
+                        (false, true) => Role::Controller,
+                        // A node with unknown roles does not stand for the controllers.
+                        (_, false) => Role::Broker,
+                    }
+                }
+                Some(Value::Unknown(_)) => Role::Broker,
+            };
+        Self { name, role, properties, unread: None }
+    }
 }
 
 pub(super) struct Property {
@@ -48,11 +73,11 @@ pub(super) struct Property {
 pub(super) enum Value {
     Text(String),
     /// The reason why the value is not known.
-    Unusable(&'static str),
+    Unknown(&'static str),
 }
 
 impl Value {
-    pub(super) const EMPTY: Self = Self::Unusable("it has no value");
+    pub(super) const EMPTY: Self = Self::Unknown("it has no value");
 }
 
 pub(super) struct Skipped {

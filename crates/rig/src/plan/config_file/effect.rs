@@ -1,7 +1,9 @@
 //! Compares a plan with its config files, which other options may have overridden.
 
 use broker::topic_settings::find_by_broker_name;
+use cluster::Role;
 
+use super::durability::includes;
 use super::record::{Applied, ConfigFile};
 use crate::plan::Plan;
 use crate::plan::scope::Scope;
@@ -42,11 +44,41 @@ impl Plan {
         actual == Some(value)
     }
 
+    /// Returns the configs of one role in which the other role decides otherwise.
+    fn outranked_configs(&self) -> Vec<Applied> {
+        let cluster = &self.cluster;
+        let outranked = cluster.role_configs.iter().filter(|(_, name, value)| {
+            let is_used = cluster.deciding_role(name) == Role::Combined && cluster.controllers > 0;
+            !is_used && cluster.system_config.get(*name) != Some(*value)
+        });
+        outranked
+            .map(|(role, name, value)| Applied::new(role, name.clone(), value.clone()))
+            .collect()
+    }
+
     /// Describes where the run differs from what its files suggest.
     pub fn config_file_caveats(&self) -> Vec<String> {
-        let mut caveats = Vec::new();
+        let outranked = self.outranked_configs();
+        let is_same = |a: &Applied, b: &Applied| a.key() == b.key() && a.value == b.value;
+        let caveats = outranked.iter().filter_map(|config| {
+            let line =
+                self.file_configs(ConfigFile::configs).filter(|it| is_same(it.1, config)).last();
+            let text = match line {
+                Some((_, default)) if default.line == 0 => return None,
+                Some((file, line)) => file.cite(line),
+                None => config.assignment(),
+            };
+            let deciding = if config.role() == Role::Broker { "controllers" } else { "brokers" };
+            Some(format!(
+                "{text} has no effect on records, because the value of the {deciding} decides"
+            ))
+        });
+        let mut caveats: Vec<String> = caveats.collect();
         let replicas = self.replication_factor;
         for (file, config) in self.file_configs(|file| &file.applied) {
+            if outranked.iter().any(|it| is_same(it, config)) {
+                continue;
+            }
             if !self.is_in_effect(file.scope, config) {
                 caveats.push(format!("{} is overridden by another option", file.cite(config)));
             } else if config.name == "default.replication.factor"
@@ -58,16 +90,18 @@ impl Plan {
                 ));
             }
         }
-        let defaults = self
-            .file_configs(|file| &file.kafka_defaults)
-            .filter(|(file, config)| self.is_in_effect(file.scope, config));
-        let defaults: Vec<_> =
-            defaults.map(|(_, it)| format!("{}={}", it.name, it.value)).collect();
-        if !defaults.is_empty() {
-            caveats.push(format!(
-                "Kafka's defaults for what the brokers' file omits: {}",
-                defaults.join(", ")
-            ));
+        for file in &self.config_files {
+            let defaults = file.kafka_defaults.iter().filter(|it| {
+                self.is_in_effect(file.scope, it)
+                    && includes(it.role(), self.cluster.deciding_role(&it.name))
+            });
+            let defaults: Vec<_> = defaults.map(Applied::assignment).collect();
+            let owner = if file.scope == Scope::System { "brokers'" } else { "producer's" };
+            if !defaults.is_empty() {
+                let defaults = defaults.join(", ");
+                caveats
+                    .push(format!("Kafka's defaults for what the {owner} file omits: {defaults}"));
+            }
         }
         caveats
     }

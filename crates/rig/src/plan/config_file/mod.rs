@@ -8,8 +8,8 @@
 //! | read the text | `read.rs` | a `Source` |
 //! | decide the format, and read it | `format/` | `Contents`: the properties of each node or topic |
 //! | decide on each property | `rules.rs`, `clients.rs` | a `Decision` |
-//! | reconcile the nodes | `combine.rs` | a `ConfigFile` |
-//! | add what a brokers' file omits | `defaults.rs` | Kafka's defaults |
+//! | reconcile the nodes of each role | `combine.rs` | a `ConfigFile` |
+//! | tell omitted from unknown configs | `durability.rs` | Kafka's defaults, or an error |
 //! | compare with the final plan | `effect.rs` | caveats |
 //!
 //! Invariants:
@@ -18,13 +18,14 @@
 //!   credential, address, path or class reaches a plan, a message, a node or a client, whatever its
 //!   name is.
 //! - Every property is applied, reported as not applied, or rejected with its line.
-//! - A file of which nothing is applied is rejected, unless it describes brokers completely.
+//! - No run starts with a durability config whose value is unknown.
+//! - A file of which nothing is applied is rejected, unless it describes brokers, or only lacks values.
 //! - A process reads a file once, so all runs of a campaign get the same configs.
 
 mod clients;
 mod combine;
 mod contents;
-mod defaults;
+mod durability;
 mod effect;
 mod format;
 mod read;

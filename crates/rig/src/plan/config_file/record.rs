@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
+use cluster::Role;
 use serde::{Deserialize, Serialize};
 
+use crate::plan::role_configs::key_of;
 use crate::plan::scope::Scope;
 
 /// The properties of one file, and what became of them.
@@ -32,6 +34,35 @@ pub struct Applied {
     /// The file that has the line, if the given file only refers to that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) file: Option<String>,
+    /// The only role that has this value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) role: Option<Role>,
+}
+
+impl Applied {
+    /// Returns a config without a line.
+    pub(super) fn new(role: Role, name: String, value: String) -> Self {
+        Self { line: 0, name, value, file: None, role: (role != Role::Combined).then_some(role) }
+    }
+
+    pub(super) fn role(&self) -> Role {
+        self.role.unwrap_or(Role::Combined)
+    }
+
+    /// Returns the key with which an option sets this config.
+    pub(super) fn key(&self) -> String {
+        key_of(self.role(), &self.name)
+    }
+
+    /// Formats it as in `min.insync.replicas=1 on the controllers`.
+    pub(super) fn assignment(&self) -> String {
+        let nodes = match self.role() {
+            Role::Broker => " on the brokers",
+            Role::Controller => " on the controllers",
+            Role::Combined => "",
+        };
+        format!("{}={}{nodes}", self.name, self.value)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,10 +77,11 @@ pub(super) struct NotApplied {
 
 impl ConfigFile {
     /// Formats a config with its location, as in `acks=1 (producer.properties:4)`.
-    pub fn cite(&self, Applied { line, name, value, file }: &Applied) -> String {
-        match line {
-            0 => format!("{name}={value} (Kafka's default)"),
-            _ => format!("{name}={value} ({}:{line})", file.as_ref().unwrap_or(&self.path)),
+    pub fn cite(&self, config: &Applied) -> String {
+        let (text, path) = (config.assignment(), config.file.as_ref().unwrap_or(&self.path));
+        match config.line {
+            0 => format!("{text} (Kafka's default)"),
+            line => format!("{text} ({path}:{line})"),
         }
     }
 

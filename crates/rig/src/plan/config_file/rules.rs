@@ -84,8 +84,13 @@ impl Recipient {
 }
 
 pub(super) enum Decision {
-    Apply { name: String, value: String },
+    Apply {
+        name: String,
+        value: String,
+    },
     Skip(&'static str),
+    /// The file does not reveal the value.
+    Unknown(&'static str),
 }
 
 /// Returns false for text such as a line of a private key, which must not be shown.
@@ -108,10 +113,10 @@ pub(super) fn decide(recipient: Recipient, name: &str, value: &Value) -> Result<
     }
     let value = match value {
         Value::Text(text) => text,
-        Value::Unusable(reason) => return Ok(Decision::Skip(reason)),
+        Value::Unknown(reason) => return Ok(Decision::Unknown(reason)),
     };
     if value.contains("${") || value.contains("{{") {
-        return Ok(Decision::Skip("variables are not resolved; pass KEY=VALUE"));
+        return Ok(Decision::Unknown("variables are not resolved; pass KEY=VALUE"));
     }
     // As in Kafka, surrounding spaces and the case of these words do not matter.
     let value = value.trim();

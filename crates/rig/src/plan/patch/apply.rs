@@ -5,6 +5,7 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
+use cluster::Role;
 use nemesis::{Rhythm, Step};
 use workloads::ProducerPlan;
 use workloads::registry::{EXTRA_TOPICS, RESTART};
@@ -19,6 +20,7 @@ use crate::plan::client::ClientChoice;
 use crate::plan::config_file::{Recipient, expand};
 use crate::plan::durations::{millis, millis_or_zero, small_millis};
 use crate::plan::features::UpgradePlan;
+use crate::plan::role_configs::split_key;
 use crate::plan::scope::Scope;
 use crate::plan::{ClusterPlan, Plan, all_faults, pairs};
 use crate::process::exit::Failure;
@@ -151,8 +153,12 @@ impl ClusterOptions {
         }
         let recipient = Recipient::new(Scope::System, plan, false);
         let configs = self.system_config.as_deref().unwrap_or_default();
-        let configs = expand(configs, recipient, &plan.system_config, &mut Vec::new())?;
-        plan.system_config.extend(configs);
+        let configs = expand(configs, recipient, (plan, &|_| false), &mut Vec::new())?;
+        let has_roles = configs.keys().any(|key| split_key(key).0 != Role::Combined);
+        if has_roles && topology.has_controllers && self.controllers.is_none() {
+            plan.controllers = plan.controllers.max(1);
+        }
+        plan.add_configs(configs);
         Ok(())
     }
 }

@@ -269,6 +269,8 @@ mod tests {
             ("--system-config eligible.leader.replicas.enable=false", false),
             ("--system-config log.flush.interval.messages=1", false),
             ("--topic-config flush.ms=10", false),
+            ("--system-config log.durability=fsync", false),
+            ("--system-config log.durability=page-cache", true),
         ] {
             let steps = plan(flags).unwrap().program().unwrap().to_string();
             assert_eq!(steps.contains("lose-tail"), expected, "{flags}");

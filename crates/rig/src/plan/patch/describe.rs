@@ -79,7 +79,7 @@ fn cluster(plan: &ClusterPlan) -> ClusterOptions {
         backend: Some(plan.backend),
         brokers: Some(plan.brokers),
         controllers: Some(plan.controllers),
-        system_config: Some(Config::list(&plan.system_config)),
+        system_config: Some(Config::list(&plan.configs())),
         stock_timeouts: Some(plan.stock_timeouts),
         stock_jvm: Some(plan.stock_jvm),
         // It only observes, and would tie a scenario to Kafka.

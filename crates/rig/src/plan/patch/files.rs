@@ -6,7 +6,7 @@ use broker::topic_settings::find_by_broker_name;
 use cluster::security::hide_secret;
 
 use super::PlanPatch;
-use super::options::Config;
+use super::options::{ClusterOptions, Config};
 use crate::plan::Plan;
 use crate::plan::client::ClientChoice;
 use crate::plan::config_file::{ConfigFile, Recipient, expand};
@@ -30,14 +30,13 @@ impl PlanPatch {
                 continue;
             }
             let mut cluster = base.cluster.clone();
-            self.cluster.apply(&mut cluster)?;
+            ClusterOptions { system_config: None, ..self.cluster.clone() }.apply(&mut cluster)?;
             let recipient = Recipient::new(scope, &cluster, has_java_client);
-            let mut configs = expand(
-                self.configs(scope),
-                recipient,
-                &base.cluster.system_config,
-                &mut patch.config_files,
-            )?;
+            let has_option =
+                |name: &str| scope == Scope::Producer && self.has_producer_option(name);
+            let files = &mut patch.config_files;
+            let mut configs =
+                expand(self.configs(scope), recipient, (&cluster, &has_option), files)?;
             if scope == Scope::Producer {
                 configs.retain(|name, _| {
                     self.config(scope, name).is_some() || !self.has_producer_option(name)
@@ -46,7 +45,7 @@ impl PlanPatch {
             *patch.configs_mut(scope) = (!configs.is_empty()).then(|| Config::list(&configs));
         }
         if patch.run.swarm == Some(true) {
-            patch.pin_topic_defaults();
+            patch.pin_topic_defaults(base)?;
         }
         Ok(patch)
     }
@@ -67,17 +66,23 @@ impl PlanPatch {
     }
 
     /// Repeats the topic defaults of broker files as topic configs, so that no seed overrides them.
-    fn pin_topic_defaults(&mut self) {
+    fn pin_topic_defaults(&mut self, base: &Plan) -> Result<(), Failure> {
+        if self.config_files.is_empty() {
+            return Ok(());
+        }
+        let mut cluster = base.cluster.clone();
+        self.cluster.apply(&mut cluster)?;
         let files = self.config_files.iter().filter(|file| file.scope == Scope::System);
         let defaults = files.flat_map(ConfigFile::configs).filter_map(|config| {
             let name = find_by_broker_name(&config.name)?.name;
-            let value = self.config(Scope::System, &config.name)?;
-            self.config(Scope::Topic, name).is_none().then(|| (name.to_owned(), value.to_owned()))
+            let value = cluster.system_config.get(&config.name)?;
+            self.config(Scope::Topic, name).is_none().then(|| (name.to_owned(), value.clone()))
         });
         let defaults: BTreeMap<String, String> = defaults.collect();
         if !defaults.is_empty() {
             self.workload.topic_config.get_or_insert_default().extend(Config::list(&defaults));
         }
+        Ok(())
     }
 
     /// Returns `flags` with their configs replaced by those of this patch, whose files have been

@@ -143,7 +143,12 @@ impl PlanPatch {
 
     /// Returns the value that this patch gives to a config.
     pub fn config(&self, scope: Scope, name: &str) -> Option<&str> {
-        self.configs(scope).iter().find(|config| config.name() == name).map(Config::value)
+        self.configs(scope).iter().find(|config| config.sets(name)).map(Config::value)
+    }
+
+    /// Returns true if a config option names a file that has not been read.
+    pub(crate) fn has_files(&self) -> bool {
+        Scope::ALL.into_iter().flat_map(|scope| self.configs(scope)).any(Config::is_file)
     }
 
     pub fn is_empty(&self) -> bool {

@@ -48,7 +48,8 @@ options! {
         controllers: u32,
         /// Override a config on every node (repeatable).
         ///
-        /// Example: unclean.leader.election.enable=true. Credentials are not stored. FILE is a
+        /// Example: unclean.leader.election.enable=true. With `broker:` or `controller:` before KEY,
+        /// only that role gets it. Credentials are not stored. FILE is a
         /// server.properties, a compose file, an env file or a Strimzi Kafka resource. Its addresses,
         /// directories, IDs, security and plugins are not applied.
         #[arg(long, alias = "broker-config", value_name = "KEY=VALUE|@FILE", value_parser = secrets::parse_config.map(Config))]

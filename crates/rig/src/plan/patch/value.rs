@@ -18,6 +18,7 @@ use workloads::{Acks, ConsumerMode};
 
 use crate::plan::client::ClientChoice;
 use crate::plan::durations::duration;
+use crate::plan::role_configs::split_key;
 use crate::plan::slo;
 use crate::plan::system::BackendKind;
 
@@ -188,6 +189,11 @@ impl Config {
     pub(crate) fn name(&self) -> &str {
         self.0.split('=').next().unwrap_or_default().trim()
     }
+
+    /// Returns true if this has the key `name`, or sets that config for one role.
+    pub(super) fn sets(&self, name: &str) -> bool {
+        self.name() == name || split_key(self.name()).1 == name
+    }
 }
 
 impl AsRef<str> for Config {
@@ -214,6 +220,6 @@ impl OptionValue for Config {
     }
 
     fn outlasts(&self, later: &[Self]) -> bool {
-        later.iter().all(|config| config.name() != self.name())
+        !later.iter().any(|config| self.sets(config.name()))
     }
 }

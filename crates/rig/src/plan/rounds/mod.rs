@@ -11,8 +11,8 @@ mod tests;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use history::Capability;
 use history::lane::LanePlan;
+use history::{Capability, FlushPolicy};
 use nemesis::{Aim, FaultClass, PowerLoss, Program, Round, RoundConfig, Site, generate_round};
 use nemesis::{FaultKind, Needs};
 use workloads::LaneStorage;
@@ -122,10 +122,11 @@ fn round_config(plan: &Plan) -> RoundConfig {
         _ => cluster.lacks_for(*fault).is_none(),
     };
     let tuning = cluster.system.tuning();
-    let (fsync, enabled) = tuning.fsync_config;
-    let power_loss = match cluster.system_config.get(fsync) {
+    // Lanes have the defaults of the brokers, and the queue has its topic configs too.
+    let of_brokers = FlushPolicy::of(|name| cluster.system_config.get(name).map(String::as_str));
+    let power_loss = match [of_brokers, plan.flush_policy()].map(FlushPolicy::syncs_each_write) {
         _ if !has_disks => PowerLoss::None,
-        Some(value) if value == enabled => PowerLoss::AnyNodes,
+        [true, true] => PowerLoss::AnyNodes,
         _ if has_copies && tuning.tolerates_unsynced_power_off => PowerLoss::OneBroker,
         _ => PowerLoss::None,
     };

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use cluster::ConfigTarget;
 use cluster::probe::{TopicSpec, create_topics_with, delete_topic};
 use cluster::{NodeName, NotDone, Operation};
 use cluster::{elect_preferred_leaders_of, unregister_broker};
@@ -79,6 +80,8 @@ impl Player<'_> {
 
     /// Records how a topic config change affects retention and the durability guarantee.
     pub(super) fn record_config_change(&self, key: &Key, name: &str, value: &str) {
+        let topic = ConfigTarget::Topic(history::topic_of(key.as_str()).to_owned());
+        self.cluster.note_config(topic, name, Some(value));
         if let Some(config) = CleanupConfig::parse(name, value) {
             self.record_cleanup_config(key, config);
         }

@@ -36,7 +36,7 @@ impl Installation for Located {
     fn configure(&self, setup: Setup<'_>) -> Result<Box<dyn System>, Failure> {
         Ok(Box::new(Configured {
             system: self.clone(),
-            overrides: setup.options.overrides,
+            options: setup.options,
             cluster_id: cluster::kafka::cluster_id(setup.seed),
             services: BTreeMap::new(),
         }))
@@ -55,7 +55,7 @@ impl Installation for Located {
 
 struct Configured {
     system: Located,
-    overrides: BTreeMap<String, String>,
+    options: SystemOptions,
     cluster_id: String,
     /// The placeholders for the addresses of services.
     services: BTreeMap<String, String>,
@@ -118,7 +118,7 @@ impl System for Configured {
         let defaults = self.system.manifest.config.iter();
         let mut settings: BTreeMap<_, _> =
             defaults.map(|(name, value)| (name.clone(), value.render(&values))).collect();
-        settings.extend(self.overrides.clone());
+        settings.extend(self.options.overrides_of(node.role));
         settings
     }
 

@@ -37,16 +37,21 @@ pub(super) enum Image {
     Unknown,
     /// The command starts Kafka without a script that reads variables.
     Bypassed,
+    /// Bitnami's image with mounted properties, which it uses instead of its variables.
+    BitnamiWithFile,
 }
 
 impl Image {
-    /// Identifies an image by its reference without the tag, such as `docker.io/bitnami/kafka`.
-    pub(super) fn of(repository: &str) -> Self {
+    /// Identifies an image by its reference without the tag, such as `docker.io/bitnami/kafka`, or
+    /// else by its variables.
+    pub(super) fn of(repository: &str, variables: &[Variable]) -> Self {
         let has = |start: &str| repository.split('/').any(|part| part.starts_with(start));
         if has("bitnami") {
             Self::Bitnami
         } else if has("apache") || has("confluent") || has("cp-") || has("wurstmeister") {
             Self::Apache
+        } else if variables.iter().any(|it| BITNAMI_NODE_VARIABLES.contains(&it.name.as_str())) {
+            Self::Bitnami
         } else {
             Self::Unknown
         }
@@ -58,12 +63,10 @@ impl Image {
         variables: &[Variable],
         skipped: &mut Vec<Skipped>,
     ) -> Result<Vec<Property>, String> {
-        let is_bitnami = self == Self::Unknown
-            && variables.iter().any(|it| BITNAMI_NODE_VARIABLES.contains(&it.name.as_str()));
-        let (image, mut configs) = (if is_bitnami { Self::Bitnami } else { self }, Vec::new());
+        let mut configs = Vec::new();
         for variable in variables {
             skipped.extend(swallowed_by(variable));
-            match image.config_of(&variable.name) {
+            match self.config_of(&variable.name) {
                 Ok(name) => configs.push((name, variable)),
                 Err(reason) => skipped.push(skip(variable, reason)),
             }
@@ -87,6 +90,7 @@ impl Image {
         match self {
             _ if is_for_script && !has_cfg => Err("it configures the image or the JVM"),
             Self::Bypassed => Err("the command bypasses the script that reads variables"),
+            Self::BitnamiWithFile => Err("Bitnami's image ignores it beside mounted properties"),
             Self::Apache if has_cfg => Err("this image reads KAFKA_*, without CFG_"),
             Self::Bitnami if !has_cfg && !BITNAMI_ALIASES.split(' ').any(|it| it == name) => {
                 Err("Bitnami's image reads this config only as KAFKA_CFG_*")

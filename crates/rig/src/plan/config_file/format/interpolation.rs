@@ -39,7 +39,7 @@ impl Resolved {
 
     pub(super) fn value(&self) -> Value {
         if self.is_incomplete {
-            Value::Unusable("its variable is not set; export it, or pass KEY=VALUE")
+            Value::Unknown("its variable is not set; export it, or pass KEY=VALUE")
         } else if self.text.trim().is_empty() {
             Value::EMPTY
         } else {

@@ -8,6 +8,7 @@
 //! | `image.rs` | the configs that a Kafka image derives from its variables |
 //! | `yaml.rs` | YAML and JSON as a tree with line numbers |
 //! | `compose.rs`, `service.rs`, `role.rs` | compose files, their services, and which are brokers |
+//! | `mounts.rs` | the properties files that a service mounts |
 //! | `overrides.rs` | finds the files that Compose would merge with one |
 //! | `strimzi.rs` | `Kafka` and `KafkaTopic` resources |
 //! | `other_yaml.rs` | names the YAML that is rejected |
@@ -15,6 +16,7 @@
 mod compose;
 mod image;
 mod interpolation;
+mod mounts;
 mod other_yaml;
 mod overrides;
 mod properties;
@@ -26,6 +28,7 @@ mod variables;
 mod yaml;
 
 use self::image::Image;
+pub(super) use self::service::FLATTEN;
 use self::syntax::Syntax;
 use super::contents::{Contents, Section};
 use super::source::Source;
@@ -42,7 +45,9 @@ pub(super) fn read(source: Source<'_>, text: &str, scope: Scope) -> Result<Conte
         Syntax::Properties | Syntax::Env if source.selected.is_some() => {
             Err(format!("{path} has no services or resources to select; omit `#NAME`"))
         }
-        Syntax::Properties => properties::read(source, text),
+        Syntax::Properties => {
+            Ok(Contents { sections: vec![properties::read(source, text)?], ..Contents::default() })
+        }
         Syntax::Env => require_brokers("an env file").and_then(|()| read_env_file(source, text)),
         Syntax::Yaml => {
             let documents = yaml::parse(source, text)?;
@@ -67,8 +72,8 @@ fn read_env_file(source: Source<'_>, text: &str) -> Result<Contents, String> {
     let lookup = |name: &str| variables::from_environment(source.host, name);
     let variables = variables::read_env_file(source, text, (&|_| None, &lookup))?;
     let mut skipped = Vec::new();
-    let properties = Image::Unknown.properties(&variables, &mut skipped)?;
-    let sections = vec![Section { properties, ..Section::default() }];
+    let properties = Image::of("", &variables).properties(&variables, &mut skipped)?;
+    let sections = vec![Section::new(String::new(), properties)];
     Ok(Contents {
         sections,
         skipped,

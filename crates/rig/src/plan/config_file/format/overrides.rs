@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::role::Role;
+use super::role::runs_kafka;
 use super::service::{CONFIG_KEYS, FLATTEN, Project, definitions};
 use super::yaml::{self, Entry};
 use crate::plan::config_file::source::Source;
@@ -39,10 +39,11 @@ pub(super) fn check(
             let all = definitions(&document).unwrap_or_default();
             for definition in all {
                 let Entry { line, key, value } = definition;
-                let sets_config = value.entries().iter().any(|it| CONFIG_KEYS.contains(&&*it.key));
+                let service = project.resolve(other, all, definition)?;
+                let sets_config = value.entries().iter().any(|it| CONFIG_KEYS.contains(&&*it.key))
+                    || service.mounted_files().next().is_some();
                 let is_node = nodes.contains(&&**key);
-                let is_new_node = source.selected.is_none()
-                    && Role::of(&project.resolve(other, all, definition)?) != Role::Other;
+                let is_new_node = source.selected.is_none() && runs_kafka(&service);
                 if (sets_config && (is_node || is_new_node))
                     || (is_node && value.entries().is_empty() && value.has_merge_tag)
                 {

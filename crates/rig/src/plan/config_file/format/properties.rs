@@ -2,11 +2,17 @@
 
 use broker::config::properties::{self, Entry};
 
-use crate::plan::config_file::contents::{Contents, Property, Section, Value};
+use crate::plan::config_file::clients::canonical;
+use crate::plan::config_file::contents::{Property, Section, Value};
+use crate::plan::config_file::durability::durability_configs;
 use crate::plan::config_file::rules::is_config_name;
 use crate::plan::config_file::source::Source;
+use crate::plan::scope::Scope;
 
-pub(super) fn read(source: Source<'_>, text: &str) -> Result<Contents, String> {
+/// The starts of a line with which a template adds, repeats or omits other lines.
+const DIRECTIVES: [&str; 4] = ["{{", "{%", "<%", "${"];
+
+pub(super) fn read(source: Source<'_>, text: &str) -> Result<Section, String> {
     // The parser's message may quote part of a password.
     let entries = properties::entries(text)
         .map_err(|(line, _)| source.error(line, r"invalid \u escape; write a backslash as \\"))?;
@@ -17,12 +23,18 @@ pub(super) fn read(source: Source<'_>, text: &str) -> Result<Contents, String> {
             source.path
         ));
     }
-    let properties = entries.into_iter().map(|Entry { line, name, value, .. }| Property {
-        at: source.at(line),
-        name,
-        value: Value::Text(value),
-        origin: None,
+    let directive =
+        entries.iter().find(|it| DIRECTIVES.iter().any(|start| it.name.starts_with(start)));
+    let unread = directive.map(|it| source.error(it.line, "the template is not rendered"));
+    let properties = entries.into_iter().map(|Entry { line, name, value, .. }| {
+        let decides = |scope| durability_configs(scope).contains(&canonical(&name));
+        let value = if unread.is_some() && Scope::ALL.into_iter().any(decides) {
+            Value::Unknown("a directive of the template may change it")
+        } else {
+            Value::Text(value)
+        };
+        Property { at: source.at(line), name, value, origin: None }
     });
-    let section = Section { properties: properties.collect(), ..Section::default() };
-    Ok(Contents { sections: vec![section], ..Contents::default() })
+    let section = Section::new(String::new(), properties.collect());
+    Ok(Section { unread, ..section })
 }

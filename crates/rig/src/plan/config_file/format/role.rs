@@ -28,34 +28,14 @@ const NODE_NAMES: &str = "kafka broker controller";
 const NODE_CONFIGS: &str = "process.roles listeners advertised.listeners advertised.host.name \
     node.id broker.id controller.quorum.voters";
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Role {
-    Broker,
-    /// A controller that is not also a broker.
-    Controller,
-    Other,
-}
-
-impl Role {
-    pub(super) fn of(service: &Service) -> Self {
-        if !runs_kafka(service) {
-            return Self::Other;
-        }
-        let words = service.command_line();
-        let overridden = words.filter_map(|it| it.value.text.strip_prefix("process.roles=")).last();
-        let variable = service
-            .variables()
-            .rfind(|it| config_name(&it.name).is_some_and(|it| it == "process.roles"));
-        match overridden.or(variable.map(|it| it.value.text.as_str())).map(str::trim) {
-            Some("controller") => Self::Controller,
-            _ => Self::Broker,
-        }
-    }
-}
-
 /// Returns true if the service starts the server itself, so that its variables set no configs.
 pub(super) fn bypasses_start_script(service: &Service) -> bool {
     runs(service, SERVER) && !runs(service, START_SCRIPTS)
+}
+
+/// Returns true if the service has a command that is more than the script of its image.
+pub(super) fn has_own_command(service: &Service) -> bool {
+    service.command_line().count() > usize::from(runs(service, START_SCRIPTS))
 }
 
 fn runs(service: &Service, programs: &str) -> bool {
@@ -69,7 +49,7 @@ fn has_word(name: &str, words: &str) -> bool {
         .any(|part| words.split(' ').any(|word| word == part))
 }
 
-fn runs_kafka(service: &Service) -> bool {
+pub(super) fn runs_kafka(service: &Service) -> bool {
     let image = service.repository.rsplit('/').next().unwrap_or_default();
     let has_broker_image = BROKER_IMAGES.split(' ').any(|it| it == image);
     let has_own_script = service.command_line().next().is_none() || runs(service, START_SCRIPTS);
@@ -86,8 +66,9 @@ fn runs_kafka(service: &Service) -> bool {
         return is_node && has_own_script;
     }
     // The variables of a service with an error are incomplete.
-    let has_configs =
-        service.error.is_some() || service.mounted_configs.is_some() || names(BROKER).any(sets);
+    let has_configs = service.error.is_some()
+        || service.mounted_files().next().is_some()
+        || names(BROKER).any(sets);
     let is_named_like_broker = [image, &service.name].iter().any(|it| has_word(it, NODE_NAMES));
     let stem = service.name.trim_end_matches(|c: char| !c.is_ascii_alphabetic());
     is_node || (is_named_like_broker && has_configs) || stem == "kafka"

@@ -8,11 +8,13 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 
 use super::interpolation::{Resolved, interpolate};
+use super::mounts::{Mount, MountedFile};
 use super::variables::{Variable, from_environment, read_env_file};
 use super::yaml::{self, BYTES_PER_NODE, Entry, Kind, Node};
 use crate::plan::config_file::source::{Host, Location, Source};
 
-pub(super) const FLATTEN: &str = "save the output of `docker compose config`, and pass that";
+pub(in crate::plan::config_file) const FLATTEN: &str =
+    "save the output of `docker compose config`, and pass that";
 /// The keys of a service that decide whether it runs Kafka, and with which configs.
 pub(super) const CONFIG_KEYS: [&str; 6] =
     ["image", "entrypoint", "command", "environment", "env_file", "extends"];
@@ -33,8 +35,12 @@ pub(super) struct Service {
     environment: Vec<Variable>,
     /// The variables that are keys of the service itself, because they lack indentation.
     pub(super) misplaced: Vec<Variable>,
-    /// A volume with broker configs.
-    pub(super) mounted_configs: Option<Location>,
+    mounts: Vec<Mount>,
+    /// The line of `image` or `build`, which a service lacks that only overrides another file.
+    pub(super) image_at: Option<Location>,
+    /// Describes a source of its configs that cannot be read.
+    pub(super) unread: Option<String>,
+    pub(super) is_built: bool,
     /// The first error, which matters only if the service runs Kafka.
     pub(super) error: Option<String>,
 }
@@ -53,6 +59,11 @@ impl Service {
 
     pub(super) fn command_line(&self) -> impl Iterator<Item = &Word> {
         self.entrypoint.iter().chain(&self.command)
+    }
+
+    pub(super) fn mounted_files(&self) -> impl Iterator<Item = MountedFile<'_>> {
+        let arguments = move || self.command_line().map(|word| word.value.text.as_str());
+        self.mounts.iter().filter_map(move |mount| mount.properties(arguments()))
     }
 
     fn keep_error(&mut self, result: Result<(), String>) {
@@ -162,7 +173,9 @@ impl<'a> Project<'a> {
                 "image" => {
                     let image = self.interpolate(value.text().unwrap_or_default());
                     service.repository = repository_of(&image.text);
+                    service.image_at = Some(source.at(*line));
                 }
+                "build" => (service.image_at, service.is_built) = (Some(source.at(*line)), true),
                 "entrypoint" => service.entrypoint = self.words(source, value),
                 "command" => service.command = self.words(source, value),
                 "environment" => {
@@ -175,12 +188,13 @@ impl<'a> Project<'a> {
                         service.keep_error(result);
                     }
                 }
-                "volumes" | "configs" => {
-                    let mount = value.items().into_iter().find(|it| mounts_configs(it));
-                    service.mounted_configs =
-                        mount.map(|it| source.at(it.line)).or(service.mounted_configs.take());
+                "volumes" | "configs" | "secrets" => {
+                    let parse = |entry| Mount::parse(source, entry, |it| self.interpolate(it).text);
+                    service.mounts.extend(value.items().into_iter().map(parse));
                 }
                 name if name.starts_with("KAFKA_") => {
+                    service.unread =
+                        Some(source.error(*line, "it is not indented below `environment`"));
                     service.misplaced.push(self.variable(source.at(*line), name, None));
                 }
                 _ => {}
@@ -236,7 +250,10 @@ impl<'a> Project<'a> {
         let path = source.sibling(&path.text);
         let text = match self.read(source, &path)? {
             Some(text) => text,
-            None if file.text_at("required") == Some("false") => return Ok(()),
+            None if file.text_at("required") == Some("false") => {
+                service.unread = Some(source.error(file.line, "the env_file does not exist here"));
+                return Ok(());
+            }
             None => return Err(source.error(file.line, format!("env_file {path} does not exist"))),
         };
         service.env_files.push((path, text));
@@ -269,6 +286,10 @@ impl<'a> Project<'a> {
                     let Some(text) = item.text() else { return error(item.line) };
                     let (name, value) =
                         text.split_once('=').map_or((text, None), |it| (it.0, Some(it.1)));
+                    if name.contains('$') {
+                        let reason = "a reference in the name of a variable is not resolved";
+                        service.unread = Some(source.error(item.line, reason));
+                    }
                     service.environment.push(self.variable(source.at(item.line), name, value));
                 }
             }
@@ -303,9 +324,4 @@ fn repository_of(image: &str) -> String {
     let name_start = image.rfind('/').map_or(0, |slash| slash + 1);
     let end = image[name_start..].find([':', '@']).map_or(image.len(), |it| name_start + it);
     image[..end].to_ascii_lowercase()
-}
-
-fn mounts_configs(volume: &Node) -> bool {
-    let target = volume.text().or_else(|| volume.text_at("target")).unwrap_or_default();
-    ["server.properties", "/mnt/shared/config"].iter().any(|it| target.contains(it))
 }

@@ -107,8 +107,8 @@ pub(super) fn read(
     if !unread.is_empty() {
         notes.push(format!("not read: {}", listed(unread.iter().map(String::as_str))));
     }
-    let section = Section { name, is_controller: false, properties: properties.collect() };
-    Ok(Contents { sections: vec![section], skipped, notes, has_brokers: true, is_partial: false })
+    let sections = vec![Section::new(name, properties.collect())];
+    Ok(Contents { sections, skipped, notes, has_brokers: true, ..Contents::default() })
 }
 
 /// Returns the only resource of a kind, or the one that the user selected.
@@ -168,7 +168,7 @@ fn value_of(node: &Node) -> Value {
     match (&node.kind, texts) {
         (Kind::Null, _) => Value::EMPTY,
         (_, Some(texts)) => Value::Text(texts.join(",")),
-        (_, None) => Value::Unusable("its value is nested"),
+        (_, None) => Value::Unknown("its value is nested"),
     }
 }
 

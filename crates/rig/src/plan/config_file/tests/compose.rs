@@ -57,26 +57,33 @@ fn config_of_some_brokers_is_applied_unless_it_hides_an_unsafe_default() {
     let file = read(&[&node("a", MIN_ISR_1), &node("b", "")]).unwrap();
     assert_reports(
         &file,
-        "min.insync.replicas is applied to all nodes, although it is not set on b",
+        "min.insync.replicas is applied to all nodes of a role, although it is not set on b",
     );
     let hiding = read(&[&node("a", MIN_ISR_2), &node("b", "")]);
     assert_rejected(hiding, "min.insync.replicas is 2 on a (f:2), but is not set on b;");
 }
 
 #[test]
-fn controller_counts_only_for_the_configs_that_it_reads() {
-    let unclean = "KAFKA_UNCLEAN_LEADER_ELECTION_ENABLE";
-    let controller =
-        node("c", &format!("KAFKA_PROCESS_ROLES=controller, {unclean}=true, {MIN_ISR_2}"));
-    let file = read(&[&controller, &node("b", MIN_ISR_1)]).unwrap();
+fn roles_may_differ_but_not_the_nodes_of_one_role() {
+    let of_role = |name, role, variables| {
+        node(name, &format!("'KAFKA_PROCESS_ROLES={role}', KAFKA_NUM_IO_THREADS=2, {variables}"))
+    };
+    let (controller, broker) =
+        (of_role("c", "controller", MIN_ISR_2), of_role("b", "broker", MIN_ISR_1));
+    let file = read(&[&controller, &broker]).unwrap();
     assert_eq!(
         citations(&file),
-        ["unclean.leader.election.enable=true (f:2)", "min.insync.replicas=1 (f:3)"]
+        [
+            "num.io.threads=2 (f:3)",
+            "min.insync.replicas=1 on the brokers (f:3)",
+            "min.insync.replicas=2 on the controllers (f:2)"
+        ]
     );
     assert_reports(&file, "brokers: b; controllers: c");
-    assert_reports(&file, "and brokers use it): min.insync.replicas");
-    let conflict = read(&[&controller, &node("b", &format!("{unclean}=false"))]);
-    assert_rejected(conflict, "unclean.leader.election.enable is true on c");
+    let conflict = read(&[&controller, &of_role("d", "broker,controller", MIN_ISR_1)]);
+    assert_rejected(conflict, "min.insync.replicas is 2 on c (f:2), but 1 on d");
+    let hiding = read(&[&controller, &of_role("d", "controller", "")]);
+    assert_rejected(hiding, "min.insync.replicas is 2 on c (f:2), but is not set on d");
 }
 
 #[test]
@@ -250,6 +257,7 @@ fn file_is_rejected_if_compose_would_merge_another_into_a_broker() {
     for (service, name, extra) in [
         (&*unsafe_broker, beside, ("", "")),
         (&node("new", ""), beside, ("", "")),
+        ("k: {volumes: ['./a:/mnt/shared/config']}", beside, ("", "")),
         (&unsafe_broker, "d/dev.yaml", listed),
     ] {
         let error = load(service, name, extra).unwrap_err();
@@ -275,12 +283,4 @@ fn merge_tag_is_rejected_only_among_the_configs_of_a_broker() {
         "f:2: `!override` and `!reset`",
     );
     assert!(read(&["kafka: {ports: !reset []}", "app: {environment: !reset []}"]).is_ok());
-}
-
-#[test]
-fn brokers_without_configs_are_usable_unless_their_properties_are_mounted() {
-    let load = |service| loaded(Scope::System, "f", &[("f", &compose(&[service]))]);
-    assert!(load("k: {image: apache/kafka}").is_ok());
-    let mounted = load("k: {image: apache/kafka, volumes: [./a:/c/server.properties]}");
-    assert_rejected(mounted, "the run would test nothing of f");
 }

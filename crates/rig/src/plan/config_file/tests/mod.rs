@@ -1,6 +1,7 @@
 mod compose;
 mod env_file;
 mod strimzi;
+mod unknown;
 mod yaml;
 
 use super::read::load;
@@ -15,6 +16,7 @@ use crate::systems::SystemKind;
 
 const SERVER: &str = "--system-config @../../docs/examples/configs/server.properties";
 const PRODUCER: &str = "--producer-config @../../docs/examples/configs/producer.properties";
+const RETRIES: &str = "Kafka's defaults for what the producer's file omits: retries=2147483647";
 
 fn parsed(scope: Scope, text: &str) -> Result<ConfigFile, String> {
     parsed_for((4, 4), scope, text)
@@ -23,7 +25,7 @@ fn parsed(scope: Scope, text: &str) -> Result<ConfigFile, String> {
 fn parsed_for(release: (u32, u32), scope: Scope, text: &str) -> Result<ConfigFile, String> {
     let contents =
         format::read(Source { path: "f", selected: None, host: &Files(&[]) }, text, scope)?;
-    combine::combine("f", contents, recipient(release, scope))
+    combine::combine("f", contents, recipient(release, scope)).map(|(file, _)| file)
 }
 
 fn recipient(release: (u32, u32), scope: Scope) -> Recipient {
@@ -48,7 +50,7 @@ impl Host for Files<'_> {
 }
 
 fn loaded(scope: Scope, argument: &str, files: &[(&str, &str)]) -> Result<ConfigFile, String> {
-    load(argument, recipient((4, 4), scope), &Files(files))
+    load(argument, recipient((4, 4), scope), &Files(files)).map(|it| it.file)
 }
 
 fn citations(file: &ConfigFile) -> Vec<String> {
@@ -77,8 +79,9 @@ fn files_give_the_plan_of_their_usable_configs() {
     let flags = "--seed 1 --system-config log.retention.hours=168 \
         --system-config default.replication.factor=3 --system-config min.insync.replicas=1 \
         --system-config unclean.leader.election.enable=true --producer-config acks=1 \
-        --producer-config linger.ms=10 --producer-config message.max.bytes=2097152";
-    assert!(from_files.config_file_caveats().is_empty());
+        --producer-config linger.ms=10 --producer-config message.max.bytes=2097152 \
+        --producer-config retries=2147483647";
+    assert_eq!(from_files.config_file_caveats(), [RETRIES]);
     assert!(!scenario_file(&from_files).unwrap().contains(".properties"));
     assert_eq!(Plan { config_files: Vec::new(), ..from_files }, plan(flags).unwrap());
 }
@@ -87,8 +90,9 @@ fn files_give_the_plan_of_their_usable_configs() {
 fn kafka_and_the_java_client_get_their_own_configs() {
     let plan = plan(&format!("--system kafka --client java {SERVER} {PRODUCER}")).unwrap();
     assert_eq!(plan.cluster.system_config["num.replica.fetchers"], "2");
-    let names: Vec<_> = plan.queue.producer.extra.keys().collect();
-    assert_eq!(names, ["acks", "buffer.memory", "linger.ms", "max.request.size"]);
+    let names = Vec::from_iter(plan.queue.producer.extra.into_keys()).join(" ");
+    let expected = "acks buffer.memory linger.ms max.request.size retries";
+    assert_eq!(names, expected);
 }
 
 #[test]
@@ -167,7 +171,9 @@ fn other_options_override_a_file_with_a_caveat() {
         ("--topic-config min.insync.replicas=2", "min.insync.replicas=1"),
         ("--replication-factor 2", "default.replication.factor=3"),
     ] {
-        let caveats = plan(&format!("{SERVER} {PRODUCER} {flags}")).unwrap().config_file_caveats();
+        let mut caveats =
+            plan(&format!("{SERVER} {PRODUCER} {flags}")).unwrap().config_file_caveats();
+        caveats.retain(|it| it != RETRIES);
         assert!(matches!(&caveats[..], [only] if only.starts_with(expected)), "{caveats:?}");
     }
 }
@@ -178,7 +184,7 @@ fn no_seed_overrides_a_file_and_its_command_does_not_need_it() {
     let words: Vec<_> = read.inline_configs(Vec::new()).iter().flat_map(GivenFlag::words).collect();
     for seed in 0..20 {
         let from_files = plan(&format!("--swarm --seed {seed} {SERVER} {PRODUCER}")).unwrap();
-        assert!(from_files.config_file_caveats().is_empty(), "seed {seed}");
+        assert_eq!(from_files.config_file_caveats(), [RETRIES], "seed {seed}");
         let repeated = plan(&format!("--swarm --seed {seed} {}", words.join(" "))).unwrap();
         assert_eq!(Plan { config_files: Vec::new(), ..from_files }, repeated);
     }
@@ -261,7 +267,8 @@ fn omitted_durability_config_has_kafkas_default_unless_anything_else_sets_it() {
 #[test]
 fn stored_defaults_are_read_completely() {
     let stored = serde_json::json!({"path": "f", "scope": "system", "applied": [], "not_applied": [],
-        "kafka_defaults": [{"line": 0, "name": "min.insync.replicas", "value": "1"}]});
+        "kafka_defaults": [{"line": 0, "name": "min.insync.replicas", "value": "1"},
+            {"line": 0, "name": "min.insync.replicas", "value": "1", "role": "controller"}]});
     assert_eq!(
         serde_json::json!(serde_json::from_value::<ConfigFile>(stored.clone()).unwrap()),
         stored
