@@ -145,6 +145,15 @@ impl FaultKind {
         self.spec().effects.contains(&effect)
     }
 
+    /// Returns true if the fault only delays nodes or messages, so that its heal cannot lose data.
+    /// The heal of any other depends on what a node has stored and on how it is started. A cluster
+    /// that the rig did not start gets such a fault only if the user names it.
+    pub fn heals_without_loss(self) -> bool {
+        use history::Effect::{DegradedNetwork, NetworkPartition, Pause, SlowDisk};
+        let mut effects = self.spec().effects.iter();
+        effects.all(|it| matches!(it, Pause | NetworkPartition | DegradedNetwork | SlowDisk))
+    }
+
     /// Returns true if the fault takes a network partition shape.
     pub fn has_shape(self) -> bool {
         self.spec().victims == Victims::Shape
@@ -229,6 +238,13 @@ mod tests {
             let implied = history::Effect::implied_by(spec.name);
             assert!(implied.is_none_or(|implied| implied == spec.effects), "{}", spec.name);
         }
+    }
+
+    #[test]
+    fn only_faults_that_delay_heal_without_loss() {
+        use FaultKind as F;
+        let lossless: Vec<_> = F::all().filter(|fault| fault.heals_without_loss()).collect();
+        assert_eq!(lossless, [F::PAUSE, F::PARTITION, F::SLOW, F::SLOW_DISK, F::IMPAIR]);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Flags for faults through hooks, on pods or in a Compose project, and their effect on a plan.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +28,9 @@ use super::pods::PodArgs;
 
 /// Half of it is for a pod to be rescheduled and its broker to rejoin the ISRs.
 const POD_FAULT_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The reason why an existing cluster does not get a fault by default.
+const NOT_NAMED: &str = "a restart can erase data, so it must be named in --nemesis";
 
 /// A flag that requires `--bootstrap-server` also accepts `--compose`, because those two conflict.
 const NOT_WITH_COMPOSE: [&str; 9] = [
@@ -57,8 +60,8 @@ const PROJECT_SHAPES: [PartitionKind; 6] = [
 pub(crate) struct HookArgs {
     /// Test the running Docker Compose project of this name.
     ///
-    /// Finds its brokers and controllers, and kills, pauses and partitions their containers. Needs
-    /// root. See docs/compose.md.
+    /// Finds its brokers and controllers, and pauses and partitions their containers. It kills
+    /// them only if you name that fault. Needs root. See docs/compose.md.
     #[arg(long, value_name = "PROJECT", conflicts_with_all = NOT_WITH_COMPOSE)]
     pub(crate) compose: Option<String>,
     /// TOML file with the commands or HTTP requests that inject faults into an existing cluster.
@@ -139,13 +142,10 @@ impl HookArgs {
         map: PodMap,
         given: &[GivenFlag],
     ) -> Result<HookSource, Failure> {
-        let is_default = wants_all(plan, given);
-        if is_default {
-            plan.nemesis.faults = PodFaults::kinds().collect();
-        }
+        let defaults = choose_faults(plan, PodFaults::kinds(), given);
         let faults = PodFaults { map, image: self.fault_image.clone() };
         let obstacles = faults.preflight(&planned(plan)).await.map_err(Failure::unavailable)?;
-        leave_out(plan, obstacles, is_default)?;
+        leave_out(plan, obstacles, &defaults)?;
         limit_faults(plan, "--selector", &[PartitionKind::IsolateOne], given)?;
         Ok(HookSource::for_pods(faults, self.limits(given)))
     }
@@ -163,10 +163,7 @@ impl HookArgs {
         let project = compose::find(name, limits.needs_health, limit)?;
         let (mut plan, attachment) = attach.connect_to(&project.bootstrap(), plan, given)?;
         plan.cluster.existing.iter_mut().for_each(|it| it.project = Some((&project).into()));
-        let is_default = wants_all(&plan, given);
-        if is_default {
-            plan.nemesis.faults = PROJECT_FAULTS.into();
-        }
+        let defaults = choose_faults(&mut plan, PROJECT_FAULTS, given);
         let obstacle = |fault| match fault {
             FaultKind::KILL => project.obstacle_to_kills(),
             FaultKind::PARTITION => project.obstacle_to_partitions(),
@@ -175,7 +172,7 @@ impl HookArgs {
         };
         let obstacles =
             planned(&plan).into_iter().filter_map(|it| Some((it, obstacle(it)?))).collect();
-        leave_out(&mut plan, obstacles, is_default)?;
+        leave_out(&mut plan, obstacles, &defaults)?;
         plan.steer_project(patch);
         if plan.is_steered() {
             // An episode overlaps its faults, and ends with a recovery.
@@ -187,23 +184,49 @@ impl HookArgs {
     }
 }
 
-/// Removes the faults with `obstacles` from a default plan. Fails if the user named one, or none remains.
+/// Plans those of the `available` faults that cannot lose data, unless the user has listed the faults.
+/// `all` names none. Returns the faults that it has chosen without their being named.
+fn choose_faults(
+    plan: &mut Plan,
+    available: impl IntoIterator<Item = FaultKind>,
+    given: &[GivenFlag],
+) -> Vec<FaultKind> {
+    plan.nemesis.left_out.clear();
+    if !wants_all(plan, given) {
+        return Vec::new();
+    }
+    let names = given.iter().filter(|flag| flag.name == "nemesis").flat_map(|flag| &flag.values);
+    let names = names.flat_map(|list| list.split(','));
+    let mut faults: BTreeSet<FaultKind> = names.filter_map(|it| it.trim().parse().ok()).collect();
+    let unnamed = available.into_iter().filter(|fault| !faults.contains(fault));
+    let (defaults, others): (Vec<_>, Vec<_>) = unnamed.partition(|it| it.heals_without_loss());
+    faults.extend(&defaults);
+    plan.nemesis.faults = faults.into_iter().collect();
+    let planned = planned(plan);
+    let others = others.into_iter().filter(|fault| !planned.contains(fault));
+    plan.nemesis.left_out = others.map(|fault| (fault, NOT_NAMED.to_owned())).collect();
+    defaults
+}
+
+/// Removes those of the `defaults` that have `obstacles`. Fails if another fault has one, or none remains.
 fn leave_out(
     plan: &mut Plan,
     obstacles: BTreeMap<FaultKind, String>,
-    is_default: bool,
+    defaults: &[FaultKind],
 ) -> Result<(), Failure> {
-    let lines = obstacles.iter().map(|(fault, why)| format!("cannot inject {fault}: {why}"));
-    let lines = lines.collect::<Vec<_>>().join("\n");
-    plan.nemesis.faults.retain(|fault| !is_default || !obstacles.contains_key(fault));
+    let blocked = obstacles.iter().map(|(fault, why)| format!("cannot inject {fault}: {why}"));
+    let unnamed = plan.nemesis.left_out.iter();
+    let unnamed = unnamed.map(|(fault, why)| format!("not injecting {fault}: {why}"));
+    let lines = blocked.chain(unnamed).collect::<Vec<_>>().join("\n");
+    plan.nemesis.faults.retain(|fault| !defaults.contains(fault) || !obstacles.contains_key(fault));
     let remaining = planned(plan);
-    if !obstacles.is_empty() {
-        if remaining.is_empty() || remaining.iter().any(|it| obstacles.contains_key(it)) {
-            return Err(Failure::usage(lines));
-        }
-        lines.lines().for_each(print_notice);
+    if !obstacles.is_empty()
+        && (remaining.is_empty() || remaining.iter().any(|it| obstacles.contains_key(it)))
+    {
+        return Err(Failure::usage(lines));
     }
-    plan.nemesis.left_out = obstacles;
+    lines.lines().for_each(print_notice);
+    plan.nemesis.left_out.extend(obstacles);
     Ok(())
 }
 
@@ -245,7 +268,7 @@ pub(crate) async fn announce_faults(
     nodes: &[NodeSpec],
 ) -> Result<(), Failure> {
     if plan.is_steered() {
-        info!("the episodes will take down single brokers, and also all of them at once");
+        info!("the episodes will pause single brokers, and cut them off from the other nodes");
     } else {
         info!("planned faults on the {}", plan_text(plan));
     }
@@ -282,8 +305,8 @@ fn can_schedule(fault: FaultKind) -> bool {
     fault.spec().is_scheduled() && !fault.has_effect(Effect::DiskLoss)
 }
 
-/// Replaces the plan's default faults, targets and shapes, and checks that the hooks of `file` can
-/// inject every planned fault on every broker.
+/// Replaces the plan's default faults with those that `file` names, and its default targets and
+/// shapes. Checks that the hooks can inject every planned fault on every broker.
 pub(crate) fn plan_faults(
     plan: &mut Plan,
     file: &HookFile,
@@ -383,6 +406,45 @@ mod tests {
         plan_faults(&mut plan, &example("ssh-systemd.toml"), &[]).unwrap();
         assert_eq!(plan.nemesis.targets, [NodeTarget::One, NodeTarget::Leader(None)]);
         assert_eq!(plan.nemesis.partitions, [PartitionKind::IsolateOne]);
+    }
+
+    #[test]
+    fn fault_that_can_lose_data_is_chosen_only_by_its_name() {
+        let all = ["kill", "stop", "pause", "partition"].map(|it| it.parse::<FaultKind>().unwrap());
+        for (flag, values, expected) in [
+            ("seed", "1", &all[2..]),
+            ("target", "all", &all[2..]),
+            ("nemesis-interval", "5s", &all[2..]),
+            ("nemesis", "all", &all[2..]),
+            ("nemesis", "all,stop", &all[1..]),
+        ] {
+            let values = values.split(',').map(Into::into).collect();
+            let (mut plan, given) = (Plan::default(), [GivenFlag { name: flag.into(), values }]);
+            assert_eq!(choose_faults(&mut plan, all, &given), all[2..]);
+            assert_eq!(plan.nemesis.faults, expected, "{flag}");
+            assert!(plan.nemesis.left_out.keys().eq(&all[..4 - expected.len()]), "{flag}");
+        }
+    }
+
+    #[test]
+    fn obstacle_is_an_error_only_for_a_named_fault_or_the_last_one() {
+        let (kill, pause, partition) = (FaultKind::KILL, FaultKind::PAUSE, FaultKind::PARTITION);
+        for (named, blocked, expected) in [
+            ("pause", vec![partition], Ok(vec![pause])),
+            ("kill", vec![kill], Err("cannot inject kill: no")),
+            ("all", vec![pause, partition], Err("not injecting kill: a restart")),
+        ] {
+            let given =
+                [GivenFlag { name: "nemesis".into(), values: vec!["all".into(), named.into()] }];
+            let mut plan = Plan::default();
+            let defaults = choose_faults(&mut plan, PROJECT_FAULTS, &given);
+            let obstacles = blocked.into_iter().map(|it| (it, "no".to_owned())).collect();
+            match (leave_out(&mut plan, obstacles, &defaults), expected) {
+                (Ok(()), Ok(faults)) => assert_eq!(plan.nemesis.faults, faults),
+                (Err(error), Err(text)) => assert!(error.message.contains(text), "{error}"),
+                other => panic!("{named}: {other:?}"),
+            }
+        }
     }
 
     #[test]

@@ -21,9 +21,10 @@ pub(crate) struct PodArgs {
     namespace: Option<String>,
     /// Label selector for the pods of the brokers and controllers, such as app=kafka.
     ///
-    /// `test` and `watch` collect their logs. Without --hooks, `test` also kills, evicts, pauses and
-    /// partitions the brokers, by default one per minute for four minutes. `heal` waits until the
-    /// pods are ready and free of faults. Needs kubectl. See docs/pod-faults.md.
+    /// `test` and `watch` collect their logs. Without --hooks, `test` also pauses and partitions
+    /// the brokers, by default one per minute for four minutes. It kills or evicts them only if you
+    /// name `kill` or `stop`. `heal` waits until the pods are ready and free of faults. Needs
+    /// kubectl. See docs/pod-faults.md.
     #[arg(long, value_name = "LABELS", requires = "namespace", value_parser = selector)]
     pub(crate) selector: Option<String>,
     /// Context in the kubeconfig (default: the current one, or the pod's service account).

@@ -176,11 +176,12 @@ pub(super) fn supervise() -> Result<Exit, Failure> {
     let _ = Console::begin(&OutputArgs::default(), Some(run.path()));
     warn!("the rig ended unexpectedly; its supervisor is restoring the cluster");
     runtime.block_on(async {
+        let installed = credentials.map_or(Ok(()), Credentials::install);
         if let Some(hooks) = hooks {
             hooks.heal_remaining(&run).await;
         }
         if let Some(leftovers) = leftovers {
-            let problems = match credentials.map_or(Ok(()), Credentials::install) {
+            let problems = match installed {
                 Ok(()) => clean_up(&leftovers).await,
                 Err(failure) => vec![failure.message],
             };

@@ -23,9 +23,11 @@ broker.heartbeat.interval.ms=500
 replica.lag.time.max.ms=5000
 min.insync.replicas=2
 ";
+/// Starts a node, but exits instead if `/exit-once` exists.
+const START: &str = "rm /exit-once 2>/dev/null && exit 1; exec /highwater broker --config $1";
 const NODES: [u32; 4] = [9, 1, 2, 3];
 
-pub(crate) fn trials() -> [Trial; 2] {
+pub(crate) fn trials() -> [Trial; 3] {
     [
         trial(
             "compose::default_run_is_valid_and_touches_no_other_container",
@@ -37,13 +39,14 @@ pub(crate) fn trials() -> [Trial; 2] {
             &[Docker, Serial],
             sigkill,
         ),
+        trial("compose::named_kill_spares_memory_and_ends_with_service", &[Docker, Serial], kill),
     ]
 }
 
 /// Three in-repo brokers and a controller, without published ports.
 pub(crate) struct Project {
     name: String,
-    _configs: TestDir,
+    configs: TestDir,
 }
 
 fn docker(words: &str) -> String {
@@ -58,7 +61,7 @@ impl Project {
         let dir = configs.path().canonicalize().expect("a path").display().to_string();
         // Fails if the engine has a project of this name, which must then not be removed.
         docker(&format!("network create --internal {name}_default"));
-        let project = Self { name: name.to_owned(), _configs: configs };
+        let project = Self { name: name.to_owned(), configs };
         let run = |service: &str, command: &str| {
             docker(&format!(
                 "run --detach --name {name}-{service}-1 --label com.docker.compose.project={name} \
@@ -66,6 +69,7 @@ impl Project {
                  --volume {PROGRAM}:/highwater:ro --volume {dir}:/config:ro {BASE_TAG} {command}"
             ));
         };
+        fs::write(format!("{dir}/start"), START).expect("a script");
         for id in NODES {
             let (role, listener) = if id == 9 {
                 ("controller", "CONTROLLER://n9:9093".to_owned())
@@ -74,7 +78,7 @@ impl Project {
             };
             let own = format!("node.id={id}\nprocess.roles={role}\nlisteners={listener}\n");
             fs::write(format!("{dir}/n{id}.properties"), own + CONFIG).expect("a config");
-            run(&format!("n{id}"), &format!("/highwater broker --config /config/n{id}.properties"));
+            run(&format!("n{id}"), &format!("sh /config/start /config/n{id}.properties"));
         }
         project
     }
@@ -104,23 +108,44 @@ impl Drop for Project {
 fn default_run() {
     let (project, other, results) =
         (Project::up("hw-test"), Project::up("hw-test-2"), TestDir::new());
-    let starts =
-        || docker(&format!("inspect --format {{{{.State.StartedAt}}}} {}", other.containers()));
-    let (states, other_starts) = (project.states(), starts());
+    let all = format!("{} {}", project.containers(), other.containers());
+    let starts = || docker(&format!("inspect --format {{{{.State.StartedAt}}}} {all}"));
+    let (states, first_starts) = (project.states(), starts());
     let (code, text) = Running::spawn(results.path(), &["test", "--compose", "hw-test"]).wait();
     assert_eq!(code, Some(0), "{text}");
     assert!(text.contains("n9: hw-test-n9-1, controller"), "{text}");
     assert!(text.contains("<->n9"), "no episode has cut a broker from the controller: {text}");
     let verdict = json(results.path(), "verdict.json");
     let windows = verdict["stats"]["fault_windows"].as_array().expect("windows");
-    for fault in ["kill", "pause", "partition"] {
+    for fault in ["pause", "partition"] {
         assert!(windows.iter().any(|it| it["fault"] == fault), "{fault}: {text}");
     }
     let log = fs::read_to_string(results.path().join("latest/n1/logs/stdout.log")).expect("a log");
     assert!(log.contains("highwater-"), "{log}");
-    assert_eq!((project.states(), starts()), (states, other_starts));
+    assert_eq!((project.states(), starts()), (states, first_starts));
     let misspelled = highwater(&["test", "--compose", "hw-tset"]);
     assert!(output_text(&misspelled).contains("did you mean `hw-test`"), "{misspelled:?}");
+}
+
+fn kill() {
+    let (project, results) = (Project::up("hw-test"), TestDir::new());
+    docker("update --restart no hw-test-n1-1");
+    let states = project.states();
+    docker("exec hw-test-n1-1 touch /exit-once");
+    let script = "--nemesis-script=1s kill n1 as k; 2s heal k";
+    let flags = ["test", "--compose", "hw-test", "--time-limit=3s", script];
+    let (code, text) = Running::spawn(results.path(), &flags).wait();
+    assert!(code == Some(0) && text.contains("n1 has exited after the heal"), "{text}");
+    assert_eq!(project.states(), states);
+
+    // The rig reads the file, so the node need not restart.
+    docker("exec hw-test-n2-1 ln -s /dev/shm /data");
+    let path = project.configs.path().join("n2.properties");
+    let config = fs::read_to_string(&path).expect("a config");
+    fs::write(path, config.replace("/var/lib/kafka", "/data")).expect("a config");
+    let refused = highwater(&["test", "--compose", "hw-test", "--print-plan", script]);
+    let text = output_text(&refused);
+    assert!(refused.status.code() == Some(64) && text.contains("keeps /data in memory"), "{text}");
 }
 
 fn sigkill() {

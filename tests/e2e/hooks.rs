@@ -42,6 +42,7 @@ pub(crate) fn trials() -> Vec<Trial> {
             &[],
             partition_that_cuts_off_the_clients_is_reported,
         ),
+        case("broker_that_stays_down_is_not_blamed", &[], broker_that_stays_down_is_not_blamed),
         case("nohup_keeps_a_run_going", &[], nohup_keeps_a_run_going),
         case("fragile_or_unhealthy_cluster_is_spared", &[], fragile_or_unhealthy_cluster_is_spared),
         case("fault_ends_when_another_broker_fails", &[], fault_ends_when_another_broker_fails),
@@ -175,6 +176,33 @@ fn heal_replaces_a_killed_supervisor() {
     rig.assert_restored();
 }
 
+fn broker_that_stays_down_is_not_blamed() {
+    let rig = Rig::new();
+    let path = rig.dir.path().join("hooks.toml");
+    let hooks = fs::read_to_string(&path).unwrap();
+    // This heal reports success, but leaves the broker paused.
+    let idle =
+        hooks.replace("kill -CONT", "echo") + "verify-heal.command = ['true']\ntimeout = '1s'";
+    fs::write(&path, idle).unwrap();
+    let server = format!("--bootstrap-server={}", rig.cluster.clients[0]);
+    let flags = [
+        "test",
+        &server,
+        &format!("--hooks={}", path.display()),
+        "--nemesis-script=0s pause n1 as p; 100ms heal p",
+        "--time-limit=1s",
+        "--recovery-limit=1s",
+        "--delivery-timeout=2s",
+        "--keep-topics",
+    ];
+    let (code, text) = Running::spawn(&rig.results(), &flags).wait();
+    assert!(code == Some(69) && text.contains("n1 does not serve again"), "{text}");
+    assert_eq!(json(&rig.results(), "verdict.json")["valid"], "unknown", "{text}");
+    fs::write(&path, hooks).unwrap();
+    rig.heal(&[], 0, "healed pause n1");
+    assert!(!rig.is_paused());
+}
+
 fn driver_in_a_container_warns() {
     let rig = Rig::new();
     let namespaces = if geteuid().is_root() { "-pf" } else { "-rpf" };
@@ -249,7 +277,7 @@ fn fragile_or_unhealthy_cluster_is_spared() {
     eventually("the topic", || {
         call(cluster.clients[0], 7, &request).is_ok() && topics(&cluster) == ["mine"]
     });
-    // The heal of `stop` reports success too early.
+    // The hook for `stop` leaves another broker than its target down.
     let hooks = format!(
         "[faults.stop]\ninject.command = ['sh', '-c', 'kill -STOP {}']\nverify.command = ['true']\n\
          heal.command = ['true']\nverify-heal.command = ['true']\n\
@@ -263,7 +291,7 @@ fn fragile_or_unhealthy_cluster_is_spared() {
     let (code, stderr) = Running::spawn(dir.path(), &["test", &server, &hooks]).wait();
     assert!(code == Some(64) && stderr.contains("mine has replication factor 1"), "{stderr}");
 
-    let script = "--nemesis-script=0s stop n3 as s; 100ms heal s; 200ms kill n2";
+    let script = "--nemesis-script=0s stop n1 as s; 100ms heal s; 200ms kill n2";
     let mut run = Running::spawn(dir.path(), &["test", &server, &hooks, script]);
     run.await_log("kill n2 was skipped: all: the cluster is not healthy");
     send(Signal::SIGCONT, cluster.process(2));

@@ -51,6 +51,7 @@ pub use cluster::{Cluster, KILL_TIMEOUT};
 pub use external::groups::list_groups;
 pub use external::health::{check_health, intolerance, responds};
 pub use external::impairments::{Impairments, IsrRoles};
+pub use external::service::{check_listening, check_serving};
 pub use external::visibility::missing_acl;
 pub use faults::relay::produce_errors::{ProduceErrors, ProduceFilter};
 pub use faults::storage::config_changes::ConfigTarget;

@@ -17,7 +17,8 @@
 //! - Only a lone broker loses power. No other fault damages a disk, and a service fails only as a
 //!   correct one may. The checkers therefore permit no other loss.
 //! - The only expectation is the recovery after each episode.
-//! - The first episode of a run kills a broker, and the second affects a service if there is one.
+//! - The first episode of a run kills a broker, or pauses it if kills are left out. The second affects
+//!   a service if there is one.
 
 use std::time::Duration;
 
@@ -87,8 +88,12 @@ pub fn black_box_episodes(
     let has_proxies = config.services.iter().any(|(_, protocol)| protocol.is_some());
     let fails_over = config.targets_brokers && has_peers;
     let is_lone = config.targets_brokers && !has_peers && !has_services;
-    let recipes: [Recipe; 13] = [
-        (S::CrashWhileCutOff, fails_over, crash_while_cut_off),
+    let has_kills = !config.left_out.contains(&FaultKind::KILL);
+    let recipes: [Recipe; 14] = [
+        (S::CrashWhileCutOff, fails_over && has_kills, |it| {
+            fail_while_cut_off(it, NodeFault::Kill)
+        }),
+        (S::IsolatedBroker, fails_over && !has_kills, pause_while_cut_off),
         (S::ColdStart, config.targets_brokers && !has_peers && !is_lone, kill_all),
         (S::ColdStart, is_lone, |it| crash_alone(it, NodeFault::Kill)),
         (S::ColdStart, is_lone && config.has_disks, |it| crash_alone(it, NodeFault::PowerOff)),
@@ -127,7 +132,7 @@ pub fn black_box_episodes(
 }
 
 /// Loses the writes that a broker acknowledges alone, if another one may succeed it without them.
-fn crash_while_cut_off(it: &mut Builder<'_>) {
+fn fail_while_cut_off(it: &mut Builder<'_>, fault: NodeFault) {
     let listener = (it.config.has_broker_listener && !it.is_proxied()).then_some(Plane::Brokers);
     let args = PartitionArgs { is_one_way: false, listener };
     for target in it.each_target() {
@@ -139,14 +144,21 @@ fn crash_while_cut_off(it: &mut Builder<'_>) {
             it.attempt(Action::Await(is_alone, limit));
         }
         it.sleep(WRITES);
-        let kill = it.inject(Action::FaultStep(NodeFault::Kill.on(target)));
+        let failure = it.inject(Action::FaultStep(fault.on(target)));
         it.attempt(Action::Heal(cut));
         it.await_failover();
         if it.is_proxied() {
-            it.attempt(Action::Heal(kill));
+            it.attempt(Action::Heal(failure));
             it.sleep(RETRIES);
         }
     }
+}
+
+/// Loses the same writes without a kill. With `ZooKeeper`, which a partition does not cut off, no
+/// other episode deposes a leader that has acknowledged writes alone.
+fn pause_while_cut_off(it: &mut Builder<'_>) {
+    it.name("pause-while-cut-off");
+    fail_while_cut_off(it, NodeFault::Pause);
 }
 
 /// Loses what the broker has acknowledged but not stored, and makes it rebuild its state.
@@ -307,6 +319,14 @@ impl Builder<'_> {
         self.config.failover_time.map_or(2 * WRITES, |time| time + RETRIES)
     }
 
+    /// Tells this episode from others with the same aim.
+    fn name(&mut self, name: &str) {
+        let aim = self.steps.iter_mut().rfind(|step| step.aims().is_some());
+        if let Some(Step { action: Action::Aim(_, own), .. }) = aim {
+            *own = Some(name.to_owned());
+        }
+    }
+
     fn attempt(&mut self, action: Action) {
         self.steps.push(action.may_fail());
     }
@@ -434,10 +454,14 @@ mod tests {
     }
 
     #[test]
-    fn episode_with_a_fault_that_is_left_out_is_omitted() {
+    fn without_kills_a_leader_that_is_cut_off_is_paused() {
         let program = cycle(|it| (it.services, it.left_out) = (Vec::new(), vec![FaultKind::KILL]));
         let faults: Vec<_> = program.steps.iter().filter_map(Step::fault).collect();
-        assert_eq!(faults, [FaultKind::PAUSE, FaultKind::PAUSE, FaultKind::PARTITION]);
+        let (pause, partition) = (FaultKind::PAUSE, FaultKind::PARTITION);
+        assert_eq!(faults, [partition, pause, pause, pause, partition]);
+        let kinds: BTreeSet<_> = program.steps.iter().filter_map(Step::block_name).collect();
+        assert_eq!(kinds.len(), 3, "{kinds:?}");
+        assert_eq!(program.to_string().parse::<Program>().unwrap(), program);
     }
 
     #[test]

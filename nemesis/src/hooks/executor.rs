@@ -1,6 +1,6 @@
 //! Injects and heals faults through hooks, on pods or in containers, and keeps the journal up to date.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,7 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use cluster::compose::Project;
 use cluster::deadline::Deadline;
-use cluster::{NodeName, Role, start_ticks};
+use cluster::{BackendError, NodeName, Role, start_ticks};
 use history::Effect;
 use history::fault::Evidence;
 use serde_json::{Value, json};
@@ -24,6 +24,7 @@ use super::isr_evidence::IsrEvidence;
 use super::journal::{Journal, Pending, Process};
 use super::limits::Limits;
 use super::project::ProjectFaults;
+use super::service::Awaited;
 use crate::catalog::FaultKind;
 use crate::outcome::millis;
 use crate::pods::container::Session;
@@ -54,6 +55,21 @@ pub enum HookError {
     Pod(String),
     #[error("{0}")]
     Container(String),
+    #[error(transparent)]
+    Engine(#[from] BackendError),
+    #[error("{node} does not serve again: {reason}")]
+    NotServing { node: NodeName, reason: String },
+    #[error("{node} does not serve after {starts} starts, because it keeps exiting; see its log")]
+    KeepsExiting { node: NodeName, starts: u32 },
+}
+
+/// The way in which a fault has left the journal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Healed {
+    /// Its nodes serve again.
+    Serving,
+    /// Its container no longer exists.
+    Removed,
 }
 
 fn failed(action: &'static str) -> impl Fn(ActionError) -> HookError {
@@ -73,8 +89,9 @@ pub struct Hooks {
     /// The streams that hold faults on pods, by journal entry.
     sessions: Mutex<BTreeMap<u64, Session>>,
     journal: Mutex<Journal>,
-    /// Journal entries whose last heal failed.
-    failed: Mutex<BTreeSet<u64>>,
+    /// The journal entries whose last heal failed, with the reason.
+    failed: Mutex<BTreeMap<u64, String>>,
+    pub(super) awaited: Awaited,
     excuses: Mutex<Excuses>,
     isr_evidence: Mutex<IsrEvidence>,
     /// The times at which the heals of scheduled faults are due, by fault ID.
@@ -123,6 +140,7 @@ impl Hooks {
             sessions,
             journal,
             failed,
+            awaited: Awaited::default(),
             excuses,
             isr_evidence: Mutex::default(),
             heal_times,
@@ -147,21 +165,56 @@ impl Hooks {
         self.journal().unhealed()
     }
 
-    /// Heals every fault in the journal, newest first, and reports each result. Continues after a
-    /// failure.
-    pub async fn heal_all(&self, mut report: impl FnMut(&Injection, Result<(), HookError>)) {
+    /// Returns the faults that have not been undone, oldest first.
+    pub(super) fn active(&self) -> Vec<Pending> {
         let mut pending = self.journal().pending();
+        pending.retain(|it| !self.awaited.contains(it.number));
+        pending
+    }
+
+    /// Undoes every fault in the journal, newest first, waits for their nodes, and reports each
+    /// result. Continues after a failure.
+    pub async fn heal_all(&self, mut report: impl FnMut(&Injection, Result<Healed, HookError>)) {
+        let (mut pending, mut undone) = (self.journal().pending(), Vec::new());
         pending.reverse();
         pending.sort_by_key(Pending::rank);
         for pending in &pending {
-            report(&pending.injection, self.heal(pending).await.map(drop));
+            if let Injector::Project(faults) = &self.injector
+                && Box::pin(faults.is_gone(pending)).await
+                && self.complete(pending).is_ok()
+            {
+                report(&pending.injection, Ok(Healed::Removed));
+                continue;
+            }
+            match self.begin_heal(pending).await {
+                Ok(_) => undone.push(pending),
+                Err(error) => report(&pending.injection, Err(error)),
+            }
         }
+        for (pending, error) in self.await_service().await {
+            undone.retain(|it| it.number != pending.number);
+            report(&pending.injection, Err(error));
+        }
+        for pending in undone {
+            report(&pending.injection, Ok(Healed::Serving));
+        }
+    }
+
+    /// Waits for the nodes of the undone faults, and describes each fault that is not healed then.
+    pub(crate) async fn problems(&self) -> Vec<String> {
+        self.await_service().await;
+        let (pending, failed) = (self.journal().pending(), self.failed_heals().clone());
+        let describe = |Pending { number, injection, .. }: &Pending| match failed.get(number) {
+            Some(reason) => format!("{injection} is not healed: {reason}"),
+            None => format!("{injection} is not healed"),
+        };
+        pending.iter().map(describe).collect()
     }
 
     /// Returns true if a hook has terminated or paused `node`.
     pub(crate) fn is_down(&self, node: NodeName) -> bool {
         let stops = |effect| matches!(effect, &(Effect::Crash | Effect::Shutdown | Effect::Pause));
-        let mut active = self.unhealed().into_iter();
+        let mut active = self.active().into_iter().map(|it| it.injection);
         active.any(|it| it.node.name == node && it.fault.spec().effects.iter().any(stops))
     }
 
@@ -195,7 +248,7 @@ impl Hooks {
         Ok(())
     }
 
-    pub(super) fn failed_heals(&self) -> MutexGuard<'_, BTreeSet<u64>> {
+    pub(super) fn failed_heals(&self) -> MutexGuard<'_, BTreeMap<u64, String>> {
         self.failed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -277,25 +330,34 @@ impl Hooks {
         Ok(evidence(json!({ "verified_by": "verify" }), started_at))
     }
 
-    /// Heals a fault, verifies that it is gone, and returns the evidence.
-    pub(super) async fn heal(&self, pending: &Pending) -> Result<Value, HookError> {
-        let started_at = Instant::now();
-        self.failed_heals().insert(pending.number);
-        let details = if let (Injector::Pods(pods), Some(site)) = (&self.injector, &pending.pod) {
+    /// Undoes a fault unless that is done, and returns the details for its evidence.
+    /// [`Self::await_service`] completes the heal.
+    pub(super) async fn begin_heal(&self, pending: &Pending) -> Result<Value, HookError> {
+        if self.awaited.contains(pending.number) {
+            return Ok(json!({}));
+        }
+        let undone = self.undo(pending).await;
+        if let Err(error) = &undone {
+            self.failed_heals().insert(pending.number, error.to_string());
+        } else {
+            self.failed_heals().remove(&pending.number);
+            self.awaited.add(pending);
+        }
+        undone
+    }
+
+    /// Undoes a fault, and verifies that it is gone.
+    pub(super) async fn undo(&self, pending: &Pending) -> Result<Value, HookError> {
+        if let (Injector::Pods(pods), Some(site)) = (&self.injector, &pending.pod) {
             let session = self.sessions().remove(&pending.number);
             let healing = site.heal(&pods.map.scope, pending.injection.fault, session);
-            Box::pin(healing).await.map_err(HookError::Pod)?
+            Box::pin(healing).await.map_err(HookError::Pod)
         } else if let Injector::Project(faults) = &self.injector {
-            Box::pin(faults.heal(pending))
-                .await
-                .map_err(|error| HookError::Container(error.to_string()))?
+            let healing = Box::pin(faults.heal(pending));
+            healing.await.map_err(|error| HookError::Container(error.to_string()))
         } else {
-            json!({ "verified_by": self.run_heal(pending).await? })
-        };
-        self.excuse_targets();
-        self.journal().healed(pending.number)?;
-        self.failed_heals().remove(&pending.number);
-        Ok(evidence(details, started_at))
+            Ok(json!({ "verified_by": self.run_heal(pending).await? }))
+        }
     }
 
     /// Returns the name of the action that confirmed the heal.
@@ -384,7 +446,7 @@ async fn poll(
     last
 }
 
-fn evidence(details: Value, started_at: Instant) -> Value {
+pub(super) fn evidence(details: Value, started_at: Instant) -> Value {
     Evidence { took_ms: Some(millis(started_at.elapsed())), ..Evidence::default() }
         .with_details(details)
 }

@@ -1,7 +1,8 @@
 //! A fault that takes its targets from a built-in fault and applies them through hooks.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
 use async_trait::async_trait;
 use cluster::network::{Cut, Endpoint};
@@ -15,7 +16,7 @@ use thiserror::Error;
 use tracing::{error, warn};
 
 use super::excuses::Excuses;
-use super::executor::{HookError, Hooks, Injector};
+use super::executor::{HookError, Hooks, Injector, evidence};
 use super::file::parameters;
 use super::injection::{Injection, Node};
 use super::journal::Pending;
@@ -102,7 +103,7 @@ impl Hooked {
     /// Returns true if another fault holds the target, and so decides when it is healed.
     fn conflicts(&self, new: &Injection) -> bool {
         let is_same = |it: &Injection| it.fault == new.fault && it.target() == new.target();
-        self.hooks.unhealed().iter().any(is_same)
+        self.hooks.active().iter().any(|it| is_same(&it.injection))
             || (new.peer.is_none() && self.hooks.is_down(new.node.name))
     }
 }
@@ -140,7 +141,7 @@ impl Fault for Hooked {
             Ok(all) => all.into_iter().partition(|injection| self.conflicts(injection)),
             Err(error) => return Outcome::skipped(error.to_string()),
         };
-        let is_active = !self.hooks.unhealed().is_empty();
+        let is_active = !self.hooks.active().is_empty();
         if let Err(reason) = self.hooks.limits.check(cluster.nodes(), is_active).await {
             return Outcome::skipped(reason);
         }
@@ -163,6 +164,7 @@ impl Fault for Hooked {
         if let Err(reason) = self.hooks.require_timely(self.id) {
             return Outcome::skipped(reason);
         }
+        let _changing = self.hooks.awaited.changing.read().await;
         let mut results = TargetResults::default();
         for injection in &taken {
             results.add(&injection.target(), Err("another fault is active on it"));
@@ -188,17 +190,28 @@ impl Fault for Hooked {
         let mut pending = self.hooks.journal().pending();
         pending.retain(|it| {
             let is_due = self.injected.contains(&it.injection.node.name)
-                || self.hooks.failed_heals().contains(&it.number);
+                || self.hooks.failed_heals().contains_key(&it.number);
             it.injection.id == self.id && is_due
         });
         pending.sort_by_key(Pending::rank);
-        let outcomes = join_all(pending.iter().map(|it| self.hooks.heal(it))).await;
+        let (hooks, started_at) = (&self.hooks, Instant::now());
+        let undone = join_all(pending.iter().map(|it| hooks.begin_heal(it))).await;
+        let own = pending.into_iter().zip(undone).map(|(it, result)| (it.number, (it, result)));
+        let mut outcomes: BTreeMap<_, _> = own.collect();
+        // These include earlier faults, whose heals could not wait while this one was active.
+        for (pending, error) in Box::pin(hooks.await_service()).await {
+            outcomes.insert(pending.number, (pending, Err(error)));
+        }
         let mut results = TargetResults::default();
-        for (pending, outcome) in pending.iter().zip(outcomes) {
-            let injection = &pending.injection;
+        for (number, (Pending { injection, .. }, outcome)) in outcomes {
             if let Err(reason) = &outcome {
                 error!(target: "nemesis", "cannot heal {injection}: {reason}; injecting no more faults");
             }
+            let outcome = outcome.map(|mut details| {
+                details["awaits_other_heals"] = hooks.awaited.contains(number).into();
+                details["repeats"] = hooks.awaited.repeats_of(number).into();
+                evidence(details, started_at)
+            });
             results.add(&injection.target(), outcome);
         }
         Outcome::of_heal(results)

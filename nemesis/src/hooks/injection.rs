@@ -57,6 +57,11 @@ impl Injection {
         }
     }
 
+    /// Returns the node, or both ends of the link.
+    pub(super) fn nodes(&self) -> impl Iterator<Item = &Node> {
+        [&self.node].into_iter().chain(&self.peer)
+    }
+
     pub(super) fn value(
         &self,
         file: &HookFile,

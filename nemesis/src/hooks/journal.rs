@@ -8,6 +8,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use cluster::NodeName;
 use cluster::compose::ContainerSite;
 use cluster::kubernetes::Scope;
 use nix::errno::Errno;
@@ -18,9 +19,7 @@ use thiserror::Error;
 use super::injection::Injection;
 use crate::pods::recovery::FaultSite;
 
-const FORMAT: u32 = 2;
-/// The format of a Compose project's journal, whose faults an earlier release cannot heal.
-const PROJECT_FORMAT: u32 = 3;
+const FORMAT: u32 = 4;
 /// Disk space for the entries that follow an injection, for a thousand concurrent ones.
 const RESERVED_BYTES: i64 = 128 << 10;
 
@@ -36,6 +35,9 @@ enum Entry {
         /// The name of the Compose project, which has no hooks file either.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         project: Option<String>,
+        /// Formats 1 to 3 have none.
+        #[serde(default)]
+        service: Service,
     },
     /// Written before the fault is injected. Later entries refer to it by `number`.
     Inject {
@@ -61,6 +63,18 @@ enum Entry {
     Healed {
         number: u64,
     },
+}
+
+/// What a process must know of the cluster to see that a node serves again.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Service {
+    /// The advertised address of each broker.
+    pub brokers: Vec<String>,
+    /// The address of each dedicated controller, where that is known.
+    pub controllers: BTreeMap<NodeName, String>,
+    /// That of the run. A process with another one lacks its credentials.
+    pub security_protocol: String,
+    pub recovery_limit_ms: u64,
 }
 
 /// The process of an `inject` command, which can outlive the rig.
@@ -112,6 +126,7 @@ pub struct Journal {
     hooks: PathBuf,
     pods: Option<Scope>,
     project: Option<String>,
+    service: Service,
     next_number: u64,
     pending: BTreeMap<u64, Pending>,
 }
@@ -121,21 +136,27 @@ impl Journal {
     pub const FILE_NAME: &str = "faults.jsonl";
 
     /// Creates the journal in `run_dir`. `hooks` is the absolute path of the hooks file.
-    pub fn create(run_dir: &Path, hooks: &Path) -> Result<Self, JournalError> {
-        Self::begin(
-            run_dir,
-            Entry::Begin { format: FORMAT, hooks: hooks.to_owned(), pods: None, project: None },
-        )
+    pub fn create(run_dir: &Path, hooks: &Path, service: Service) -> Result<Self, JournalError> {
+        let (hooks, pods, project) = (hooks.to_owned(), None, None);
+        Self::begin(run_dir, Entry::Begin { format: FORMAT, hooks, pods, project, service })
     }
 
-    pub fn create_for_pods(run_dir: &Path, scope: &Scope) -> Result<Self, JournalError> {
-        let (hooks, pods) = (PathBuf::new(), Some(scope.clone()));
-        Self::begin(run_dir, Entry::Begin { format: FORMAT, hooks, pods, project: None })
+    pub fn create_for_pods(
+        run_dir: &Path,
+        scope: &Scope,
+        service: Service,
+    ) -> Result<Self, JournalError> {
+        let (hooks, pods, project) = (PathBuf::new(), Some(scope.clone()), None);
+        Self::begin(run_dir, Entry::Begin { format: FORMAT, hooks, pods, project, service })
     }
 
-    pub fn create_for_project(run_dir: &Path, name: &str) -> Result<Self, JournalError> {
-        let (hooks, project) = (PathBuf::new(), Some(name.to_owned()));
-        Self::begin(run_dir, Entry::Begin { format: PROJECT_FORMAT, hooks, pods: None, project })
+    pub fn create_for_project(
+        run_dir: &Path,
+        name: &str,
+        service: Service,
+    ) -> Result<Self, JournalError> {
+        let (hooks, pods, project) = (PathBuf::new(), None, Some(name.to_owned()));
+        Self::begin(run_dir, Entry::Begin { format: FORMAT, hooks, pods, project, service })
     }
 
     fn begin(run_dir: &Path, first: Entry) -> Result<Self, JournalError> {
@@ -155,7 +176,7 @@ impl Journal {
         for (line, text) in (1..).zip(lines.filter(|text| text.ends_with(b"\n"))) {
             let entry = serde_json::from_slice(text);
             match entry.map_err(|source| JournalError::Invalid { line, source })? {
-                Entry::Begin { format, .. } if format > PROJECT_FORMAT => {
+                Entry::Begin { format, .. } if format > FORMAT => {
                     return Err(JournalError::Format(format));
                 }
                 entry => journal.apply(entry),
@@ -177,6 +198,7 @@ impl Journal {
             hooks: PathBuf::new(),
             pods: None,
             project: None,
+            service: Service::default(),
             next_number: 0,
             pending: BTreeMap::new(),
         })
@@ -193,6 +215,10 @@ impl Journal {
 
     pub fn project(&self) -> Option<&str> {
         self.project.as_deref()
+    }
+
+    pub(super) const fn service(&self) -> &Service {
+        &self.service
     }
 
     /// Returns the faults that may still be active, oldest first.
@@ -275,7 +301,8 @@ impl Journal {
 
     fn apply(&mut self, entry: Entry) {
         match entry {
-            Entry::Begin { hooks, pods, project, .. } => {
+            Entry::Begin { hooks, pods, project, service, .. } => {
+                self.service = service;
                 (self.hooks, self.pods, self.project) = (hooks, pods, project);
             }
             Entry::Inject { number, injection, pod, container } => {

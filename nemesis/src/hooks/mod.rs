@@ -11,6 +11,7 @@
 //! | `limits.rs` | when a fault may be injected | no |
 //! | `executor.rs` | journals, injects, verifies and heals | no |
 //! | `project.rs` | the same for the containers of a Compose project | no |
+//! | `service.rs` | completes a heal once its nodes serve again | no |
 //! | `excuses.rs` | which impairments the run's faults account for | yes |
 //! | `watchdog.rs` | heals early when the cluster gets worse than the faults made it | no |
 //! | `hooked.rs` | adapts hooks to the runner | no |
@@ -25,13 +26,14 @@ mod isr_evidence;
 mod journal;
 pub(crate) mod limits;
 pub(crate) mod project;
+mod service;
 mod template;
 #[cfg(test)]
 mod tests;
 mod watchdog;
 
-pub use executor::{HookError, Hooks};
+pub use executor::{Healed, HookError, Hooks};
 pub use file::HookFile;
 pub(crate) use hooked::Hooked;
 pub use injection::{Injection, UnresolvedPlaceholder};
-pub use journal::{Journal, JournalError};
+pub use journal::{Journal, JournalError, Service};

@@ -5,6 +5,7 @@ use std::error::Error;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cluster::compose::{BlockedLink, Project};
+use cluster::{BackendError, Status};
 use history::fault::Evidence;
 use serde_json::{Value, json};
 
@@ -65,6 +66,29 @@ impl ProjectFaults {
         Ok(evidence)
     }
 
+    /// Returns true if the container of `pending` has been removed after its run.
+    pub(super) async fn is_gone(&self, pending: &Pending) -> bool {
+        let Some(site) = pending.container.as_ref().filter(|_| !self.project.is_under_test())
+        else {
+            return false;
+        };
+        matches!(self.project.status_at(pending.injection.node.name, site).await, Ok(None))
+    }
+
+    /// Returns true if the container that `pending` killed or paused is down.
+    pub(super) async fn has_exited(&self, pending: &Pending) -> Result<bool, BackendError> {
+        let (Some(site), None) = (&pending.container, &pending.injection.peer) else {
+            return Ok(false);
+        };
+        let node = pending.injection.node.name;
+        let status = self.project.status_at(node, site).await?;
+        if matches!(status, Some(Status::Running { .. })) {
+            // Its restart policy may have started it.
+            self.project.follow_address(node, site).await?;
+        }
+        Ok(matches!(status, Some(Status::Exited { .. })))
+    }
+
     pub(super) async fn heal(&self, pending: &Pending) -> Applied {
         let Pending { number, injection, container, in_flight_since, .. } = pending;
         let (node, link) = (injection.node.name, self.links().remove(number));
@@ -76,7 +100,13 @@ impl ProjectFaults {
             // The filters have ended with the process that held them.
             (Some(_), None, _) => Ok(json!({ "filters": "removed" })),
             (None, _, Some(site)) => {
-                self.project.restore(node, site, in_flight_since.is_some()).await?;
+                let found = self.project.restore(node, site, in_flight_since.is_some()).await?;
+                // The start would otherwise hide a crash.
+                if let Status::Exited { code } = found
+                    && injection.fault != FaultKind::KILL
+                {
+                    self.project.report_exit(node, code);
+                }
                 Ok(json!({ "running": true }))
             }
             (None, _, None) => Err("the journal names no container".into()),

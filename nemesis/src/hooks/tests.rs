@@ -7,6 +7,7 @@ use cluster::NodeName;
 use cluster::network::Cut;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::hooked::{UnsupportedCuts, nodes_to_isolate};
 use super::injection::Node;
@@ -24,12 +25,14 @@ fn hooks(dir: &TempDir, overrides: &Value) -> Hooks {
     pause.as_object_mut().unwrap().extend(overrides.as_object().unwrap().clone());
     let file = serde_json::from_value(json!({ "faults": { "pause": pause } })).unwrap();
     let path = dir.path().join("hooks.toml");
-    let journal = Journal::create(dir.path(), &path).or_else(|_| Journal::open(dir.path()));
+    let journal = Journal::create(dir.path(), &path, Service::default())
+        .or_else(|_| Journal::open(dir.path()));
     Hooks::new(file, &path, journal.unwrap())
 }
 
-fn pause(endpoint: &str) -> Injection {
-    let node = Node { name: NodeName::new(2), endpoint: Some(endpoint.to_owned()) };
+/// Returns a pause of a node whose address is unknown, so that no heal waits for it.
+fn pause() -> Injection {
+    let node = Node { name: NodeName::new(2), endpoint: None };
     Injection {
         id: 1,
         fault: "pause".parse().unwrap(),
@@ -37,6 +40,10 @@ fn pause(endpoint: &str) -> Injection {
         peer: None,
         parameters: BTreeMap::new(),
     }
+}
+
+fn pause_at(endpoint: &str) -> Injection {
+    Injection { node: Node { endpoint: Some(endpoint.to_owned()), ..pause().node }, ..pause() }
 }
 
 async fn heal_errors(hooks: &Hooks) -> Vec<String> {
@@ -58,7 +65,7 @@ async fn fault_is_journaled_before_injection_and_healed_after_reopening() {
     let dir = TempDir::new().unwrap();
     let copy_journal = json!({ "inject": { "command": ["cp", "faults.jsonl", "paused-${id}"] } });
     let first = hooks(&dir, &copy_journal);
-    first.inject(&pause("a:1")).await.unwrap();
+    first.inject(&pause()).await.unwrap();
     let marker = dir.path().join("paused-2");
     assert!(fs::read_to_string(&marker).unwrap().contains(r#""fault":"pause""#));
     assert!(first.is_down(NodeName::new(2)) && !first.is_down(NodeName::new(1)));
@@ -79,7 +86,7 @@ async fn failed_injection_needs_heal_only_if_it_started() {
     ] {
         let dir = TempDir::new().unwrap();
         let hooks = hooks(&dir, &json!({ "inject": { "command": command }, "timeout": "1s" }));
-        let actual = hooks.inject(&pause("a:1")).await.unwrap_err().to_string();
+        let actual = hooks.inject(&pause()).await.unwrap_err().to_string();
         assert!(actual.starts_with(error), "{actual}");
         assert_eq!(hooks.unhealed().len(), unhealed, "{error}");
     }
@@ -90,7 +97,7 @@ async fn fault_is_not_injected_if_its_heal_program_cannot_run() {
     for program in ["no-such-program", "./faults.jsonl"] {
         let dir = TempDir::new().unwrap();
         let hooks = hooks(&dir, &json!({ "heal": { "command": [program] } }));
-        let result = hooks.inject(&pause("a:1")).await;
+        let result = hooks.inject(&pause()).await;
         assert!(matches!(result, Err(HookError::MissingProgram("heal"))), "{result:?}");
         assert!(hooks.unhealed().is_empty() && !dir.path().join("paused-2").exists());
     }
@@ -101,7 +108,7 @@ async fn fault_is_injected_only_if_its_precondition_holds() {
     for (program, is_injected) in [("false", false), ("true", true)] {
         let dir = TempDir::new().unwrap();
         let hooks = hooks(&dir, &json!({ "precondition": { "command": [program] } }));
-        assert_eq!(hooks.inject(&pause("a:1")).await.is_ok(), is_injected);
+        assert_eq!(hooks.inject(&pause()).await.is_ok(), is_injected);
         assert_eq!(hooks.unhealed().len(), usize::from(is_injected));
         assert_eq!(dir.path().join("paused-2").exists(), is_injected);
     }
@@ -119,7 +126,7 @@ async fn heal_counts_only_if_verified() {
     ] {
         let dir = TempDir::new().unwrap();
         let hooks = hooks(&dir, &overrides);
-        hooks.inject(&pause("a:1")).await.unwrap();
+        hooks.inject(&pause()).await.unwrap();
         assert_eq!(heal_errors(&hooks).await, error.as_slice());
         assert_eq!(hooks.unhealed().is_empty(), error.is_none());
         assert_eq!(hooks.failed_heals().is_empty(), error.is_none());
@@ -130,8 +137,7 @@ async fn heal_counts_only_if_verified() {
 async fn heal_does_not_overtake_running_inject_command() {
     let dir = TempDir::new().unwrap();
     let hooks = hooks(&dir, &json!({ "timeout": "10ms" }));
-    let (number, pid) =
-        (hooks.journal().injecting(&pause("a:1"), None).unwrap(), std::process::id());
+    let (number, pid) = (hooks.journal().injecting(&pause(), None).unwrap(), std::process::id());
     let process = Process { pid, start_ticks: cluster::start_ticks(pid).unwrap() };
     hooks.journal().spawned(number, process).unwrap();
     assert!(heal_errors(&hooks).await[0].contains("still running"));
@@ -142,12 +148,12 @@ async fn advertised_host_must_be_dns_name_or_ip_address() {
     let dir = TempDir::new().unwrap();
     let hooks = hooks(&dir, &json!({ "heal": { "command": ["echo", "${host}"] } }));
     for host in ["-v", "a b", "a;b", "$(a)", "a/b", "a@b", "a?b", "..", "a\nb", "a\"", ""] {
-        let result = hooks.inject(&pause(&format!("{host}:1"))).await;
+        let result = hooks.inject(&pause_at(&format!("{host}:1"))).await;
         assert!(matches!(result, Err(HookError::Placeholder(_))), "{host}");
     }
     assert!(hooks.unhealed().is_empty() && !dir.path().join("paused-2").exists());
     for (endpoint, host) in [("kafka_1.a-b.test:1", "kafka_1.a-b.test"), ("[::1]:1", "::1")] {
-        let injection = pause(endpoint);
+        let injection = pause_at(endpoint);
         let (_, invoker) = hooks.prepare(&injection).unwrap();
         assert_eq!(injection.value(invoker.file, "host").unwrap(), host);
     }
@@ -174,7 +180,7 @@ async fn http_hook_sends_secrets_but_does_not_store_them_or_follow_redirects() {
     });
     let dir = TempDir::new().unwrap();
     let hooks = hooks(&dir, &json!({ "inject": request, "verify": request, "heal": request }));
-    let evidence = hooks.inject(&pause(&address)).await.unwrap().to_string();
+    let evidence = hooks.inject(&pause_at(&address)).await.unwrap().to_string();
     assert_eq!(heal_errors(&hooks).await, ["`heal` failed: HTTP status 307"]);
     let ([head, ..], token) = (server.join().unwrap(), std::env::var("PATH").unwrap());
     assert_eq!(head[0], "PUT /2?key=s3cret HTTP/1.1");
@@ -209,9 +215,9 @@ fn node_isolation_must_block_exactly_the_requested_links() {
 async fn injection_that_arrives_after_the_first_heal_is_healed_again() {
     let dir = TempDir::new().unwrap();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let injection = pause(&listener.local_addr().unwrap().to_string());
+    let (injection, address) = (pause(), listener.local_addr().unwrap());
     let overrides = json!({
-        "inject": { "url": "http://${host}:${port}/" },
+        "inject": { "url": format!("http://{address}/") },
         "heal": { "command": ["sh", "-c", "rm -f paused-2; touch healed"] },
     });
     let driver = hooks(&dir, &overrides);
@@ -261,4 +267,79 @@ fn journal_of_a_project_has_the_containers_to_restore() {
     let [pending] = &journal.pending()[..] else { panic!("{journal:?}") };
     assert_eq!((journal.project(), &*pending.injection.to_string()), (Some("team"), "kill n1"));
     assert_eq!(pending.rank(), Some([172, 18, 0, 3].into()));
+}
+
+#[test]
+fn stored_journal_says_how_to_see_that_a_node_serves() {
+    let dir = TempDir::new().unwrap();
+    let stored = include_str!("faults-4.jsonl");
+    fs::write(dir.path().join(Journal::FILE_NAME), stored).unwrap();
+    let first: Value = serde_json::from_str(stored.lines().next().unwrap()).unwrap();
+    assert_eq!(json!(Journal::open(dir.path()).unwrap().service()), first["service"]);
+}
+
+/// Starts a node that responds while the file `up` exists in `dir`, and returns its address.
+async fn node_in(dir: &TempDir) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, up) = (listener.local_addr().unwrap().to_string(), dir.path().join("up"));
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            if client.read(&mut [0; 100]).await.is_ok() && up.exists() {
+                let _ = client.write_all(&[0]).await;
+            }
+        }
+    });
+    address
+}
+
+#[tokio::test]
+async fn fault_stays_in_the_journal_until_its_node_serves() {
+    let dir = TempDir::new().unwrap();
+    let overrides = json!({ "heal": { "command": ["rm", "-f", "paused-2"] }, "timeout": "1s" });
+    let driver = hooks(&dir, &overrides);
+    driver.inject(&pause_at(&node_in(&dir).await)).await.unwrap();
+    assert!(heal_errors(&driver).await[0].starts_with("n2 does not serve again"));
+    assert!(driver.problems().await[0].starts_with("pause n2 is not healed: n2 does not serve"));
+    drop(driver);
+    let later = hooks(&dir, &overrides);
+    assert_eq!(later.unhealed().len(), 1);
+    fs::write(dir.path().join("up"), "").unwrap();
+    assert!(heal_errors(&later).await.is_empty() && later.unhealed().is_empty());
+}
+
+#[tokio::test]
+async fn heal_does_not_wait_while_another_fault_is_active() {
+    let dir = TempDir::new().unwrap();
+    let (hooks, address) = (hooks(&dir, &json!({})), node_in(&dir).await);
+    let other = Injection { node: Node { name: NodeName::new(3), endpoint: None }, ..pause() };
+    for injection in [pause_at(&address), other] {
+        hooks.inject(&injection).await.unwrap();
+    }
+    let [first, second] = &hooks.active()[..] else { panic!("{:?}", hooks.active()) };
+    hooks.begin_heal(first).await.unwrap();
+    assert!(hooks.await_service().await.is_empty());
+    assert!(hooks.unhealed().len() == 2 && !hooks.is_down(NodeName::new(2)));
+    fs::write(dir.path().join("up"), "").unwrap();
+    hooks.begin_heal(second).await.unwrap();
+    assert!(hooks.await_service().await.is_empty() && hooks.unhealed().is_empty());
+}
+
+#[tokio::test]
+async fn node_that_exits_after_its_start_is_started_again() {
+    let dir = TempDir::new().unwrap();
+    // The node exits once its first start has been verified, as with an old session in ZooKeeper.
+    let kill = json!({
+        "inject": { "command": ["true"] },
+        "verify": { "command": ["test", "!", "-e", "up"] },
+        "heal": { "command": ["sh", "-c", "test ! -e started || touch up; touch started"] },
+        "verify-heal": { "command": ["true"] },
+    });
+    let file = serde_json::from_value(json!({ "faults": { "kill": kill } })).unwrap();
+    let path = dir.path().join("hooks.toml");
+    let hooks =
+        Hooks::new(file, &path, Journal::create(dir.path(), &path, Service::default()).unwrap());
+    let kill = Injection { fault: "kill".parse().unwrap(), ..pause_at(&node_in(&dir).await) };
+    hooks.inject(&kill).await.unwrap();
+    assert!(heal_errors(&hooks).await.is_empty() && hooks.unhealed().is_empty());
+    assert_eq!(hooks.awaited.repeats_of(0), 1);
 }

@@ -59,6 +59,7 @@ impl Hooks {
             let reason = tokio::select! {
                 () = &mut ended => return,
                 reason = self.degradation(nodes, || !active().is_empty()) => reason,
+                never = Box::pin(self.follow_awaited()) => match never {},
             };
             let ids = active();
             if !ids.is_empty() {
@@ -110,7 +111,7 @@ impl Hooks {
         const STOPPING: [Effect; 4] =
             [Effect::Crash, Effect::Shutdown, Effect::Pause, Effect::NetworkPartition];
         let Some(roles) = &sample.roles else { return };
-        let mut down = self.unhealed();
+        let mut down: Vec<_> = self.active().into_iter().map(|it| it.injection).collect();
         down.retain(|it| it.peer.is_none() && STOPPING.iter().any(|own| it.fault.has_effect(*own)));
         let down = down.iter().map(|it| it.node.name).collect();
         self.isr_evidence().add(roles, &down, Instant::now());

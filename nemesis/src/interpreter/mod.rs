@@ -15,8 +15,9 @@
 //!   upgrade therefore cannot delay a heal.
 //! - Once the program has ended, no step starts. `end`, a failed step without `try`, the time limit
 //!   and an interrupt end it. The last three record an `unmet` step, so the verdict is not valid.
-//! - Only an interrupt cancels a running step, and never a timed one. A cancelled injection could
-//!   leave a fault that the runner cannot heal. The end also cancels an episode's `try await`.
+//! - Only an interrupt cancels a running step, and never a timed one, or a fault or heal on an
+//!   existing cluster. A cancelled injection could leave a fault that the runner cannot heal. The end
+//!   also cancels an episode's `try await`.
 
 mod queue;
 pub(crate) mod scope;
@@ -430,6 +431,13 @@ impl<'a> Interpreter<'a> {
         self.mode == Mode::Episodes && step.may_fail && is_wait
     }
 
+    fn is_interruptible(&self, step: &Step) -> bool {
+        let is_heal =
+            matches!(step.action, Action::Heal(_) | Action::HealAll | Action::HealStep(_));
+        let changes_faults = is_heal || step.fault().is_some();
+        step.time().is_none() && !(changes_faults && self.runner.hooks().is_some())
+    }
+
     /// Returns `None` if the step was cancelled.
     async fn execute_unless_interrupted(
         &self,
@@ -448,7 +456,7 @@ impl<'a> Interpreter<'a> {
         }
         tokio::select! {
             biased;
-            () = self.until(|it| it.is_interrupted), if step.time().is_none() => None,
+            () = self.until(|it| it.is_interrupted), if self.is_interruptible(step) => None,
             () = self.until(|it| it.has_ended), if self.is_dispensable(step) => {
                 Some(Ok(StepOutput::Unsatisfied("the program has ended".to_owned())))
             }

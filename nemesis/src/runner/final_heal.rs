@@ -57,7 +57,11 @@ impl NemesisRunner {
 
     /// Repeats the parts of [`Self::heal_all`] that do not depend on the system under test: unblocking
     /// the links, and starting the nodes' processes. A problem that it returns is therefore the rig's.
+    /// So is a fault on an existing cluster that is not healed: the rig cannot see why its node is down.
     pub async fn restore(&self) -> Vec<String> {
+        if let Some(hooks) = &self.hooks {
+            return Box::pin(hooks.problems()).await;
+        }
         let mut problems = self.restore_links().await;
         for node in self.cluster.nodes() {
             problems.extend(self.start_if_down(node.name).await.err());

@@ -2,24 +2,29 @@
 
 use std::path::Path;
 
+use cluster::compose::Project;
 use cluster::kubernetes::Scope;
-use nemesis::hooks::{Journal, JournalError};
+use nemesis::hooks::{Healed, Journal, JournalError};
 use nemesis::{READY_TIMEOUT, await_restored, unrestored};
 use report::plain_text::shell_path;
-use rig::process::console::{print, print_notice};
+use rig::process::console::{Console, print, print_notice};
 use rig::process::exit::{Exit, Failure};
+use rig::process::output::OutputArgs;
 use rig::process::quoting::sanitized;
 use rig::run::hooks::HookSource;
 use rig::run::leftovers::Leftovers;
 use rig::run::store::{self, RunDir, near};
 
 use crate::cli::attach::parse_bootstrap;
+use crate::cli::compose;
 use crate::cli::credentials::Credentials;
 use crate::cli::hooks::HealArgs;
 
 /// Heals the faults in the journals of the selected runs, and then removes their topics and groups
 /// if asked to. Continues after a failure.
 pub(super) fn heal(args: &HealArgs) -> Result<Exit, Failure> {
+    // A heal can take minutes, and logs what it waits for.
+    let _ = Console::begin(&OutputArgs::default(), None);
     let runtime = super::runtime()?;
     let scope = runtime.block_on(args.pods.scope())?;
     if let Some(scope) = &scope {
@@ -56,11 +61,16 @@ pub(super) fn heal(args: &HealArgs) -> Result<Exit, Failure> {
         return Ok(healed);
     }
     let bootstrap = args.bootstrap_server.as_deref().map(parse_bootstrap).transpose()?;
+    // Only now, because a heal connects to the addresses in a journal.
     if let Some(path) = &args.command_config {
         Credentials::read(path)?.install()?;
     }
     let cleaned = for_each(&unclean, "no topics or groups remain", |run| {
-        runtime.block_on(clean_up(run, bootstrap.as_deref(), args.dry_run))
+        let project = reach_project(run)?;
+        // Only new threads resolve the project's names.
+        let cleaned = super::runtime()?.block_on(clean_up(run, bootstrap.as_deref(), args.dry_run));
+        project.map_or(Ok(()), Project::forget_names)?;
+        cleaned
     });
     Ok(if healed == Exit::Valid { cleaned } else { healed })
 }
@@ -106,6 +116,15 @@ fn for_each(
 /// Prints a line. An unwritable standard output must not prevent a heal.
 fn report(line: &str) {
     let _ = print(line);
+}
+
+/// Makes the names of the brokers resolvable, if `run` tested a Compose project. That needs root,
+/// without which only published ports lead to them.
+fn reach_project(run: &RunDir) -> Result<Option<Project>, Failure> {
+    let name = Journal::open(run.path()).ok().and_then(|it| it.project().map(sanitized));
+    let name = name.filter(|_| nix::unistd::geteuid().is_root());
+    let found = name.map(|name| compose::find(&name, false, compose::READY_TIMEOUT)).transpose();
+    found.map_err(|failure| Failure::unavailable(failure.message))
 }
 
 /// Returns the number of topics and groups that the run had left.
@@ -172,7 +191,10 @@ fn heal_run(run: &RunDir, args: &HealArgs, given: Option<&Scope>) -> Result<usiz
     };
     let hooks = source.resume(journal);
     super::runtime()?.block_on(hooks.heal_all(|fault, result| match result {
-        Ok(()) => report(&format!("  healed {fault}")),
+        Ok(Healed::Serving) => report(&format!("  healed {fault}")),
+        Ok(Healed::Removed) => {
+            report(&format!("  nothing remains of {fault}: its container was removed"))
+        }
         Err(error) => report(&format!("  cannot heal {fault}: {error}")),
     }));
     if hooks.unhealed().is_empty() {

@@ -8,6 +8,7 @@ pub(crate) mod health;
 mod health_tests;
 pub(crate) mod impairments;
 pub(crate) mod kubernetes;
+pub(crate) mod service;
 #[cfg(test)]
 mod tests;
 mod topics;

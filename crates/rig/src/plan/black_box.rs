@@ -136,7 +136,11 @@ impl Plan {
                 .project()
                 .map(|it| Duration::from_millis(it.session_timeout_ms)),
             recovery_limit: Duration::from_millis(self.recovery_limit_ms),
-            left_out: self.nemesis.left_out.keys().copied().collect(),
+            left_out: if cluster.existing.is_some() {
+                FaultKind::all().filter(|fault| !self.nemesis.faults.contains(fault)).collect()
+            } else {
+                self.nemesis.left_out.keys().copied().collect()
+            },
         };
         let min_ms =
             if cluster.project().is_some() { MIN_PROJECT_EPISODE_MS } else { MIN_EPISODE_MS };

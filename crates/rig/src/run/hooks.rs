@@ -9,10 +9,11 @@ use std::time::Duration;
 use cluster::compose::Project;
 use cluster::deadline::Deadline;
 use cluster::kubernetes::{PodMap, Scope};
-use nemesis::hooks::{HookFile, Hooks, Journal, JournalError};
+use nemesis::hooks::{Healed, HookFile, Hooks, Journal, JournalError, Service};
 use nemesis::{Limits, PodFaults};
 use tracing::{info, warn};
 
+use crate::plan::Plan;
 use crate::process::exit::Failure;
 use crate::process::quoting::{sanitized, shell_path};
 use crate::process::text_file::written_text;
@@ -81,11 +82,22 @@ impl HookSource {
     }
 
     /// Starts a new journal in `run`.
-    pub fn begin(&self, run: &RunDir) -> Result<Hooks, Failure> {
+    pub fn begin(&self, run: &RunDir, plan: &Plan) -> Result<Hooks, Failure> {
+        let existing = plan.cluster.existing.clone().unwrap_or_default();
+        let service = Service {
+            brokers: existing.brokers.into_values().collect(),
+            controllers: self.project().map(Project::controllers).unwrap_or_default(),
+            security_protocol: existing.security_protocol,
+            recovery_limit_ms: plan.recovery_limit_ms,
+        };
         let journal = match &self.faults {
-            Faults::File(_, path) => Journal::create(run.path(), path),
-            Faults::Pods(faults) => Journal::create_for_pods(run.path(), &faults.map.scope),
-            Faults::Project(project) => Journal::create_for_project(run.path(), project.name()),
+            Faults::File(_, path) => Journal::create(run.path(), path, service),
+            Faults::Pods(faults) => {
+                Journal::create_for_pods(run.path(), &faults.map.scope, service)
+            }
+            Faults::Project(project) => {
+                Journal::create_for_project(run.path(), project.name(), service)
+            }
         };
         let journal = journal.map_err(|error| {
             Failure::internal(format!("cannot create the fault journal: {error}"))
@@ -109,7 +121,8 @@ impl HookSource {
         // A command can fail because it prints to a terminal that is gone.
         let hooks = self.resume(journal).show_output(false);
         let healing = hooks.heal_all(|fault, result| match result {
-            Ok(()) => info!("healed {fault}"),
+            Ok(Healed::Serving) => info!("healed {fault}"),
+            Ok(Healed::Removed) => warn!("nothing remains of {fault}: its container was removed"),
             Err(error) => warn!("cannot heal {fault}: {error}"),
         });
         healing.await;

@@ -234,7 +234,8 @@ impl Run<'_> {
 
     /// Heals all faults. Returns false if the rig has failed, which the events of faults need not show.
     async fn heal(&self, runner: &NemesisRunner) -> bool {
-        if !runner.heal_all().await.problems.is_empty()
+        // On an existing cluster, an earlier heal may have failed.
+        if (!runner.heal_all().await.problems.is_empty() || self.hooks.is_some())
             && let Some(problem) = runner.restore().await.first()
         {
             self.record_failure(format!("cannot restore the cluster: {problem}"));
@@ -417,7 +418,7 @@ impl Run<'_> {
         let plan = self.plan;
         let mut runner = NemesisRunner::new(Arc::clone(cluster), self.recorder.clone(), faults);
         if let Some(hooks) = &self.hooks {
-            runner.set_hooks(hooks.begin(self.stored)?);
+            runner.set_hooks(hooks.begin(self.stored, plan)?);
         }
         runner.set_zones(plan.cluster.zones());
         runner.set_placement(plan.cluster.placement());

@@ -312,7 +312,8 @@ options! {
         /// Takes a comma-separated list to rotate through, none, or all (every fault available on
         /// this host). See `highwater nemeses`. A run without any fault option (faults, targets or
         /// timing) is steered, if it can be: its episodes aim at the risky states in which
-        /// replication is at risk. Any other run defaults to kill,pause,partition.
+        /// replication is at risk. Any other run defaults to kill,pause,partition. An existing
+        /// cluster gets a fault that can lose data, such as kill, only if it is named.
         #[arg(long, value_delimiter = ',', value_name = "FAULTS")]
         nemesis: Vec<String>,
         /// Time between the starts of two faults.

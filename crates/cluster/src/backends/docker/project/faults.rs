@@ -82,41 +82,68 @@ impl Project {
         Ok(self.monitor.act_on(engine, &id, "pause", &[]).await?)
     }
 
-    /// Starts or resumes the container at `site`, unless it is running or has been removed. With
-    /// `may_arrive`, first waits for a fault that the engine may still be applying.
+    /// Returns the state of the container at `site`, or `None` if it has been removed.
+    pub async fn status_at(
+        &self,
+        node: NodeName,
+        site: &ContainerSite,
+    ) -> Result<Option<Status>, BackendError> {
+        // A journal may come from anyone.
+        let is_id = site.id.bytes().all(|it| it.is_ascii_hexdigit());
+        let (engine, id) = (self.engine().await?, if is_id { &site.id } else { "invalid" });
+        match Container::inspect(engine, id).await? {
+            None => Ok(None),
+            Some(found) if found.project == self.name => status(engine, id).await,
+            Some(_) => {
+                Err(BackendError::state(node, "restore it", "its container is of another project"))
+            }
+        }
+    }
+
+    /// Returns true if this process has found the nodes, and so runs a test on them.
+    pub fn is_under_test(&self) -> bool {
+        !self.members.is_empty()
+    }
+
+    /// Ends the run, because `node` has exited although no fault has killed it.
+    pub fn report_exit(&self, node: NodeName, code: i32) {
+        self.monitor
+            .report(format!("{node} has exited with code {code}, although it was not killed"));
+    }
+
+    /// Starts or resumes the container at `site`, unless it is running, and returns the state in
+    /// which it was. With `may_arrive`, first waits for a fault that the engine may still be applying.
     pub async fn restore(
         &self,
         node: NodeName,
         site: &ContainerSite,
         may_arrive: bool,
-    ) -> Result<(), BackendError> {
+    ) -> Result<Status, BackendError> {
         let _starting = self.starting.lock().await;
-        // A journal may come from anyone.
-        let is_id = site.id.bytes().all(|it| it.is_ascii_hexdigit());
-        let (engine, id) = (self.engine().await?, if is_id { &site.id } else { "invalid" });
-        let Some(found) = Container::inspect(engine, id).await? else { return Ok(()) };
-        if found.project != self.name {
-            return Err(BackendError::state(
-                node,
-                "restore it",
-                "its container is of another project",
-            ));
-        }
-        let started_at = Instant::now();
-        let action = loop {
-            match status(engine, id).await? {
-                Some(Status::Running { .. })
-                    if may_arrive && started_at.elapsed() < ARRIVAL_TIME =>
-                {
+        let (engine, id, started_at) = (self.engine().await?, &site.id, Instant::now());
+        let removed = || BackendError::state(node, "restore it", "its container has been removed");
+        let (found, action) = loop {
+            let found = self.status_at(node, site).await?.ok_or_else(removed)?;
+            match found {
+                Status::Running { .. } if may_arrive && started_at.elapsed() < ARRIVAL_TIME => {
                     sleep(RESEND_INTERVAL).await;
                 }
-                None | Some(Status::Running { .. }) => return Ok(()),
-                Some(Status::Paused { .. }) => break "unpause",
-                Some(Status::NotStarted | Status::Exited { .. }) => break "start",
+                Status::Running { .. } => return Ok(found),
+                Status::Paused { .. } => break (found, "unpause"),
+                Status::NotStarted | Status::Exited { .. } => break (found, "start"),
             }
         };
         self.monitor.act_on(engine, id, action, &[]).await?;
-        let now = Container::inspect(engine, id).await?.unwrap_or_default();
+        self.follow_address(node, site).await.map(|()| found)
+    }
+
+    /// Lets the name of `node` resolve to the address that its container has now.
+    pub async fn follow_address(
+        &self,
+        node: NodeName,
+        site: &ContainerSite,
+    ) -> Result<(), BackendError> {
+        let now = Container::inspect(self.engine().await?, &site.id).await?.unwrap_or_default();
         let updated = now.addresses.first().map(|address| self.hosts().update(node, *address));
         updated.unwrap_or(Ok(())).map_err(|error| BackendError::cannot("update /etc/hosts", &error))
     }

@@ -8,14 +8,14 @@ use std::ffi::OsStr;
 use std::fs;
 use std::net::Ipv4Addr;
 use std::os::unix::ffi::OsStrExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
 
 use super::super::engine::Engine;
 use super::super::namespaces;
-use super::PROJECT_LABEL;
+use super::{PROJECT_LABEL, storage};
 use crate::backend::BackendError;
 use crate::nodes::node::{NodeName, Role};
 use crate::shared::host::proc_stat::{age, descendants_of};
@@ -42,14 +42,12 @@ pub(super) struct Container {
     pub(super) names: BTreeSet<String>,
     /// Its address in each network. Empty unless it is running.
     pub(super) addresses: Vec<Ipv4Addr>,
-    /// The host's ports that lead to it.
-    pub(super) published: BTreeSet<u16>,
+    /// The host's ports that lead to it, each with its own port.
+    pub(super) published: BTreeMap<u16, u16>,
     pub(super) has_terminal: bool,
     pub(super) has_host_network: bool,
     has_ipv6: bool,
     is_removed_on_exit: bool,
-    /// The directories whose files end with its process.
-    in_memory: Vec<PathBuf>,
     pid: u32,
 }
 
@@ -75,22 +73,22 @@ impl Container {
             aliases.chain([name.clone()]).flat_map(move |it| [format!("{it}.{network}"), it])
         });
         let own = addresses.iter().map(Ipv4Addr::to_string).chain([text(&config["Hostname"])]);
-        let bindings = fields(&settings["Ports"]).into_iter().flat_map(|(_, it)| items(&it));
-        let tmpfs = items(&json["Mounts"]).into_iter().filter(|it| it["Type"] == "tmpfs");
-        let tmpfs = tmpfs.map(|it| text(&it["Destination"]));
-        let in_memory = tmpfs.chain(fields(&host["Tmpfs"]).into_iter().map(|(dir, _)| dir));
+        let published = fields(&settings["Ports"]).into_iter().flat_map(|(port, bindings)| {
+            let own = port.split('/').next().and_then(|it| it.parse::<u16>().ok());
+            let bindings = items(&bindings).into_iter();
+            bindings.filter_map(move |it| text(&it["HostPort"]).parse::<u16>().ok().zip(own))
+        });
         Self {
             id: text(&json["Id"]),
             project: text(&config["Labels"][PROJECT_LABEL]),
             image: text(&json["Image"]),
             hostname: text(&config["Hostname"]),
             names: aliases.chain(own).collect(),
-            published: bindings.filter_map(|it| text(&it["HostPort"]).parse().ok()).collect(),
+            published: published.collect(),
             has_terminal: config["Tty"] == true,
             has_host_network: host["NetworkMode"] == "host",
             has_ipv6: networks.values().any(|it| !text(&it["GlobalIPv6Address"]).is_empty()),
             is_removed_on_exit: host["AutoRemove"] == true,
-            in_memory: in_memory.map(PathBuf::from).collect(),
             pid: json["State"]["Pid"].as_u64().and_then(|it| it.try_into().ok()).unwrap_or(0),
             name,
             addresses,
@@ -118,6 +116,8 @@ pub(super) struct Member {
     pub(super) node: NodeName,
     pub(super) role: Role,
     pub(super) container: Container,
+    /// The process of the node, which need not be the container's first.
+    pid: u32,
     configs: BTreeMap<String, String>,
 }
 
@@ -135,8 +135,8 @@ impl Member {
         };
         // A shell that has started the broker may name its file too, but without the overrides.
         let mut pids = descendants_of(main.pid.cast_unsigned()).into_iter().rev();
-        Ok(match pids.find_map(|pid| configs_of(pid, parse)) {
-            Some(configs) => Self::new(container, configs),
+        Ok(match pids.find_map(|pid| Some((pid, configs_of(pid, parse)?))) {
+            Some((pid, configs)) => Self::new(container, pid, configs),
             None => Err(container),
         })
     }
@@ -144,6 +144,7 @@ impl Member {
     #[expect(clippy::result_large_err, reason = "the caller needs the container either way")]
     pub(super) fn new(
         container: Container,
+        pid: u32,
         configs: BTreeMap<String, String>,
     ) -> Result<Self, Container> {
         let Some(id) = node_id(&configs) else { return Err(container) };
@@ -153,24 +154,41 @@ impl Member {
             (false, true) => Role::Controller,
             (_, false) => Role::Broker,
         };
-        Ok(Self { node: NodeName::new(id), role, container, configs })
+        Ok(Self { node: NodeName::new(id), role, container, pid, configs })
     }
 
     pub(super) fn config(&self, name: &str) -> Option<&str> {
         self.configs.get(name).map(|it| it.trim()).filter(|it| !it.is_empty())
     }
 
+    /// Returns the directories that have the node's data.
+    fn data_dirs(&self) -> Vec<&str> {
+        let logs = self.config("log.dirs").or_else(|| self.config("log.dir"));
+        let logs = logs.unwrap_or(DEFAULT_LOG_DIR).split(',').map(str::trim);
+        let all = self.config("metadata.log.dir").into_iter().chain(logs);
+        // A dedicated controller has only the metadata log.
+        let count = if self.role.is_broker() { usize::MAX } else { 1 };
+        all.filter(|dir| !dir.is_empty()).take(count).collect()
+    }
+
     pub(super) fn obstacle_to_kills(&self) -> Option<String> {
-        let Container { name, in_memory, is_removed_on_exit, .. } = &self.container;
+        let Container { name, is_removed_on_exit, .. } = &self.container;
         if *is_removed_on_exit {
             return Some(format!("the engine removes {name} when it exits"));
         }
-        let logs = self.config("log.dirs").or_else(|| self.config("log.dir"));
-        let mut dirs =
-            logs.unwrap_or(DEFAULT_LOG_DIR).split(',').chain(self.config("metadata.log.dir"));
-        let dir =
-            dirs.find(|dir| in_memory.iter().any(|it| Path::new(dir.trim()).starts_with(it)))?;
-        Some(format!("{name} keeps {dir} in a tmpfs, which its exit would erase"))
+        self.data_dirs().into_iter().find_map(|dir| match storage::in_memory(self.pid, dir) {
+            Ok(found) => found.map(|path| {
+                let path = path.to_string_lossy();
+                format!(
+                    "{name} keeps {} in memory, so its exit could erase the data; put it on a disk",
+                    path.escape_debug()
+                )
+            }),
+            Err(error) => Some(format!(
+                "cannot tell whether {} would survive the exit of {name}: {error}",
+                dir.escape_debug()
+            )),
+        })
     }
 }
 
@@ -218,18 +236,22 @@ pub(super) mod tests {
         }));
         let pairs = configs.split(' ').chain(["node.id=1"]).filter_map(|it| it.split_once('='));
         let configs = pairs.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        Member::new(container, configs).unwrap()
+        Member::new(container, std::process::id(), configs).unwrap()
     }
 
     #[test]
     fn node_is_not_killed_if_that_would_remove_its_container_or_its_data() {
+        let disk = env!("CARGO_MANIFEST_DIR");
+        let controller = "process.roles=controller log.dirs=/missing metadata.log.dir";
         for (configs, host_config, expected) in [
-            ("log.dirs=/a,/data/kafka", json!({ "Tmpfs": { "/data": "" } }), "keeps /data/kafka"),
-            ("log.dirs=/database", json!({ "Tmpfs": { "/data": "", "/tmp": "" } }), ""),
-            ("", json!({ "Tmpfs": { "/tmp": "" } }), "keeps /tmp/kafka-logs"),
-            ("", json!({ "AutoRemove": true }), "removes team-kafka-1-1"),
+            (format!("log.dirs={disk}"), json!({}), ""),
+            (format!("log.dirs={disk},/dev/shm"), json!({}), "keeps /dev/shm in memory"),
+            (format!("log.dir={disk} metadata.log.dir=/dev/shm"), json!({}), "keeps /dev/shm"),
+            ("log.dirs=/missing".to_owned(), json!({}), "cannot tell whether /missing"),
+            (format!("{controller}={disk}"), json!({}), ""),
+            (format!("log.dirs={disk}"), json!({ "AutoRemove": true }), "removes team-kafka-1-1"),
         ] {
-            let obstacle = member(configs, &host_config).obstacle_to_kills().unwrap_or_default();
+            let obstacle = member(&configs, &host_config).obstacle_to_kills().unwrap_or_default();
             assert!(obstacle.contains(expected) && obstacle.is_empty() == expected.is_empty());
         }
     }

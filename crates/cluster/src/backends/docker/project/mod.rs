@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `member.rs` | a node's container, and the config file of its process |
 //! | `routes.rs` | chooses the listener at which this host reaches the brokers |
+//! | `storage.rs` | finds data that is only in memory |
 //! | `hosts.rs` | resolves the containers' names, for this process only |
 //! | `faults.rs` | kills, pauses and partitions containers, and restores them |
 //!
@@ -17,6 +18,7 @@ mod faults;
 mod hosts;
 mod member;
 mod routes;
+mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -162,6 +164,36 @@ impl Project {
 
     pub fn roles(&self) -> BTreeMap<NodeName, Role> {
         self.members.iter().map(|(node, it)| (*node, it.role)).collect()
+    }
+
+    /// Returns the address of each dedicated controller, for [`Self::direct_addresses`].
+    pub fn controllers(&self) -> BTreeMap<NodeName, String> {
+        let dedicated = self.members.iter().filter(|(_, it)| it.role == Role::Controller);
+        dedicated.filter_map(|(node, it)| Some((*node, routes::controller_address(it)?))).collect()
+    }
+
+    /// Returns the addresses that `endpoint` has now, if it names a container that this process
+    /// cannot resolve. Fails if that container is down.
+    pub async fn direct_addresses(&self, endpoint: &str) -> Result<Vec<String>, ProjectError> {
+        let is_resolved = self.addresses.values().any(|it| it.to_string() == endpoint);
+        let parts = endpoint.rsplit_once(':').filter(|_| !is_resolved);
+        let Some((host, Ok(port))) = parts.map(|(host, port)| (host, port.parse::<u16>())) else {
+            return Ok(Vec::new());
+        };
+        let engine = self.engine().await.map_err(BackendError::from)?;
+        for id in containers_of(engine, &self.name).await? {
+            let found = Container::inspect(engine, &id).await?;
+            let Some(it) = found.filter(|it| it.names.contains(host) && !it.has_host_network)
+            else {
+                continue;
+            };
+            if it.age().is_none() {
+                return Err(ProjectError::Starting(format!("{} is not running", it.name)));
+            }
+            let port = it.published.get(&port).unwrap_or(&port);
+            return Ok(it.addresses.iter().map(|address| format!("{address}:{port}")).collect());
+        }
+        Ok(Vec::new())
     }
 
     /// Returns the name of each node's container.

@@ -65,7 +65,7 @@ fn addresses(member: &Member) -> BTreeMap<String, Option<Address>> {
     let bound = listeners(bound);
     let address = |name: &String, host: &str, port| {
         let host = if host.is_empty() { &container.hostname } else { host };
-        let is_published = container.has_host_network || container.published.contains(&port);
+        let is_published = container.has_host_network || container.published.contains_key(&port);
         let is_own_port = bound.get(name).is_some_and(|(_, own)| *own == port);
         let route = if host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
         {
@@ -81,6 +81,19 @@ fn addresses(member: &Member) -> BTreeMap<String, Option<Address>> {
         .iter()
         .map(|(name, (host, port))| (name.clone(), address(name, host, *port)))
         .collect()
+}
+
+/// Returns the address of the listener of a controller, with the name of its container as the host.
+pub(super) fn controller_address(member: &Member) -> Option<String> {
+    let name = member.config("controller.listener.names")?.split(',').next()?;
+    let (host, port) =
+        listeners(member.config("listeners")?).remove(&name.trim().to_uppercase())?;
+    let host = match host {
+        _ if !member.container.has_host_network => member.container.name.as_str(),
+        "" | "0.0.0.0" | "::" => "localhost",
+        host => host,
+    };
+    Some(endpoint(host, port.into()))
 }
 
 fn protocol_of(member: &Member, listener: &str) -> String {
