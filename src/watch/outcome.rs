@@ -9,12 +9,10 @@ use campaign::migrate::AVAILABILITY;
 use checkers::{CheckedWindow, Verdict, check_in_windows};
 use checkers::{Validity, Windowing};
 use chrono::SecondsFormat;
-use history::format::Format;
 use report::explain::{Diagnosis, diagnose, diagnose_run};
 use report::page::{Known, leave_page};
 use report::plain_text::{sanitized, shell_path};
 use report::terminal::{Shown, verdict_report};
-use rig::migrate::first_format;
 use rig::process::exit::Failure;
 use rig::run::judge::judge;
 use rig::run::store::{RunDir, TestFile, near, write_json};
@@ -26,7 +24,6 @@ use super::session::Recorded;
 use super::status::Status;
 use super::text;
 
-const AVAILABILITY: Format = first_format("availability.json");
 /// The subdirectory that holds the first of the worst windows as a run of its own.
 const EXCERPT: &str = "excerpt";
 

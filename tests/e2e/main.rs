@@ -238,36 +238,42 @@ fn whole_runs() -> Vec<Trial> {
         runs::lanes_are_valid_across_a_restart,
     ));
     trials.push(trial(
-        "runs::highwater_disk_full_heals_after_disk_error",
-        &[Namespaces, Disks],
-        runs::disk_full_heals_after_disk_error,
-    ));
-    trials.push(trial(
-        "runs::highwater_disk_full_heals_during_power_off",
-        &[Namespaces, Disks],
-        runs::disk_full_heals_during_power_off,
-    ));
-    trials.push(trial(
-        "runs::highwater_lose_tail_spares_synced_records",
-        &[Namespaces],
-        runs::lose_tail_spares_synced_records,
-    ));
-    trials.push(trial(
-        "system_directory::prepared_files_survive_a_power_loss",
-        &[Namespaces, Disks],
-        system_directory::prepared_files_survive_a_power_loss,
-    ));
-    trials.push(trial(
-        "runs::highwater_power_off_kills_the_nodes",
-        &[Namespaces, Disks],
-        runs::power_off_kills_the_nodes,
-    ));
-    trials.push(trial(
         "runs::highwater_the_active_controller_restarts_under_load",
         &[Namespaces],
         runs::the_active_controller_restarts_under_load,
     ));
+    trials.extend(runs_with_storage_faults());
     trials
+}
+
+fn runs_with_storage_faults() -> Vec<Trial> {
+    vec![
+        trial(
+            "runs::highwater_disk_full_heals_after_disk_error",
+            &[Namespaces, Disks],
+            runs::disk_full_heals_after_disk_error,
+        ),
+        trial(
+            "runs::highwater_disk_full_heals_during_power_off",
+            &[Namespaces, Disks],
+            runs::disk_full_heals_during_power_off,
+        ),
+        trial(
+            "runs::highwater_lose_tail_spares_synced_records",
+            &[Namespaces],
+            runs::lose_tail_spares_synced_records,
+        ),
+        trial(
+            "system_directory::prepared_files_survive_a_power_loss",
+            &[Namespaces, Disks],
+            system_directory::prepared_files_survive_a_power_loss,
+        ),
+        trial(
+            "runs::highwater_power_off_kills_the_nodes",
+            &[Namespaces, Disks],
+            runs::power_off_kills_the_nodes,
+        ),
+    ]
 }
 
 fn interruptions() -> Vec<Trial> {

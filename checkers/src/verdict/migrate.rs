@@ -63,7 +63,9 @@ fn fill(value: &mut Value, path: &[&str], defaults: &impl Serialize) {
             }
         }
         (["*", rest @ ..], Value::Array(items)) => {
-            items.iter_mut().for_each(|item| fill(item, rest, defaults));
+            for item in items {
+                fill(item, rest, defaults);
+            }
         }
         ([name, rest @ ..], Value::Object(fields)) => {
             let members = fields.iter_mut().filter(|(key, _)| *name == "*" || key == name);

@@ -50,7 +50,7 @@ fn late_sends_produce_warning() {
     lines.send(0, 1_000_000_000, 1_000_001_000, 0, 0);
     assert_eq!(lines.judge().stats.warnings, []);
     lines.send(1_000, 3_500_001_000, 3_500_002_000, 1, 1);
-    let warnings = Vec::from_iter(lines.judge().stats.warnings.iter().map(ToString::to_string));
+    let warnings = lines.judge().warnings_with_lines();
     assert!(
         warnings[0].starts_with("1 sends started over 1 s late (at most 3.5 s)"),
         "{warnings:?}"
@@ -65,12 +65,12 @@ fn send_timeouts_produce_warning_only_without_faults() {
     lines.add(3_000, 101, "invoke", "send", &send);
     let timed_out = json!({"value": [["send", "k-0", 1]], "error": "message-timed-out"});
     lines.add(4_000, 101, "info", "send", &timed_out);
-    let warnings = Vec::from_iter(lines.judge().stats.warnings.iter().map(ToString::to_string));
+    let warnings = lines.judge().warnings_with_lines();
     assert!(warnings[0].starts_with("1 of 2 sends timed out"), "{warnings:?}");
     let done =
         json!({"value": {"phase": "done", "id": 1, "nodes": ["n1"], "outcome": "installed"}});
     lines.add(5_000, "nemesis", "info", "kill", &done);
-    let warnings = Vec::from_iter(lines.judge().stats.warnings.iter().map(ToString::to_string));
+    let warnings = lines.judge().warnings_with_lines();
     assert!(!warnings.iter().any(|warning| warning.contains("timed out")), "{warnings:?}");
 }
 
@@ -254,7 +254,7 @@ fn unhealed_fault_produces_warning() {
         let done = json!({"value": {"id": id, "phase": "done", "outcome": outcome}});
         lines.add(1_000, "nemesis", "info", f, &done);
     }
-    let warnings = Vec::from_iter(lines.judge().stats.warnings.iter().map(ToString::to_string));
+    let warnings = lines.judge().warnings_with_lines();
     let expected = [
         "fault 2 (cut), injected at index 2, could not be healed (index 3)",
         "fault 3 (pause), injected at index 4, was never healed",

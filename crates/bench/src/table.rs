@@ -58,7 +58,9 @@ fn table(rows: &[Row]) -> String {
         return "\nnothing was measured\n".to_owned();
     };
     let mut table = Table::default().columns(header(first));
-    rows.iter().for_each(|row| table.row(cells(row)));
+    for row in rows {
+        table.row(cells(row));
+    }
     let mut lines = table.lines(Format::Terminal).into_iter();
     let mut text = format!("\n{}\n", lines.next().unwrap_or_default());
     let mut shown = None;

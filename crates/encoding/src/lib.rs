@@ -116,7 +116,10 @@ pub fn has_escapes(text: &str) -> bool {
 
 /// Returns the character that stands for `byte`.
 pub const fn escape(byte: u8) -> char {
-    char::from_u32(ESCAPES + byte as u32).expect("the escapes are characters")
+    match char::from_u32(ESCAPES + byte as u32) {
+        Some(escape) => escape,
+        None => unreachable!(),
+    }
 }
 
 fn byte_of(letter: char) -> Option<u8> {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use checkers::diagnosis::anomaly_order::rank;
-use checkers::{Anomaly, CheckerReport, Class, Example, Validity};
+use checkers::{Anomaly, CheckerReport, Example, Validity};
 use checkers::{HOST_CHECKERS, RIG, Verdict, counted};
 use history::OMITTED_PREFIX;
 use nemesis::FaultKind;

@@ -91,7 +91,7 @@ pub fn black_box_episodes(
     let has_kills = !config.left_out.contains(&FaultKind::KILL);
     let recipes: [Recipe; 14] = [
         (S::CrashWhileCutOff, fails_over && has_kills, |it| {
-            fail_while_cut_off(it, NodeFault::Kill)
+            fail_while_cut_off(it, NodeFault::Kill);
         }),
         (S::IsolatedBroker, fails_over && !has_kills, pause_while_cut_off),
         (S::ColdStart, config.targets_brokers && !has_peers && !is_lone, kill_all),

@@ -66,7 +66,8 @@ pub(super) fn compare(args: &CompareArgs) -> Result<Exit, Failure> {
     let nights: Vec<_> =
         args.runs.iter().filter_map(|name| Some((name, night(results, name)?))).collect();
     if nights.len() == args.runs.len() {
-        let worst = worst(nights.iter().map(|(_, night)| validity_of_night(night)));
+        let verdicts = nights.iter().map(|(_, night)| validity_of_night(night));
+        let worst = worst(verdicts.collect::<Result<Vec<_>, _>>()?);
         let nights =
             nights.into_iter().map(|(name, night)| Ok((name.clone(), cases(name, &night)?)));
         print(&by_case(args, &nights.collect::<Result<Vec<_>, Failure>>()?, seed)?)?;
@@ -85,8 +86,8 @@ fn worst(verdicts: impl IntoIterator<Item = Validity>) -> Validity {
 }
 
 /// A night counts with its status, which allows for its known issues and its missing runs.
-fn validity_of_night(night: &Path) -> Validity {
-    stored_report(night).map_or(Validity::Unknown, |report| report.status.into())
+fn validity_of_night(night: &Path) -> Result<Validity, Failure> {
+    Ok(stored_report(night)?.map_or(Validity::Unknown, |report| report.status.into()))
 }
 
 /// Compares nightlies per suite test case, because test cases differ in system, faults and load.
@@ -223,7 +224,7 @@ fn stored(results: &Path, text: &str) -> Result<(Column, Validity), Failure> {
     if let Some(night) = night(results, text) {
         let samples = cases(text, &night)?.into_values().flat_map(|column| column.samples);
         let column = Column { name: text.to_owned(), samples: samples.collect() };
-        return Ok((column, validity_of_night(&night)));
+        return Ok((column, validity_of_night(&night)?));
     }
     let run = store::find(results, text).map_err(super::stored::bad_data)?;
     let sample = sample(&run)?;

@@ -193,7 +193,7 @@ fn heal_run(run: &RunDir, args: &HealArgs, given: Option<&Scope>) -> Result<usiz
     super::runtime()?.block_on(hooks.heal_all(|fault, result| match result {
         Ok(Healed::Serving) => report(&format!("  healed {fault}")),
         Ok(Healed::Removed) => {
-            report(&format!("  nothing remains of {fault}: its container was removed"))
+            report(&format!("  nothing remains of {fault}: its container was removed"));
         }
         Err(error) => report(&format!("  cannot heal {fault}: {error}")),
     }));

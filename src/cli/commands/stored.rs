@@ -41,7 +41,7 @@ pub(super) fn runs(args: &RunsArgs) -> Result<Exit, Failure> {
         let result = match stored_report(&campaign.path) {
             Ok(Some(report)) => report.headline(),
             Ok(None) => counted(campaign.runs().len() as u64, "stored run"),
-            Err(failure) => sanitized(&failure.message).to_string(),
+            Err(failure) => sanitized(&failure.message),
         };
         let name = sanitized(&short_name(&campaign.path));
         let _ = writeln!(text, "{name:<48} {:<14} {result}", campaign.kind);

@@ -219,8 +219,8 @@ fn stored_plan(path: &Path, given: &[GivenFlag]) -> Result<Plan, Failure> {
     let text = fs::read(path).map_err(|error| wrong(error.to_string()))?;
     let mut json: Json = serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
     if json.get("plan").is_some() {
-        let mut test: Json = TEST_FILE.read(json).map_err(|error| wrong(error.to_string()))?;
-        json = test["plan"].take();
+        let mut file: Json = TEST_FILE.read(json).map_err(|error| wrong(error.to_string()))?;
+        json = file["plan"].take();
     }
     serde_json::from_value(json).map_err(|error| wrong(format!("invalid plan: {error}")))
 }

@@ -228,8 +228,7 @@ mod tests {
             let program = self.0.path().join("broker");
             fs::write(&program, format!("{number:0100}")).unwrap();
             fs::set_permissions(&program, fs::Permissions::from_mode(0o755)).unwrap();
-            let mut cluster = ClusterPlan::default();
-            cluster.program = Some(program);
+            let cluster = ClusterPlan { program: Some(program), ..ClusterPlan::default() };
             let build = Build::installed(&cluster).unwrap();
             let current =
                 [Current { system: "highwater@./broker", cluster: &cluster, build: &build }];

@@ -81,7 +81,7 @@ fn find_shards(
         for night in nights.iter().flatten() {
             match stored_file::open::<Manifest>(NIGHT, &night.join(MANIFEST_FILE))? {
                 Stored::Intact(manifest) => {
-                    shards.extend(manifest.shard.map(|_| (night.clone(), manifest)))
+                    shards.extend(manifest.shard.map(|_| (night.clone(), manifest)));
                 }
                 Stored::Damaged(reason) => ignored.push(reason),
                 Stored::Missing => {}

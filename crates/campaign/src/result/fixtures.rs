@@ -39,11 +39,8 @@ pub(crate) fn violations(names: &[&str]) -> Vec<Finding> {
         let mut parts = violation.split('/').map(str::to_owned);
         let (name, check) = (parts.next().unwrap(), parts.next());
         let text = format!("example of {name} (index 1)");
-        let invalid = Anomaly {
-            valid: Validity::False,
-            class: checkers::Class::of(&name),
-            ..Anomaly::default()
-        };
+        let invalid =
+            Anomaly { valid: Validity::False, class: Class::of(&name), ..Anomaly::default() };
         let anomaly = verdict.anomalies.entry(name).or_insert(invalid);
         anomaly.examples.push(Example { check, text, ops: vec![1], ..Example::default() });
     }

@@ -80,10 +80,7 @@ pub(super) fn store(
         Event::ConsumerGroup(it) => drop(history.consumer_groups.insert(it.process, it.group)),
         Event::Header(_) if index == 0 => history.has_header = true,
         Event::Header(_) => return Err(LineError::new("a header only as the first event", "one")),
-        Event::RunConfig(value) => {
-            history.has_acks_all = value.acks == "all";
-            history.run_config = Some(value);
-        }
+        Event::RunConfig(it) => history.has_acks_all = history.run_config.insert(it).acks == "all",
         Event::KeyedRecords(value) => history.keyed_records.push(value),
         Event::Plan(value) => history.plan = Some(value),
         Event::Retention(value) => {

@@ -2,8 +2,8 @@
 
 pub(crate) mod cleanup_config;
 pub(crate) mod discovery;
-pub(crate) mod header;
 pub(crate) mod flush_policy;
+pub(crate) mod header;
 pub(crate) mod promise;
 pub(crate) mod reported_configs;
 pub(crate) mod run_config;

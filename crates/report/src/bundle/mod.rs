@@ -67,7 +67,7 @@ impl<'a> Bundle<'a> {
                 "describes your own cluster; reproduce it with `highwater replay`, and bundle that",
             ));
         }
-        // Older plans hold the requested version, even if `KAFKA_HOME` provided a different one.
+        // The version that the installed software reported overrides the requested one.
         if let Some(version) = test.versions.get(test.plan.cluster.system.name()) {
             version.clone_into(&mut test.plan.cluster.version);
         }

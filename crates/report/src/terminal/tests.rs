@@ -1,5 +1,4 @@
-use checkers::{ApplicationLedger, FailoverLedger};
-use checkers::{FaultWindow, SHORTAGE};
+use checkers::{ApplicationLedger, Class, FailoverLedger, FaultWindow, SHORTAGE};
 use rig::plan::Plan;
 use serde_json::json;
 
@@ -162,13 +161,8 @@ fn invalid_report_fits_the_limit_and_names_every_anomaly() {
     let names = &checkers::ANOMALIES[..12];
     for name in names {
         let examples = vec![Example { text: format!("example of {name}"), ..Example::default() }];
-        let anomaly = Anomaly {
-            count: 7,
-            class: checkers::Class::of(name),
-            valid: Validity::False,
-            examples,
-            ..Anomaly::default()
-        };
+        let anomaly =
+            Anomaly { count: 7, class: Class::of(name), valid: Validity::False, examples };
         verdict.anomalies.insert((*name).to_owned(), anomaly);
     }
     let text = report(&verdict, false);

@@ -28,7 +28,7 @@ pub const TEST_FILE: Format = Format {
 };
 
 /// Returns the format of a file that has never changed.
-pub const fn first_format(name: &'static str) -> Format {
+pub(crate) const fn first_format(name: &'static str) -> Format {
     Format { name, version: 1, upgrade: |_, _| Ok(()) }
 }
 

@@ -479,8 +479,6 @@ impl Run<'_> {
         }
     }
 
-    /// Records the plan with its build, and the run config, durability guarantee and SLOs that the
-    /// checkers enforce.
     /// Records the plan and the configs that the brokers report. Returns the resulting guarantees.
     async fn record_configs(&self, cluster: &Cluster, test: &TestFile) -> Option<PromiseValue> {
         let reported = reported_configs::request(self.plan, cluster).await;
@@ -493,6 +491,8 @@ impl Run<'_> {
         promise
     }
 
+    /// Records the plan with its build, and the run config, durability guarantee and SLOs that the
+    /// checkers enforce.
     fn record_promises(&self, promise: Option<&PromiseValue>, build: Option<&Build>) {
         self.recorder.record(ObserverEvent::Plan(recorded_plan(self.plan, build)).into());
         self.recorder.record(ObserverEvent::RunConfig(run_config(self.plan, self.program)).into());

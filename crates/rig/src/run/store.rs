@@ -382,7 +382,9 @@ mod tests {
     fn files_of_the_user_survive_links_and_temporary_files_with_their_names() {
         let results = tempfile::tempdir().unwrap();
         let own = ["latest", "latest.new", "a.json.new"].map(|name| results.path().join(name));
-        own.iter().for_each(|path| fs::write(path, "mine").unwrap());
+        for path in &own {
+            fs::write(path, "mine").unwrap();
+        }
         write_json(&results.path().join("a.json"), &1).unwrap();
         RunDir::create(results.path(), "name").unwrap().discard(results.path());
         assert_eq!(own.map(|path| fs::read_to_string(path).unwrap()), ["mine"; 3]);

@@ -154,7 +154,7 @@ mod tests {
             let mut line = Vec::new();
             Event { index: 0, time_ns: 0, body: step.into() }.write_line(&mut line).unwrap();
             let stored = serde_json::to_string(&checkers::judge(
-                &history::History::read(line.as_slice()).unwrap(),
+                &History::read(line.as_slice()).unwrap(),
                 &checkers::Options::default(),
             ));
             let reworded = stored.unwrap().replace("the condition of step", "reworded");

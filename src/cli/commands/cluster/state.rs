@@ -57,7 +57,7 @@ impl Holder {
 
     /// Returns the pid of the holder's only child, the init process of the pid namespace.
     pub(super) fn inner_pid(&self) -> Option<i32> {
-        let holder = procfs::process::Process::new(self.pid.try_into().ok()?).ok()?;
+        let holder = procfs::process::Process::new(self.pid).ok()?;
         holder.task_main_thread().ok()?.children().ok()?.first().map(|pid| pid.cast_signed())
     }
 }

@@ -31,10 +31,9 @@ fn lane(name: &str, broken: &[Broken], origin: Option<GapOrigin>) -> LaneReport 
 }
 
 fn add_anomaly(verdict: &mut Verdict, checker: &str, name: &str, valid: Validity) {
-    verdict.anomalies.insert(
-        name.to_owned(),
-        Anomaly { valid, class: checkers::Class::of(name), ..Anomaly::default() },
-    );
+    verdict
+        .anomalies
+        .insert(name.to_owned(), Anomaly { valid, class: Class::of(name), ..Anomaly::default() });
     let checker = verdict.checkers.entry(checker.to_owned()).or_default();
     checker.valid = checker.valid.merge(valid);
     checker.anomalies.push(name.to_owned());

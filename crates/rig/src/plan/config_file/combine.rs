@@ -143,7 +143,7 @@ fn decide_section<'a>(
 fn reconcile<'a, 'b>(
     path: &str,
     role: Role,
-    (setters, nodes): (&[&'a Candidate<'b>], &[Node<'_>]),
+    (setters, sections): (&[&'a Candidate<'b>], &[Node<'_>]),
     notes: &mut Vec<String>,
 ) -> Result<Option<&'a Candidate<'b>>, String> {
     let mut setters = setters.to_vec();
@@ -164,7 +164,7 @@ fn reconcile<'a, 'b>(
     }
     let names: BTreeSet<&str> = setters.iter().map(|it| it.section.name.as_str()).collect();
     let peers =
-        nodes.iter().filter(|it| includes(it.section.role, role) && !it.unknown.contains(name));
+        sections.iter().filter(|it| includes(it.section.role, role) && !it.unknown.contains(name));
     let lacking: Vec<&str> =
         peers.map(|it| it.section.name.as_str()).filter(|it| !names.contains(it)).collect();
     let is_safer_than_default = match name.as_str() {

@@ -50,12 +50,12 @@ pub(super) fn read(source: Source<'_>, documents: &[Rc<Node>]) -> Result<Content
             ),
         });
     }
-    let named = |is_broker| {
+    let list_of = |is_broker| {
         let of_role = nodes.iter().filter(|it| it.section.role.is_broker() == is_broker);
         listed(of_role.map(|it| it.service.as_str()))
     };
     let label = if source.selected.is_some() { "not selected" } else { "not Kafka, so not read" };
-    let groups = [("brokers", named(true)), ("controllers", named(false)), (label, others)];
+    let groups = [("brokers", list_of(true)), ("controllers", list_of(false)), (label, others)];
     let groups =
         groups.iter().filter(|it| !it.1.is_empty()).map(|it| format!("{}: {}", it.0, it.1));
     let overview = format!("read as a compose file; {}", groups.collect::<Vec<_>>().join("; "));

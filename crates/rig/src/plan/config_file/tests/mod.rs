@@ -90,7 +90,7 @@ fn files_give_the_plan_of_their_usable_configs() {
 fn kafka_and_the_java_client_get_their_own_configs() {
     let plan = plan(&format!("--system kafka --client java {SERVER} {PRODUCER}")).unwrap();
     assert_eq!(plan.cluster.system_config["num.replica.fetchers"], "2");
-    let names = Vec::from_iter(plan.queue.producer.extra.into_keys()).join(" ");
+    let names = plan.queue.producer.extra.into_keys().collect::<Vec<_>>().join(" ");
     let expected = "acks buffer.memory linger.ms max.request.size retries";
     assert_eq!(names, expected);
 }
