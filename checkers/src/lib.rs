@@ -69,7 +69,7 @@ mod violations;
 mod windows;
 
 pub use checks::coverage::libraries::{DIRECT_READS_FEATURE, LIBRDKAFKA_FEATURE};
-pub use checks::custom::{CustomChecker, CustomFindings};
+pub use checks::custom::{CustomChecker, CustomFindings, StoredChecker};
 pub use checks::liveness::expectation::{Violation, violations};
 pub use judging::{Detail, Options, judge, with_lane_checker};
 pub use lanes::LaneSignature;

@@ -293,7 +293,7 @@ async fn check_cluster(plan: &Plan, limits: Limits, nodes: &[NodeSpec]) -> Resul
     }
     match cluster::intolerance(nodes).await.map_err(Failure::unavailable)? {
         Some(reason) => Err(Failure::usage(format!(
-            "{reason}, so a fault on one broker can make data unavailable. To accept \
+            "{reason}, so a fault on one broker can make data unavailable or lose it. To accept \
              that, choose the brokers with --target, such as `--target one`"
         ))),
         None => Ok(()),

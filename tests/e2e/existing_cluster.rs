@@ -8,14 +8,15 @@ use libtest_mimic::Trial;
 use wire::mock::SelfSigned;
 use wire::requests;
 
-use crate::driver::{eventually, highwater, json, output_text};
+use crate::driver::{Running, eventually, highwater, json, output_text};
 use crate::evidence::TestDir;
 use crate::gateway::{self, PASSWORD};
 use crate::loopback::{Loopback, call};
 use crate::needs::trial;
 
 pub(crate) fn trials() -> Vec<Trial> {
-    let cases: [(&str, fn()); 3] = [
+    let cases: [(&str, fn()); 4] = [
+        ("unreachable_cluster_is_not_blamed", unreachable_cluster_is_not_blamed),
         ("secured_run_leaves_no_topics_or_secrets", secured_run_leaves_no_topics_or_secrets),
         ("named_topic_must_be_empty_and_is_kept", named_topic_must_be_empty_and_is_kept),
         (
@@ -100,6 +101,21 @@ fn secured_run_leaves_no_topics_or_secrets() {
     let replay = expect(&dir, "replay latest --by time --print-plan --format json", 0, "kafka");
     assert!(!replay.contains(&address), "{replay}");
     expect(&dir, &format!("test --plan {}/test.json", run.display()), 64, "existing cluster");
+}
+
+fn unreachable_cluster_is_not_blamed() {
+    let (dir, cluster) = (TestDir::new(), broker(""));
+    let server = format!("--bootstrap-server={}", cluster.clients[0]);
+    let limits = ["--time-limit=3s", "--recovery-limit=2s", "--delivery-timeout=1s"];
+    let mut run =
+        Running::spawn(dir.path(), &[&["test", &server, "--keep-topics"], &limits[..]].concat());
+    let history = dir.path().join("latest/history.jsonl");
+    let is_acknowledged = |text: String| text.contains(r#""type":"ok","f":"send""#);
+    eventually("a write", || fs::read_to_string(&history).is_ok_and(is_acknowledged));
+    drop(cluster);
+    run.await_log("no broker responds");
+    let (code, text) = run.wait();
+    assert_eq!(code, Some(2), "{text}");
 }
 
 fn named_topic_must_be_empty_and_is_kept() {

@@ -291,6 +291,15 @@ fn fragile_or_unhealthy_cluster_is_spared() {
     let (code, stderr) = Running::spawn(dir.path(), &["test", &server, &hooks]).wait();
     assert!(code == Some(64) && stderr.contains("mine has replication factor 1"), "{stderr}");
 
+    call(cluster.clients[0], 5, &requests::delete_topics_by_name(&["mine"], 10_000)).unwrap();
+    let configs = [("min.insync.replicas", "1"), ("unclean.leader.election.enable", "true")];
+    let unclean =
+        requests::new_topic("lossy", 1, 3).with_configs(requests::topic_configs(&configs));
+    call(cluster.clients[0], 7, &requests::create_topics(vec![unclean], 10_000)).unwrap();
+    eventually("the next topic", || topics(&cluster) == ["lossy"]);
+    let (code, stderr) = Running::spawn(dir.path(), &["test", &server, &hooks]).wait();
+    assert!(code == Some(64) && stderr.contains("lossy has unclean.leader.election"), "{stderr}");
+
     let script = "--nemesis-script=0s stop n1 as s; 100ms heal s; 200ms kill n2";
     let mut run = Running::spawn(dir.path(), &["test", &server, &hooks, script]);
     run.await_log("kill n2 was skipped: all: the cluster is not healthy");

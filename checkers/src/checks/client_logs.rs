@@ -123,9 +123,10 @@ fn example(order: &PartitionOrder<'_>, record: &Acknowledged<'_>) -> Example {
         }
     });
     let may_be_compacted = order.history.source.origin(send.completed).has(Origin::COMPACTABLE)
+        && order.history.source.topic_config(topic_of(order.name()), "cleanup.policy").is_none()
         && witness.is_none_or(|by| Some(by.offset) > record.offset);
-    let hint = " Compaction would remove this record; if the topic is compacted, use --assume \
-                cleanup.policy=compact.";
+    let hint = " Compaction would remove this record; state the topic's policy with --assume \
+                cleanup.policy=compact or cleanup.policy=delete.";
     let text = format!(
         "{}: {}{} was acknowledged (index {}) and {}{}.{}",
         order.name(),

@@ -3,9 +3,13 @@
 use history::History;
 
 use crate::checks::findings::Findings;
-use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::check_report::CheckStatus;
 use crate::verdict::class::Class;
+use crate::verdict::{Example, Verdict};
+
+/// The start of the IDs of custom checkers.
+pub(crate) const PREFIX: &str = "custom.";
 
 /// A user-defined checker. If it panics or reports no result, the verdict is unknown at best.
 ///
@@ -44,6 +48,47 @@ impl CustomFindings<'_> {
     /// Reports that the checker does not apply to this history.
     pub fn skipped(&mut self, class: Class, reason: impl Into<String>) {
         self.findings.skipped(self.id, class, reason.into());
+    }
+}
+
+/// Repeats the result that a custom checker has in a stored verdict, where its code is not at hand.
+pub struct StoredChecker<'a> {
+    id: &'a str,
+    verdict: &'a Verdict,
+}
+
+impl<'a> StoredChecker<'a> {
+    /// Returns one for each custom checker of `verdict`.
+    pub fn all(verdict: &'a Verdict) -> Vec<Self> {
+        let ids = verdict.checkers.keys().filter(|id| id.starts_with(PREFIX));
+        ids.map(|id| Self { id, verdict }).collect()
+    }
+}
+
+impl CustomChecker for StoredChecker<'_> {
+    fn name(&self) -> &str {
+        &self.id[PREFIX.len()..]
+    }
+
+    fn check(&self, _: &History, findings: &mut CustomFindings<'_>) {
+        let Verdict { checkers, checks, anomalies, .. } = self.verdict;
+        for (name, anomaly) in
+            anomalies.iter().filter(|it| checkers[self.id].anomalies.contains(it.0))
+        {
+            // The names of anomalies are static, and a verdict has few.
+            let name = name.clone().leak();
+            for example in anomaly.examples.iter().cycle().zip(0..anomaly.count).map(|it| it.0) {
+                findings.failed(anomaly.class, name, example.clone());
+            }
+        }
+        let Some(check) = checks.get(self.id) else { return };
+        let reason = check.reason.clone().unwrap_or_default().to_string();
+        match check.status {
+            CheckStatus::Passed => findings.passed(check.class),
+            CheckStatus::Skipped => findings.skipped(check.class, reason),
+            CheckStatus::Inconclusive => findings.inconclusive(check.class, reason),
+            CheckStatus::Failed => {}
+        }
     }
 }
 
@@ -96,10 +141,11 @@ mod tests {
             (Balance(|_, _| {}), Unknown),
             (Balance(|_, _| panic!("on purpose")), Unknown),
         ] {
-            assert_eq!(
-                judge(&history, &Options { custom: &[&checker], ..Options::default() }).valid,
-                expected
-            );
+            let verdict = judge(&history, &Options { custom: &[&checker], ..Options::default() });
+            let stored = &StoredChecker::all(&verdict)[0];
+            let again = judge(&history, &Options { custom: &[stored], ..Options::default() });
+            assert_eq!([verdict.valid, again.valid], [expected; 2]);
+            assert_eq!(again.anomalies, verdict.anomalies);
         }
     }
 

@@ -218,7 +218,7 @@ impl Suite<'_> {
             all.skipped(id, Class::of(id), reason.clone());
         }
         for checker in custom {
-            let id = format!("custom.{}", checker.name());
+            let id = format!("{}{}", custom::PREFIX, checker.name());
             all.append(report(
                 &id,
                 guarded(|findings| custom::run(*checker, &id, history, findings)),

@@ -256,8 +256,8 @@ fn unhealed_fault_produces_warning() {
     }
     let warnings = lines.judge().warnings_with_lines();
     let expected = [
-        "fault 2 (cut), injected at index 2, could not be healed (index 3)",
-        "fault 3 (pause), injected at index 4, was never healed",
+        "fault 2 (cut), injected at line 3, could not be healed (line 4)",
+        "fault 3 (pause), injected at line 5, was never healed",
     ];
     assert_eq!(warnings, expected);
 }

@@ -6,7 +6,8 @@
 //! | `rounds/` | sessions of rounds on one cluster |
 //! | `runner/` | executes jobs in child processes |
 //! | `code_coverage/` | which of Kafka's code the runs have executed |
-//! | `reporting/`, `notify.rs` | the report of a night or a hunt, and its webhook |
+//! | `notify.rs` | posts a result to a webhook |
+//! | `reporting/` | the report of a night or a hunt |
 //! | `findings/` | the register, which follows each defect from night to night |
 //! | `known/` | known issues |
 //! | `diagnosis/` | the findings of a stored run |

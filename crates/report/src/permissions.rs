@@ -80,8 +80,8 @@ mod tests {
         let row = "a fault on t-0: truncation-below-hw x 3, 2 Fetch responses not compared";
         assert_eq!(permission_rows(&permissions()), [row]);
         for (valid, expected) in [(true, 3), (false, 2)] {
-            let anomaly =
-                from_value(json!({ "count": 2, "valid": valid, "examples": [] })).unwrap();
+            let anomaly = json!({ "count": 2, "class": "safety", "valid": valid, "examples": [] });
+            let anomaly = from_value(anomaly).unwrap();
             assert_eq!(occurrences("truncation-below-hw", &anomaly, &permissions()), expected);
         }
     }

@@ -17,6 +17,7 @@ use tokio::time::sleep;
 use tracing::warn;
 
 use super::action::{ActionError, Invoker};
+use super::awaited::Awaited;
 use super::excuses::Excuses;
 use super::file::{Action, Hook, HookFile};
 use super::injection::{Injection, UnresolvedPlaceholder};
@@ -24,7 +25,6 @@ use super::isr_evidence::IsrEvidence;
 use super::journal::{Journal, Pending, Process};
 use super::limits::Limits;
 use super::project::ProjectFaults;
-use super::service::Awaited;
 use crate::catalog::FaultKind;
 use crate::outcome::millis;
 use crate::pods::container::Session;

@@ -11,12 +11,13 @@
 //! | `limits.rs` | when a fault may be injected | no |
 //! | `executor.rs` | journals, injects, verifies and heals | no |
 //! | `project.rs` | the same for the containers of a Compose project | no |
-//! | `service.rs` | completes a heal once its nodes serve again | no |
+//! | `awaited.rs`, `service.rs` | completes a heal once its nodes serve again | no |
 //! | `excuses.rs` | which impairments the run's faults account for | yes |
 //! | `watchdog.rs` | heals early when the cluster gets worse than the faults made it | no |
 //! | `hooked.rs` | adapts hooks to the runner | no |
 
 mod action;
+mod awaited;
 mod excuses;
 mod executor;
 mod file;

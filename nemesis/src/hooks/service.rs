@@ -12,17 +12,16 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::deadline::Deadline;
 use cluster::{NodeName, check_listening, check_serving, security};
 use futures_util::future::{join_all, select_ok};
 use history::Effect;
-use tokio::sync::RwLock;
 use tokio::time::sleep;
 use tracing::{info, warn};
 
+use super::awaited::Undone;
 use super::executor::{HookError, Hooks, Injector};
 use super::injection::Node;
 use super::journal::{Pending, Service};
@@ -35,48 +34,6 @@ const START_INTERVAL: Duration = Duration::from_secs(3);
 const QUIET_TIME: Duration = Duration::from_secs(10);
 /// Covers a `ZooKeeper` session and two starts of Kafka.
 const CONTAINER_TIMEOUT: Duration = Duration::from_secs(90);
-
-/// A fault that has been undone, and whose nodes have not served since.
-struct Undone {
-    pending: Pending,
-    started_at: Instant,
-}
-
-/// The heals that wait for their nodes.
-#[derive(Default)]
-pub(super) struct Awaited {
-    /// By journal entry.
-    faults: Mutex<BTreeMap<u64, Undone>>,
-    /// How often the heal of each journal entry was repeated, because its node was down again.
-    repeats: Mutex<BTreeMap<u64, u32>>,
-    /// Held for one check of all faults.
-    checking: tokio::sync::Mutex<()>,
-    /// Shared by injections, and exclusive for the start of a node.
-    pub(super) changing: RwLock<()>,
-}
-
-impl Awaited {
-    fn faults(&self) -> MutexGuard<'_, BTreeMap<u64, Undone>> {
-        self.faults.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn repeats(&self) -> MutexGuard<'_, BTreeMap<u64, u32>> {
-        self.repeats.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn repeats_of(&self, number: u64) -> u32 {
-        self.repeats().get(&number).copied().unwrap_or(0)
-    }
-
-    pub(super) fn add(&self, pending: &Pending) {
-        let pending = Pending { in_flight_since: None, ..pending.clone() };
-        self.faults().insert(pending.number, Undone { pending, started_at: Instant::now() });
-    }
-
-    pub(super) fn contains(&self, number: u64) -> bool {
-        self.faults().contains_key(&number)
-    }
-}
 
 impl Hooks {
     /// Waits for the nodes of all undone faults, unless another fault is active. Returns the faults

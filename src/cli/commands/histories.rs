@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use campaign::known::notices;
-use checkers::Validity;
+use checkers::{CustomChecker, Options, StoredChecker, Validity, judge};
 use import::to_jepsen;
 use report::explain::{Diagnosed, diagnose_with_configs};
 use report::inputs::inputs_report;
@@ -26,8 +26,11 @@ pub(super) fn check(args: &CheckArgs) -> Result<Exit, Failure> {
     for input in &inputs {
         let history = input.read()?;
         let allow = args.allow.allow.as_deref().unwrap_or_default();
-        let options = checkers::Options { allow, ..checkers::Options::default() };
-        let verdict = checkers::judge(&history, &options);
+        // The history alone decides everything else, so a damaged verdict is no obstacle.
+        let stored = input.run_dir.as_ref().and_then(|run| run.read_verdict().ok().flatten());
+        let custom = stored.as_ref().map(StoredChecker::all).unwrap_or_default();
+        let custom: Vec<&dyn CustomChecker> = custom.iter().map(|it| it as _).collect();
+        let verdict = judge(&history, &Options { custom: &custom, allow, ..Options::default() });
         let is_quiet = args.quiet && args.format == Format::Human;
         let run_dir = input.run_dir.as_ref().map(RunDir::path);
         let diagnoses =

@@ -12,7 +12,6 @@ use campaign::migrate;
 use campaign::night::{Entry, Manifest};
 use campaign::prove::Proof;
 use campaign::reporting::Report;
-use campaign::rounds::Session;
 use history::format::Format;
 use rig::run::build::Build;
 use serde::Serialize;
@@ -41,6 +40,11 @@ fn every_file_has_format_2_and_is_read_completely() {
     let files = files_in(directory.path());
     for path in files.iter().filter(|it| it.extension().is_some_and(|it| it == "json")) {
         let stored = read_json(path);
+        if path.ends_with("session/plan.json") {
+            // The session has replaced its own file by the plan of a round, which has format 1.
+            serde_json::from_value::<highwater::Plan>(stored).expect("a plan");
+            continue;
+        }
         assert_eq!(stored.get(0).unwrap_or(&stored)["format"], 2, "{}", path.display());
         let is_store = path.parent().is_some_and(|it| it.ends_with("experiments"));
         let name =
@@ -54,7 +58,6 @@ fn every_file_has_format_2_and_is_read_completely() {
             "bisect" => read_whole::<Bisection>(migrate::BISECTION, path),
             "proof" => read_whole::<Proof>(migrate::PROOF, path),
             "build" => read_whole::<Build>(migrate::COMPARED_BUILD, path),
-            "plan" => read_whole::<Session>(migrate::SESSION, path),
             "bench" => assert_all_metrics_compare(path),
             // The types of these are private, or only written.
             "summary" => read_whole::<Value>(migrate::SUMMARY, path),
@@ -68,7 +71,7 @@ fn every_file_has_format_2_and_is_read_completely() {
             other => panic!("{other} has no reader"),
         }
     }
-    assert_eq!(names.len(), 20, "{names:?}");
+    assert_eq!(names.len(), 19, "{names:?}");
 }
 
 fn run_in(root: &Path, command: &str) -> Output {
@@ -95,8 +98,8 @@ fn command_that_needs_a_file_of_a_higher_format_names_it_and_changes_nothing() {
     let directory = stored_by(ARCHIVE);
     let root = directory.path();
     for (dir, name, commands) in [
-        ("results/nightly", "findings.json", &["findings", "findings accept a", NIGHT][..]),
-        ("results/nightly", "night.json", &[NIGHT, "compare nightly nightly", MERGE]),
+        ("results/nightly", "findings.json", &["findings list", "findings accept a", NIGHT][..]),
+        ("results/nightly", "night.json", &[NIGHT, MERGE]),
         ("results/nightly", "entry.json", &[NIGHT, "compare nightly nightly"]),
         ("results/nightly", "summary.json", &[NIGHT]),
         ("results/nightly", "report.json", &[NIGHT, "show nightly", "explain nightly"]),

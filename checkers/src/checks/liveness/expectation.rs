@@ -52,6 +52,12 @@ impl Comparison {
 
     fn recovered(&mut self, observed: &ObservedState) {
         let ObservedState { partitions, unresponsive, stale, exited, .. } = observed;
+        let running = unresponsive.iter().filter(|node| !exited.contains_key(*node));
+        self.unobserved.extend(running.map(|node| format!("{node} did not respond")));
+        // Without any response, the sample shows nothing of the partitions.
+        if !self.unobserved.is_empty() && partitions.values().all(|it| it.replicas.is_empty()) {
+            return;
+        }
         for (key, state) in partitions {
             let Some(leader) = self.require_leader(key, state) else { continue };
             self.isr(
@@ -65,8 +71,6 @@ impl Comparison {
                 self.high_watermark(key, leader, high_watermark, state.initial_log_end);
             }
         }
-        let running = unresponsive.iter().filter(|node| !exited.contains_key(*node));
-        self.unobserved.extend(running.map(|node| format!("{node} did not respond")));
         self.unobserved.extend(stale.iter().map(|node| format!("metadata of {node} is stale")));
     }
 

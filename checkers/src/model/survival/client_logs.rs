@@ -72,7 +72,8 @@ pub(crate) fn is_timed(order: &PartitionOrder<'_>, index: u32) -> bool {
 struct Evidence<'a> {
     order: &'a PartitionOrder<'a>,
     logs: &'a ClientLogs,
-    is_compacted: bool,
+    /// `None` if the topic's `cleanup.policy` is not stated.
+    is_compacted: Option<bool>,
     /// Sorted by offset, then time.
     reads: Vec<Read>,
     /// Pairs of reads between which a consumer skipped offsets, in descending offset order.
@@ -125,7 +126,7 @@ impl<'a> Evidence<'a> {
         gaps.retain(|gap| gap.iter().any(|end| at(&reads, end.offset).len() > 1));
         let topic = topic_of(order.name());
         let policy = order.history.source.topic_config(topic, "cleanup.policy");
-        let is_compacted = policy.is_some_and(|policy| policy.contains("compact"));
+        let is_compacted = policy.map(|policy| policy.contains("compact"));
         Self {
             order,
             logs,
@@ -158,7 +159,10 @@ impl<'a> Evidence<'a> {
             // Compaction cannot explain a loss that a reused offset proves.
             Fate::Lost(by) if Some(by.offset) <= record.offset => fate,
             Fate::ReadBack => fate,
-            _ if !self.is_compacted => fate,
+            Fate::Lost(_) if self.is_compacted.is_none() && origin.has(Origin::COMPACTABLE) => {
+                Fate::Unread
+            }
+            _ if self.is_compacted != Some(true) => fate,
             _ if origin.has(Origin::COMPACTABLE) => Fate::Compacted,
             Fate::Lost(_) if may_be_superseded => Fate::Unread,
             _ => fate,

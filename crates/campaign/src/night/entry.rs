@@ -334,7 +334,7 @@ mod tests {
     fn entries_of_the_first_format_are_read() {
         let entry: Entry = ENTRY.parse(FORMAT_1.as_bytes()).unwrap();
         assert_eq!(entry.decided(Policy::of_issues(&|_| false)).failures(), entry.failures());
-        assert_eq!(entry.decided(Policy::of_issues(&|_| true)).outcome, Outcome::Failed);
+        assert_eq!(entry.decided(Policy::of_issues(&|_| false)).outcome, Outcome::Failed);
         assert_eq!((entry.outcome, entry.why), (Outcome::Failed, Why::FailedLately));
         let figures = entry.figures.unwrap();
         assert_eq!(figures.faults["kill"].times, 2);

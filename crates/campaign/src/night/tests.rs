@@ -218,8 +218,10 @@ fn case_without_a_verdict_makes_the_night_unknown_unless_it_is_optional() {
 #[test]
 fn rounds_case_passes_only_if_an_experiment_was_judged() {
     let cases = cases("systems = [\"highwater\"]\nexperiments = true");
-    let series = |tally: &str, findings: &[&str]| {
-        let coverage: Coverage = serde_json::from_str(tally).unwrap();
+    let series = |(unreached, judged): (u64, u64), findings: &[&str]| {
+        let mut counts = serde_json::json!(Coverage::default());
+        (counts["unreached"], counts["judged"]) = (unreached.into(), judged.into());
+        let coverage: Coverage = serde_json::from_value(counts).unwrap();
         let mut run = record(findings);
         // The process of a session stores a verdict only if it ends at an anomaly.
         run.evidence.run.classes.clear();
@@ -234,12 +236,12 @@ fn rounds_case_passes_only_if_an_experiment_was_judged() {
         }
     };
     for (last, expected) in [
-        (series("{}", &[]), Outcome::Unknown),
-        (series(r#"{"unreached": 3}"#, &[]), Outcome::Unknown),
-        (series(r#"{"unreached": 2, "judged": 1}"#, &[]), Outcome::Passed),
-        (series("{}", &["lost-write"]), Outcome::Failed),
+        (series((0, 0), &[]), Outcome::Unknown),
+        (series((3, 0), &[]), Outcome::Unknown),
+        (series((2, 1), &[]), Outcome::Passed),
+        (series((0, 0), &["lost-write"]), Outcome::Failed),
     ] {
-        let tonight = [Entry::of_record("highwater", record(&[])), series("{}", &[]), last];
+        let tonight = [Entry::of_record("highwater", record(&[])), series((0, 0), &[]), last];
         let summary = summary(&cases, &tonight, &[], frame());
         assert_eq!(summary.outcome, expected);
         let brief = summary.report().text(&summary.frame.dir, Extent::Brief);

@@ -61,7 +61,9 @@ mod tests {
     fn job_with_several_verdicts_counts_once() {
         let mut job = RiskyStateCounts::default();
         for reached in [true, true, false] {
-            let risky_states = from_value(json!({ "a": { "reached": reached }, "b": {} })).unwrap();
+            let risky_states =
+                from_value(json!({ "a": { "reached": reached }, "b": { "reached": false } }))
+                    .unwrap();
             job.include(&risky_states);
         }
         let total = RiskyStateCounts::sum([&job, &job]);

@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use history::decision::{MIN_ISR, UNCLEAN_ELECTION};
 use kafka_protocol::ResponseError::ClusterAuthorizationFailed;
 use kafka_protocol::messages::describe_quorum_response::PartitionData as Quorum;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
@@ -25,7 +26,6 @@ use crate::probe::client::send;
 use crate::probe::quorum::describe_metadata_quorum;
 use crate::probe::versions;
 
-const MIN_ISR: &str = "min.insync.replicas";
 /// Kafka's default `controller.quorum.fetch.timeout.ms`. An idle voter fetches every 500 ms.
 const MAX_VOTER_LAG_MS: i64 = 2_000;
 
@@ -112,7 +112,8 @@ fn indispensable_voter(quorum: &Quorum, nodes: &[NodeSpec]) -> Option<String> {
     (ids.len() < 3).then(|| format!("the controller quorum {ids:?} needs {}", node.name))
 }
 
-/// Returns the reason why the cluster cannot serve all its topics while one broker is down, if any.
+/// Returns the reason why a fault on one broker can make a topic unavailable or lose its records, if
+/// there is any.
 pub async fn intolerance(nodes: &[NodeSpec]) -> Result<Option<String>, String> {
     let [node, _, ..] = nodes else { return Ok(Some("the cluster has one broker".to_owned())) };
     let topics = all_topics(node).await?;
@@ -120,18 +121,23 @@ pub async fn intolerance(nodes: &[NodeSpec]) -> Result<Option<String>, String> {
     let hidden = hidden_topics(nodes, &topics).await.ok().flatten().unwrap_or_default();
     let mut known = BTreeMap::new();
     for topics in topics.chunks(MAX_TOPICS_PER_REQUEST) {
-        known.extend(min_isrs(node, topics).await);
+        known.extend(durability_of(node, topics).await);
     }
     let visible = topics.iter().filter_map(|topic| {
         Some((name(topic), topic.partitions.iter().map(|it| it.replica_nodes.len()).min()?))
     });
     let mut unknown = Vec::new();
     for (topic, replicas) in visible.chain(hidden.iter().map(|(it, count)| (it.as_str(), *count))) {
-        let min_isr = known.get(topic).copied();
+        let min_isr = known.get(topic).map(|it| it.min_isr);
         if let Some(reason) = needs_all_replicas(topic, replicas, min_isr) {
             return Ok(Some(reason));
         }
         unknown.extend(min_isr.is_none().then_some(topic));
+    }
+    let mut of_users = topics.iter().filter(|topic| !topic.is_internal).map(name);
+    if let Some(topic) = of_users.find(|it| known.get(*it).is_some_and(Durability::may_lose)) {
+        let topic = topic.escape_debug();
+        return Ok(Some(format!("topic {topic} has {UNCLEAN_ELECTION}=true and {MIN_ISR}=1")));
     }
     if !unknown.is_empty() {
         warn!(
@@ -145,17 +151,35 @@ pub async fn intolerance(nodes: &[NodeSpec]) -> Result<Option<String>, String> {
     Ok(quorum(node).await?.and_then(|quorum| indispensable_voter(&quorum, nodes)))
 }
 
-/// Returns the `min.insync.replicas` of those `topics` whose configs can be read.
-async fn min_isrs(node: &NodeSpec, topics: &[MetadataResponseTopic]) -> BTreeMap<String, usize> {
+struct Durability {
+    min_isr: usize,
+    is_unclean: bool,
+}
+
+impl Durability {
+    /// Returns true if a leader may acknowledge writes alone, and be succeeded by a replica without them.
+    const fn may_lose(&self) -> bool {
+        self.is_unclean && self.min_isr <= 1
+    }
+}
+
+/// Returns the configs of those `topics` whose configs can be read.
+async fn durability_of(
+    node: &NodeSpec,
+    topics: &[MetadataResponseTopic],
+) -> BTreeMap<String, Durability> {
     let resources = topics.iter().map(|topic| {
-        requests::config_resource(resource::TOPIC, name(topic), Some(vec![MIN_ISR.into()]))
+        let names = vec![MIN_ISR.into(), UNCLEAN_ELECTION.into()];
+        requests::config_resource(resource::TOPIC, name(topic), Some(names))
     });
     let request = requests::describe_configs(resources.collect());
     let response = send(node, DESCRIBE_CONFIGS, &request, TOPICS_TIMEOUT).await;
     let results = response.into_iter().flat_map(|response| response.results);
     let values = results.filter_map(|result| {
-        let config = result.configs.iter().find(|config| config.name.as_str() == MIN_ISR)?;
-        Some((result.resource_name.to_string(), config.value.as_ref()?.parse().ok()?))
+        let value = |name| result.configs.iter().find(|it| &*it.name == name)?.value.as_deref();
+        let min_isr = value(MIN_ISR)?.parse().ok()?;
+        let is_unclean = value(UNCLEAN_ELECTION) == Some("true");
+        Some((result.resource_name.to_string(), Durability { min_isr, is_unclean }))
     });
     values.collect()
 }

@@ -35,6 +35,7 @@ fn report(verdict: &Verdict, all: bool) -> String {
     plan.drawn = vec!["--linger=1ms".to_owned(); 40];
     let app = json!({
         "file": "app.toml", "instances": 2, "services": [], "topics": [], "patience_ms": 1,
+        "inputs": {}, "outputs": {}, "other_topics": {}, "has_reference": false,
     });
     plan.cluster.app = serde_json::from_value(app).unwrap();
     plan.nemesis.left_out.insert("power-off".parse().unwrap(), "needs root".to_owned());
@@ -120,7 +121,7 @@ fn summary_names_the_fewer_risky_states_and_full_report_names_all() {
         (false, false, "  risky states 1 of 3 reached: a\n"),
         (false, true, "  risky states 1 of 3 reached: a\n  not reached  b, c\n"),
     ] {
-        let stored = json!({ "a": { "reached": true }, "b": { "reached": reached }, "c": {} });
+        let stored = json!({ "a": { "reached": true }, "b": { "reached": reached }, "c": { "reached": false } });
         verdict.situations = serde_json::from_value(stored).unwrap();
         let text = report(&verdict, all);
         assert!(text.contains(expected), "{text}");

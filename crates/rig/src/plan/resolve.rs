@@ -12,6 +12,7 @@ use crate::process::exit::Failure;
 pub fn resolve(patches: &[&PlanPatch]) -> Result<Plan, Failure> {
     let merged = patches.iter().fold(PlanPatch::default(), |all, patch| all.then(patch));
     let mut patch = merged.with_files_read()?;
+    patch.limit_replicas();
     let has_app = patch.workload.app.is_some();
     if has_app {
         patch.workload.topics.get_or_insert_with(|| vec![QUEUE_TOPIC.to_owned()]);

@@ -24,6 +24,7 @@ mod final_reads;
 mod observers;
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -324,6 +325,7 @@ impl Run<'_> {
                 probe_requests,
             },
             is_recovered: false,
+            silent: BTreeSet::new(),
         };
         self.recover_after_faults(&mut recovery, upgrade).await;
         if let Some(app) = &app {

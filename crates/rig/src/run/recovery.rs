@@ -25,6 +25,8 @@ pub(super) struct Recovery<'a> {
     pub(super) audit: Audit<'a>,
     /// True if the last wait ended with a recovered cluster.
     pub(super) is_recovered: bool,
+    /// The brokers that did not respond at the end of that wait.
+    pub(super) silent: BTreeSet<NodeName>,
 }
 
 impl Recovery<'_> {
@@ -35,14 +37,16 @@ impl Recovery<'_> {
         }
     }
 
-    /// Returns true if every broker has exited, although the last heal has started it.
+    /// Returns true if every broker has exited, although the last heal has started it. On an existing
+    /// cluster, that cannot be told from a failure of this host's network or token.
     pub(super) async fn has_lost_all_brokers(&self) -> bool {
         if self.is_recovered {
             return false;
         }
         let ended = self.cluster.ended().await;
         let mut brokers = self.cluster.nodes().iter().filter(|node| node.role.is_broker());
-        brokers.all(|node| ended.contains_key(&node.name))
+        let is_unreachable = |node| self.cluster.is_external() && self.silent.contains(node);
+        brokers.all(|node| ended.contains_key(&node.name) || is_unreachable(&node.name))
     }
 
     /// Reads the logs before a step that disturbs the recovered cluster again.
@@ -67,7 +71,7 @@ impl Recovery<'_> {
         // All faults are healed and all nodes were started, so these nodes exited on their own.
         value["ended"] = json!(wait.observed.exited);
         self.recorder.record(Draft::note(Process::Observer, RECOVERY, value));
-        self.is_recovered = report.is_recovered();
+        (self.is_recovered, self.silent) = (report.is_recovered(), report.silent);
         if self.is_recovered {
             self.audit.record_state(self.cluster, self.recorder).await;
         }

@@ -141,7 +141,7 @@ mod tests {
             ("[load]\nrate=0", "rate"),
             ("[cluster.config]\n'replica.lag.time.max.ms'='x'", "replica.lag.time.max.ms"),
         ] {
-            let text = format!("title='x'\ndescription='y'\nsteps='heal'\n{table}");
+            let text = format!("title='x'\nabout='y'\nsteps='heal'\n{table}");
             let found = system_problems(&Scenario::parse("s", &text).unwrap()).unwrap().remove(0).1;
             assert!(found.iter().any(|problem| problem.contains(expected)), "{found:?}");
         }

@@ -90,7 +90,11 @@ fn stored_plan_without_partitions_still_matches_its_file() {
         "file": dir.path().canonicalize().unwrap().join("app.toml"),
         "instances": 2, "services": [], "topics": ["in", "out"], "patience_ms": 90_000,
     });
-    assert!(serde_json::from_value::<AppPlan>(stored).unwrap().read().is_ok());
+    let plan = include_str!("../../../../../tests/stored/plan-format-1.json");
+    let mut plan: serde_json::Value = plan.parse().unwrap();
+    plan["cluster"]["app"] = stored;
+    let plan: Plan = serde_json::from_value(plan).unwrap();
+    assert!(plan.cluster.app.unwrap().read().is_ok());
 }
 
 #[test]

@@ -85,6 +85,11 @@ pub(super) fn canonical(name: &str) -> &str {
     }
 }
 
+/// Returns true if only a file for librdkafka's producer would have this config.
+pub(super) fn is_of_librdkafka(name: &str) -> bool {
+    canonical(name) != name || matches!(support(Scope::Producer, name), Some(Support::Librdkafka))
+}
+
 pub(super) fn support(scope: Scope, name: &str) -> Option<Support> {
     let mut rows = COMMON.iter().chain(if scope == Scope::Producer { PRODUCER } else { CONSUMER });
     rows.find(|(_, names)| names.split(' ').any(|it| it == name)).map(|(support, _)| *support)

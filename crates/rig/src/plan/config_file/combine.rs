@@ -41,7 +41,7 @@ pub(super) fn combine(
     contents: Contents,
     recipient: Recipient,
 ) -> Result<(ConfigFile, Vec<Unknown>), String> {
-    let Contents { sections, mut skipped, mut notes, .. } = contents;
+    let Contents { sections, mut skipped, mut notes, replicas, .. } = contents;
     let (mut candidates, mut unknown, mut nodes) = (Vec::new(), Vec::new(), Vec::new());
     for section in &sections {
         let (own, of_section) = decide_section(section, recipient, &mut skipped)?;
@@ -88,7 +88,7 @@ pub(super) fn combine(
     });
     let (scope, not_applied) = (recipient.scope, not_applied.collect());
     let (path, kafka_defaults) = (path.to_owned(), Vec::new());
-    Ok((ConfigFile { path, scope, applied, kafka_defaults, not_applied, notes }, unknown))
+    Ok((ConfigFile { path, scope, applied, kafka_defaults, replicas, not_applied, notes }, unknown))
 }
 
 fn skip(Property { at, name, .. }: &Property, reason: &'static str) -> Skipped {

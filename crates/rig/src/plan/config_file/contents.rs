@@ -20,6 +20,8 @@ pub(super) struct Contents {
     pub(super) is_fragment: bool,
     /// The files that were read because a service mounts them.
     pub(super) mounted: Vec<String>,
+    /// The replication factor of the topic that it describes.
+    pub(super) replicas: Option<u32>,
 }
 
 impl Contents {

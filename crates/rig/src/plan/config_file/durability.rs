@@ -27,6 +27,8 @@ use crate::plan::scope::Scope;
 const BROKER_DEFAULTS: &[(&str, &str)] = &[(MIN_ISR, "1"), (UNCLEAN_ELECTION, "false")];
 /// The default with which Kafka's producer can repeat records unless it is idempotent.
 const RETRY_DEFAULTS: &[(&str, &str)] = &[("retries", "2147483647")];
+/// Unlike Java's producer, that of librdkafka is not idempotent by default.
+const LIBRDKAFKA_DEFAULTS: &[(&str, &str)] = &[("enable.idempotence", "false"), RETRY_DEFAULTS[0]];
 
 /// Returns the configs that decide whether a fault can lose, repeat or expose a record.
 pub(super) const fn durability_configs(scope: Scope) -> &'static [&'static str] {
@@ -148,6 +150,10 @@ impl Settings {
         }
     }
 
+    fn is_omitted(&self, name: &str) -> bool {
+        self.states[name].iter().all(|it| matches!(it.1, Setting::Omitted))
+    }
+
     /// Returns each config with the role for which `select` accepts it.
     fn select<'a, T>(
         &'a self,
@@ -192,12 +198,16 @@ impl Settings {
         &self,
         configs: &BTreeMap<String, String>,
         cluster: &ClusterPlan,
+        is_of_librdkafka: bool,
     ) -> Vec<Applied> {
         let is = |name, value| configs.get(name).is_some_and(|it| it == value);
         let (defaults, earlier) = match self.recipient.scope {
             Scope::System => (BROKER_DEFAULTS, cluster.configs()),
             Scope::Producer if is("acks", "1") || is("enable.idempotence", "false") => {
                 (RETRY_DEFAULTS, BTreeMap::new())
+            }
+            Scope::Producer if is_of_librdkafka && self.is_omitted("enable.idempotence") => {
+                (LIBRDKAFKA_DEFAULTS, BTreeMap::new())
             }
             _ => return Vec::new(),
         };

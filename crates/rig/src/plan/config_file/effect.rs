@@ -91,6 +91,13 @@ impl Plan {
             }
         }
         for file in &self.config_files {
+            if let Some(own) = file.replicas.filter(|own| *own != replicas) {
+                caveats.push(format!(
+                    "the topic of {} has {own} replicas, but the test topics have \
+                     --replication-factor {replicas}",
+                    file.path
+                ));
+            }
             let defaults = file.kafka_defaults.iter().filter(|it| {
                 self.is_in_effect(file.scope, it)
                     && includes(it.role(), self.cluster.deciding_role(&it.name))

@@ -9,7 +9,7 @@ use std::{env, fs};
 use cluster::Role;
 use cluster::namespaces::sandbox;
 
-use super::clients::canonical;
+use super::clients::{canonical, is_of_librdkafka};
 use super::combine::combine;
 use super::durability::{Settings, Unknown};
 use super::format;
@@ -34,6 +34,7 @@ pub(super) struct Loaded {
     roles: Vec<Role>,
     is_fragment: bool,
     mounted: Vec<String>,
+    is_of_librdkafka: bool,
 }
 
 /// Parses the values of a config flag, of which later ones take precedence. Adds each `@FILE` to
@@ -75,7 +76,8 @@ pub(crate) fn expand(
         settings.add_roles(&roles, &configured);
     }
     if let Some(file) = files.last_mut().filter(|_| !loaded.is_empty()) {
-        file.kafka_defaults = settings.kafka_defaults(&configs, cluster);
+        let is_of_librdkafka = loaded.values().any(|it| it.is_of_librdkafka);
+        file.kafka_defaults = settings.kafka_defaults(&configs, cluster, is_of_librdkafka);
         configs.extend(by_key(&file.kafka_defaults));
     }
     settings.require_known().map_err(usage)?;
@@ -134,6 +136,8 @@ pub(super) fn load(
     let (is_fragment, mounted) = (contents.is_fragment, contents.mounted.clone());
     let nodes = contents.sections.iter().filter(|_| describes_nodes && !is_fragment);
     let roles = nodes.map(|it| it.role).collect();
+    let mut properties = contents.sections.iter().flat_map(|it| &it.properties);
+    let is_of_librdkafka = properties.any(|it| is_of_librdkafka(&it.name));
     let (file, unknown) = combine(path, contents, recipient)?;
     if file.applied.is_empty() && unknown.is_empty() && !describes_nodes {
         let details = file.details();
@@ -141,7 +145,7 @@ pub(super) fn load(
             "the run would test nothing of {path}; omit it, or pass KEY=VALUE\n{details}"
         ));
     }
-    Ok(Loaded { file, unknown, roles, is_fragment, mounted })
+    Ok(Loaded { file, unknown, roles, is_fragment, mounted, is_of_librdkafka })
 }
 
 /// The file system and the environment of this process, and the files of one flag.

@@ -19,6 +19,9 @@ pub struct ConfigFile {
     /// Kafka's defaults for the durability configs that no file or option sets. Their line is 0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) kafka_defaults: Vec<Applied>,
+    /// The replication factor of the topic that it describes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) replicas: Option<u32>,
     pub(super) not_applied: Vec<NotApplied>,
     /// How a file in another format than properties was read, and which parts were not.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

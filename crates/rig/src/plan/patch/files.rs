@@ -50,6 +50,19 @@ impl PlanPatch {
         Ok(patch)
     }
 
+    /// Gives the test topics no more replicas than the user's have, because those would hide a loss.
+    pub(crate) fn limit_replicas(&mut self) {
+        let of_brokers = || self.config(Scope::System, "default.replication.factor")?.parse().ok();
+        let stated = self.replicas_of_file().or_else(of_brokers);
+        let fewer = stated.filter(|count| (1..Plan::default().replication_factor).contains(count));
+        let possible = fewer.filter(|count| self.cluster.brokers.is_none_or(|it| it >= *count));
+        self.workload.replication_factor = self.workload.replication_factor.or(possible);
+    }
+
+    fn replicas_of_file(&self) -> Option<u32> {
+        self.config_files.iter().rev().find_map(|file| file.replicas)
+    }
+
     /// Returns true if the option for this producer config is set. It takes precedence over a file.
     fn has_producer_option(&self, config: &str) -> bool {
         let options = &self.producer;
@@ -95,6 +108,13 @@ impl PlanPatch {
                 Scope::System => GivenFlag::new(scope.flag(), config),
                 _ => GivenFlag::new(scope.flag(), &hide_secret(config)),
             }));
+        }
+        let mut limited = self.clone();
+        limited.limit_replicas();
+        if self.workload.replication_factor.is_none()
+            && let Some(count) = self.replicas_of_file().and(limited.workload.replication_factor)
+        {
+            flags.push(GivenFlag::new("replication-factor", &count.to_string()));
         }
         flags
     }

@@ -57,7 +57,9 @@ const CASES: &[(&[&str], &str, &str)] = &[
     (&[HOLE, "2 ack 0 1 c"], "", LOST),
     (&[HOLE, HOLE], "", "valid"),
     // Compaction and tombstones.
-    (&[HOLE, "2 ack 0 1 b k"], "", LOST),
+    (&[HOLE, "2 ack 0 1 b k"], "", "unknown unseen:1"),
+    (&[HOLE, "2 ack 0 1 b k"], "t:cleanup.policy=delete", LOST),
+    (&[HOLE, "2 ack 0 1 b other"], "", LOST),
     (&[HOLE, "2 ack 0 1 b k"], COMPACT, "valid"),
     (&[HOLE, "2 ack 0 1 b other"], COMPACT, LOST),
     (&[HOLE, "2 ack 0 1 b"], COMPACT, "unknown unseen:1"),

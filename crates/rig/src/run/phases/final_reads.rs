@@ -33,7 +33,7 @@ impl Run<'_> {
         recovery: &mut Recovery<'_>,
     ) -> Result<(), Failure> {
         if recovery.has_lost_all_brokers().await {
-            warn!("no broker is running, so nothing can be read back");
+            warn!("no broker responds, so nothing can be read back");
             return Ok(());
         }
         // A short `--recovery-limit` also shortens the remaining timeouts.

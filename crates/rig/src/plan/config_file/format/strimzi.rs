@@ -37,7 +37,7 @@ const SCHEMAS: [Schema; 2] = [
         kind: "KafkaTopic",
         scope: Scope::Topic,
         spec: "spec",
-        flags: &[("partitions", "try --partitions"), ("replicas", "try --replication-factor")],
+        flags: &[("partitions", "try --partitions")],
         other_scope: "of a KafkaTopic; pass the file to --topic-config too",
     },
 ];
@@ -108,7 +108,12 @@ pub(super) fn read(
         notes.push(format!("not read: {}", listed(unread.iter().map(String::as_str))));
     }
     let sections = vec![Section::new(name, properties.collect())];
-    Ok(Contents { sections, skipped, notes, has_brokers: true, ..Contents::default() })
+    let replicas = resource.get("spec/replicas").filter(|_| scope == Scope::Topic).map(|node| {
+        let count = node.text().and_then(|it| it.parse().ok()).filter(|count| *count > 0);
+        count.ok_or_else(|| source.error(node.line, "`replicas` must be a positive number"))
+    });
+    let replicas = replicas.transpose()?;
+    Ok(Contents { sections, skipped, notes, replicas, has_brokers: true, ..Contents::default() })
 }
 
 /// Returns the only resource of a kind, or the one that the user selected.

@@ -229,7 +229,7 @@ fn variable_without_its_dash_is_reported() {
 #[test]
 fn built_service_without_variables_is_a_broker_only_by_its_exact_name() {
     let beside = |name| read(&[&node("a", MIN_ISR_2), &format!("{name}: {{build: .}}")]);
-    assert_rejected(beside("kafka-2"), "min.insync.replicas is 2 on a (f:2), but is not set");
+    assert_reports(&beside("kafka-2").unwrap(), "brokers: a, kafka-2");
     assert_reports(&beside("kafka-audit").unwrap(), "not Kafka, so not read: kafka-audit");
 }
 

@@ -50,7 +50,8 @@ fn credentials_are_not_stored_under_any_name() {
 
 #[test]
 fn node_of_bitnami_ignores_a_variable_without_cfg() {
-    let text = |prefix| format!("{prefix}_PROCESS_ROLES=broker\nKAFKA_MIN_INSYNC_REPLICAS=2");
+    let text =
+        |prefix| format!("{prefix}_PROCESS_ROLES=broker,controller\nKAFKA_MIN_INSYNC_REPLICAS=2");
     assert_eq!(cited(Scope::System, &text("KAFKA")), ["min.insync.replicas=2 (f:2)"]);
     let file = parsed(Scope::System, &text("KAFKA_CFG")).unwrap();
     assert_reports(&file, "only as KAFKA_CFG_*): KAFKA_MIN_INSYNC_REPLICAS");

@@ -22,7 +22,12 @@ fn each_flag_reads_only_its_own_kind() {
     assert!(!format!("{file:?}").contains("7391"), "{file:?}");
     let file = parsed(Scope::Topic, &text).unwrap();
     assert_eq!(citations(&file), ["min.insync.replicas=2 (f:12)"]);
-    assert_reports(&file, "(try --replication-factor): spec.replicas");
+    assert_eq!(file.replicas, Some(3));
+    let unresolved = text.replace("replicas: 3", "replicas: '${N}'");
+    assert_rejected(
+        parsed(Scope::Topic, &unresolved),
+        "f:12: `replicas` must be a positive number",
+    );
     assert_rejected(parsed(Scope::System, &topic("a", 2)), "f has no Kafka resource");
     assert_rejected(parsed(Scope::Topic, CLUSTER), "f has no KafkaTopic resource");
     assert_rejected(parsed(Scope::Producer, CLUSTER), "f has Strimzi resources");

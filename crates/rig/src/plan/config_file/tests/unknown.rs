@@ -100,6 +100,8 @@ fn source_that_was_not_read_makes_what_the_service_omits_unknown() {
     ] {
         assert_eq!(requested(&service(keys)), [MIN_ISR, UNCLEAN], "{keys}");
     }
+    let safe = "environment: [KAFKA_MIN_INSYNC_REPLICAS=2]";
+    assert_eq!(requested(&(service(safe) + "\n  kafka-2: {build: .}")), [MIN_ISR, UNCLEAN]);
     assert_eq!(requested(&service("").replace("apache", "acme")), [MIN_ISR, UNCLEAN]);
     assert_eq!(requested(&(service("") + "\ninclude: [a]")), [MIN_ISR, UNCLEAN]);
     let own = "volumes: ['./s:/mnt/shared/config'], environment: [KAFKA_CFG_MIN_INSYNC_REPLICAS=2]";
@@ -201,5 +203,41 @@ fn producer_without_idempotence_retries_unless_its_file_or_an_option_says_otherw
     ] {
         let plan = plan_with(&[("f", text)], &format!("--producer-config @f {flags}")).unwrap();
         assert_eq!(plan.queue.producer.settled().retries, expected, "{text} {flags}");
+    }
+}
+
+#[test]
+fn producer_of_librdkafka_is_idempotent_only_if_its_file_or_an_option_says_so() {
+    for (text, flags, expected) in [
+        ("acks=all\nqueue.buffering.max.ms=5", "", false),
+        ("batch.num.messages=50", "", false),
+        ("batch.num.messages=50\nenable.idempotence=true", "", true),
+        ("batch.num.messages=50", "--idempotence true", true),
+        ("acks=all\nlinger.ms=5", "", true),
+    ] {
+        let plan = plan_with(&[("f", text)], &format!("--producer-config @f {flags}")).unwrap();
+        let producer = plan.queue.producer.settled();
+        let found = (producer.is_idempotent(), producer.retries.is_none());
+        assert_eq!(found, (expected, expected), "{text} {flags}");
+    }
+}
+
+#[test]
+fn test_topics_have_no_more_replicas_than_a_file_states() {
+    let topic = "kind: KafkaTopic\nspec: {replicas: 2, config: {min.insync.replicas: 1}}";
+    let files = [
+        ("one", "default.replication.factor=1"),
+        ("five", "default.replication.factor=5"),
+        ("t", topic),
+    ];
+    for (flags, expected) in [
+        ("--system-config @one", 1),
+        ("--system-config @one --swarm --seed 1", 1),
+        ("--system-config @one --replication-factor 3", 3),
+        ("--system-config @one --topic-config @t", 2),
+        ("--topic-config @t --brokers 1", 1),
+        ("--system-config @five", 3),
+    ] {
+        assert_eq!(plan_with(&files, flags).unwrap().replication_factor, expected, "{flags}");
     }
 }
