@@ -162,7 +162,7 @@ impl FaultStep {
     }
 
     /// Returns the cluster capabilities that the step requires.
-    pub fn needs(&self) -> impl Iterator<Item = Needs> + use<> {
+    pub(crate) fn needs(&self) -> impl Iterator<Item = Needs> + use<> {
         let file_calls = self.args.needs_file_calls().then_some(Needs::FileCalls);
         // A service has a proxy of its own.
         let is_to_service = self.fault == FaultKind::INTERCEPT

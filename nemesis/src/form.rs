@@ -51,7 +51,7 @@ impl Matches {
 
 impl StepForm {
     /// Returns the first token of the pattern.
-    pub fn verb(&self) -> &'static str {
+    pub(crate) fn verb(&self) -> &'static str {
         self.pattern.split(' ').next().unwrap_or_default()
     }
 

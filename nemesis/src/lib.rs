@@ -52,7 +52,6 @@ mod target;
 pub use catalog::FaultKind;
 pub use catalog::display_name;
 pub use fault_step::{FaultStep, HealStep, HealTarget, spaced};
-pub use form::StepForm;
 pub use generators::application::{APPLICATION_FAULTS, ApplicationConfig, application_episodes};
 pub use generators::black_box::{BlackBoxConfig, black_box_episodes};
 pub use generators::episodes::steered::{
@@ -82,16 +81,15 @@ pub use program::parse::{numbered_steps, parse_steps};
 pub use program::reference::step_reference;
 pub use program::step::{
     Acks, Action, ApplicationStep, DEFAULT_TIMEOUT, Injection, LOGGER, Program, RecordKey, Start,
-    Step, TransactionStep, Trigger, UpgradeStep,
+    Step, TransactionStep, Trigger,
 };
 pub use program::step_error::StepError;
 pub use progress::describe_traffic;
 pub use reference::{TARGETS, shape_meaning, step_syntax};
-pub use runner::{ActiveFaults, Ending, HealReport, NemesisRunner};
+pub use runner::{ActiveFaults, Ending, NemesisRunner};
 pub use script::{ScriptError, parse_script, script_of, script_text};
-pub use selector::{Known, Names, Selector, key_of, names, nodes};
+pub use selector::{Known, Names, Selector, names, nodes};
 pub use situation::{Leadership, Situation};
-pub use spec::{FaultSpec, HealedBy, Needs, Victims};
+pub use spec::{Needs, Victims};
 pub use supervisor::supervise;
 pub use target::NodeTarget;
-pub use target::TargetError;

@@ -49,7 +49,7 @@ pub struct Outcome {
 
 impl Outcome {
     /// Creates the outcome of a fault that has no targets or cannot be started.
-    pub fn skipped(reason: impl Into<String>) -> Self {
+    pub(crate) fn skipped(reason: impl Into<String>) -> Self {
         Self {
             status: Status::Skipped,
             evidence: BTreeMap::new(),

@@ -32,7 +32,6 @@ use crate::selector::Names;
 use crate::situation::Situation;
 use crate::spec::Sampler;
 use crate::target::{LocatedTarget, NodeTarget};
-pub use final_heal::HealReport;
 
 const DEFAULT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -320,7 +319,7 @@ impl NemesisRunner {
     ///
     /// # Errors
     /// Fails if the label is unknown or a heal step has already used it.
-    pub fn by_label(&self, words: &str) -> Result<u64, String> {
+    pub(crate) fn by_label(&self, words: &str) -> Result<u64, String> {
         self.by_label
             .borrow()
             .get(words)
@@ -466,15 +465,8 @@ impl NemesisRunner {
         outcome
     }
 
-    /// Waits until fault `id`, such as a rolling restart, has finished its background work.
-    pub async fn completion(&mut self, id: u64) {
-        if let Some(open) = self.open.get_mut().get_mut(&id) {
-            open.fault.completion().await;
-        }
-    }
-
     /// Heals fault `id` if it is still active.
-    pub async fn heal(&self, id: u64) -> Option<Outcome> {
+    pub(crate) async fn heal(&self, id: u64) -> Option<Outcome> {
         self.heal_in_part(id, &BTreeSet::new()).await
     }
 

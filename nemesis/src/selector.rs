@@ -61,7 +61,7 @@ impl Selector {
     ///
     /// # Errors
     /// Fails if the node, name, leader or active controller is unknown.
-    pub fn nodes(
+    pub(crate) fn nodes(
         &self,
         situation: &Situation,
         names: &Names,
@@ -268,7 +268,7 @@ fn is_name(word: &str) -> bool {
 }
 
 /// Parses a partition name such as `t-0`.
-pub fn key_of(word: &str) -> Result<Key, String> {
+pub(crate) fn key_of(word: &str) -> Result<Key, String> {
     let key = Key::from(word);
     if key.split().is_none() {
         return Err(format!("`{word}` is not a partition such as t-0"));

@@ -43,12 +43,12 @@ impl Situation {
     }
 
     /// Returns the nodes with the broker role.
-    pub fn brokers(&self) -> Vec<NodeName> {
+    pub(crate) fn brokers(&self) -> Vec<NodeName> {
         self.nodes.iter().filter(|(_, role)| role.is_broker()).map(|(name, _)| *name).collect()
     }
 
     /// Returns the voters of the metadata quorum.
-    pub fn controllers(&self) -> Vec<NodeName> {
+    pub(crate) fn controllers(&self) -> Vec<NodeName> {
         self.nodes.iter().filter(|(_, role)| role.is_controller()).map(|(name, _)| *name).collect()
     }
 }

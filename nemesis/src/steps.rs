@@ -62,7 +62,7 @@ pub enum NodeFault {
 }
 
 impl NodeFault {
-    pub fn kind(self) -> FaultKind {
+    pub(crate) fn kind(self) -> FaultKind {
         self.parts().0
     }
 

@@ -44,16 +44,12 @@ pub mod driver {
 }
 
 pub use async_trait::async_trait;
-pub use clients::external::{ClientDriver, StartError};
+pub use clients::external::ClientDriver;
 pub use clients::librdkafka::config::{check_settings, transaction_timeout_ms};
 pub use conformance::{differences, record};
 pub use futures_util::future::BoxFuture;
 pub use queue::clients::QueueClients;
-pub use queue::closing::{ClosingWrite, ClosingWrites};
-pub use queue::committed::SilentGroups;
-pub use queue::final_reads::UnreadKeys;
 pub use queue::scripted::{ScriptedClient, Sent};
-pub use queue::{ConsumerAction, ConsumerSchedule, PlannedSend, PlannedStep, SendSchedule};
 pub use restart::snapshot::{Since, Snapshot};
 pub use schemas::Schema;
 pub use shared::live::{Counts, KeyProgress, LiveStats};

@@ -1,7 +1,7 @@
 //! The workloads that `--workload` selects.
 
+pub use crate::queue::workload::QUEUE;
 use crate::queue::workload::Queue;
-pub use crate::queue::workload::{QUEUE, QUEUE_SUMMARY};
 pub use crate::restart::workload::RESTART;
 use crate::workload::Workload;
 

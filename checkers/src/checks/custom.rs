@@ -46,7 +46,7 @@ impl CustomFindings<'_> {
     }
 
     /// Reports that the checker does not apply to this history.
-    pub fn skipped(&mut self, class: Class, reason: impl Into<String>) {
+    pub(crate) fn skipped(&mut self, class: Class, reason: impl Into<String>) {
         self.findings.skipped(self.id, class, reason.into());
     }
 }

@@ -40,7 +40,7 @@ use history::History;
 use broker_files::health::Health;
 pub use broker_files::health::{Condition, Period};
 pub use broker_files::overview;
-pub use broker_files::replica_files::{Comparison, OpenTransaction, ReplicaFiles};
+pub use broker_files::replica_files::{Comparison, OpenTransaction};
 pub use causes::Cause;
 pub use defects::excuse::{Attributed, excused};
 pub use defects::identity::{CRASH_PREFIX, DefectId, Identified};

@@ -5,6 +5,7 @@
 //! history may contain other tools' events, which the verdict lists as not checked.
 
 use history::History;
+#[cfg(test)]
 use history::ObserverKind as Kind;
 use history::source::printable;
 
@@ -22,6 +23,7 @@ const MAX_NAMES: usize = 8;
 pub(crate) const CHECKER: Checker = overall("events", &[], check);
 
 /// What becomes of the events of one kind.
+#[cfg(test)]
 enum Use {
     /// This checker reads them. Others may, too.
     Checked(&'static Checker),
@@ -29,6 +31,7 @@ enum Use {
     Harmless(&'static str),
 }
 
+#[cfg(test)]
 const fn use_of(kind: Kind) -> Use {
     match kind {
         Kind::Recovery | Kind::Wait => Use::Checked(&crate::checks::liveness::recovery::CHECKER),
@@ -114,7 +117,8 @@ const fn use_of(kind: Kind) -> Use {
 }
 
 /// Returns the name of the checker that reads events of `kind`, or else why none needs to.
-pub fn reader_of(kind: Kind) -> Result<&'static str, &'static str> {
+#[cfg(test)]
+pub(crate) fn reader_of(kind: Kind) -> Result<&'static str, &'static str> {
     match use_of(kind) {
         Use::Checked(checker) => Ok(checker.name),
         Use::Harmless(reason) => Err(reason),

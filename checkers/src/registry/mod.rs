@@ -9,7 +9,6 @@ use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
-pub use events::reader_of;
 use history::History;
 
 use crate::algorithms::parallel::map_parallel;

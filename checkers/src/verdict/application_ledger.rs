@@ -63,7 +63,7 @@ pub struct ApplicationLedger {
 
 impl ApplicationLedger {
     /// Returns the number of lost ids, regardless of the cause.
-    pub const fn lost(&self) -> u64 {
+    pub(crate) const fn lost(&self) -> u64 {
         self.lost_by_application + self.lost_by_cluster + self.lost_by_either
     }
 }

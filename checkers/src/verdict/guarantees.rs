@@ -63,7 +63,7 @@ pub struct VisibilityEvidence {
 
 impl VisibilityEvidence {
     /// Returns the number of claims that were compared with a later high watermark.
-    pub const fn compared(&self) -> u64 {
+    pub(crate) const fn compared(&self) -> u64 {
         self.polls + self.acknowledgements + self.high_watermarks
     }
 

@@ -42,7 +42,7 @@ impl Pairs {
     }
 
     /// Returns each risky state that lacks a pair, with the names of those operations.
-    pub fn missing(&self) -> Vec<(&str, Vec<&'static str>)> {
+    pub(crate) fn missing(&self) -> Vec<(&str, Vec<&'static str>)> {
         let lacking = |risky_state: &str| {
             let operations = Operation::ALL.iter().filter(|it| self.count(risky_state, **it) == 0);
             operations.map(|it| it.name()).collect::<Vec<_>>()

@@ -32,7 +32,7 @@ pub enum Measure {
 
 impl Measure {
     /// All measurements, in the order that a trial runs them.
-    pub const ALL: [Self; 9] = [
+    pub(crate) const ALL: [Self; 9] = [
         Self::Start,
         Self::Memory,
         Self::Produce,
@@ -45,7 +45,7 @@ impl Measure {
     ];
 
     /// Returns the name used on the command line and in JSON.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Start => "start",
             Self::Memory => "memory",

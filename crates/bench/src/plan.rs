@@ -149,11 +149,11 @@ impl BenchPlan {
         }
     }
 
-    pub fn duration(&self) -> Duration {
+    pub(crate) fn duration(&self) -> Duration {
         Duration::from_millis(self.duration_ms)
     }
 
-    pub fn warm_up(&self) -> Duration {
+    pub(crate) fn warm_up(&self) -> Duration {
         Duration::from_millis(self.warm_up_ms)
     }
 }

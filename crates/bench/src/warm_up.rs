@@ -29,7 +29,7 @@ pub enum WarmUp {
 
 impl WarmUp {
     /// Parses a duration such as `3s`, or `auto`.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text.trim().eq_ignore_ascii_case("auto") {
             return Ok(Self::UntilSteady);
         }

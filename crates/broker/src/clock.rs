@@ -53,7 +53,7 @@ pub fn wall_ms() -> i64 {
 /// # Errors
 ///
 /// Fails if the thread cannot be spawned.
-pub fn follow_offset(path: PathBuf) -> std::io::Result<()> {
+pub(crate) fn follow_offset(path: PathBuf) -> std::io::Result<()> {
     reload_offset(&path);
     let follow = move || {
         loop {

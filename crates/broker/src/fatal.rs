@@ -17,7 +17,7 @@ impl Default for Fatal {
 
 impl Fatal {
     /// Requests shutdown. Only the first reason is kept.
-    pub fn stop(&self, reason: impl Into<String>) {
+    pub(crate) fn stop(&self, reason: impl Into<String>) {
         let reason = reason.into();
         self.0.send_if_modified(|first| {
             if first.is_some() {
@@ -35,7 +35,7 @@ impl Fatal {
     }
 
     /// Waits for a fatal error and returns its reason.
-    pub async fn reason(&self) -> String {
+    pub(crate) async fn reason(&self) -> String {
         let mut first = self.0.subscribe();
         loop {
             if let Some(reason) = first.borrow_and_update().clone() {

@@ -87,18 +87,18 @@ impl Default for Metrics {
 
 impl Metrics {
     /// Counts one producer append of `bytes` bytes.
-    pub fn appended(&self, bytes: usize) {
+    pub(crate) fn appended(&self, bytes: usize) {
         self.appends.inc();
         self.appended_bytes.inc_by(bytes as u64);
     }
 
     /// Counts bytes returned to a consumer or follower.
-    pub fn fetched(&self, bytes: usize) {
+    pub(crate) fn fetched(&self, bytes: usize) {
         self.fetched_bytes.inc_by(bytes as u64);
     }
 
     /// Renders all metrics in the `OpenMetrics` text format.
-    pub fn text(&self, summary: &Summary, metadata_index: i64) -> String {
+    pub(crate) fn text(&self, summary: &Summary, metadata_index: i64) -> String {
         self.replicas.set(summary.replicas);
         self.leading.set(summary.leading);
         self.under_replicated.set(summary.under_replicated);

@@ -341,7 +341,6 @@ async fn start_quorum(config: &Config) -> Result<(ControlRuntime, Quorum), NodeE
     let quorum_config = QuorumConfig {
         dir: dir.clone(),
         me: config.node,
-        my_address: config.quorum_address(),
         voters: config.voters.iter().map(|(id, at)| (*id, at.to_string())).collect(),
         election_timeout_ms: millis(config.times.election),
         snapshot_after_entries: config.snapshot_after_entries,

@@ -29,7 +29,7 @@ impl OpenFiles {
     }
 
     /// Raises the descriptor limit and returns the resulting capacities.
-    pub fn raise(connections: usize) -> Self {
+    pub(crate) fn raise(connections: usize) -> Self {
         let limit = match raise_limit() {
             Ok(limit) => limit,
             Err(error) => {

@@ -38,11 +38,10 @@ mod runner;
 pub mod stored_file;
 pub mod track_record;
 
-pub use code_coverage::{CoverageFiles, Executed};
+pub use code_coverage::CoverageFiles;
 pub use directories::subdirectories;
 pub use result::bisection::Conclusion;
 pub use result::{Outcome, Release, Target, command_line};
 pub use runner::{
-    Archive, Job, OptionalClients, Shard, Timeout, cpus, default_jobs, plan_job, repeat, run_flags,
-    run_one, write_file,
+    Job, Shard, Timeout, cpus, default_jobs, plan_job, repeat, run_flags, run_one, write_file,
 };

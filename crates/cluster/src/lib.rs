@@ -89,7 +89,6 @@ pub use operations::lifecycle::upgrade::Release;
 pub use operations::operator::brokers::Evacuation;
 pub use operations::operator::handle::Operator;
 pub use shared::deadline;
-pub use shared::host::cpu_times::CpuTimes;
 pub use shared::host::packets;
 pub use shared::host::proc_stat::start_ticks;
 pub use shared::host::proc_stat::{cpu_time, pids_in_namespace_of};
@@ -103,9 +102,7 @@ pub use wire::security;
 
 /// The containers of an existing cluster.
 pub mod compose {
-    pub use crate::backends::docker::project::{
-        BlockedLink, ContainerSite, ParseProperties, Project, ProjectError,
-    };
+    pub use crate::backends::docker::project::{BlockedLink, ContainerSite, Project, ProjectError};
 }
 
 /// The pods of an existing cluster.

@@ -33,20 +33,19 @@ mod text;
 pub use clients::client;
 pub use clients::commits::ConsumerGroupValue;
 pub use clients::commits::{
-    At, COMMIT, COMMITTED, COMMITTED_UNREAD, CommitPhase, CommitValue, CommittedUnreadValue,
-    CommittedValue,
+    At, COMMIT, COMMITTED, CommitPhase, CommitValue, CommittedUnreadValue, CommittedValue,
 };
 pub use clients::conformance;
-pub use clients::deleted::{DELETED, DeletedValue};
-pub use clients::keyed_records::{KEYED_RECORDS, KeyedRecordsValue};
+pub use clients::deleted::DeletedValue;
+pub use clients::keyed_records::KeyedRecordsValue;
 pub use clients::producer::ProducerValue;
-pub use clients::read_back::{CLOSING, ClosingValue, LOG_BOUNDS, LogBoundsValue};
+pub use clients::read_back::{CLOSING, ClosingValue, LogBoundsValue};
 pub use clients::read_back::{ClientRole, LibraryClosingValue};
-pub use clients::sequence::{SEQUENCE_REFUSED, SequenceRefusedValue};
+pub use clients::sequence::SequenceRefusedValue;
 pub use clients::transactions::{
     Derived, ISOLATION, IsolationLevel, IsolationValue, LSO, LSO_WAIT, LsoValue, LsoWaitValue,
-    TXN_CLOSING, TXN_END, TXN_INIT, TXN_LOG, TXN_OFFSETS, TXN_WORKLOAD, TxnBatch, TxnBatchKind,
-    TxnClosingValue, TxnEndValue, TxnInitValue, TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
+    TXN_END, TXN_INIT, TXN_OFFSETS, TXN_WORKLOAD, TxnBatch, TxnBatchKind, TxnClosingValue,
+    TxnEndValue, TxnInitValue, TxnLogValue, TxnOffsetsValue, TxnWorkloadValue,
 };
 pub use event::{
     Draft, Event, Function, Key, Kind, MicroOp, Pair, Process, Rebalance, RebalanceKind, Value,
@@ -59,12 +58,11 @@ pub use imported::log_entries::{
     Complaint, Disposition, LogLevel, LogMessages, OtherLines, OtherMessage, Symptom,
 };
 pub use imported::source;
-pub use imported::source::{SOURCE, SourceValue};
+pub use imported::source::SOURCE;
 pub use legacy::admin::{
-    ANSWER, AnswerValue, PRODUCER_ID, ProducerIdValue, REASSIGNMENT, ReassignmentValue, TOPIC,
-    TopicValue, USER, UserValue,
+    AnswerValue, PRODUCER_ID, ReassignmentValue, TOPIC, TopicValue, USER, UserValue,
 };
-pub use legacy::group_member::{MEMBER, MemberValue};
+pub use legacy::group_member::MemberValue;
 pub use legacy::log_workload::{EXTRA, ExtraRecord, ExtraValue, ReadFrom};
 pub use model::brokers::Brokers;
 pub use model::operations::{
@@ -75,26 +73,26 @@ pub use model::unrecorded::Unrecorded;
 pub use names::{NameId, Names};
 pub use node_name::NodeName;
 pub use note::Note;
-pub use observer::{ObserverEvent, ObserverKind, UnknownEvents};
+pub use observer::{ObserverEvent, ObserverKind};
 pub use partition_name::{
     COORDINATOR_TOPICS, METADATA_PARTITION, OFFSETS_TOPIC, PartitionName, TRANSACTIONS_TOPIC,
     original_topic, recreated_topic, topic_of,
 };
 pub use read::error::ReadError;
-pub use read::{LineError, MAX_LINE_BYTES, decoded};
+pub use read::{MAX_LINE_BYTES, decoded};
 pub use record::Record;
 pub use replicas::consumer_fetch::{
     PartitionRead, ReadReplicaValue, SessionFetchValue, SessionPartition,
 };
-pub use replicas::fetched::{BatchMark, Edges, FETCH, FOLLOWER_FETCH, FetchValue, Fetched, SERVED};
+pub use replicas::fetched::{BatchMark, Edges, FETCH, FetchValue, Fetched, SERVED};
 pub use replicas::isr_change::{ISR_CHANGE, IsrChangeValue};
 pub use replicas::leadership::{AssignmentValue, DeposedLeaderValue};
 pub use replicas::node_log::skipped_transactional_id;
-pub use replicas::node_log::{NODE_LOG, NodeEvent, NodeLogValue};
+pub use replicas::node_log::{NodeEvent, NodeLogValue};
 pub use replicas::on_disk::{
-    DISK, DiskValue, LOG, LogValue, OnDisk, Stored, UNREAD, Unread, UnreadValue,
+    DiskValue, LOG, LogValue, OnDisk, Stored, UNREAD, Unread, UnreadValue,
 };
-pub use replicas::probe::{PROBE, Probe, ProbeValue, ReplicaState};
+pub use replicas::probe::{Probe, ProbeValue, ReplicaState};
 pub use replicas::recovery::{INTERRUPTED, RECOVERY, RecoveryValue};
 pub use run::cleanup_config::{CleanupConfig, CleanupValue};
 pub use run::discovery::{DiscoveryValue, LEADER_PROBES, OMITTED_PREFIX, TrailingBytesValue};
@@ -102,9 +100,9 @@ pub use run::flush_policy::FlushPolicy;
 pub use run::header::{HEADER, Header, VERSION};
 pub use run::promise::{EXEMPT, ExemptValue, PROMISE, PromiseValue, TopicPromise};
 pub use run::reported_configs::ReportedConfig;
-pub use run::run_config::{PLAN, RETENTION, RUN_CONFIG, Retention, RetentionValue, RunConfigValue};
+pub use run::run_config::{RETENTION, RUN_CONFIG, Retention, RetentionValue, RunConfigValue};
 pub use run::shortage::RigFailureValue;
-pub use run::shortage::{BUSY, BusyValue, Resource, SHORTAGE, ShortageValue};
+pub use run::shortage::{BusyValue, Resource, SHORTAGE, ShortageValue};
 pub use run::slo::{Measured, SLO, SloLimit};
 pub use run::system::{Capability, LogMeaning, LogPattern, SYSTEM, SystemValue};
 pub use run::wait;

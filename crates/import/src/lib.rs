@@ -46,7 +46,7 @@ pub use broker::shared::{
 pub use conversion::convert_with_progress;
 pub use conversion::{Conversion, convert};
 pub use detect::is_native;
-pub use error::{ImportError, ParseError};
+pub use error::ImportError;
 pub use ids::json_ids;
 pub use jepsen::write::to_jepsen;
 pub use node_logs::{LogLine, lines_about};

@@ -62,7 +62,7 @@ impl LeaderEpoch {
 
     /// The epoch after this one.
     #[must_use]
-    pub const fn next(self) -> Self {
+    pub(crate) const fn next(self) -> Self {
         Self(self.0 + 1)
     }
 }
@@ -70,7 +70,7 @@ impl LeaderEpoch {
 impl PartitionEpoch {
     /// The epoch after this one.
     #[must_use]
-    pub const fn next(self) -> Self {
+    pub(crate) const fn next(self) -> Self {
         Self(self.0 + 1)
     }
 }

@@ -30,7 +30,7 @@ pub struct PartitionOffset {
 
 impl PartitionOffset {
     /// Creates a reference to `offset` in `partition`, such as `orders-0`.
-    pub fn new(partition: &str, offset: i64) -> Self {
+    pub(crate) fn new(partition: &str, offset: i64) -> Self {
         Self { partition: partition.into(), offset }
     }
 }

@@ -33,7 +33,7 @@ impl<T: ToString> From<T> for Text {
 }
 
 impl Text {
-    pub fn render(&self, format: Format) -> String {
+    pub(crate) fn render(&self, format: Format) -> String {
         let (Self::Plain(text) | Self::Code(text) | Self::Prose(text) | Self::Link(text, _)) = self;
         match (format, self) {
             (Format::Terminal, _) => sanitized(text),

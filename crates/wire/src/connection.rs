@@ -174,7 +174,7 @@ impl Connection {
     /// Emulates an old client: each request is sent `older_by` versions below the newest that both
     /// sides support. `older_by` is taken modulo the number of common versions.
     #[must_use]
-    pub const fn in_older_versions(mut self, older_by: u32) -> Self {
+    pub(crate) const fn in_older_versions(mut self, older_by: u32) -> Self {
         self.older_by = older_by;
         self
     }

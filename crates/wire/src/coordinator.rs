@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use kafka_protocol::ResponseError;
-use kafka_protocol::messages::{GroupId, JoinGroupRequest, JoinGroupResponse};
+use kafka_protocol::messages::GroupId;
 
 use crate::api::{Api, Call, Exchange, Message};
 use crate::error::{WireError, check_code};
@@ -26,11 +25,6 @@ impl Coordinator {
 
     pub const fn group(&self) -> &GroupId {
         &self.group
-    }
-
-    /// Returns the coordinator's `host:port`, if known.
-    pub fn address(&self) -> Option<&str> {
-        self.address.as_deref()
     }
 
     /// Makes the next request look the coordinator up again.
@@ -71,21 +65,6 @@ impl Coordinator {
             let exchange = Pool::shared().exchange(address, versions, 0, request);
             router.timeout.with_duration(timeout).bound(address, exchange).await
         })
-    }
-
-    /// Sends `JoinGroup`, and repeats it with the assigned member ID after `MEMBER_ID_REQUIRED`.
-    pub async fn join(
-        &mut self,
-        router: &mut Router,
-        mut request: JoinGroupRequest,
-        timeout: Duration,
-    ) -> Result<JoinGroupResponse, WireError> {
-        let response = self.send(router, versions::JOIN_GROUP, &request, timeout).await?;
-        if response.error_code != ResponseError::MemberIdRequired.code() {
-            return Ok(response);
-        }
-        request.member_id = response.member_id;
-        self.send(router, versions::JOIN_GROUP, &request, timeout).await
     }
 
     /// Converts a nonzero error code to an error that names the group.

@@ -49,7 +49,6 @@ pub use error::{OpenError, OpenStage};
 pub use error::{WireError, check_code, error_name};
 pub use pool::{Lease, Pool};
 pub use router::{Router, broker_addresses};
-pub use security::token::Token;
 pub use share_fetch::ShareFetchV2;
 pub use timeout::Timeout;
 pub use trailing::{

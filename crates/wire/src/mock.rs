@@ -76,7 +76,8 @@ impl MockBroker {
     }
 
     /// Like [`Self::start`] with TLS. If `client` is given, clients must present that certificate.
-    pub async fn start_tls(
+    #[cfg(test)]
+    pub(crate) async fn start_tls(
         server: &SelfSigned,
         client: Option<&SelfSigned>,
         handler: impl Fn(&Received) -> anyhow::Result<Reply> + Send + Sync + 'static,
@@ -111,7 +112,8 @@ impl MockBroker {
     }
 
     /// Returns the number of connections accepted so far.
-    pub fn connections(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn connections(&self) -> usize {
         self.state.connections.load(Ordering::Relaxed)
     }
 

@@ -101,7 +101,7 @@ impl Router {
     }
 
     /// Returns a partition's cached leader address and highest known leader epoch.
-    pub fn known_leader(&self, tp: &TopicPartition) -> Option<(String, i32)> {
+    pub(crate) fn known_leader(&self, tp: &TopicPartition) -> Option<(String, i32)> {
         Some((self.leaders.get(tp)?.clone(), *self.epochs.get(tp)?))
     }
 
@@ -174,7 +174,7 @@ impl Router {
     }
 
     /// Returns a random bootstrap address.
-    pub fn any_address(&mut self) -> String {
+    pub(crate) fn any_address(&mut self) -> String {
         self.bootstrap.choose(&mut self.rng).cloned().unwrap_or_default()
     }
 

@@ -42,7 +42,7 @@ impl Timeout {
 
     /// Returns a timeout of another duration on the same clock.
     #[must_use]
-    pub const fn with_duration(self, duration: Duration) -> Self {
+    pub(crate) const fn with_duration(self, duration: Duration) -> Self {
         Self { duration, ..self }
     }
 

@@ -88,6 +88,7 @@ fn run_in(root: &Path, command: &str) -> Output {
 fn json_files(root: &Path) -> BTreeSet<(PathBuf, Vec<u8>)> {
     let files =
         files_in(root).into_iter().filter(|it| it.extension().is_some_and(|it| it == "json"));
+    let files = files.filter(|it| !it.starts_with(root.join("cache")));
     files.map(|it| (it.clone(), fs::read(it).expect("a file"))).collect()
 }
 

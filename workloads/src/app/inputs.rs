@@ -69,7 +69,7 @@ impl Content {
 }
 
 impl Input {
-    pub fn topic(&self) -> Option<&str> {
+    pub(crate) fn topic(&self) -> Option<&str> {
         match &self.destination {
             Destination::Topic(topic) => Some(topic),
             Destination::Url(_) => None,

@@ -34,7 +34,7 @@ pub struct ClosingWrite {
 }
 
 /// The closing write of each partition, or why there is none.
-pub type ClosingWrites = BTreeMap<Key, Result<ClosingWrite, String>>;
+pub(crate) type ClosingWrites = BTreeMap<Key, Result<ClosingWrite, String>>;
 
 /// Retry state of a partition that has no closing write yet.
 struct Pending {

@@ -18,24 +18,13 @@ use crate::workload::context::Context;
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// The last error of each group whose committed offsets could not be fetched.
-pub type SilentGroups = BTreeMap<String, String>;
+pub(crate) type SilentGroups = BTreeMap<String, String>;
 
 impl QueueClients {
-    /// Fetches and records the committed offsets of every group, retrying until `limit` or `stop`.
-    /// Returns the groups for which that failed. Skips the queue's groups if they made no commits.
-    ///
-    /// # Errors
-    /// Fails only if a thread cannot be spawned or panics.
+    /// Fetches and records the committed offsets of the queue's groups and of `others`, retrying until
+    /// `limit` or `stop`. Returns the groups for which that failed. Skips the queue's groups if they
+    /// made no commits.
     pub async fn committed(
-        &self,
-        limit: Duration,
-        stop: &Stop,
-    ) -> Result<SilentGroups, ClientError> {
-        self.committed_with(Vec::new(), limit, stop).await
-    }
-
-    /// Like [`Self::committed`], and also fetches the offsets of the groups in `others`.
-    pub async fn committed_with(
         &self,
         others: Vec<String>,
         limit: Duration,

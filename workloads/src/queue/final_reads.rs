@@ -27,7 +27,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 const UNAVAILABLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Partitions that were not read to the end, with the reason.
-pub type UnreadKeys = BTreeMap<Key, String>;
+pub(crate) type UnreadKeys = BTreeMap<Key, String>;
 
 /// The highest offset of each partition that was read to its end, or else the reason why it was not.
 pub type Reads = BTreeMap<Key, Result<Option<i64>, String>>;
@@ -120,7 +120,7 @@ impl QueueClients {
     /// # Errors
     /// Fails if a thread cannot be spawned or panics. Broker errors and timeouts are reported per
     /// partition.
-    pub async fn read_back(
+    pub(crate) async fn read_back(
         &self,
         keys: &[Key],
         closing: &ClosingWrites,

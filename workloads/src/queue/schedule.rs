@@ -76,7 +76,7 @@ pub struct SendSchedule {
 
 impl SendSchedule {
     /// Creates the schedule for `seed`. `plan` must be valid.
-    pub fn new(plan: &QueuePlan, seed: u64) -> Self {
+    pub(crate) fn new(plan: &QueuePlan, seed: u64) -> Self {
         Self {
             times: Poisson::new(stream(seed, "queue/send/time"), plan.send_rate_per_s()),
             producer_rng: stream(seed, "queue/send/producer"),
@@ -158,7 +158,7 @@ pub struct ConsumerSchedule {
 
 impl ConsumerSchedule {
     /// Creates the schedule for the consumer with 0-based index `number`. `plan` must be valid.
-    pub fn new(plan: &QueuePlan, seed: u64, number: u32) -> Self {
+    pub(crate) fn new(plan: &QueuePlan, seed: u64, number: u32) -> Self {
         let named = |what: &str| stream(seed, &format!("queue/consumer/{number}/{what}"));
         let consumer = &plan.consumer;
         let subscribes = consumer.subscribes(number);

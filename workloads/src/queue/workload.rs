@@ -22,7 +22,7 @@ const CONSUMER_STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The base workload. It is part of every run, because the ledger needs its acknowledged writes.
 pub const QUEUE: &str = "queue";
-pub const QUEUE_SUMMARY: &str =
+pub(crate) const QUEUE_SUMMARY: &str =
     "Producers send unique values while assigned and subscribed consumers read them. Always runs.";
 
 pub(crate) struct Queue;

@@ -94,7 +94,7 @@ impl LaneSupport {
         }
     }
 
-    pub fn has(&self, feature: LaneFeature) -> bool {
+    pub(crate) fn has(&self, feature: LaneFeature) -> bool {
         !self.lacking.contains_key(&feature)
     }
 

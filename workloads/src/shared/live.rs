@@ -64,7 +64,7 @@ pub struct LiveStats {
 
 impl LiveStats {
     /// Creates zeroed counters for the partitions in `keys`.
-    pub fn new(keys: &[Key]) -> Self {
+    pub(crate) fn new(keys: &[Key]) -> Self {
         Self {
             send: Counts::default(),
             poll: Counts::default(),

@@ -203,14 +203,6 @@ impl ProducerPlan {
         self
     }
 
-    /// Returns true if the effective `acks` is `all`, including overrides in `extra`.
-    pub fn waits_for_all(&self) -> bool {
-        let settled = self.clone().settled();
-        // An acks override that remains in `extra` has an unrecognized value.
-        let is_unknown = |name| settled.extra.contains_key(name);
-        settled.acks == Acks::All && !is_unknown("acks") && !is_unknown("request.required.acks")
-    }
-
     /// Stores a config in its typed field. Returns false if there is no such field or the value is
     /// invalid.
     fn settle(&mut self, name: &str, value: &str) -> bool {
@@ -366,7 +358,7 @@ impl ConsumerPlan {
     }
 
     /// Returns true if the consumer with 0-based index `number` joins the shared group.
-    pub const fn subscribes(&self, number: u32) -> bool {
+    pub(crate) const fn subscribes(&self, number: u32) -> bool {
         match self.mode {
             ConsumerMode::Assign => false,
             ConsumerMode::Subscribe => true,

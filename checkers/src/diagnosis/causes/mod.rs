@@ -142,7 +142,7 @@ impl Cause {
 
     /// Returns the cause without the circumstances that differ between runs of one defect.
     #[must_use]
-    pub fn defect(self) -> Self {
+    pub(crate) fn defect(self) -> Self {
         self.spec().parent.filter(|_| self.spec().is_circumstance).unwrap_or(self)
     }
 

@@ -44,12 +44,12 @@ pub fn logged_at(history: &History, partition: &str, offset: i64) -> Option<Logg
 
 impl Logged {
     /// Returns true for a commit marker, false for an abort marker, and `None` without a marker.
-    pub fn is_committed(&self) -> Option<bool> {
+    pub(crate) fn is_committed(&self) -> Option<bool> {
         self.marker.map(|marker| marker.kind == TxnBatchKind::Commit)
     }
 
     /// Describes the marker, as in `an abort marker at offset 7 (producer epoch 2)`.
-    pub fn describe_marker(&self) -> String {
+    pub(crate) fn describe_marker(&self) -> String {
         let Some(TxnBatch { first, producer_epoch, kind, .. }) = self.marker else {
             return "no marker".to_owned();
         };

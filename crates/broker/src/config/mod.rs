@@ -27,13 +27,11 @@ use std::path::{Path, PathBuf};
 use replication::metadata::without_effect::is_without_effect;
 use thiserror::Error;
 
-pub use listeners::{HostPort, Listener};
+pub(crate) use listeners::Listener;
 use reader::Reader;
 pub(crate) use settings::ConsumerGroupSettings;
-pub use settings::{
-    Config, Durability, Fetching, GroupSettings, Limits, RackSettings, Roles, Times,
-    TransactionSettings,
-};
+pub use settings::{Config, Durability, Limits, Roles, Times};
+pub(crate) use settings::{Fetching, GroupSettings, TransactionSettings};
 
 /// An error from loading the configuration.
 #[derive(Debug, Error)]
@@ -121,22 +119,8 @@ impl Config {
         }
     }
 
-    /// Returns the advertised address for metadata quorum traffic: the controller listener on a
-    /// controller, otherwise the inter-broker listener.
-    pub fn quorum_address(&self) -> String {
-        let name = if self.roles.controller {
-            &self.controller_listener
-        } else {
-            &self.inter_broker_listener
-        };
-        self.advertised
-            .iter()
-            .find(|listener| listener.name == *name)
-            .map_or_else(String::new, |listener| listener.address.to_string())
-    }
-
     /// Returns the client and inter-broker listeners to register with the controller.
-    pub fn broker_listeners(&self) -> impl Iterator<Item = &Listener> {
+    pub(crate) fn broker_listeners(&self) -> impl Iterator<Item = &Listener> {
         self.advertised.iter().filter(|listener| listener.name != self.controller_listener)
     }
 
@@ -183,7 +167,6 @@ mod tests {
         let config = Config::from_settings(settings(&[])).unwrap();
         assert_eq!(config.node, NodeId(2));
         assert_eq!(config.times.session, Duration::from_secs(9));
-        assert_eq!(config.quorum_address(), "10.0.0.12:9093");
         assert_eq!(config.broker_listeners().count(), 2);
         assert_eq!(config.durability, Durability::PageCache);
     }

@@ -295,7 +295,7 @@ impl Default for TransactionSettings {
 }
 
 /// The highest supported level of the `transaction.version` feature.
-pub const MAX_TRANSACTION_VERSION: i16 = 2;
+pub(crate) const MAX_TRANSACTION_VERSION: i16 = 2;
 
 fn transaction_version(text: &str) -> Result<i16, &'static str> {
     let is_supported = |level: &i16| (0..=MAX_TRANSACTION_VERSION).contains(level);

@@ -22,7 +22,8 @@ use replication::types::Millis;
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot};
 
-pub use active::{ActiveSettings, run};
+pub(crate) use active::ActiveSettings;
+pub use active::run;
 
 /// The inputs to a controller decision.
 #[derive(Debug)]
@@ -54,7 +55,7 @@ pub struct ControllerResult<T> {
 
 impl VolatileState {
     /// Advances and returns the placement seed.
-    pub const fn next_seed(&mut self) -> u64 {
+    pub(crate) const fn next_seed(&mut self) -> u64 {
         self.placement_seed = self.placement_seed.wrapping_add(1);
         self.placement_seed
     }
@@ -62,7 +63,7 @@ impl VolatileState {
 
 impl<T> ControllerResult<T> {
     /// Creates a result without records.
-    pub const fn nothing(response: T) -> Self {
+    pub(crate) const fn nothing(response: T) -> Self {
         Self { records: Vec::new(), answer: response }
     }
 }
@@ -96,14 +97,14 @@ const QUEUE: usize = 1024;
 
 impl Controller {
     /// Creates a handle and the receiver to pass to [`run`].
-    pub fn new() -> (Self, mpsc::Receiver<Command>) {
+    pub(crate) fn new() -> (Self, mpsc::Receiver<Command>) {
         let (commands, queue) = mpsc::channel(QUEUE);
         (Self { commands }, queue)
     }
 
     /// Runs `decide` on the event loop and waits for its records to commit. Returns the response
     /// and the entry's index, or the last applied index if nothing was written.
-    pub async fn decide<T: Send + 'static>(
+    pub(crate) async fn decide<T: Send + 'static>(
         &self,
         decide: impl FnOnce(&mut DecisionContext<'_>) -> ControllerResult<T> + Send + 'static,
     ) -> Result<(T, i64), DecisionError> {

@@ -36,7 +36,7 @@ fn deletions(shard: &Shard, is_gone: impl Fn(&TopicPartition, &Committed) -> boo
 
 impl Coordinator {
     /// Deletes the committed offsets of the given deleted topics.
-    pub fn topics_deleted(&self, gone: &BTreeMap<TopicId, String>) {
+    pub(crate) fn topics_deleted(&self, gone: &BTreeMap<TopicId, String>) {
         if !gone.is_empty() {
             self.forget(|(name, _), committed| match committed.topic {
                 Some(id) => gone.contains_key(&id),

@@ -23,7 +23,7 @@ pub enum GroupState {
 
 impl GroupState {
     /// Returns Kafka's name for the state.
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Empty => "Empty",
             Self::PreparingRebalance => "PreparingRebalance",
@@ -87,7 +87,7 @@ impl Member {
     }
 
     /// Returns the member's subscription for `protocol`.
-    pub fn subscription(&self, protocol: Option<&str>) -> Bytes {
+    pub(crate) fn subscription(&self, protocol: Option<&str>) -> Bytes {
         self.protocols
             .iter()
             .find(|(name, _)| Some(name.as_str()) == protocol)
@@ -160,7 +160,7 @@ impl Default for Group {
 
 impl Group {
     /// Returns true if the protocol type matches and all members support one of `protocols`.
-    pub fn fits(&self, protocol_type: &str, protocols: &[(String, Bytes)]) -> bool {
+    pub(crate) fn fits(&self, protocol_type: &str, protocols: &[(String, Bytes)]) -> bool {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
@@ -178,24 +178,24 @@ impl Group {
     }
 
     /// Returns true if the group has neither members nor pending member IDs.
-    pub fn is_abandoned(&self) -> bool {
+    pub(crate) fn is_abandoned(&self) -> bool {
         self.state == GroupState::Empty && self.members.is_empty() && self.given_ids.is_empty()
     }
 
     /// Finds a static member by its instance ID.
-    pub fn by_instance(&self, instance: &str) -> Option<&Member> {
+    pub(crate) fn by_instance(&self, instance: &str) -> Option<&Member> {
         self.members.values().find(|member| member.instance_id.as_deref() == Some(instance))
     }
 
     /// Renews a member's session.
-    pub fn heard(&mut self, member: &str, now: Instant) {
+    pub(crate) fn heard(&mut self, member: &str, now: Instant) {
         if let Some(member) = self.members.get_mut(member) {
             member.expires = now + member.session_timeout;
         }
     }
 
     /// Adds or updates a member and starts a rebalance. Responds when the join phase completes.
-    pub fn join(
+    pub(crate) fn join(
         &mut self,
         new: NewMember,
         protocol_type: &str,
@@ -224,7 +224,7 @@ impl Group {
     }
 
     /// Starts a rebalance, which requires all members to rejoin.
-    pub fn prepare_rebalance(&mut self, now: Instant) {
+    pub(crate) fn prepare_rebalance(&mut self, now: Instant) {
         if self.state == GroupState::PreparingRebalance {
             return;
         }
@@ -245,7 +245,7 @@ impl Group {
     }
 
     /// Completes the join phase if all members have joined or the rebalance has timed out.
-    pub fn complete_join_if_ready(&mut self, now: Instant) {
+    pub(crate) fn complete_join_if_ready(&mut self, now: Instant) {
         if self.state != GroupState::PreparingRebalance {
             return;
         }
@@ -305,7 +305,7 @@ impl Group {
     }
 
     /// Builds the `JoinGroup` result of the current generation for `member`.
-    pub fn joined(&self, member: &str) -> Joined {
+    pub(crate) fn joined(&self, member: &str) -> Joined {
         let leads = self.leader.as_deref() == Some(member);
         let all = || {
             let protocol = self.protocol.as_deref();
@@ -340,14 +340,14 @@ impl Group {
     }
 
     /// Registers a member's pending `SyncGroup` request.
-    pub fn wait_for_assignment(&mut self, member: &str, response: Reply<Bytes>) {
+    pub(crate) fn wait_for_assignment(&mut self, member: &str, response: Reply<Bytes>) {
         if let Some(member) = self.members.get_mut(member) {
             member.syncing = Some(response);
         }
     }
 
     /// Applies the leader's assignment and completes the pending `SyncGroup` requests.
-    pub fn assigned(&mut self, assignments: &[(String, Bytes)], now: Instant) {
+    pub(crate) fn assigned(&mut self, assignments: &[(String, Bytes)], now: Instant) {
         self.state = GroupState::Stable;
         self.rebalance_ends = None;
         for member in self.members.values_mut() {
@@ -365,7 +365,7 @@ impl Group {
     }
 
     /// Fails pending `SyncGroup` requests and rebalances, after the assignment could not be stored.
-    pub fn not_assigned(&mut self, error: ResponseError, now: Instant) {
+    pub(crate) fn not_assigned(&mut self, error: ResponseError, now: Instant) {
         for member in self.members.values_mut() {
             if let Some(syncing) = member.syncing.take() {
                 // Ignore a send error: the client may have disconnected.
@@ -376,7 +376,7 @@ impl Group {
     }
 
     /// Removes a member and rebalances the group.
-    pub fn remove(&mut self, member: &str, now: Instant) {
+    pub(crate) fn remove(&mut self, member: &str, now: Instant) {
         let Some(gone) = self.members.remove(member) else { return };
         if let Some(joining) = gone.joining {
             // Ignore a send error: the client may have disconnected.
@@ -393,7 +393,7 @@ impl Group {
     }
 
     /// Fails all pending requests with `error` when the group moves to another coordinator.
-    pub fn dismiss(&mut self, error: ResponseError) {
+    pub(crate) fn dismiss(&mut self, error: ResponseError) {
         for member in self.members.values_mut() {
             if let Some(joining) = member.joining.take() {
                 // Ignore a send error: the client may have disconnected.
@@ -406,7 +406,7 @@ impl Group {
     }
 
     /// Returns the next time at which `tick` must run.
-    pub fn next_deadline(&self) -> Option<Instant> {
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
         let sessions = self
             .members
             .values()
@@ -420,7 +420,7 @@ impl Group {
     }
 
     /// Expires sessions and pending member IDs, and advances timed-out rebalances.
-    pub fn tick(&mut self, now: Instant) {
+    pub(crate) fn tick(&mut self, now: Instant) {
         self.given_ids.retain(|_, until| now < *until);
         let silent: Vec<String> = self
             .members

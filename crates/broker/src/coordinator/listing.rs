@@ -19,7 +19,7 @@ use super::{Caller, Coordinator, text};
 const FIRST_WITH_UNKNOWN: i16 = 6;
 
 impl Coordinator {
-    pub async fn describe_groups(
+    pub(crate) async fn describe_groups(
         &self,
         request: DescribeGroupsRequest,
         caller: &Caller,
@@ -50,7 +50,7 @@ impl Coordinator {
     }
 
     /// Lists the groups that this node coordinates.
-    pub async fn list_groups(
+    pub(crate) async fn list_groups(
         &self,
         request: ListGroupsRequest,
         _caller: &Caller,
@@ -72,7 +72,7 @@ impl Coordinator {
     }
 
     /// Deletes the requested groups and their offsets. Rejects non-empty groups.
-    pub async fn delete_groups(
+    pub(crate) async fn delete_groups(
         &self,
         request: DeleteGroupsRequest,
         _caller: &Caller,

@@ -23,7 +23,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 impl Coordinator {
     /// Starts loading the groups of `partition` in the background after this node becomes its
     /// leader.
-    pub fn elected(self: &Arc<Self>, partition: i32, epoch: LeaderEpoch) {
+    pub(crate) fn elected(self: &Arc<Self>, partition: i32, epoch: LeaderEpoch) {
         let mut shards = self.lock();
         if let Some(mut old) = shards.insert(partition, Shard::new(epoch)) {
             old.dismiss();
@@ -33,7 +33,7 @@ impl Coordinator {
     }
 
     /// Unloads the groups and offsets of `partition` after this node loses leadership.
-    pub fn resigned(&self, partition: i32) {
+    pub(crate) fn resigned(&self, partition: i32) {
         let mut shards = self.lock();
         let Some(shard) = shards.get_mut(&partition) else { return };
         info!(

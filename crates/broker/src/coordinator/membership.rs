@@ -56,7 +56,7 @@ enum Assignment {
 }
 
 impl Coordinator {
-    pub async fn join_group(
+    pub(crate) async fn join_group(
         &self,
         request: JoinGroupRequest,
         caller: &Caller,
@@ -207,7 +207,7 @@ impl Coordinator {
         Err(ResponseError::UnknownMemberId)
     }
 
-    pub async fn sync_group(
+    pub(crate) async fn sync_group(
         &self,
         request: SyncGroupRequest,
         _caller: &Caller,
@@ -292,7 +292,7 @@ impl Coordinator {
         });
     }
 
-    pub async fn heartbeat(
+    pub(crate) async fn heartbeat(
         &self,
         request: HeartbeatRequest,
         _caller: &Caller,
@@ -315,7 +315,7 @@ impl Coordinator {
         HeartbeatResponse::default().with_error_code(heard.err().map_or(0, |error| error.code()))
     }
 
-    pub async fn leave_group(
+    pub(crate) async fn leave_group(
         &self,
         request: LeaveGroupRequest,
         caller: &Caller,

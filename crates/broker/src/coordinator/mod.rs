@@ -76,7 +76,7 @@ use crate::log::{Marker, ProducerEpoch};
 use crate::producers::Guard;
 use shard::{Change, Record, Shard};
 
-pub use crate::config::GroupSettings;
+pub(crate) use crate::config::GroupSettings;
 
 /// Maximum length of a member ID or instance ID.
 const MAX_NAME_LEN: usize = 1024;
@@ -197,7 +197,7 @@ pub struct StoreError(pub ResponseError);
 
 impl StoreError {
     /// Returns the error to send to the group's client.
-    pub fn response(self) -> ResponseError {
+    pub(crate) fn response(self) -> ResponseError {
         match self.0 {
             ResponseError::NotLeaderOrFollower | ResponseError::UnknownTopicOrPartition => {
                 ResponseError::NotCoordinator
@@ -279,7 +279,7 @@ fn text(text: impl Into<String>) -> StrBytes {
 
 /// Returns the partition that stores `group`, from Java's string hash. Kafka takes the absolute value
 /// of a negative hash instead of clearing its sign, so it may choose another partition.
-pub fn partition_for(group: &str, partitions: i32) -> i32 {
+pub(crate) fn partition_for(group: &str, partitions: i32) -> i32 {
     let hash = group
         .encode_utf16()
         .fold(0_i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)));
@@ -288,7 +288,8 @@ pub fn partition_for(group: &str, partitions: i32) -> i32 {
 
 impl Coordinator {
     /// Creates an empty coordinator and starts its session and rebalance timer.
-    pub fn new(settings: GroupSettings, store: Arc<dyn OffsetsTopic>) -> Arc<Self> {
+    #[cfg(test)]
+    pub(crate) fn new(settings: GroupSettings, store: Arc<dyn OffsetsTopic>) -> Arc<Self> {
         Self::with_consumer_settings(settings, ConsumerGroupSettings::default(), store)
     }
 

@@ -49,7 +49,7 @@ pub(super) fn check_size(group: &str, partitions: usize) -> Result<(), ResponseE
 
 impl Coordinator {
     /// Handles `OffsetCommit`. The response and the offsets' visibility both wait for replication.
-    pub async fn offset_commit(
+    pub(crate) async fn offset_commit(
         &self,
         request: OffsetCommitRequest,
         caller: &Caller,
@@ -131,7 +131,7 @@ impl Coordinator {
         Ok(Committed { offset, leader_epoch, metadata, timestamp_ms, topic: Some(topic_id) })
     }
 
-    pub async fn offset_fetch(
+    pub(crate) async fn offset_fetch(
         &self,
         request: OffsetFetchRequest,
         caller: &Caller,
@@ -253,7 +253,7 @@ impl Coordinator {
     }
 
     /// Deletes offsets of topics to which no member subscribes.
-    pub async fn offset_delete(
+    pub(crate) async fn offset_delete(
         &self,
         request: OffsetDeleteRequest,
         _caller: &Caller,

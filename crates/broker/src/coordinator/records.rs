@@ -104,7 +104,7 @@ pub(crate) fn taken(bytes: &mut Bytes, length: u64) -> Option<Bytes> {
 }
 
 /// Encodes a committed-offset record key (`OffsetCommitKey` v1).
-pub fn offset_key(group: &str, topic: &str, partition: i32) -> Bytes {
+pub(crate) fn offset_key(group: &str, topic: &str, partition: i32) -> Bytes {
     let mut key = BytesMut::new();
     key.put_i16(OFFSET_KEY);
     put_text(&mut key, group);
@@ -115,7 +115,7 @@ pub fn offset_key(group: &str, topic: &str, partition: i32) -> Bytes {
 
 /// Encodes a committed-offset record value (`OffsetCommitValue` v4, or v3 if the topic ID is
 /// unknown).
-pub fn offset_value(committed: &Committed) -> Bytes {
+pub(crate) fn offset_value(committed: &Committed) -> Bytes {
     let mut value = BytesMut::new();
     if let Some(topic) = committed.topic {
         value.put_i16(OFFSET_VALUE_WITH_TOPIC);
@@ -138,7 +138,7 @@ pub fn offset_value(committed: &Committed) -> Bytes {
 }
 
 /// Encodes a group metadata record key (`GroupMetadataKey` v2).
-pub fn group_key(group: &str) -> Bytes {
+pub(crate) fn group_key(group: &str) -> Bytes {
     let mut key = BytesMut::new();
     key.put_i16(GROUP_KEY);
     put_text(&mut key, group);
@@ -147,7 +147,7 @@ pub fn group_key(group: &str) -> Bytes {
 
 /// Encodes a group metadata record value (`GroupMetadataValue` v3) with the group leader's
 /// `assignments`.
-pub fn group_value(group: &Group, assignments: &[(String, Bytes)], now_ms: i64) -> Bytes {
+pub(crate) fn group_value(group: &Group, assignments: &[(String, Bytes)], now_ms: i64) -> Bytes {
     let mut value = BytesMut::new();
     value.put_i16(GROUP_VALUE);
     put_text(&mut value, &group.protocol_type);
@@ -182,7 +182,7 @@ fn put_member(
 }
 
 /// Decodes a record key. Returns `None` if it is malformed.
-pub fn read_key(mut key: Bytes) -> Option<Key> {
+pub(crate) fn read_key(mut key: Bytes) -> Option<Key> {
     match key.try_get_i16().ok()? {
         0 | OFFSET_KEY => Some(Key::Offset {
             group: text(&mut key)?,
@@ -195,7 +195,7 @@ pub fn read_key(mut key: Bytes) -> Option<Key> {
 }
 
 /// Parses a committed-offset record value, schema versions 0 to 4.
-pub fn read_offset(mut value: Bytes) -> Option<Committed> {
+pub(crate) fn read_offset(mut value: Bytes) -> Option<Committed> {
     let version = value.try_get_i16().ok().filter(|version| (0..=4).contains(version))?;
     let offset = value.try_get_i64().ok()?;
     let leader_epoch = if version >= 3 { value.try_get_i32().ok()? } else { -1 };
@@ -228,7 +228,7 @@ fn tagged_topic(value: &mut Bytes) -> Option<Option<TopicId>> {
 }
 
 /// Parses a group metadata record value, schema versions 0 to 3.
-pub fn read_group(mut value: Bytes) -> Option<StoredGroup> {
+pub(crate) fn read_group(mut value: Bytes) -> Option<StoredGroup> {
     let version = value.try_get_i16().ok().filter(|version| (0..=3).contains(version))?;
     let mut group = StoredGroup {
         protocol_type: text(&mut value)?,

@@ -21,7 +21,7 @@ use crate::producers::Guard;
 impl Coordinator {
     /// Handles `TxnOffsetCommit`. `verified` is the result of verifying that the transaction
     /// includes the group's partition.
-    pub async fn txn_offset_commit(
+    pub(crate) async fn txn_offset_commit(
         &self,
         request: &TxnOffsetCommitRequest,
         verified: Result<Option<Guard>, ResponseError>,
@@ -101,7 +101,11 @@ impl Coordinator {
     }
 
     /// Writes a marker to a partition of the offsets topic and waits until it has been applied.
-    pub async fn write_marker(&self, partition: i32, marker: Marker) -> Result<(), ResponseError> {
+    pub(crate) async fn write_marker(
+        &self,
+        partition: i32,
+        marker: Marker,
+    ) -> Result<(), ResponseError> {
         let written = self.with_partition(partition, |partition, shard| {
             let epoch = shard.epoch;
             let offsets =

@@ -6,7 +6,7 @@ use thiserror::Error;
 
 pub const HEADER_BYTES: usize = 61;
 /// Size of the base offset and length fields, which the length excludes.
-pub const OVERHEAD_BYTES: usize = 12;
+pub(crate) const OVERHEAD_BYTES: usize = 12;
 /// Position of the first byte covered by the CRC.
 const CRC_COVERS_FROM: usize = 21;
 /// Set if the base timestamp holds the delete horizon for tombstones (KIP-534).
@@ -106,12 +106,12 @@ impl Batch {
         Some(Ok(batch))
     }
 
-    pub fn last_offset(&self) -> Offset {
+    pub(crate) fn last_offset(&self) -> Offset {
         self.base_offset + i64::from(self.last_offset_delta)
     }
 
     /// The offset after its last record.
-    pub fn next_offset(&self) -> Offset {
+    pub(crate) fn next_offset(&self) -> Offset {
         self.last_offset() + 1
     }
 
@@ -120,26 +120,26 @@ impl Batch {
         self.attributes & CODEC
     }
 
-    pub const fn is_control(&self) -> bool {
+    pub(crate) const fn is_control(&self) -> bool {
         self.attributes & CONTROL != 0
     }
 
-    pub const fn is_transactional(&self) -> bool {
+    pub(crate) const fn is_transactional(&self) -> bool {
         self.attributes & TRANSACTIONAL != 0
     }
 
-    pub const fn has_log_append_time(&self) -> bool {
+    pub(crate) const fn has_log_append_time(&self) -> bool {
         self.attributes & LOG_APPEND_TIME != 0
     }
 
     /// Returns when the batch's tombstones may be removed, in epoch ms. `None` until compaction has
     /// found a tombstone in it.
-    pub const fn delete_horizon_ms(&self) -> Option<i64> {
+    pub(crate) const fn delete_horizon_ms(&self) -> Option<i64> {
         if self.attributes & DELETE_HORIZON == 0 { None } else { Some(self.base_timestamp) }
     }
 
     /// Returns true if an idempotent producer wrote the batch.
-    pub const fn has_producer(&self) -> bool {
+    pub(crate) const fn has_producer(&self) -> bool {
         self.producer_id >= 0
     }
 }

@@ -21,7 +21,7 @@ const EPOCHS: &str = "leader-epoch-checkpoint";
 pub type Offsets = BTreeMap<(String, i32), Offset>;
 
 /// Replaces the contents of `path` atomically and durably.
-pub fn write_atomically(path: &Path, text: &str) -> Result<(), LogError> {
+pub(crate) fn write_atomically(path: &Path, text: &str) -> Result<(), LogError> {
     replace(path, text.as_bytes())
 }
 
@@ -75,7 +75,7 @@ fn read(path: &Path) -> Result<Vec<String>, LogError> {
 }
 
 /// Writes the leader epoch cache of the log in `dir`.
-pub fn write_epochs(dir: &Path, epochs: &LeaderEpochCache) -> Result<(), LogError> {
+pub(crate) fn write_epochs(dir: &Path, epochs: &LeaderEpochCache) -> Result<(), LogError> {
     let entries: Vec<String> =
         epochs.entries().iter().map(|entry| format!("{} {}", entry.epoch, entry.start)).collect();
     write_atomically(&dir.join(EPOCHS), &text(&entries))
@@ -83,7 +83,7 @@ pub fn write_epochs(dir: &Path, epochs: &LeaderEpochCache) -> Result<(), LogErro
 
 /// Reads the leader epoch checkpoint in `dir`. A corrupt file is logged and treated as empty, so
 /// the cache is rebuilt from the batches.
-pub fn read_epochs(dir: &Path) -> Result<Vec<EpochStart>, LogError> {
+pub(crate) fn read_epochs(dir: &Path) -> Result<Vec<EpochStart>, LogError> {
     let path = dir.join(EPOCHS);
     let entries = match read(&path) {
         Ok(entries) => entries,
@@ -104,7 +104,7 @@ pub fn read_epochs(dir: &Path) -> Result<Vec<EpochStart>, LogError> {
 }
 
 /// Writes an offset checkpoint with one line per partition.
-pub fn write_offsets(path: &Path, offsets: &Offsets) -> Result<(), LogError> {
+pub(crate) fn write_offsets(path: &Path, offsets: &Offsets) -> Result<(), LogError> {
     let entries: Vec<String> = offsets
         .iter()
         .map(|((topic, partition), offset)| format!("{topic} {partition} {offset}"))
@@ -114,7 +114,7 @@ pub fn write_offsets(path: &Path, offsets: &Offsets) -> Result<(), LogError> {
 
 /// Reads an offset checkpoint. A corrupt file is logged and treated as empty, as the offsets can be
 /// recovered later.
-pub fn read_offsets(path: &Path) -> Result<Offsets, LogError> {
+pub(crate) fn read_offsets(path: &Path) -> Result<Offsets, LogError> {
     let entries = match read(path) {
         Ok(entries) => entries,
         Err(error @ LogError::Damaged { .. }) => {

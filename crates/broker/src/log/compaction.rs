@@ -216,7 +216,7 @@ impl Compaction {
     /// Sets the aborted transactions, whose records the pass removes, and the producers whose last
     /// transactional batch and marker it retains.
     #[must_use]
-    pub fn with_transactions(
+    pub(crate) fn with_transactions(
         self,
         aborted: &[AbortedTransaction],
         live_producers: HashSet<i64>,
@@ -286,7 +286,8 @@ impl Compaction {
     }
 
     /// Writes the retained records to `.cleaned` files. Blocks on disk I/O and holds no lock.
-    pub fn run(self) -> Result<Compacted, LogError> {
+    #[cfg(test)]
+    pub(crate) fn run(self) -> Result<Compacted, LogError> {
         self.begin()?.write_until(|_| false)
     }
 
@@ -435,7 +436,7 @@ pub struct Compacted {
 
 impl Compacted {
     /// Returns the offsets of the transaction markers that the pass removed, ascending.
-    pub fn removed_markers(&self) -> &[Offset] {
+    pub(crate) fn removed_markers(&self) -> &[Offset] {
         &self.removed_markers
     }
 
@@ -448,19 +449,23 @@ impl Compacted {
 
 impl Log {
     /// Returns the first dirty offset. Keys are unique below it.
-    pub const fn cleaned_to(&self) -> Offset {
+    pub(crate) const fn cleaned_to(&self) -> Offset {
         self.cleaned_to
     }
 
     /// Restores the first dirty offset from `cleaner-offset-checkpoint`.
-    pub fn set_cleaned_to(&mut self, offset: Offset) {
+    pub(crate) fn set_cleaned_to(&mut self, offset: Offset) {
         self.cleaned_to = offset.min(self.end);
     }
 
     /// Prepares to compact the segments below `high_watermark` that are older than
     /// `min.compaction.lag.ms`. Returns `None` unless `min.cleanable.dirty.ratio` is reached or
     /// `max.compaction.lag.ms` has passed.
-    pub fn begin_compaction(&self, high_watermark: Offset, now_ms: i64) -> Option<Compaction> {
+    pub(crate) fn begin_compaction(
+        &self,
+        high_watermark: Offset,
+        now_ms: i64,
+    ) -> Option<Compaction> {
         if !self.settings.compacts {
             return None;
         }

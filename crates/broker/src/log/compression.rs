@@ -36,7 +36,7 @@ impl Compressor {
 
     /// Parses a `compression.type` value. `None` means keeping the producer's codec. `level`
     /// resolves `compression.<codec>.level`.
-    pub fn named(name: &str, level: impl Fn(&str) -> i64) -> Option<Self> {
+    pub(crate) fn named(name: &str, level: impl Fn(&str) -> i64) -> Option<Self> {
         let with_level = |codec| {
             let level = level(&format!("compression.{name}.level"));
             Self { codec, level: i32::try_from(level).ok() }

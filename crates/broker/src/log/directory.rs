@@ -52,7 +52,7 @@ impl LogDirectory {
     ///
     /// Fails on an I/O error, if another process holds the lock, or if the directory belongs to
     /// another node or cluster.
-    pub fn open(path: &Path, node: NodeId, cluster_id: &str) -> Result<Self, LogError> {
+    pub(crate) fn open(path: &Path, node: NodeId, cluster_id: &str) -> Result<Self, LogError> {
         durable_dir::create_all(path).map_err(LogError::disk(path))?;
         let lock_path = path.join(LOCK);
         let file = OpenOptions::new()
@@ -111,7 +111,7 @@ impl LogDirectory {
     }
 
     /// The broker epoch before this start, if the shutdown was clean.
-    pub fn previous_epoch(&self) -> Option<BrokerEpoch> {
+    pub(crate) fn previous_epoch(&self) -> Option<BrokerEpoch> {
         self.0.clean
     }
 
@@ -124,7 +124,7 @@ impl LogDirectory {
 
     /// Opens or creates a partition's log, replacing any log of an earlier topic with the same
     /// name.
-    pub fn open_log(
+    pub(crate) fn open_log(
         &self,
         topic: &str,
         id: PartitionId,
@@ -156,7 +156,10 @@ impl LogDirectory {
 
     /// Renames the logs for which `is_part(topic, partition)` is false, so that they are not loaded
     /// as replicas. As in Kafka they are kept, because the metadata may be wrong.
-    pub fn set_strays_aside(&self, is_part: impl Fn(&str, i32) -> bool) -> Result<(), LogError> {
+    pub(crate) fn set_strays_aside(
+        &self,
+        is_part: impl Fn(&str, i32) -> bool,
+    ) -> Result<(), LogError> {
         let path = &self.0.path;
         for entry in fs::read_dir(path).map_err(LogError::disk(path))? {
             let entry = entry.map_err(LogError::disk(path))?;
@@ -188,7 +191,7 @@ impl LogDirectory {
     }
 
     /// Returns an open log's checkpointed offset, or 0 if it has none.
-    pub fn checkpointed(&self, kind: OffsetCheckpoint, topic: &str, index: i32) -> Offset {
+    pub(crate) fn checkpointed(&self, kind: OffsetCheckpoint, topic: &str, index: i32) -> Offset {
         self.offsets().get(kind, &(topic.to_owned(), index))
     }
 
@@ -197,7 +200,7 @@ impl LogDirectory {
     /// `offsets` is called without the checkpoint lock, because a thread that holds a partition
     /// lock may be waiting for it. It is called again if a log was deleted or truncated in the
     /// meantime.
-    pub fn write_checkpoint(
+    pub(crate) fn write_checkpoint(
         &self,
         kind: OffsetCheckpoint,
         offsets: impl Fn() -> Vec<(String, PartitionId, Offset)>,
@@ -213,7 +216,7 @@ impl LogDirectory {
     }
 
     /// Checkpoints an offset of one log.
-    pub fn write_checkpoint_of(
+    pub(crate) fn write_checkpoint_of(
         &self,
         kind: OffsetCheckpoint,
         topic: &str,
@@ -225,12 +228,12 @@ impl LogDirectory {
 
     /// Clamps a log's checkpointed offsets to `end` on truncation, so that they do not apply to
     /// records appended later.
-    pub fn cut(&self, topic: &str, id: PartitionId, end: Offset) -> Result<(), LogError> {
+    pub(crate) fn cut(&self, topic: &str, id: PartitionId, end: Offset) -> Result<(), LogError> {
         self.offsets().cut(&(topic.to_owned(), id.index), id.topic, end)
     }
 
     /// Drops the checkpoint entries of a deleted log.
-    pub fn gone(&self, topic: &str, id: PartitionId) {
+    pub(crate) fn gone(&self, topic: &str, id: PartitionId) {
         self.offsets().gone(&(topic.to_owned(), id.index), id.topic);
     }
 
@@ -250,7 +253,7 @@ impl LogDirectory {
 
     /// Writes the clean shutdown marker, so that the next startup skips recovery. All logs must be
     /// closed. `epoch` is the broker epoch of this process, if it has registered.
-    pub fn close(&self, epoch: Option<BrokerEpoch>) -> Result<(), LogError> {
+    pub(crate) fn close(&self, epoch: Option<BrokerEpoch>) -> Result<(), LogError> {
         let Inner { path, clean, incarnation_seed, .. } = &*self.0;
         let (epoch, seed) = match epoch.filter(|epoch| *epoch != BrokerEpoch::BYPASS) {
             Some(epoch) => (epoch, None),

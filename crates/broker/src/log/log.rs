@@ -70,7 +70,7 @@ pub struct SyncTicket {
 impl SyncTicket {
     /// Runs the fsyncs. Blocks on disk I/O and holds no lock. After an error, the state on disk is
     /// unknown.
-    pub fn run(&self) -> io::Result<()> {
+    pub(crate) fn run(&self) -> io::Result<()> {
         blocking::assert_allowed();
         for file in &self.files {
             file.for_sync()?.map_or(Ok(()), |file| durable_dir::sync_file(&file))?;
@@ -84,40 +84,40 @@ impl SyncTicket {
 }
 
 impl Log {
-    pub fn dir(&self) -> &Path {
+    pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
 
     /// Returns the log start offset.
-    pub const fn start(&self) -> Offset {
+    pub(crate) const fn start(&self) -> Offset {
         self.start
     }
 
     /// The next offset to be written.
-    pub const fn end(&self) -> Offset {
+    pub(crate) const fn end(&self) -> Offset {
         self.end
     }
 
     /// Returns the offset below which all records are durable.
-    pub const fn synced_end(&self) -> Offset {
+    pub(crate) const fn synced_end(&self) -> Offset {
         self.synced_end
     }
 
     /// The leader epoch cache (R21).
-    pub const fn epochs(&self) -> &LeaderEpochCache {
+    pub(crate) const fn epochs(&self) -> &LeaderEpochCache {
         &self.epochs
     }
 
-    pub const fn settings(&self) -> &LogSettings {
+    pub(crate) const fn settings(&self) -> &LogSettings {
         &self.settings
     }
 
-    pub fn set_settings(&mut self, settings: LogSettings) {
+    pub(crate) fn set_settings(&mut self, settings: LogSettings) {
         self.settings = settings;
     }
 
     /// Bytes of all segments.
-    pub fn size(&self) -> u64 {
+    pub(crate) fn size(&self) -> u64 {
         self.segments.values().map(|segment| segment.size).sum()
     }
 
@@ -135,12 +135,13 @@ impl Log {
     }
 
     /// Returns the base offset of each segment.
-    pub fn segment_starts(&self) -> impl Iterator<Item = Offset> + '_ {
+    pub(crate) fn segment_starts(&self) -> impl Iterator<Item = Offset> + '_ {
         self.segments.keys().copied()
     }
 
     /// Starts `epoch` at the log end offset and checkpoints it before returning (R21).
-    pub fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
+    #[cfg(test)]
+    pub(crate) fn begin_epoch(&mut self, epoch: LeaderEpoch) -> Result<(), LogError> {
         self.assign_epoch(epoch);
         if self.epochs_unwritten { self.write_epochs() } else { Ok(()) }
     }
@@ -176,7 +177,7 @@ impl Log {
     ///
     /// Fails on an I/O error. Also fails, without appending anything, if a batch is malformed or
     /// overlaps earlier offsets.
-    pub fn append(&mut self, bytes: &[u8]) -> Result<Vec<Batch>, LogError> {
+    pub(crate) fn append(&mut self, bytes: &[u8]) -> Result<Vec<Batch>, LogError> {
         let start = self.start;
         if let Some(Ok((_, first))) = batches(bytes).next()
             && start == self.end
@@ -309,7 +310,7 @@ impl Log {
 
     /// Prepares an fsync to run outside the owner's lock. First checkpoints new leader epochs,
     /// because recovery does not scan synced segments for them.
-    pub fn begin_sync(&mut self) -> Result<SyncTicket, LogError> {
+    pub(crate) fn begin_sync(&mut self) -> Result<SyncTicket, LogError> {
         if self.epochs_unwritten {
             self.write_epochs()?;
         }
@@ -322,7 +323,7 @@ impl Log {
 
     /// Records that `ticket` has run. The synced offset does not advance if the log was truncated
     /// since, because the same offsets may now hold other records.
-    pub fn synced(&mut self, ticket: &SyncTicket) {
+    pub(crate) fn synced(&mut self, ticket: &SyncTicket) {
         self.synced_dir_version = self.synced_dir_version.max(ticket.dir_version);
         if ticket.cuts != self.cuts || ticket.end < self.synced_end {
             return;
@@ -338,7 +339,7 @@ impl Log {
     }
 
     /// Fsyncs the log before returning.
-    pub fn flush(&mut self) -> Result<(), LogError> {
+    pub(crate) fn flush(&mut self) -> Result<(), LogError> {
         self.begin_sync()?.run().map_err(LogError::disk(&self.dir))?;
         self.synced_end = self.end;
         self.synced_dir_version = self.dir_version;
@@ -348,7 +349,7 @@ impl Log {
 
     /// Truncates to `offset`, or to the start of the batch that contains it. At or past the log end
     /// offset, this only removes an empty leader epoch, which no other replica has.
-    pub fn truncate_to(&mut self, offset: Offset) -> Result<(), LogError> {
+    pub(crate) fn truncate_to(&mut self, offset: Offset) -> Result<(), LogError> {
         if offset >= self.end {
             let known = self.epochs.entries().len();
             self.epochs.truncate_from_end(offset);
@@ -396,7 +397,7 @@ impl Log {
     }
 
     /// Removes all records and restarts the log at `offset`.
-    pub fn truncate_fully_and_start_at(&mut self, offset: Offset) -> Result<(), LogError> {
+    pub(crate) fn truncate_fully_and_start_at(&mut self, offset: Offset) -> Result<(), LogError> {
         self.remove_from(Offset::ZERO)?;
         self.unsynced.clear();
         self.cuts += 1;
@@ -413,7 +414,7 @@ impl Log {
 
     /// Advances the log start offset and deletes the segments entirely below it, except the active
     /// one.
-    pub fn advance_start(&mut self, offset: Offset) -> Result<(), LogError> {
+    pub(crate) fn advance_start(&mut self, offset: Offset) -> Result<(), LogError> {
         let offset = offset.min(self.end);
         if offset < self.start {
             return Ok(());
@@ -441,7 +442,8 @@ impl Log {
 
     /// Deletes segments below `high_watermark` that exceed the retention time or size, and returns
     /// the bytes freed. This includes the active segment, because an idle log may never roll.
-    pub fn apply_retention(
+    #[cfg(test)]
+    pub(crate) fn apply_retention(
         &mut self,
         high_watermark: Offset,
         now_ms: i64,
@@ -488,7 +490,7 @@ impl Log {
     }
 
     /// Writes the indexes and leader epochs, then fsyncs the log. Skips what has not changed.
-    pub fn close(&mut self) -> Result<(), LogError> {
+    pub(crate) fn close(&mut self) -> Result<(), LogError> {
         let reserves = self.settings.preallocate;
         let segment = self.last()?;
         if reserves {
@@ -503,7 +505,8 @@ impl Log {
     }
 
     /// Deletes the log. The directory is renamed first, so that a crash cannot leave a partial log.
-    pub fn delete(&mut self) -> Result<(), LogError> {
+    #[cfg(test)]
+    pub(crate) fn delete(&mut self) -> Result<(), LogError> {
         let renamed = self.mark_deleted()?;
         durable_dir::remove_marked(&renamed).map_err(LogError::disk(renamed))
     }

@@ -28,7 +28,7 @@ pub enum Outcome {
 
 impl Outcome {
     /// Converts the boolean of an EndTxn or WriteTxnMarkers request.
-    pub const fn from_committed(committed: bool) -> Self {
+    pub(crate) const fn from_committed(committed: bool) -> Self {
         if committed { Self::Commit } else { Self::Abort }
     }
 }
@@ -48,7 +48,7 @@ pub struct Marker {
 
 impl Marker {
     /// Encodes the marker as a control batch at offset 0.
-    pub fn encode(&self, now_ms: i64) -> Vec<u8> {
+    pub(crate) fn encode(&self, now_ms: i64) -> Vec<u8> {
         let mut value = vec![0, 0];
         value.put_i32(self.coordinator_epoch);
         value.extend(self.decided_at.iter().flat_map(|offset| offset.0.to_be_bytes()));
@@ -77,7 +77,7 @@ impl Marker {
     }
 
     /// Decodes a complete batch. Returns `None` unless it is a transaction marker.
-    pub fn decode(bytes: &[u8], batch: &Batch) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8], batch: &Batch) -> Option<Self> {
         if !batch.is_control() {
             return None;
         }
@@ -107,7 +107,7 @@ impl Marker {
 
 impl Batch {
     /// Returns the batch's producer ID and epoch.
-    pub const fn producer(&self) -> ProducerEpoch {
+    pub(crate) const fn producer(&self) -> ProducerEpoch {
         ProducerEpoch { id: self.producer_id, epoch: self.producer_epoch }
     }
 }

@@ -69,7 +69,7 @@ mod gaps;
 #[expect(clippy::module_inception, reason = "the module defines the `Log` type")]
 pub mod log;
 mod marker;
-pub mod offset_checkpoints;
+pub(crate) mod offset_checkpoints;
 mod offset_map;
 mod read;
 pub(crate) mod records;
@@ -94,16 +94,19 @@ use kafka_protocol::ResponseError;
 use replication::types::Offset;
 use thiserror::Error;
 
-pub use batch::{Batch, BatchError, batches};
-pub use compression::Compressor;
-pub use directory::LogDirectory;
-pub use log::{Log, SyncTicket};
-pub use marker::{Marker, Outcome, ProducerEpoch};
-pub use offset_checkpoints::OffsetCheckpoint;
-pub use recover::RecoveryReport;
-pub use slice::LogSlice;
-pub use transaction_filter::AbortedTransaction;
-pub use validate::{RejectedRecord, ValidationError, validate_from_producer};
+pub(crate) use batch::BatchError;
+pub use batch::{Batch, batches};
+pub(crate) use compression::Compressor;
+pub(crate) use directory::LogDirectory;
+pub use log::Log;
+pub(crate) use log::SyncTicket;
+pub(crate) use marker::ProducerEpoch;
+pub use marker::{Marker, Outcome};
+pub(crate) use offset_checkpoints::OffsetCheckpoint;
+pub(crate) use recover::RecoveryReport;
+pub(crate) use slice::LogSlice;
+pub(crate) use transaction_filter::AbortedTransaction;
+pub(crate) use validate::{RejectedRecord, ValidationError, validate_from_producer};
 pub(crate) use writeback::Writeback;
 
 /// The configuration of a log.
@@ -217,7 +220,7 @@ impl LogError {
     }
 
     /// Returns the Kafka error code.
-    pub const fn response(&self) -> ResponseError {
+    pub(crate) const fn response(&self) -> ResponseError {
         match self {
             Self::Disk { .. } | Self::Damaged { .. } => ResponseError::KafkaStorageError,
             Self::Gap { .. } | Self::OutOfRange { .. } => ResponseError::OffsetOutOfRange,
@@ -226,7 +229,7 @@ impl LogError {
     }
 
     /// Returns true for a storage failure, as opposed to invalid input.
-    pub fn is_disk(&self) -> bool {
+    pub(crate) fn is_disk(&self) -> bool {
         matches!(self, Self::Disk { .. } | Self::Damaged { .. })
     }
 }

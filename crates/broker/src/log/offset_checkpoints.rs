@@ -14,7 +14,7 @@ use crate::log::checkpoint::{self, Offsets};
 
 /// The kind of checkpointed offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OffsetCheckpoint {
+pub(crate) enum OffsetCheckpoint {
     HighWatermark,
     /// The offset below which the log is durable.
     RecoveryPoint,

@@ -3,7 +3,6 @@
 use std::os::unix::fs::FileExt;
 use std::sync::atomic::Ordering;
 
-use bytes::Bytes;
 use replication::types::Offset;
 
 use crate::log::LogError;
@@ -18,19 +17,20 @@ impl Log {
     /// Reads up to `max_bytes` of complete batches, from the one containing `from` to `end`
     /// (exclusive). With `at_least_one`, the first batch may exceed the limit. Fails if `from` is
     /// outside the log.
-    pub fn read(
+    #[cfg(test)]
+    pub(crate) fn read(
         &self,
         from: Offset,
         end: Offset,
         max_bytes: usize,
         at_least_one: bool,
-    ) -> Result<Bytes, LogError> {
+    ) -> Result<bytes::Bytes, LogError> {
         let slice = self.slice(from, end, max_bytes, at_least_one)?;
-        slice.map_or_else(|| Ok(Bytes::new()), |slice| slice.read())
+        slice.map_or_else(|| Ok(bytes::Bytes::new()), |slice| slice.read())
     }
 
     /// Like [`read`](Self::read), but returns the file range, or `None` if it is empty.
-    pub fn slice(
+    pub(crate) fn slice(
         &self,
         from: Offset,
         end: Offset,
@@ -71,7 +71,7 @@ impl Log {
     }
 
     /// Estimates the size of `from..end` in bytes. Returns 0 only for an empty range.
-    pub fn bytes_between(&self, from: Offset, end: Offset) -> u64 {
+    pub(crate) fn bytes_between(&self, from: Offset, end: Offset) -> u64 {
         if from >= end {
             return 0;
         }
@@ -84,7 +84,10 @@ impl Log {
     }
 
     /// Returns the timestamp and offset of the first record at or after `timestamp`.
-    pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<(i64, Offset)>, LogError> {
+    pub(crate) fn offset_for_timestamp(
+        &self,
+        timestamp: i64,
+    ) -> Result<Option<(i64, Offset)>, LogError> {
         for segment in self.segments.values() {
             if segment.max_timestamp.0 < timestamp {
                 continue;
@@ -110,7 +113,7 @@ impl Log {
     }
 
     /// Returns the largest timestamp and the offset of its record.
-    pub fn offset_of_max_timestamp(&self) -> Result<Option<(i64, Offset)>, LogError> {
+    pub(crate) fn offset_of_max_timestamp(&self) -> Result<Option<(i64, Offset)>, LogError> {
         let most = self.segments.values().map(|segment| segment.max_timestamp.0).max();
         let Some(most) = most.filter(|most| *most >= 0) else { return Ok(None) };
         match self.offset_for_timestamp(most)? {
@@ -148,12 +151,17 @@ impl Log {
     }
 
     /// Calls `each` with every batch header from offset `from` onward.
-    pub fn each_batch(&self, from: Offset, mut each: impl FnMut(&Batch)) -> Result<(), LogError> {
+    #[cfg(test)]
+    pub(crate) fn each_batch(
+        &self,
+        from: Offset,
+        mut each: impl FnMut(&Batch),
+    ) -> Result<(), LogError> {
         self.replay(from, |batch, _| each(batch))
     }
 
     /// Like [`each_batch`](Self::each_batch), and also decodes transaction markers.
-    pub fn replay(
+    pub(crate) fn replay(
         &self,
         from: Offset,
         mut each: impl FnMut(&Batch, Option<Marker>),

@@ -17,7 +17,7 @@ use crate::log::{LogError, LogSettings, gaps, swap};
 
 /// The repairs made while opening a log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecoveryReport {
+pub(crate) struct RecoveryReport {
     pub cut: Option<Cut>,
     /// Number of segments whose indexes were rebuilt.
     pub indexes_rebuilt: usize,
@@ -25,7 +25,7 @@ pub struct RecoveryReport {
 
 /// A log tail that recovery truncated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Cut {
+pub(crate) struct Cut {
     pub bytes: u64,
     /// The new log end offset.
     pub at: Offset,
@@ -36,7 +36,7 @@ impl Log {
     /// Opens the log in `dir`. After an unclean shutdown, validates it from `recovery_point` and
     /// truncates at the first torn, corrupt or missing batch. `start` is the checkpointed log start
     /// offset.
-    pub fn open(
+    pub(crate) fn open(
         dir: &Path,
         settings: LogSettings,
         clean: bool,

@@ -27,28 +27,28 @@ pub struct LogSlice {
 }
 
 impl LogSlice {
-    pub const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
     /// Returns the exclusive upper bound of the slice's offsets.
-    pub const fn end_offset(&self) -> Offset {
+    pub(crate) const fn end_offset(&self) -> Offset {
         self.end_offset
     }
 
     /// Returns the file and the slice's position in it.
-    pub fn place(&self) -> (&File, u64) {
+    pub(crate) fn place(&self) -> (&File, u64) {
         (&self.file, self.position)
     }
 
     /// Returns true if the segment has since been truncated. Only an unclean election truncates
     /// records visible to consumers, but any election can truncate those that a follower fetches.
-    pub fn may_have_changed(&self) -> bool {
+    pub(crate) fn may_have_changed(&self) -> bool {
         self.cuts.0.load(Ordering::Acquire) != self.cuts.1
     }
 
     /// Reads the batches into memory.
-    pub fn read(&self) -> Result<Bytes, LogError> {
+    pub(crate) fn read(&self) -> Result<Bytes, LogError> {
         let mut bytes = vec![0; self.bytes];
         self.file
             .read_exact_at(&mut bytes, self.position)

@@ -23,7 +23,7 @@ impl Log {
     /// Swaps in the compacted segments and returns the bytes freed. Discards them if the source
     /// segments changed or the log was truncated, which may have removed the records that
     /// superseded earlier ones.
-    pub fn finish_compaction(&mut self, done: &Compacted) -> Result<u64, LogError> {
+    pub(crate) fn finish_compaction(&mut self, done: &Compacted) -> Result<u64, LogError> {
         if !self.accepts(done) {
             return done.discard().map(|()| 0);
         }

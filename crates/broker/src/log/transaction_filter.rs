@@ -9,7 +9,7 @@ use crate::log::batch::Batch;
 
 /// The extent of an aborted transaction on one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AbortedTransaction {
+pub(crate) struct AbortedTransaction {
     pub producer_id: i64,
     pub first_offset: Offset,
     pub marker_offset: Offset,

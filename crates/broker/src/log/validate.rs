@@ -60,7 +60,7 @@ fn first_reason(records: &[RejectedRecord]) -> &str {
 
 impl ValidationError {
     /// Returns the Kafka error code.
-    pub const fn response(&self) -> ResponseError {
+    pub(crate) const fn response(&self) -> ResponseError {
         match self {
             Self::Batch(BatchError::Checksum { .. }) | Self::Records(_) => {
                 ResponseError::CorruptMessage
@@ -79,7 +79,7 @@ impl ValidationError {
 /// Validates that `records` is exactly one v2 batch with a correct CRC and counts, whose size and
 /// records satisfy the topic config at `now_ms`. Returns it compressed according to
 /// `compression.type` and with the header's timestamps corrected, or the first error.
-pub fn validate_from_producer(
+pub(crate) fn validate_from_producer(
     records: &Bytes,
     settings: &LogSettings,
     now_ms: i64,

@@ -47,7 +47,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`RequestError::Unreachable`].
-    pub async fn open(address: &str, limit: Duration) -> Result<Self, RequestError> {
+    pub(crate) async fn open(address: &str, limit: Duration) -> Result<Self, RequestError> {
         let unreachable =
             |reason: String| RequestError::Unreachable { address: address.to_owned(), reason };
         let stream = tokio::time::timeout(limit, TcpStream::connect(address))
@@ -63,7 +63,7 @@ impl Connection {
     }
 
     /// Returns the peer's `host:port`.
-    pub fn address(&self) -> &str {
+    pub(crate) fn address(&self) -> &str {
         &self.address
     }
 
@@ -71,7 +71,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`RequestError::Unanswered`] or [`RequestError::Garbled`].
-    pub async fn call<R: Request>(
+    pub(crate) async fn call<R: Request>(
         &mut self,
         version: i16,
         request: &R,
@@ -101,7 +101,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`RequestError::Unanswered`] or [`RequestError::Garbled`].
-    pub async fn forward(
+    pub(crate) async fn forward(
         &mut self,
         key: i16,
         version: i16,
@@ -137,7 +137,7 @@ impl Connection {
     ///
     /// # Errors
     /// [`RequestError::Unanswered`] or [`RequestError::Garbled`].
-    pub async fn exchange_raw(
+    pub(crate) async fn exchange_raw(
         &mut self,
         key: i16,
         payload: &[u8],

@@ -36,7 +36,7 @@ pub struct Controllers {
 }
 
 impl Controllers {
-    pub fn new(
+    pub(crate) fn new(
         leadership: watch::Receiver<Leadership>,
         peers: Arc<Peers>,
         voters: BTreeMap<NodeId, String>,
@@ -47,7 +47,7 @@ impl Controllers {
     }
 
     /// The active controller as far as this node knows.
-    pub fn active(&self) -> Option<NodeId> {
+    pub(crate) fn active(&self) -> Option<NodeId> {
         self.leadership.borrow().leader.as_ref().map(|(id, _)| *id)
     }
 
@@ -81,7 +81,7 @@ impl Controllers {
 
     /// Sends `request` with timeout `limit`. `NOT_CONTROLLER` is returned as a response, not as
     /// `Err`.
-    pub async fn call<R: Request + Sync>(
+    pub(crate) async fn call<R: Request + Sync>(
         &self,
         version: i16,
         request: &R,
@@ -111,7 +111,7 @@ impl Controllers {
 
     /// Returns true if too many voters other than `me` are down to form a quorum. Only a refused
     /// connection counts as down; a timeout does not.
-    pub async fn are_gone(&self, me: NodeId) -> bool {
+    pub(crate) async fn are_gone(&self, me: NodeId) -> bool {
         let others = self.voters.iter().filter(|(id, _)| **id != me);
         let mut statuses: JoinSet<bool> = others
             .map(|(_, address)| {
@@ -130,7 +130,7 @@ impl Controllers {
     }
 
     /// Forwards a request unchanged and returns the encoded response body.
-    pub async fn forward(
+    pub(crate) async fn forward(
         &self,
         request: &Forwarded,
         limit: Duration,

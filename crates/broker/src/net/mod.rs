@@ -15,5 +15,5 @@ pub mod connection;
 pub mod controllers;
 pub(crate) mod links;
 pub(crate) mod metadata_view;
-pub mod peers;
-pub mod quorum_link;
+pub(crate) mod peers;
+pub(crate) mod quorum_link;

@@ -21,7 +21,7 @@ type Idle = Mutex<HashMap<String, Vec<Connection>>>;
 
 /// A connection pool. Each request has its own connection, so a slow response blocks no others.
 #[derive(Debug)]
-pub struct Peers {
+pub(crate) struct Peers {
     idle: Arc<Idle>,
     max_idle: usize,
 }
@@ -34,7 +34,7 @@ impl Default for Peers {
 
 impl Peers {
     /// Creates a pool that keeps up to `max_idle` idle connections for each address.
-    pub fn with_max_idle(max_idle: usize) -> Self {
+    pub(crate) fn with_max_idle(max_idle: usize) -> Self {
         Self { idle: Arc::default(), max_idle }
     }
 
@@ -45,7 +45,7 @@ impl Peers {
     ///
     /// # Errors
     /// [`RequestError::Unreachable`].
-    pub async fn connection(
+    pub(crate) async fn connection(
         &self,
         address: &str,
         limit: Duration,
@@ -72,7 +72,7 @@ impl Peers {
     }
 
     /// Returns `connection` to the pool if the request succeeded.
-    pub fn done<T>(&self, connection: Connection, response: &Result<T, RequestError>) {
+    pub(crate) fn done<T>(&self, connection: Connection, response: &Result<T, RequestError>) {
         match response {
             Ok(_) => return_to_pool(&self.idle, self.max_idle, connection),
             // Other connections to this address have probably failed too.

@@ -12,17 +12,17 @@ use crate::net::peers::Peers;
 use crate::quorum::{Transport, TransportError};
 
 /// The API key that marks metadata quorum messages. It is outside the range that Kafka uses.
-pub const QUORUM_KEY: i16 = 0x7000;
+pub(crate) const QUORUM_KEY: i16 = 0x7000;
 
 /// A transport that sends metadata quorum messages as frames with API key [`QUORUM_KEY`].
 #[derive(Debug)]
-pub struct QuorumLink {
+pub(crate) struct QuorumLink {
     peers: Arc<Peers>,
 }
 
 impl QuorumLink {
     /// Uses the connections of `peers`.
-    pub fn new(peers: Arc<Peers>) -> Self {
+    pub(crate) fn new(peers: Arc<Peers>) -> Self {
         Self { peers }
     }
 }

@@ -33,12 +33,12 @@ impl std::fmt::Debug for ProducerIds {
 }
 
 impl ProducerIds {
-    pub fn new(blocks: Arc<dyn Blocks>) -> Self {
+    pub(crate) fn new(blocks: Arc<dyn Blocks>) -> Self {
         Self { blocks, left: Mutex::new((0, 0)) }
     }
 
     /// Returns an unused ID, requesting a new block if needed.
-    pub async fn next(&self) -> Result<i64, NoBlock> {
+    pub(crate) async fn next(&self) -> Result<i64, NoBlock> {
         let mut left = self.left.lock().await;
         if left.0 == left.1 {
             let (first, count) = self.blocks.next().await?;

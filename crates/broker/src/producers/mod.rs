@@ -15,10 +15,10 @@ mod transactions;
 mod verification;
 
 pub use snapshot::Snapshot;
-pub use states::{
-    BatchFacts, ProducerDescription, ProducerStates, ProducerSummary, SequenceError,
-    TransactionError, Verdict,
+pub use states::Verdict;
+pub(crate) use states::{
+    BatchFacts, ProducerDescription, ProducerStates, SequenceError, TransactionError,
 };
-pub use transactions::PartitionTransactions;
-pub use verification::Guard;
+pub(crate) use transactions::PartitionTransactions;
+pub(crate) use verification::Guard;
 pub(crate) use verification::Verifications;

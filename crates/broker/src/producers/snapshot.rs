@@ -42,12 +42,12 @@ fn epoch_before(offset: Offset, epochs: &LeaderEpochCache) -> Option<LeaderEpoch
 
 impl Snapshot {
     /// Creates a snapshot of a log that ends at `end`.
-    pub fn new(end: Offset, epochs: &LeaderEpochCache, producers: ProducerStates) -> Self {
+    pub(crate) fn new(end: Offset, epochs: &LeaderEpochCache, producers: ProducerStates) -> Self {
         Self { version: VERSION, offset: end, epoch: epoch_before(end, epochs), producers }
     }
 
     /// Writes the snapshot to `dir`, prefixed with its checksum.
-    pub fn write(&self, dir: &Path) -> Result<(), LogError> {
+    pub(crate) fn write(&self, dir: &Path) -> Result<(), LogError> {
         let path = dir.join(FILE);
         let json =
             serde_json::to_string(self).map_err(|error| LogError::disk(&path)(error.into()))?;
@@ -64,7 +64,7 @@ impl Snapshot {
 
     /// Loads the producer state and its offset. Returns `None` if the snapshot is missing, corrupt
     /// or inconsistent with `end` and `epochs`.
-    pub fn read(
+    pub(crate) fn read(
         dir: &Path,
         end: Offset,
         epochs: &LeaderEpochCache,

@@ -29,7 +29,7 @@ pub struct BatchFacts {
 
 impl BatchFacts {
     /// Returns `None` if the batch has no producer ID.
-    pub fn of(batch: &Batch) -> Option<Self> {
+    pub(crate) fn of(batch: &Batch) -> Option<Self> {
         batch.has_producer().then(|| Self {
             producer_id: batch.producer_id,
             producer_epoch: batch.producer_epoch,
@@ -83,7 +83,7 @@ pub enum SequenceError {
 
 impl SequenceError {
     /// Returns the Kafka error code.
-    pub fn response(&self) -> ResponseError {
+    pub(crate) fn response(&self) -> ResponseError {
         match self {
             Self::StaleEpoch { .. } => ResponseError::InvalidProducerEpoch,
             Self::OutOfOrder { .. } => ResponseError::OutOfOrderSequenceNumber,
@@ -104,7 +104,7 @@ pub enum TransactionError {
 
 impl TransactionError {
     /// Returns the Kafka error code.
-    pub const fn response(&self) -> ResponseError {
+    pub(crate) const fn response(&self) -> ResponseError {
         match self {
             Self::NotTransactional(_) | Self::Unverified(_) => ResponseError::InvalidTxnState,
             Self::StaleCoordinator { .. } => ResponseError::TransactionCoordinatorFenced,
@@ -174,7 +174,7 @@ impl ProducerStates {
     /// Checks a batch's epoch and sequence numbers. As in Kafka's `ProducerAppendInfo`, an unknown
     /// producer may start at any sequence, because its records may have been deleted. A new epoch
     /// must start at 0.
-    pub fn check(&self, facts: &BatchFacts) -> Result<Verdict, SequenceError> {
+    pub(crate) fn check(&self, facts: &BatchFacts) -> Result<Verdict, SequenceError> {
         let out_of_order = |last| SequenceError::OutOfOrder {
             producer_id: facts.producer_id,
             last,
@@ -216,7 +216,7 @@ impl ProducerStates {
     }
 
     /// Records a batch appended as leader or follower.
-    pub fn appended(&mut self, facts: &BatchFacts) {
+    pub(crate) fn appended(&mut self, facts: &BatchFacts) {
         let producer = self
             .producers
             .entry(facts.producer_id)
@@ -234,7 +234,7 @@ impl ProducerStates {
 
     /// Updates producer and transaction state for any batch in the log. `marker` is the content of
     /// a control batch.
-    pub fn apply(&mut self, batch: &Batch, marker: Option<Marker>) {
+    pub(crate) fn apply(&mut self, batch: &Batch, marker: Option<Marker>) {
         if let Some(marker) = marker {
             return self.marker_appended(batch, marker);
         }
@@ -284,18 +284,18 @@ impl ProducerStates {
     }
 
     /// Returns the producer's current epoch, or `None` if the producer is unknown.
-    pub fn epoch_of(&self, producer_id: i64) -> Option<i16> {
+    pub(crate) fn epoch_of(&self, producer_id: i64) -> Option<i16> {
         self.producers.get(&producer_id).map(|producer| producer.epoch)
     }
 
     /// Returns true if the producer has an open transaction in that epoch.
-    pub fn is_in_transaction(&self, producer: ProducerEpoch) -> bool {
+    pub(crate) fn is_in_transaction(&self, producer: ProducerEpoch) -> bool {
         self.transactions.first_offset(producer.id).is_some()
             && self.epoch_of(producer.id) == Some(producer.epoch)
     }
 
     /// Checks the epoch of a write without sequence numbers: a marker or transactional offsets.
-    pub fn check_epoch(&self, producer: ProducerEpoch) -> Result<(), SequenceError> {
+    pub(crate) fn check_epoch(&self, producer: ProducerEpoch) -> Result<(), SequenceError> {
         match self.epoch_of(producer.id) {
             Some(current) if producer.epoch < current => Err(SequenceError::StaleEpoch {
                 producer_id: producer.id,
@@ -312,7 +312,7 @@ impl ProducerStates {
     /// Decisions are ordered by leader epoch first, because `__transaction_state` reuses offsets
     /// after it loses a tail. If either marker does not name its decision, this only fails for a
     /// stale coordinator epoch.
-    pub fn has_marker(&self, marker: &Marker) -> Result<bool, TransactionError> {
+    pub(crate) fn has_marker(&self, marker: &Marker) -> Result<bool, TransactionError> {
         let producer = self.producers.get(&marker.producer.id);
         let Some(last) = producer.and_then(|it| it.last_marker) else { return Ok(false) };
         let (current, found) = (last.coordinator_epoch, marker.coordinator_epoch);
@@ -324,13 +324,13 @@ impl ProducerStates {
     }
 
     /// Removes all producer state.
-    pub fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         *self = Self::default();
     }
 
     /// Removes producers whose last batch was written before `since_ms` and has no later timestamp,
     /// unless they have an open transaction.
-    pub fn expire(&mut self, since_ms: i64) {
+    pub(crate) fn expire(&mut self, since_ms: i64) {
         self.producers.retain(|id, producer| {
             producer.last_timestamp_ms >= since_ms
                 || producer.written_ms >= Some(since_ms)
@@ -338,11 +338,11 @@ impl ProducerStates {
         });
     }
 
-    pub fn summaries(&self) -> impl Iterator<Item = ProducerSummary> {
+    pub(crate) fn summaries(&self) -> impl Iterator<Item = ProducerSummary> {
         self.descriptions().map(|description| description.summary)
     }
 
-    pub fn descriptions(&self) -> impl Iterator<Item = ProducerDescription> {
+    pub(crate) fn descriptions(&self) -> impl Iterator<Item = ProducerDescription> {
         self.producers.iter().map(|(id, producer)| ProducerDescription {
             summary: ProducerSummary {
                 id: *id,

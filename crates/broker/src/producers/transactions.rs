@@ -18,7 +18,7 @@ struct IndexEntry {
 
 /// The open and aborted transactions of a partition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PartitionTransactions {
+pub(crate) struct PartitionTransactions {
     /// First offset of each open transaction, by producer ID.
     open: BTreeMap<i64, Offset>,
     /// The values of `open`, in order.
@@ -36,7 +36,7 @@ impl PartitionTransactions {
     }
 
     /// Returns the first offset of the producer's open transaction.
-    pub fn first_offset(&self, producer_id: i64) -> Option<Offset> {
+    pub(crate) fn first_offset(&self, producer_id: i64) -> Option<Offset> {
         self.open.get(&producer_id).copied()
     }
 
@@ -66,14 +66,14 @@ impl PartitionTransactions {
 
     /// T12: returns the first offset of the earliest transaction without a marker below the high
     /// watermark, or the high watermark if that is lower.
-    pub fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
+    pub(crate) fn last_stable_offset(&self, high_watermark: Offset) -> Offset {
         let unreplicated = self.ended.iter().rev().take_while(|(_, at)| *at >= high_watermark);
         let unreplicated = unreplicated.map(|(first_offset, _)| *first_offset);
         unreplicated.chain(self.open_offsets.first().copied()).fold(high_watermark, Offset::min)
     }
 
     /// T13: returns the aborted transactions that overlap `from..end`.
-    pub fn aborted_between(&self, from: Offset, end: Offset) -> Vec<AbortedTransaction> {
+    pub(crate) fn aborted_between(&self, from: Offset, end: Offset) -> Vec<AbortedTransaction> {
         let first = self.aborted.partition_point(|entry| entry.transaction.marker_offset < from);
         let mut overlapping = Vec::new();
         for entry in self.aborted.range(first..) {
@@ -88,7 +88,7 @@ impl PartitionTransactions {
     }
 
     /// Drops the entries that no read can need at these offsets.
-    pub fn prune(&mut self, log_start: Offset, high_watermark: Offset) {
+    pub(crate) fn prune(&mut self, log_start: Offset, high_watermark: Offset) {
         while self.ended.front().is_some_and(|(_, marker)| *marker < high_watermark) {
             self.ended.pop_front();
         }
@@ -99,7 +99,7 @@ impl PartitionTransactions {
 
     /// Drops the index entries of the sorted `markers`, which compaction removed. A consumer that
     /// got such an entry would wait for the marker and skip the producer's committed records.
-    pub fn markers_removed(&mut self, markers: &[Offset]) {
+    pub(crate) fn markers_removed(&mut self, markers: &[Offset]) {
         self.aborted.retain(|it| markers.binary_search(&it.transaction.marker_offset).is_err());
     }
 }

@@ -24,7 +24,7 @@ impl Metadata {
     }
 
     /// Applies the entry at `index`.
-    pub fn apply(&mut self, index: i64, change: &Entry) {
+    pub(crate) fn apply(&mut self, index: i64, change: &Entry) {
         for record in &change.records {
             if let Err(rejected) = self.0.apply(index, record) {
                 // Log and skip the record. A rejection is a bug, but every node skips the same

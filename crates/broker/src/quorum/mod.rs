@@ -47,7 +47,7 @@ use thiserror::Error;
 
 use crate::quorum::entry::Metadata;
 
-pub use node::{Quorum, QuorumConfig};
+pub(crate) use node::{Quorum, QuorumConfig};
 
 /// Upper bound on the size of a message. JSON escapes at most double the part of an entry, and a
 /// snapshot's bytes take up to four characters each.
@@ -72,7 +72,7 @@ pub trait Transport: Send + Sync + 'static {
 pub struct TransportError(String);
 
 impl TransportError {
-    pub const fn new(reason: String) -> Self {
+    pub(crate) const fn new(reason: String) -> Self {
         Self(reason)
     }
 }

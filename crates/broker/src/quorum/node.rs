@@ -30,12 +30,10 @@ use crate::fatal::Fatal;
 use crate::quorum::entry::Entry;
 
 #[derive(Clone, Debug)]
-pub struct QuorumConfig {
+pub(crate) struct QuorumConfig {
     /// Directory of the metadata log.
     pub dir: PathBuf,
     pub me: NodeId,
-    /// This node's advertised address.
-    pub my_address: String,
     /// Voter addresses by node id.
     pub voters: BTreeMap<NodeId, String>,
     /// Minimum time without a leader before a voter starts an election.
@@ -80,7 +78,7 @@ fn node_id(id: u64) -> NodeId {
 
 impl Quorum {
     /// Opens the log and starts Raft as a voter or observer.
-    pub async fn open(
+    pub(crate) async fn open(
         config: QuorumConfig,
         transport: Arc<dyn Transport>,
     ) -> Result<Self, QuorumError> {
@@ -152,7 +150,7 @@ impl Quorum {
     }
 
     /// Handles a peer's RPC and returns the encoded response.
-    pub async fn handle(&self, message: Bytes) -> Bytes {
+    pub(crate) async fn handle(&self, message: Bytes) -> Bytes {
         let envelope = match network::open(&self.network.cluster, &message) {
             Ok(envelope) => envelope,
             Err(nonsense) => return nonsense,
@@ -247,18 +245,18 @@ impl Quorum {
     }
 
     /// Subscribes to the applied state.
-    pub fn state(&self) -> watch::Receiver<Applied> {
+    pub(crate) fn state(&self) -> watch::Receiver<Applied> {
         self.machine.watch()
     }
 
     /// Subscribes to leadership changes.
-    pub fn leadership(&self) -> watch::Receiver<Leadership> {
+    pub(crate) fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.clone()
     }
 
     /// Appends an entry that was decided in `term`. Returns its index once it is committed and
     /// applied locally.
-    pub async fn write(&self, entry: Entry, term: u64) -> Result<i64, WriteError> {
+    pub(crate) async fn write(&self, entry: Entry, term: u64) -> Result<i64, WriteError> {
         let written = self.raft.client_write(Proposal { term, entry });
         match timeout(self.write_limit, written).await {
             Err(_) => Err(WriteError::Unknown),
@@ -277,14 +275,18 @@ impl Quorum {
     /// applied, including indeterminate writes from this term or from before a restart.
     ///
     /// Fails if this node is not the leader or the write times out.
-    pub async fn await_ready_to_lead(&self) -> Result<u64, WriteError> {
+    pub(crate) async fn await_ready_to_lead(&self) -> Result<u64, WriteError> {
         let term = self.raft.metrics().borrow().current_term;
         self.write(Entry { records: Vec::new() }, term).await?;
         Ok(term)
     }
 
     /// Adds node `id` as a non-voting learner, or updates its address. Does nothing for voters.
-    pub async fn ensure_learner(&self, id: NodeId, address: String) -> Result<(), WriteError> {
+    pub(crate) async fn ensure_learner(
+        &self,
+        id: NodeId,
+        address: String,
+    ) -> Result<(), WriteError> {
         let _observers = self.observers.lock().await;
         let (known, is_voter) = {
             let metrics = self.raft.metrics();
@@ -347,7 +349,7 @@ impl Quorum {
     }
 
     /// Returns this node's view of the quorum. Only the leader knows the replication progress.
-    pub fn describe(&self) -> QuorumView {
+    pub(crate) fn describe(&self) -> QuorumView {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow();
         let end = metrics.last_log_index.map_or(0, |index| index + 1);
@@ -385,7 +387,7 @@ impl Quorum {
 
     /// Waits for a fatal error, such as a failure to persist an entry or vote, or a leader of
     /// another cluster, and returns its message. Do not call after [`Self::shutdown`].
-    pub async fn broken(&self) -> String {
+    pub(crate) async fn broken(&self) -> String {
         tokio::select! {
             biased;
             reason = self.identity.fatal.reason() => reason,
@@ -406,7 +408,7 @@ impl Quorum {
     }
 
     /// Stops Raft on this node.
-    pub async fn shutdown(&self) {
+    pub(crate) async fn shutdown(&self) {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(%error, "metadata quorum did not shut down cleanly");
         }

@@ -133,7 +133,6 @@ impl Cluster {
         let config = QuorumConfig {
             dir: self.dirs[&id].path().to_owned(),
             me: id,
-            my_address: address(id),
             voters: (1..=self.voters).map(|id| (NodeId(id), address(NodeId(id)))).collect(),
             election_timeout_ms: u64::try_from(ELECTION.as_millis()).unwrap(),
             snapshot_after_entries: self.snapshot_after_entries,

@@ -14,7 +14,7 @@ use crate::replica::store::{AppendError, Checked, StoreError, Writer};
 
 /// The result of a leader append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Appended {
+pub(crate) struct Appended {
     /// Offset of the first record. For a duplicate, its original offset.
     pub base_offset: Offset,
     /// The high watermark required to acknowledge the write with acks=all.
@@ -37,7 +37,7 @@ pub struct Refused {
 
 impl Refused {
     /// Rejects a batch without per-record errors.
-    pub fn new(error: ResponseError, reason: impl Into<String>) -> Self {
+    pub(crate) fn new(error: ResponseError, reason: impl Into<String>) -> Self {
         Self { error, reason: reason.into(), records: Vec::new() }
     }
 }
@@ -45,7 +45,7 @@ impl Refused {
 impl Partition {
     /// Appends a producer's v2 batch. With `acks_all`, requires `min.insync.replicas` (R19). If
     /// `epoch` is given, it must be the current leader epoch.
-    pub fn append(
+    pub(crate) fn append(
         &self,
         records: &Bytes,
         acks_all: bool,
@@ -56,7 +56,11 @@ impl Partition {
 
     /// Starts verifying a transactional write whose sequence numbers start at `sequence` or lower.
     /// Returns `None` if the producer's transaction is already open on this partition.
-    pub fn start_verification(&self, producer: ProducerEpoch, sequence: i32) -> Option<Guard> {
+    pub(crate) fn start_verification(
+        &self,
+        producer: ProducerEpoch,
+        sequence: i32,
+    ) -> Option<Guard> {
         self.lock().store.start_verification(producer, sequence)
     }
 
@@ -67,7 +71,7 @@ impl Partition {
 
     /// Like [`Partition::append`], for a batch that may open a transaction. `guard` must have been
     /// taken before the coordinator confirmed that the transaction includes this partition.
-    pub fn append_verified(
+    pub(crate) fn append_verified(
         &self,
         records: &Bytes,
         acks_all: bool,
@@ -78,7 +82,7 @@ impl Partition {
 
     /// Appends a transaction marker, which requires `min.insync.replicas`. If the log already has
     /// it, appends nothing, and `base_offset` and `required` are both the log end offset.
-    pub fn append_marker(
+    pub(crate) fn append_marker(
         &self,
         marker: Marker,
         epoch: Option<LeaderEpoch>,
@@ -186,7 +190,7 @@ impl Partition {
 
     /// Waits until `appended` satisfies acks=all, or until the deadline. After an error, the
     /// records may or may not be committed.
-    pub async fn wait_for_acks_all(
+    pub(crate) async fn wait_for_acks_all(
         &self,
         appended: &Appended,
         until: Instant,
@@ -195,7 +199,7 @@ impl Partition {
     }
 
     /// Like [`Partition::wait_for_acks_all`], for all records below `end` in `leader_epoch`.
-    pub async fn wait_until_committed(
+    pub(crate) async fn wait_until_committed(
         &self,
         leader_epoch: LeaderEpoch,
         end: Offset,

@@ -54,7 +54,7 @@ pub struct FollowerDescription {
 
 impl Partition {
     /// Describes the replica, adding the ELR from `metadata`.
-    pub fn describe_with(&self, metadata: &Image) -> Description {
+    pub(crate) fn describe_with(&self, metadata: &Image) -> Description {
         let mut description = self.describe();
         description.elr = metadata
             .partition(self.id)
@@ -72,7 +72,7 @@ impl Partition {
     }
 
     /// Describes the replica's local state.
-    pub fn describe(&self) -> Description {
+    pub(crate) fn describe(&self) -> Description {
         let mut state = self.lock();
         state.refresh_parked_followers();
         let now = clock::now();

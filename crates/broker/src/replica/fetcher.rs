@@ -145,12 +145,12 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Fetchers {
-    pub fn new(context: FetcherContext) -> Self {
+    pub(crate) fn new(context: FetcherContext) -> Self {
         Self { context, sources: Mutex::default() }
     }
 
     /// Starts fetching `partition` from `leader` in `epoch`.
-    pub fn follow(
+    pub(crate) fn follow(
         &self,
         partition: &Arc<Partition>,
         leader: NodeId,
@@ -179,7 +179,7 @@ impl Fetchers {
     }
 
     /// Stops fetching the partition.
-    pub fn unfollow(&self, partition: PartitionId) {
+    pub(crate) fn unfollow(&self, partition: PartitionId) {
         self.unfollow_elsewhere(partition, None);
     }
 

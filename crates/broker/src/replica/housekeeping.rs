@@ -22,7 +22,7 @@ const WRITEBACK_CHECK: Duration = Duration::from_millis(250);
 
 impl Replicas {
     /// Starts the background tasks. Logs are opened later, when metadata assigns them.
-    pub fn open(context: ReplicasContext) -> Arc<Self> {
+    pub(crate) fn open(context: ReplicasContext) -> Arc<Self> {
         let (proposals, proposed) = mpsc::unbounded_channel();
         let (unsynced, to_sync) = mpsc::unbounded_channel();
         let outbox = Outbox { proposals, unsynced: Some(unsynced), fatal: context.fatal.clone() };

@@ -25,7 +25,7 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 const VERSION: i16 = 3;
 
 /// Sends proposals to the controller until the channel closes.
-pub async fn run(
+pub(crate) async fn run(
     me: NodeId,
     mut proposals: mpsc::UnboundedReceiver<Proposed>,
     broker_epoch: watch::Receiver<BrokerEpoch>,

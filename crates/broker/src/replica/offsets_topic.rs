@@ -27,7 +27,7 @@ use crate::replica::{Partition, ReadRequest, Replicas, Requester};
 /// The topic in which groups keep their offsets.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// The topic in which transaction coordinators keep their state.
-pub const TRANSACTIONS_TOPIC: &str = "__transaction_state";
+pub(crate) const TRANSACTIONS_TOPIC: &str = "__transaction_state";
 /// Read size when a coordinator loads a partition.
 const CHUNK_BYTES: usize = 1024 * 1024;
 
@@ -44,12 +44,12 @@ pub struct ReplicatedOffsets {
 
 impl ReplicatedOffsets {
     /// Creates a store whose commits fail unless replicated within `commit_timeout`.
-    pub const fn new(replicas: Arc<Replicas>, commit_timeout: Duration) -> Self {
+    pub(crate) const fn new(replicas: Arc<Replicas>, commit_timeout: Duration) -> Self {
         Self { topic: OFFSETS_TOPIC, replicas, commit_timeout, view: None }
     }
 
     /// Like [`new`](Self::new), for [`TRANSACTIONS_TOPIC`].
-    pub const fn of_transactions(replicas: Arc<Replicas>, commit_timeout: Duration) -> Self {
+    pub(crate) const fn of_transactions(replicas: Arc<Replicas>, commit_timeout: Duration) -> Self {
         Self { topic: TRANSACTIONS_TOPIC, replicas, commit_timeout, view: None }
     }
 

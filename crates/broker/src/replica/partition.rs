@@ -215,16 +215,16 @@ impl Partition {
     }
 
     /// Returns the partition name, such as `orders-0`.
-    pub fn key(&self) -> String {
+    pub(crate) fn key(&self) -> String {
         format!("{}-{}", self.topic, self.id.index)
     }
 
     /// Subscribes to progress updates.
-    pub fn watch(&self) -> watch::Receiver<Progress> {
+    pub(crate) fn watch(&self) -> watch::Receiver<Progress> {
         self.progress.subscribe()
     }
 
-    pub fn progress(&self) -> Progress {
+    pub(crate) fn progress(&self) -> Progress {
         *self.progress.borrow()
     }
 

@@ -39,7 +39,7 @@ pub enum Isolation {
 
 impl Isolation {
     /// Converts the `isolation_level` of a Fetch or ListOffsets request.
-    pub const fn from_level(level: i8) -> Self {
+    pub(crate) const fn from_level(level: i8) -> Self {
         if level == 1 { Self::ReadCommitted } else { Self::ReadUncommitted }
     }
 }
@@ -55,7 +55,7 @@ pub struct FetchedByFollower {
 
 /// A read of one partition.
 #[derive(Clone, Copy, Debug)]
-pub struct ReadRequest {
+pub(crate) struct ReadRequest {
     pub requester: Requester,
     pub from: Offset,
     pub max_bytes: usize,
@@ -106,7 +106,7 @@ impl Found {
 
 /// The transactional part of the result of a read.
 #[derive(Clone, Debug, Default)]
-pub struct FoundTransactions {
+pub(crate) struct FoundTransactions {
     pub last_stable_offset: Offset,
     /// The aborted transactions among the records of a `read_committed` read.
     pub aborted: Vec<AbortedTransaction>,
@@ -114,7 +114,7 @@ pub struct FoundTransactions {
 
 impl Partition {
     /// Reads records, including those of open and aborted transactions.
-    pub fn read(&self, request: &ReadRequest) -> Result<Found, ResponseError> {
+    pub(crate) fn read(&self, request: &ReadRequest) -> Result<Found, ResponseError> {
         let (mut found, _) = self.read_isolated(request, Isolation::ReadUncommitted)?;
         if matches!(request.requester, Requester::Follower(_)) {
             found.copy_slice(&request.requester)?;
@@ -123,7 +123,7 @@ impl Partition {
     }
 
     /// Reads records. A follower's read also updates its progress on the leader (R7).
-    pub fn read_isolated(
+    pub(crate) fn read_isolated(
         &self,
         request: &ReadRequest,
         isolation: Isolation,
@@ -214,12 +214,7 @@ impl Partition {
     }
 
     /// Estimates the bytes available to `requester` from offset `from`, for long polling.
-    pub fn readable_bytes(&self, requester: &Requester, from: Offset) -> u64 {
-        self.readable_bytes_isolated(requester, from, Isolation::ReadUncommitted)
-    }
-
-    /// Like [`Partition::readable_bytes`], at an isolation level.
-    pub fn readable_bytes_isolated(
+    pub(crate) fn readable_bytes(
         &self,
         requester: &Requester,
         from: Offset,
@@ -231,14 +226,14 @@ impl Partition {
     }
 
     /// Returns the leader's last stable offset.
-    pub fn last_stable_offset(&self) -> Result<Offset, ResponseError> {
+    pub(crate) fn last_stable_offset(&self) -> Result<Offset, ResponseError> {
         let state = self.leading_for(&Requester::Consumer { leader_only: true }, None)?;
         Ok(state.store.last_stable_offset(state.role.high_watermark()))
     }
 
     /// Returns the latest offset visible to `requester` (`ListOffsets` timestamp -1, R34). After an
     /// election, consumers get `OFFSET_NOT_AVAILABLE` until the high watermark catches up.
-    pub fn latest(
+    pub(crate) fn latest(
         &self,
         requester: &Requester,
         current_leader_epoch: Option<LeaderEpoch>,
@@ -261,7 +256,7 @@ impl Partition {
     }
 
     /// Returns the log start offset (`ListOffsets` timestamp -2).
-    pub fn earliest(
+    pub(crate) fn earliest(
         &self,
         requester: &Requester,
         current_leader_epoch: Option<LeaderEpoch>,
@@ -274,7 +269,7 @@ impl Partition {
     /// Finds the first record visible to `requester` at or after the timestamp. Returns
     /// `OFFSET_NOT_AVAILABLE` after an election if a match could be above the high watermark. Blocks
     /// on disk I/O and decompression.
-    pub fn offset_for_timestamp(
+    pub(crate) fn offset_for_timestamp(
         &self,
         requester: &Requester,
         timestamp_ms: i64,
@@ -285,7 +280,7 @@ impl Partition {
 
     /// Finds the record with the largest timestamp (`ListOffsets` timestamp -3), if visible to
     /// `requester`. Blocks on disk I/O and decompression.
-    pub fn offset_of_max_timestamp(
+    pub(crate) fn offset_of_max_timestamp(
         &self,
         requester: &Requester,
         current_leader_epoch: Option<LeaderEpoch>,
@@ -315,7 +310,7 @@ impl Partition {
     }
 
     /// Returns the end offset of `epoch`, for `OffsetsForLeaderEpoch` (R22).
-    pub fn end_of_epoch(
+    pub(crate) fn end_of_epoch(
         &self,
         epoch: LeaderEpoch,
         current_leader_epoch: Option<LeaderEpoch>,

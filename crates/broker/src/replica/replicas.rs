@@ -123,11 +123,11 @@ impl Replicas {
     }
 
     /// Returns this node's replica of the partition, if any.
-    pub fn get(&self, id: PartitionId) -> Option<Arc<Partition>> {
+    pub(crate) fn get(&self, id: PartitionId) -> Option<Arc<Partition>> {
         self.read().get(&id).cloned()
     }
 
-    pub fn all(&self) -> Vec<Arc<Partition>> {
+    pub(crate) fn all(&self) -> Vec<Arc<Partition>> {
         self.read().values().cloned().collect()
     }
 
@@ -142,25 +142,25 @@ impl Replicas {
     }
 
     /// Looks up a local replica by topic name and partition index.
-    pub fn by_name(&self, topic: &str, index: i32) -> Option<Arc<Partition>> {
+    pub(crate) fn by_name(&self, topic: &str, index: i32) -> Option<Arc<Partition>> {
         let id = self.image().0.topic_by_name(topic)?.id;
         self.get(PartitionId { topic: id, index })
     }
 
     /// Returns the ID of topic `name`, or `None` if the topic or the partition does not exist.
-    pub fn topic_id(&self, name: &str, partition: i32) -> Option<TopicId> {
+    pub(crate) fn topic_id(&self, name: &str, partition: i32) -> Option<TopicId> {
         self.image().topic_id(name, partition)
     }
 
     /// Returns the topic's partition count, or 0 if it does not exist.
-    pub fn partition_count(&self, topic: &str) -> i32 {
+    pub(crate) fn partition_count(&self, topic: &str) -> i32 {
         let image = self.image();
         let count = image.0.topic_by_name(topic).map_or(0, |topic| topic.partitions.len());
         i32::try_from(count).unwrap_or(i32::MAX)
     }
 
     /// Returns aggregate replica metrics.
-    pub fn summary(&self) -> Summary {
+    pub(crate) fn summary(&self) -> Summary {
         let mut summary = Summary::default();
         for partition in self.all() {
             partition.count(&mut summary);
@@ -182,7 +182,7 @@ impl Replicas {
 
     /// Applies a metadata image: opens and deletes replicas and updates their roles. Must be called
     /// in order from one task. Blocks on disk I/O.
-    pub fn apply(&self, metadata: &Arc<Metadata>) -> Changes {
+    pub(crate) fn apply(&self, metadata: &Arc<Metadata>) -> Changes {
         let is_closed = self.is_closed.lock().unwrap_or_else(PoisonError::into_inner);
         if *is_closed {
             return Changes::default();
@@ -402,7 +402,10 @@ impl Replicas {
 
     /// Flushes all logs and writes the checkpoints and the clean shutdown marker. After an error,
     /// the next startup runs recovery.
-    pub async fn close(self: &Arc<Self>, epoch: Option<BrokerEpoch>) -> Result<(), StoreError> {
+    pub(crate) async fn close(
+        self: &Arc<Self>,
+        epoch: Option<BrokerEpoch>,
+    ) -> Result<(), StoreError> {
         let replicas = Arc::clone(self);
         let closed = blocking::run(move || replicas.close_logs(epoch)).await;
         closed.unwrap_or_else(|error| Err(StoreError::broken(error.to_string())))

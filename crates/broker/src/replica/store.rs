@@ -45,7 +45,7 @@ impl StoreError {
     }
 
     /// Returns the Kafka error code.
-    pub fn response(&self) -> ResponseError {
+    pub(crate) fn response(&self) -> ResponseError {
         match self {
             Self::Invalid(error) => error.response(),
             Self::Sequence(error) => error.response(),
@@ -55,7 +55,7 @@ impl StoreError {
     }
 
     /// Returns true for invalid input, as opposed to a storage failure.
-    pub fn is_bad_data(&self) -> bool {
+    pub(crate) fn is_bad_data(&self) -> bool {
         match self {
             Self::Invalid(_) | Self::Sequence(_) => true,
             Self::Log(error) => !error.is_disk(),
@@ -111,7 +111,11 @@ pub struct Checked {
 
 impl Checked {
     /// Validates produced records at `now_ms`.
-    pub fn new(bytes: &Bytes, settings: &LogSettings, now_ms: i64) -> Result<Self, StoreError> {
+    pub(crate) fn new(
+        bytes: &Bytes,
+        settings: &LogSettings,
+        now_ms: i64,
+    ) -> Result<Self, StoreError> {
         let (bytes, batch) = validate_from_producer(bytes, settings, now_ms)?;
         Ok(Self { bytes, batch, writer: Writer::Client(None) })
     }

@@ -12,7 +12,7 @@ use crate::clock;
 use crate::log::compaction::{Compacted, Compaction, Pass};
 use crate::log::{SyncTicket, Writeback, checkpoint};
 use crate::metrics::Summary;
-use crate::producers::{ProducerDescription, ProducerSummary};
+use crate::producers::ProducerDescription;
 use crate::replica::partition::{Partition, Progress, Role};
 use crate::replica::store::{DueSnapshot, Store, StoreError};
 
@@ -105,7 +105,7 @@ impl Partition {
         self.lock().store.synced_end()
     }
 
-    pub fn log_bytes(&self) -> u64 {
+    pub(crate) fn log_bytes(&self) -> u64 {
         self.lock().store.size()
     }
 
@@ -192,14 +192,9 @@ impl Partition {
         }
     }
 
-    /// Like [`Partition::describe_producers`], without transactions.
-    pub fn active_producers(&self) -> Result<Vec<ProducerSummary>, ResponseError> {
-        Ok(self.describe_producers()?.iter().map(|description| description.summary).collect())
-    }
-
     /// Lists the replica's producers. Followers respond too, as in Kafka, because
     /// `kafka-transactions.sh find-hanging` queries every replica of a broker.
-    pub fn describe_producers(&self) -> Result<Vec<ProducerDescription>, ResponseError> {
+    pub(crate) fn describe_producers(&self) -> Result<Vec<ProducerDescription>, ResponseError> {
         if self.progress().closed {
             return Err(ResponseError::NotLeaderOrFollower);
         }
@@ -208,7 +203,7 @@ impl Partition {
 
     /// Handles `DeleteRecords`: advances the log start offset to `before`, or to the high watermark
     /// if `None`. Blocks on disk I/O.
-    pub fn delete_records(&self, before: Option<Offset>) -> Result<Offset, ResponseError> {
+    pub(crate) fn delete_records(&self, before: Option<Offset>) -> Result<Offset, ResponseError> {
         let edit = self.begin_head_edit();
         let state = self.lock();
         if self.progress().closed {
@@ -232,7 +227,7 @@ impl Partition {
 
     /// Waits until every ISR member's log start offset reaches `start`, and returns the lowest.
     /// Fails with `REQUEST_TIMED_OUT` after `until`.
-    pub async fn await_log_start(
+    pub(crate) async fn await_log_start(
         &self,
         start: Offset,
         until: Instant,

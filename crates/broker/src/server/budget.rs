@@ -30,7 +30,7 @@ pub struct Share {
 impl Share {
     pub(super) const EMPTY: Self = Self { permit: None, overdraft: None, bytes: 0 };
 
-    pub const fn bytes(&self) -> usize {
+    pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
@@ -51,14 +51,14 @@ const UNIT: usize = 1024;
 
 impl Budget {
     /// Creates a budget of `bytes`.
-    pub fn new(bytes: usize) -> Self {
+    pub(crate) fn new(bytes: usize) -> Self {
         let all = u32::try_from(bytes / UNIT).unwrap_or(u32::MAX >> 3).clamp(1, u32::MAX >> 3);
         let [kilobytes, overdraft] = [all as usize, 1].map(Semaphore::new).map(Arc::new);
         Self { kilobytes, overdraft, all, waiting: watch::Sender::new(0) }
     }
 
     /// Waits to reserve `bytes`, capped at the whole budget.
-    pub async fn take(&self, bytes: usize) -> Share {
+    pub(crate) async fn take(&self, bytes: usize) -> Share {
         let requested = self.units(bytes);
         // Acquiring fails only if the semaphore is closed, which never happens.
         let permit = Arc::clone(&self.kilobytes).acquire_many_owned(requested).await.ok();
@@ -102,7 +102,7 @@ impl Budget {
     }
 
     /// Reserves `bytes` without waiting, halving the amount down to `least` until it fits.
-    pub fn take_now(&self, bytes: usize, least: usize) -> Option<Share> {
+    pub(crate) fn take_now(&self, bytes: usize, least: usize) -> Option<Share> {
         let mut requested = bytes.max(least);
         loop {
             let units = self.units(requested);

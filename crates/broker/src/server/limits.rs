@@ -24,7 +24,7 @@ pub struct ConnectionLimits {
 
 impl ConnectionLimits {
     /// Takes the limits from `config`, allowing up to `clients` client connections.
-    pub fn new(config: &Config, clients: usize) -> Self {
+    pub(crate) fn new(config: &Config, clients: usize) -> Self {
         Self {
             admission: Admission::new(clients),
             requests: Budget::new(config.limits.all_requests_bytes),

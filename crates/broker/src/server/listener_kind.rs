@@ -2,7 +2,7 @@
 
 /// The kind of peer that a listener serves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ListenerKind {
+pub(crate) enum ListenerKind {
     /// Clients and tools.
     Clients,
     /// Other brokers, and clients too.

@@ -45,11 +45,11 @@ mod fetch_session;
 mod fetch_target;
 pub mod limits;
 pub mod listener;
-pub mod listener_kind;
+pub(crate) mod listener_kind;
 mod read_replica;
 mod request;
 mod sender;
-pub mod served_api;
+pub(crate) mod served_api;
 pub mod services;
 mod topic_creation;
 

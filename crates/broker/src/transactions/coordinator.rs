@@ -125,7 +125,7 @@ impl TransactionCoordinator {
     }
 
     /// Handles InitProducerId and returns the producer's new ID and epoch.
-    pub async fn init_producer(
+    pub(crate) async fn init_producer(
         self: &Arc<Self>,
         id: &str,
         expected: Option<ProducerEpoch>,
@@ -141,7 +141,7 @@ impl TransactionCoordinator {
     }
 
     /// Adds partitions at the request of a version 1 producer.
-    pub async fn add_partitions(
+    pub(crate) async fn add_partitions(
         self: &Arc<Self>,
         id: &str,
         producer: ProducerEpoch,
@@ -153,18 +153,8 @@ impl TransactionCoordinator {
         added.await.map(drop)
     }
 
-    /// Verifies or implicitly adds partitions at the request of their leader.
-    pub async fn admit_write(
-        self: &Arc<Self>,
-        id: &str,
-        producer: ProducerEpoch,
-        partitions: &Partitions,
-        verify_only: bool,
-    ) -> Result<(), ResponseError> {
-        self.admit_write_if(|_| Ok(()), (id, producer), partitions, verify_only).await
-    }
-
-    /// Like [`Self::admit_write`], if `check` accepts the coordinator's epoch when it decides.
+    /// Verifies or implicitly adds partitions at the request of their leader, if `check` accepts the
+    /// coordinator's epoch when it decides.
     pub(super) async fn admit_write_if(
         self: &Arc<Self>,
         check: impl Fn(LeaderEpoch) -> Result<(), ResponseError> + Sync,
@@ -183,7 +173,7 @@ impl TransactionCoordinator {
 
     /// Handles EndTxn and returns the ID and epoch for the next transaction. Responds once the
     /// outcome is committed, without waiting for the markers.
-    pub async fn end_transaction(
+    pub(crate) async fn end_transaction(
         self: &Arc<Self>,
         id: &str,
         producer: ProducerEpoch,
@@ -198,7 +188,7 @@ impl TransactionCoordinator {
     }
 
     /// Returns the committed state of a transactional ID.
-    pub async fn describe(&self, id: &str) -> Result<Transaction, ResponseError> {
+    pub(crate) async fn describe(&self, id: &str) -> Result<Transaction, ResponseError> {
         let (term, end, transaction) = self.with_shard(id, |shard| {
             let entry = shard.entries.get(id).ok_or(ResponseError::TransactionalIdNotFound)?;
             Ok((shard.term, entry.end, entry.transaction.clone()))
@@ -207,7 +197,7 @@ impl TransactionCoordinator {
     }
 
     /// Returns the committed states that match `filter`, by transactional ID.
-    pub async fn list(
+    pub(crate) async fn list(
         &self,
         filter: impl Fn(&Transaction) -> bool,
     ) -> Result<BTreeMap<String, Transaction>, ResponseError> {
@@ -437,7 +427,7 @@ impl TransactionCoordinator {
     }
 
     /// Starts loading `partition` in the background after this broker becomes its leader.
-    pub fn elected(self: &Arc<Self>, partition: i32, epoch: LeaderEpoch) {
+    pub(crate) fn elected(self: &Arc<Self>, partition: i32, epoch: LeaderEpoch) {
         let term = Term { partition, epoch };
         let (entries, deadlines) = Default::default();
         self.lock().insert(partition, Shard { term, is_loaded: false, entries, deadlines });
@@ -445,7 +435,7 @@ impl TransactionCoordinator {
     }
 
     /// Unloads `partition` after this broker loses leadership.
-    pub fn resigned(&self, partition: i32) {
+    pub(crate) fn resigned(&self, partition: i32) {
         self.lock().remove(&partition);
     }
 

@@ -13,7 +13,7 @@ const MAX_PRODUCER_EPOCH: i16 = i16::MAX - 1;
 pub type Partitions = BTreeSet<(String, i32)>;
 
 /// Groups partition indexes by topic.
-pub fn by_topic(partitions: &Partitions) -> Vec<(&str, Vec<i32>)> {
+pub(crate) fn by_topic(partitions: &Partitions) -> Vec<(&str, Vec<i32>)> {
     let mut topics: Vec<(&str, Vec<i32>)> = Vec::new();
     for (topic, index) in partitions {
         match topics.last_mut().filter(|(last, _)| last == topic) {
@@ -35,7 +35,7 @@ pub enum Protocol {
 
 impl Protocol {
     /// Returns the protocol of a request in `version`, given the API's first version with `V2`.
-    pub const fn of(version: i16, first_with_v2: i16) -> Self {
+    pub(crate) const fn of(version: i16, first_with_v2: i16) -> Self {
         if version >= first_with_v2 { Self::V2 } else { Self::V1 }
     }
 }
@@ -53,7 +53,7 @@ pub enum State {
 
 impl State {
     /// All states with Kafka's names, indexed by their code in `__transaction_state`.
-    pub const ALL: [(Self, &'static str); 6] = [
+    pub(crate) const ALL: [(Self, &'static str); 6] = [
         (Self::Empty, "Empty"),
         (Self::Ongoing, "Ongoing"),
         (Self::Prepare(Outcome::Commit), "PrepareCommit"),
@@ -63,7 +63,7 @@ impl State {
     ];
 
     /// Returns Kafka's name for the state.
-    pub fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         Self::ALL.iter().find(|(state, _)| *state == self).map_or("", |(_, name)| name)
     }
 }
@@ -115,7 +115,7 @@ pub type Decided = Result<Decision, ResponseError>;
 
 impl Transaction {
     /// Returns the ID and epoch for the producer's next request.
-    pub fn next_producer(&self) -> ProducerEpoch {
+    pub(crate) fn next_producer(&self) -> ProducerEpoch {
         self.next_producer_id.map_or(self.producer, |id| ProducerEpoch { id, epoch: 0 })
     }
 
@@ -152,7 +152,7 @@ impl Transaction {
 
     /// Returns the state after all markers are written.
     #[must_use]
-    pub fn completed(&self, outcome: Outcome, now_ms: i64) -> Self {
+    pub(crate) fn completed(&self, outcome: Outcome, now_ms: i64) -> Self {
         Self {
             producer: self.next_producer(),
             next_producer_id: None,
@@ -165,14 +165,14 @@ impl Transaction {
 
     /// T7: returns the state that aborts a transaction after its timeout.
     #[must_use]
-    pub fn timed_out(&self, now_ms: i64) -> Self {
+    pub(crate) fn timed_out(&self, now_ms: i64) -> Self {
         self.fenced(self.protocol == Protocol::V2, now_ms)
     }
 
     /// T7, T8: returns the time until an ongoing transaction times out or an idle ID expires.
     /// Returns `None` while markers are pending. A timestamp in the future, from a coordinator
     /// with a faster clock, does not extend the time.
-    pub fn remaining_ms(&self, id_expiration_ms: u64, now_ms: i64) -> Option<u64> {
+    pub(crate) fn remaining_ms(&self, id_expiration_ms: u64, now_ms: i64) -> Option<u64> {
         let (since_ms, limit_ms) = match self.state {
             State::Ongoing => (self.started_ms, u64::try_from(self.timeout_ms).unwrap_or(0)),
             State::Empty | State::Complete(_) => (self.updated_ms, id_expiration_ms),
@@ -239,7 +239,7 @@ fn owned_by(
 }
 
 /// T4: decides AddPartitionsToTxn and AddOffsetsToTxn. The first partition starts a transaction.
-pub fn add_partitions(
+pub(crate) fn add_partitions(
     current: Option<&Transaction>,
     producer: ProducerEpoch,
     (partitions, protocol): (&Partitions, Protocol),
@@ -266,7 +266,7 @@ pub fn add_partitions(
 }
 
 /// T4: accepts a leader's verification only if the ongoing transaction includes `partitions`.
-pub fn verify_partitions(
+pub(crate) fn verify_partitions(
     current: Option<&Transaction>,
     producer: ProducerEpoch,
     partitions: &Partitions,
@@ -280,7 +280,7 @@ pub fn verify_partitions(
 }
 
 /// T5, T6: decides EndTxn.
-pub fn end_transaction(
+pub(crate) fn end_transaction(
     current: Option<&Transaction>,
     producer: ProducerEpoch,
     (outcome, protocol): (Outcome, Protocol),

@@ -87,7 +87,7 @@ impl Request {
     }
 
     /// Returns Kafka's name for the API.
-    pub fn name(&self) -> String {
+    pub(crate) fn name(&self) -> String {
         ApiKey::try_from(self.key).map_or_else(|()| self.key.to_string(), |key| format!("{key:?}"))
     }
 
@@ -97,7 +97,7 @@ impl Request {
     }
 
     /// Whether the library decodes that version.
-    pub const fn has(&self, version: i16) -> bool {
+    pub(crate) const fn has(&self, version: i16) -> bool {
         self.oldest <= version && version <= self.newest
     }
 }
@@ -212,7 +212,7 @@ impl Value {
 
     /// Returns an upper bound on the in-memory size of one decoded array element, excluding the
     /// data it points to. Strings and bytes reference the frame without copying.
-    pub fn decoded_bytes(&self) -> usize {
+    pub(crate) fn decoded_bytes(&self) -> usize {
         match self {
             Self::Boolean => 1,
             Self::Fixed(bytes) | Self::Struct(_, bytes) => *bytes,

@@ -23,7 +23,7 @@ pub enum FrameError {
 }
 
 /// Reads the next frame's length. Returns `None` at end of stream.
-pub async fn read_length<R: AsyncRead + Unpin>(
+pub(crate) async fn read_length<R: AsyncRead + Unpin>(
     read: &mut R,
     most: u32,
 ) -> Result<Option<u32>, FrameError> {
@@ -41,7 +41,7 @@ pub async fn read_length<R: AsyncRead + Unpin>(
 }
 
 /// Reads a frame's body, allocating as bytes arrive.
-pub async fn read_body<R: AsyncRead + Unpin>(
+pub(crate) async fn read_body<R: AsyncRead + Unpin>(
     read: &mut R,
     length: u32,
 ) -> Result<Bytes, FrameError> {
@@ -78,7 +78,7 @@ pub async fn read_frame<R: AsyncRead + Unpin>(
 }
 
 /// Encodes a response frame. Fails if `version` cannot represent the response.
-pub fn encode_response<T: Encodable + HeaderVersion>(
+pub(crate) fn encode_response<T: Encodable + HeaderVersion>(
     version: i16,
     correlation_id: i32,
     response: &T,
@@ -94,7 +94,7 @@ pub fn encode_response<T: Encodable + HeaderVersion>(
 }
 
 /// Frames an encoded response body. Fails if it exceeds the maximum frame length.
-pub fn wrap_response(
+pub(crate) fn wrap_response(
     header_version: i16,
     correlation_id: i32,
     body: &[u8],

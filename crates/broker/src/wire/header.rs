@@ -60,7 +60,8 @@ pub enum HeaderError {
 
 impl HeaderError {
     /// Returns the request's correlation ID, if it could be read.
-    pub const fn correlation_id(&self) -> Option<i32> {
+    #[cfg(test)]
+    pub(crate) const fn correlation_id(&self) -> Option<i32> {
         match self {
             Self::Short { .. } => None,
             Self::UnknownApi { correlation_id, .. } | Self::Malformed { correlation_id, .. } => {
@@ -71,7 +72,7 @@ impl HeaderError {
 }
 
 /// Parses the header and advances `frame` to the body. Leaves `frame` unchanged on error.
-pub fn read_header(frame: &mut Bytes) -> Result<Header, HeaderError> {
+pub(crate) fn read_header(frame: &mut Bytes) -> Result<Header, HeaderError> {
     let mut reader = Reader::new(frame);
     let short = |_| HeaderError::Short { length: frame.len() };
     let key = reader.int16().map_err(short)?;

@@ -21,10 +21,11 @@ pub mod frame;
 pub mod header;
 mod reader;
 pub mod shape;
-pub mod split_response;
+pub(crate) mod split_response;
 pub(crate) mod varint;
 
 #[cfg(test)]
 pub(crate) mod library;
 
-pub use reader::FieldError;
+#[cfg(test)]
+pub(crate) use reader::FieldError;

@@ -23,13 +23,13 @@ use super::field::{Field, Request, Value};
 use super::reader::{FieldError, Reader};
 
 /// Maximum total number of array elements and unknown tagged fields in a request.
-pub const MAX_ELEMENTS: usize = 1_000_000;
+pub(crate) const MAX_ELEMENTS: usize = 1_000_000;
 /// Maximum memory for a decoded request in bytes, excluding its frame.
-pub const MAX_DECODED_BYTES: usize = 64 << 20;
+pub(crate) const MAX_DECODED_BYTES: usize = 64 << 20;
 /// Maximum ratio of decoded size to encoded size. Only long arrays of empty names approach it.
-pub const DECODED_BYTES_PER_BYTE: usize = 32;
+pub(crate) const DECODED_BYTES_PER_BYTE: usize = 32;
 /// Memory allowed for any request regardless of its length, in bytes.
-pub const DECODED_BYTES_FOR_ANY: usize = 64 << 10;
+pub(crate) const DECODED_BYTES_FOR_ANY: usize = 64 << 10;
 
 /// Estimated memory for handling a number in an array, including its part of the response.
 const HANDLING_BYTES_PER_NUMBER: usize = 256;

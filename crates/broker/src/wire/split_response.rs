@@ -17,7 +17,7 @@ const FIRST_WITH_SESSION: i16 = 7;
 
 /// Records that are sent separately from the encoded pieces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Outside {
+pub(crate) struct Outside {
     /// Index of the topic in the response, and of the partition in the topic. That partition's
     /// entry must have empty records and no tagged fields.
     pub place: (usize, usize),
@@ -30,7 +30,7 @@ pub struct Outside {
 /// # Errors
 ///
 /// Fails if `version` cannot represent the response, or the frame is too long.
-pub fn encode_split(
+pub(crate) fn encode_split(
     version: i16,
     correlation_id: i32,
     mut response: FetchResponse,

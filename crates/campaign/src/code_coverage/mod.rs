@@ -13,5 +13,5 @@ mod outline;
 mod probes;
 
 pub use files::CoverageFiles;
-pub use methods::Executed;
+pub(crate) use methods::Executed;
 pub(crate) use methods::Methods;

@@ -41,7 +41,7 @@ pub enum State {
 }
 
 impl State {
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::New => "new",
             Self::Back => "back",
@@ -185,7 +185,7 @@ pub struct Tracked {
 }
 
 impl Tracked {
-    pub fn state(&self) -> State {
+    pub(crate) fn state(&self) -> State {
         self.nights.last().map_or(State::New, |night| night.state)
     }
 

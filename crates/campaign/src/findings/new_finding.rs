@@ -139,7 +139,7 @@ impl NewFindings {
     }
 
     /// Returns the ids of the findings that the register has.
-    pub fn ids(&self) -> Vec<String> {
+    pub(crate) fn ids(&self) -> Vec<String> {
         self.0.iter().filter_map(|finding| finding.id.clone()).collect()
     }
 }

@@ -47,7 +47,7 @@ pub struct Register {
 
 impl Register {
     /// Returns the findings, most urgent first.
-    pub fn findings(&self) -> Vec<&Tracked> {
+    pub(crate) fn findings(&self) -> Vec<&Tracked> {
         let mut findings = Vec::from_iter(&self.findings);
         findings.sort_by_key(|it| (it.state(), it.class));
         findings

@@ -215,7 +215,7 @@ impl Findings {
     }
 
     /// Formats the number of runs with each result.
-    pub fn counts(&self) -> String {
+    pub(crate) fn counts(&self) -> String {
         let known = if self.known_runs > 0 {
             format!("{} known, ", self.known_runs)
         } else {

@@ -37,7 +37,7 @@ impl IssueStatus {
             && self.last_seen_nights_ago.is_none()
     }
 
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         match (self.status, self.last_seen_nights_ago) {
             (Status::Expired, _) => {
                 format!(

@@ -102,7 +102,7 @@ impl Builds {
     }
 
     /// Returns a build whose files have been replaced since it was identified. Blocks the thread.
-    pub fn replaced(&self) -> Option<&Build> {
+    pub(crate) fn replaced(&self) -> Option<&Build> {
         self.0.values().map(|tested| &tested.build).find(|build| build.has_changed())
     }
 

@@ -100,7 +100,7 @@ impl Manifest {
     }
 
     /// Returns the known issues, without the accepted findings among them.
-    pub fn known(&self) -> KnownIssues {
+    pub(crate) fn known(&self) -> KnownIssues {
         let issues = self.known_issues.iter().filter(|it| it.accepted.is_none());
         KnownIssues::new(issues.cloned().collect(), &self.begun_at)
     }

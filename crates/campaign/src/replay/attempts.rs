@@ -34,7 +34,7 @@ pub struct Tally {
 }
 
 impl Tally {
-    pub const fn attempts(self) -> u32 {
+    pub(crate) const fn attempts(self) -> u32 {
         self.conclusive + self.inconclusive
     }
 

@@ -19,7 +19,7 @@ pub enum Status {
 }
 
 impl Status {
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Passed => "PASSED",
             Self::Failed => "FAILED",

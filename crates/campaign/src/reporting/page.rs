@@ -31,7 +31,7 @@ pub struct Point {
 }
 
 impl Point {
-    pub fn of(name: String, report: &Report) -> Self {
+    pub(crate) fn of(name: String, report: &Report) -> Self {
         Self {
             name,
             status: report.status,

@@ -14,7 +14,7 @@ use super::artifacts::{artifact_bytes, compress, strip};
 
 /// The eviction order: the lowest priority first, and within a priority the oldest run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Priority {
+pub(crate) enum Priority {
     Low,
     Normal,
     High,
@@ -58,7 +58,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    pub const fn new(quota_bytes: u64) -> Self {
+    pub(crate) const fn new(quota_bytes: u64) -> Self {
         Self { quota_bytes, kept: Vec::new(), evicted: Vec::new(), deadline: None }
     }
 
@@ -68,7 +68,7 @@ impl Archive {
     }
 
     /// Compresses the run in `dir` and counts it against the quota.
-    pub async fn keep(&mut self, dir: &Path, priority: Priority) {
+    pub(crate) async fn keep(&mut self, dir: &Path, priority: Priority) {
         let (owned, deadline) = (dir.to_owned(), self.deadline);
         if let Ok(Err(error)) = spawn_blocking(move || compress(&owned, deadline)).await
             && error.kind() != io::ErrorKind::TimedOut
@@ -79,7 +79,7 @@ impl Archive {
     }
 
     /// Counts the run in `dir` against the quota, and evicts runs until the quota is met.
-    pub fn track(&mut self, dir: &Path, priority: Priority) {
+    pub(crate) fn track(&mut self, dir: &Path, priority: Priority) {
         let bytes = artifact_bytes(dir);
         if bytes > 0 {
             let index = self.kept.partition_point(|run| run.priority <= priority);

@@ -74,7 +74,7 @@ pub struct Job {
 
 impl Job {
     /// Creates a job that occupies one slot, in the default group.
-    pub const fn new(args: Vec<String>, dir: PathBuf, timeout: Timeout) -> Self {
+    pub(crate) const fn new(args: Vec<String>, dir: PathBuf, timeout: Timeout) -> Self {
         Self {
             args,
             patch: None,

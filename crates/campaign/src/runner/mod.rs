@@ -37,7 +37,7 @@ mod scheduler;
 mod shard;
 mod throttle;
 
-pub use archive::Archive;
+pub(crate) use archive::Archive;
 pub(crate) use archive::{Priority, free_bytes};
 pub(crate) use artifacts::{SCENARIO_FILE, compress, copy_tree, strip};
 #[cfg(test)]
@@ -45,7 +45,7 @@ pub(crate) use assess::Assessed;
 pub(crate) use assess::assess;
 pub(crate) use job::SEEDED_BUGS;
 pub use job::{Job, Timeout, cpus, default_jobs, run_flags};
-pub use optional_clients::OptionalClients;
+pub(crate) use optional_clients::OptionalClients;
 #[cfg(test)]
 pub(crate) use plan_job::resolve_plans;
 pub(crate) use plan_job::{JobTemplate, expecting_job, store_plan};

@@ -9,12 +9,12 @@ use rig::run::client_driver;
 
 /// The drivers that a campaign has tried to set up, each with its error if that failed.
 #[derive(Debug, Default)]
-pub struct OptionalClients(BTreeMap<String, Option<String>>);
+pub(crate) struct OptionalClients(BTreeMap<String, Option<String>>);
 
 impl OptionalClients {
     /// Sets up the driver that the seeds of `patch` may choose. If that fails, selects the built-in
     /// client in `patch` and in the `words` that repeat a run. Blocks the thread.
-    pub fn prepare(
+    pub(crate) fn prepare(
         &mut self,
         cluster: &ClusterPlan,
         patch: &mut PlanPatch,
@@ -36,7 +36,7 @@ impl OptionalClients {
     }
 
     /// Describes the drivers that are not tested.
-    pub fn omitted(self) -> BTreeSet<String> {
+    pub(crate) fn omitted(self) -> BTreeSet<String> {
         self.0
             .into_values()
             .flatten()

@@ -26,7 +26,7 @@ impl Shard {
         usize::from(self.index - 1)
     }
 
-    pub fn count(self) -> usize {
+    pub(crate) fn count(self) -> usize {
         usize::from(self.count)
     }
 
@@ -36,7 +36,7 @@ impl Shard {
     }
 
     /// Returns this shard's share of the seeds that count up from `first`.
-    pub fn seeds(self, first: u64) -> Seeds {
+    pub(crate) fn seeds(self, first: u64) -> Seeds {
         Seeds { next: first.wrapping_add(u64::from(self.index - 1)), step: self.count.into() }
     }
 
@@ -48,13 +48,13 @@ impl Shard {
 
 /// An endless sequence of seeds.
 #[derive(Clone, Debug)]
-pub struct Seeds {
+pub(crate) struct Seeds {
     next: u64,
     step: u64,
 }
 
 impl Seeds {
-    pub const fn take(&mut self) -> u64 {
+    pub(crate) const fn take(&mut self) -> u64 {
         let seed = self.next;
         self.next = seed.wrapping_add(self.step);
         seed

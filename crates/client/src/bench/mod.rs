@@ -36,8 +36,7 @@ use thiserror::Error;
 
 pub use beacon::Beacon;
 pub use full_speed::{Full, Produced, produce};
-pub use paced::{Pace, Paced, latency};
-pub use quantiles::Quantiles;
+pub use paced::{Pace, latency};
 pub use read_back::{Consumed, ReadBack, consume};
 pub use served::fetch;
 pub use settings::client_settings;

@@ -342,13 +342,7 @@ impl Cluster {
         self.backend.wait_exit(node, hard_limit(KILL_TIMEOUT)).await
     }
 
-    /// Starts or resumes a node that is not running, and returns a description of its previous
-    /// state. Returns `None` if it was already running.
-    pub async fn ensure_running(&self, node: NodeName) -> Result<Option<String>, BackendError> {
-        Ok(self.start_or_resume(node).await?.map(|crash| crash.found))
-    }
-
-    /// Like [`Self::ensure_running`], but returns the previous state as a history event.
+    /// Starts or resumes a node that is not running, and returns its previous state as a history event.
     pub async fn start_or_resume(
         &self,
         node: NodeName,

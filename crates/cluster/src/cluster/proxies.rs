@@ -6,7 +6,7 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use super::Cluster;
 use crate::backend::BackendError;
 use crate::faults::relay::produce_errors::ProduceErrors;
-use crate::faults::relay::{ClientRules, ProxyRule, Rule, Stopped, Traffic};
+use crate::faults::relay::{ClientRules, ProxyRule, Stopped, Traffic};
 
 impl Cluster {
     /// Installs proxies between the nodes so that individual messages can be intercepted. Call it
@@ -46,23 +46,6 @@ impl Cluster {
     /// `None` if no proxies are installed.
     pub fn isr_changes(&self) -> Option<UnboundedReceiver<IsrChangeValue>> {
         self.proxies.isr_changes()
-    }
-
-    /// Adds an interception rule under `id`. Fails if no proxies are installed.
-    pub fn intercept(&self, id: u64, rule: Rule) -> Result<(), BackendError> {
-        self.intercept_first(id, rule, None)
-    }
-
-    /// Like [`Cluster::intercept`], for at most `limit` messages.
-    pub fn intercept_first(
-        &self,
-        id: u64,
-        rule: Rule,
-        limit: Option<u64>,
-    ) -> Result<(), BackendError> {
-        let mut rule = ProxyRule::from(rule);
-        rule.limit = limit;
-        self.add_node_rule(id, rule)
     }
 
     /// Like [`Cluster::intercept`], with any action.

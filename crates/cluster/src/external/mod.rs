@@ -18,6 +18,6 @@ pub(crate) mod visibility;
 pub use discovery::{Brokers, discover};
 pub use features::{Discovery, Feature, SupportedApis};
 pub use groups::{await_coordinator, delete_groups};
-pub use topics::{TopicDescription, describe_topic, require_empty, topic_configs};
+pub use topics::{describe_topic, require_empty, topic_configs};
 pub use unmanaged::DiscoveredSystem;
 pub use unmanaged::ExternalSystem;

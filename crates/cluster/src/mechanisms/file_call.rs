@@ -22,7 +22,7 @@ pub enum FileCall {
 }
 
 impl FileCall {
-    pub const ALL: [Self; 5] =
+    pub(crate) const ALL: [Self; 5] =
         [Self::Create, Self::Sync, Self::Rename, Self::Truncate, Self::Unlink];
 }
 

@@ -58,11 +58,11 @@ pub struct NodeSpec {
 impl NodeSpec {
     /// Describes a broker that the rig did not start, and reaches only at `endpoint` (`host:port`).
     /// Its `address` is a placeholder.
-    pub fn external(name: NodeName, endpoint: &str, dir: &Path) -> Self {
+    pub(crate) fn external(name: NodeName, endpoint: &str, dir: &Path) -> Self {
         Self { name, role: Role::Broker, address: advertised::register(endpoint), dir: dir.into() }
     }
 
-    pub fn is_external(&self) -> bool {
+    pub(crate) fn is_external(&self) -> bool {
         advertised::lookup(self.address).is_some()
     }
 
@@ -88,7 +88,7 @@ impl NodeSpec {
 
     /// Returns the path of the file with the node's wall clock offset in seconds, such as
     /// `+12.500`. It exists only with per-node clocks.
-    pub fn clock_file(&self) -> PathBuf {
+    pub(crate) fn clock_file(&self) -> PathBuf {
         self.dir.join("clock")
     }
 

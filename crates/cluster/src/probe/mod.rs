@@ -35,8 +35,8 @@ pub(crate) use admin_page::admin_page;
 pub use by_protocol::replicas_by_protocol;
 pub use client::send_once;
 pub use compacted_offset::check_compacted;
+pub use configs::effective_configs;
 pub use configs::topic_configs;
-pub use configs::{EffectiveConfig, effective_configs};
 pub use coordinator::{CoordinatorKind, committed_offsets, coordinator};
 pub use epoch_bumps::epoch_bumps;
 pub use fetch_session::FetchSession;
@@ -45,21 +45,22 @@ pub use log_bounds::log_bounds;
 pub use log_scan::scan_log;
 pub use metadata_log::{applied_entries, fetch_metadata_log};
 pub use offsets::{LogOffset, Offsets, offsets};
-pub use quorum::{QuorumView, quorum_view};
+pub use quorum::quorum_view;
 pub use raw_consumer::RawConsumer;
 pub use read_replicas::read_replicas;
 pub(crate) use ready::log_tail;
 pub use ready::{await_brokers, await_full_isr, await_leaders, await_open_replicas};
-pub use recovery::{RecoveryReport, RecoveryWait, StuckHw, await_recovery, watch_recovery};
-pub use replicas::{EpochStart, Replica, replicas};
+pub(crate) use recovery::{RecoveryReport, RecoveryWait};
+pub use recovery::{await_recovery, watch_recovery};
+pub use replicas::{Replica, replicas};
 pub use topics::create_assigned_topics;
 pub use topics::{Placement, TopicSpec, create_topics, create_topics_with, delete_topic};
 pub(crate) use topics::{broker_ids, round_robin};
 pub use topics_on_demand::{create_on_demand, existing_topics};
 pub use transactions::{stable_offsets, transactional_batches};
+pub(crate) use view::BrokerMetadata;
 pub(crate) use view::all_partitions;
 pub use view::{
-    BrokerMetadata, PartitionView, Replication, View, cluster_view, metadata_request,
-    partition_view, quick_view,
+    PartitionView, Replication, View, cluster_view, metadata_request, partition_view, quick_view,
 };
 pub use wire::WireError as ProbeError;

@@ -83,7 +83,7 @@ pub enum Replication {
 }
 
 impl Replication {
-    pub fn of(capabilities: &[Capability]) -> Self {
+    pub(crate) fn of(capabilities: &[Capability]) -> Self {
         if capabilities.contains(&Capability::ReplicaProbes) { Self::Isr } else { Self::Opaque }
     }
 }

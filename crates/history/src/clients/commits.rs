@@ -14,7 +14,7 @@ pub const COMMIT: &str = "commit";
 /// assigned partitions, and after all faults are healed.
 pub const COMMITTED: &str = "committed";
 /// Event name (`f`) recorded instead of the last `committed` event if its fetch kept failing.
-pub const COMMITTED_UNREAD: &str = "committed-unread";
+pub(crate) const COMMITTED_UNREAD: &str = "committed-unread";
 pub(crate) const CONSUMER_GROUP: &str = "consumer-group";
 
 /// The value of a `consumer-group` event. Unless it seeks, `process` starts at the committed offsets

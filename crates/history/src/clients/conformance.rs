@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::Expiry;
 
 /// Event name (`f`) of an [`AttemptValue`].
-pub const CONFORMANCE: &str = "conformance";
+pub(crate) const CONFORMANCE: &str = "conformance";
 
 /// The number of attempts without a [`Disturbance`] that must fail before a failure of a repeatable
 /// suite is reported.

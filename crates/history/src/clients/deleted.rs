@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Event name (`f`) of a [`DeletedValue`].
-pub const DELETED: &str = "deleted";
+pub(crate) const DELETED: &str = "deleted";
 
 /// The partitions of an intentionally deleted topic, to which no guarantees apply any more. If the
 /// topic is recreated, its partitions get new names in the history.

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Event name (`f`) recorded before the sends. Other records have a unique key or none.
-pub const KEYED_RECORDS: &str = "keyed-records";
+pub(crate) const KEYED_RECORDS: &str = "keyed-records";
 
 /// Values that are sent with the same record key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,7 +9,7 @@ use crate::Expiry;
 /// Event name (`f`) recorded after the closing writes and before the final reads.
 pub const CLOSING: &str = "closing";
 /// Event name (`f`) for the offsets that a partition leader reports around the final reads.
-pub const LOG_BOUNDS: &str = "log-bounds";
+pub(crate) const LOG_BOUNDS: &str = "log-bounds";
 
 /// The outcome of writing one more record to every partition of the healed cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Event name (`f`) of a [`SequenceRefusedValue`].
-pub const SEQUENCE_REFUSED: &str = "sequence-refused";
+pub(crate) const SEQUENCE_REFUSED: &str = "sequence-refused";
 
 /// A producer's oldest pending batch, which the leader repeatedly rejected as out of sequence after
 /// recovery, while no other batch was in flight.

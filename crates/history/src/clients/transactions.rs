@@ -20,7 +20,7 @@ pub const TXN_END: &str = "txn-end";
 /// Event name (`f`) recorded before a producer adds consumer offsets to its transaction.
 pub const TXN_OFFSETS: &str = "txn-offsets";
 /// Event name (`f`) for the transactional batches of a partition at the end of a run.
-pub const TXN_LOG: &str = "txn-log";
+pub(crate) const TXN_LOG: &str = "txn-log";
 /// Event name (`f`) recorded before the first operation of a consumer process.
 pub const ISOLATION: &str = "isolation";
 /// Event name (`f`) for one sample of a partition's LSO.
@@ -28,7 +28,7 @@ pub const LSO: &str = "lso";
 /// Event name (`f`) recorded after the wait for a partition's open transactions to end.
 pub const LSO_WAIT: &str = "lso-wait";
 /// Event name (`f`) recorded after the attempts to commit a transaction on the recovered cluster.
-pub const TXN_CLOSING: &str = "txn-closing";
+pub(crate) const TXN_CLOSING: &str = "txn-closing";
 
 /// A workload that must commit transactions for the run to be valid.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,8 +4,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::note::Note;
-
 /// Something that a fault may do to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
@@ -96,64 +94,5 @@ impl Effect {
     /// Returns true if `event` is the name of an injection or heal with known effects.
     pub(crate) fn is_known_event(event: &str) -> bool {
         BY_NAME.iter().any(|(name, heal, _)| [*name, *heal].contains(&event))
-    }
-}
-
-impl Note {
-    /// Returns true if this event requests or completes the injection of a fault with `effect`,
-    /// whatever its outcome.
-    pub fn has_effect(&self, effect: Effect) -> bool {
-        self.lists("effects", effect).unwrap_or_else(|| {
-            Effect::implied_by(&self.function).is_some_and(|effects| effects.contains(&effect))
-        })
-    }
-
-    /// Returns true if this event requests or completes the heal of a fault with `effect`. An event
-    /// that lists no effects has those common to all faults with its heal name.
-    pub fn heals_effect(&self, effect: Effect) -> bool {
-        self.lists("heals", effect).unwrap_or_else(|| {
-            let mut faults =
-                BY_NAME.iter().filter(|(_, heal, _)| *heal == self.function).peekable();
-            faults.peek().is_some() && faults.all(|(.., effects)| effects.contains(&effect))
-        })
-    }
-
-    /// Returns whether `field` contains `effect`, or `None` if the event has no list of effects.
-    fn lists(&self, field: &str, effect: Effect) -> Option<bool> {
-        let mut names = self.value[field].as_array().into_iter().flatten();
-        (self.value["effects"].is_array() || self.value["heals"].is_array())
-            .then(|| names.any(|name| Effect::deserialize(name).is_ok_and(|it| it == effect)))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    fn event(function: &str, value: Value) -> Note {
-        Note { index: 0, time_ns: 0, function: function.to_owned(), value }
-    }
-
-    #[test]
-    fn recorded_effects_take_precedence_over_the_name() {
-        let hook = event("kill", json!({ "effects": ["from-a-later-release", "clock-skew"] }));
-        assert!(hook.has_effect(Effect::ClockSkew));
-        assert!(!hook.has_effect(Effect::Crash));
-        assert!(!hook.heals_effect(Effect::ClockSkew));
-        let heal = event("restart", json!({ "heals": ["crash"] }));
-        assert!(heal.heals_effect(Effect::Crash));
-        assert!(!heal.has_effect(Effect::RollingRestart));
-    }
-
-    #[test]
-    fn effects_are_inferred_from_fault_name_if_not_recorded() {
-        let named = |name| event(name, Value::Null);
-        assert!(named("power-off").has_effect(Effect::UnsyncedDataLoss));
-        assert!(!named("kill").has_effect(Effect::UnsyncedDataLoss));
-        assert!(named("resume").heals_effect(Effect::Pause));
-        assert!(!named("start").heals_effect(Effect::DiskLoss), "`start` also heals a kill");
-        assert!(!named("step").heals_effect(Effect::Pause));
     }
 }

@@ -36,7 +36,7 @@ pub struct TopicValue {
 }
 
 /// Event name (`f`) of a [`ReassignmentValue`].
-pub const REASSIGNMENT: &str = "reassignment";
+pub(crate) const REASSIGNMENT: &str = "reassignment";
 
 /// A reassignment (KIP-455) that the controller still lists after the cluster has recovered and the
 /// deadline has expired.
@@ -68,7 +68,7 @@ pub struct UserValue {
 }
 
 /// Event name (`f`) of an [`AnswerValue`].
-pub const ANSWER: &str = "answer";
+pub(crate) const ANSWER: &str = "answer";
 
 /// A response that violates the protocol. Recorded only if it repeats several times after recovery.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 /// Event name (`f`) of a [`MemberValue`].
-pub const MEMBER: &str = "member";
+pub(crate) const MEMBER: &str = "member";
 
 /// The value of a `member` event, recorded when the response arrives.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -181,7 +181,8 @@ impl KeyLog {
     }
 
     /// Like [`KeyLog::id_ranges`], but searches for `batch` so that the result does not borrow it.
-    pub fn runs(&self, batch: &Batch) -> &[Run] {
+    #[cfg(test)]
+    pub(crate) fn runs(&self, batch: &Batch) -> &[Run] {
         let first = self.batches.partition_point(|stored| stored.op < batch.op);
         let stored = self.batches[first..].iter().find(|stored| *stored == batch);
         stored.map_or(&[], |stored| self.id_ranges(stored))

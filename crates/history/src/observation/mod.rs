@@ -16,7 +16,7 @@ pub use wait::{ErrorKind, Pending, Reassignment, RequestError, Unmet};
 use crate::expiry::Expiry;
 
 /// The event name (`f`).
-pub const OBSERVATION: &str = "observation";
+pub(crate) const OBSERVATION: &str = "observation";
 
 /// The number of times that a client takes each [`Sample`]. A single one may coincide with a
 /// leader change.

@@ -35,7 +35,6 @@ use crate::model::operations::History;
 use crate::read::error::ReadError;
 use assemble::Assembly;
 use chunk::Chunk;
-pub use line::LineError;
 pub use saved::{MAX_LINE_BYTES, decoded};
 
 /// The target size of a chunk. It is large enough to amortize the handoff between threads, and

@@ -7,7 +7,7 @@ use crate::names::NameId;
 /// Event name (`f`) for one fetch of one partition.
 pub const FETCH: &str = "fetch";
 /// Like [`FETCH`], for a consumer's fetch from a follower (KIP-392).
-pub const FOLLOWER_FETCH: &str = "follower-fetch";
+pub(crate) const FOLLOWER_FETCH: &str = "follower-fetch";
 
 /// Summary of a record batch header, serialized as `[first, last, epoch, crc]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

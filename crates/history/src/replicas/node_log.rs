@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 /// Event name (`f`) of a [`NodeLogValue`], recorded shortly after the node wrote the message.
-pub const NODE_LOG: &str = "node-log";
+pub(crate) const NODE_LOG: &str = "node-log";
 
 /// Something that a node reports in its log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -7,7 +7,7 @@ use crate::names::NameId;
 use crate::replicas::fetched::BatchMark;
 
 /// Event name (`f`) of a [`DiskValue`].
-pub const DISK: &str = "disk";
+pub(crate) const DISK: &str = "disk";
 /// Event name (`f`) of a [`LogValue`].
 pub const LOG: &str = "log";
 

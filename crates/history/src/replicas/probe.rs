@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::names::NameId;
 
 /// Event name (`f`) of a [`ProbeValue`].
-pub const PROBE: &str = "probe";
+pub(crate) const PROBE: &str = "probe";
 
 /// A replica's self-reported state. The broker's status page uses the same field names.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

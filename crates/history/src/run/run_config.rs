@@ -9,7 +9,7 @@ use super::cleanup_config::CleanupConfig;
 /// Event name (`f`) recorded once, before the workload starts.
 pub const RUN_CONFIG: &str = "run-config";
 /// Event name (`f`) of the run's plan, as it was fitted to the brokers.
-pub const PLAN: &str = "plan";
+pub(crate) const PLAN: &str = "plan";
 /// Event name (`f`) recorded before a topic's retention is changed.
 pub const RETENTION: &str = "retention";
 

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 pub const SHORTAGE: &str = "shortage";
 
 /// Event name (`f`) for an interval in which other programs used much of the host's CPU.
-pub const BUSY: &str = "busy";
+pub(crate) const BUSY: &str = "busy";
 
 /// Event name (`f`) recorded when the rig has lost control of the nodes. The run ends there.
 pub(crate) const RIG_FAILURE: &str = "rig-failure";

@@ -7,10 +7,10 @@ use serde::{Deserialize, Serialize};
 use crate::expiry::Expiry;
 
 /// Event name (`f`) recorded at the end of a wait, whatever its outcome.
-pub const WAIT: &str = "wait";
+pub(crate) const WAIT: &str = "wait";
 
 /// Event name (`f`) recorded for an interval in which the run was starved of CPU.
-pub const STARVED: &str = "starved";
+pub(crate) const STARVED: &str = "starved";
 
 /// The value of a `starved` event. The interval ends at the time of the event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

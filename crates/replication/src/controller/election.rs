@@ -47,7 +47,7 @@ pub struct Leaving {
 
 impl<'a> PartitionChangeBuilder<'a> {
     /// Creates a builder with no changes.
-    pub const fn as_is(id: PartitionId, state: &'a PartitionState) -> Self {
+    pub(crate) const fn as_is(id: PartitionId, state: &'a PartitionState) -> Self {
         Self {
             id,
             state,
@@ -66,7 +66,7 @@ impl<'a> PartitionChangeBuilder<'a> {
     }
 
     /// Returns the change record, or `None` if nothing changes.
-    pub fn build(self, cluster: ClusterState<'_>) -> Option<Record> {
+    pub(crate) fn build(self, cluster: ClusterState<'_>) -> Option<Record> {
         let topic = cluster.image.topic(self.id.topic)?;
         let allowed = effective_flag(
             cluster.image,

@@ -41,25 +41,25 @@ impl Sessions {
     }
 
     /// Records that `broker` has read the metadata log up to `offset`.
-    pub fn has_read(&mut self, broker: NodeId, offset: i64) {
+    pub(crate) fn has_read(&mut self, broker: NodeId, offset: i64) {
         if let Some(session) = self.brokers.get_mut(&broker) {
             session.metadata_offset = offset;
         }
     }
 
     /// Returns the broker's metadata offset, or -1 if unknown.
-    pub fn read_up_to(&self, broker: NodeId) -> i64 {
+    pub(crate) fn read_up_to(&self, broker: NodeId) -> i64 {
         self.brokers.get(&broker).map_or(-1, |session| session.metadata_offset)
     }
 
     /// Returns true if the broker has an unexpired session.
-    pub fn is_live(&self, broker: NodeId, now: Millis) -> bool {
+    pub(crate) fn is_live(&self, broker: NodeId, now: Millis) -> bool {
         self.brokers
             .get(&broker)
             .is_some_and(|session| now.since(session.last_contact) <= self.session_ms)
     }
 
-    pub fn is_connected(&self, broker: NodeId) -> bool {
+    pub(crate) fn is_connected(&self, broker: NodeId) -> bool {
         self.brokers.get(&broker).is_some_and(|session| session.is_connected)
     }
 

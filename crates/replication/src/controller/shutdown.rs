@@ -29,7 +29,7 @@ pub fn go_on(cluster: ClusterState<'_>, broker: NodeId) -> Vec<Record> {
 
 /// R28: returns true once the broker leads no partition and all active brokers have read its
 /// shutdown record.
-pub fn may_go(image: &Image, sessions: &Sessions, broker: NodeId) -> bool {
+pub(crate) fn may_go(image: &Image, sessions: &Sessions, broker: NodeId) -> bool {
     let Some(shutdown_index) = image.broker(broker).and_then(|broker| broker.shutdown_index) else {
         return false;
     };

@@ -45,7 +45,7 @@ impl Broker {
 impl PartitionState {
     /// The state after `change`.
     #[must_use]
-    pub fn with(&self, change: &PartitionChange) -> Self {
+    pub(crate) fn with(&self, change: &PartitionChange) -> Self {
         let or = |new: &Option<Vec<NodeId>>, old: &Vec<NodeId>| {
             new.clone().unwrap_or_else(|| old.clone())
         };
@@ -284,7 +284,7 @@ impl Image {
         })
     }
 
-    pub fn leads_any(&self, broker: NodeId) -> bool {
+    pub(crate) fn leads_any(&self, broker: NodeId) -> bool {
         self.partitions().any(|(_, state)| state.leader == Some(broker))
     }
 

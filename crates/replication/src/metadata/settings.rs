@@ -351,7 +351,7 @@ pub fn find(name: &str) -> Option<&'static Setting> {
 }
 
 /// Looks up a group config by name.
-pub fn find_of_group(name: &str) -> Option<&'static Setting> {
+pub(crate) fn find_of_group(name: &str) -> Option<&'static Setting> {
     GROUP_SETTINGS.iter().find(|setting| setting.name == name)
 }
 
@@ -388,7 +388,7 @@ impl Setting {
 
     /// Normalizes and validates `value`: trims whitespace, lowercases booleans, formats ratios as
     /// decimals and deduplicates lists.
-    pub fn accept(&self, value: &str) -> Result<String, String> {
+    pub(crate) fn accept(&self, value: &str) -> Result<String, String> {
         let value = value.trim();
         let value = match self.kind {
             Kind::Flag => value.to_ascii_lowercase(),
@@ -484,7 +484,7 @@ pub fn effective_number(
 }
 
 /// Returns a topic's effective config as a boolean, or false if `name` is unknown.
-pub fn effective_flag(image: &Image, defaults: &Defaults, topic: &str, name: &str) -> bool {
+pub(crate) fn effective_flag(image: &Image, defaults: &Defaults, topic: &str, name: &str) -> bool {
     find(name).is_some_and(|setting| effective(image, defaults, None, topic, setting).0 == "true")
 }
 

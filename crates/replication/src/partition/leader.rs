@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::metadata::PartitionState;
 use crate::partition::Brokers;
-use crate::partition::eligibility::{epochs_match, may_enter};
+use crate::partition::eligibility::may_enter;
 use crate::partition::high_watermark::{candidate, effective_min_isr, may_advance, raised};
 use crate::partition::isr_change::{
     AfterError, AlterPartitionError, AlterPartitionOk, IsrProposal, ProposalKind, after_error,
@@ -375,12 +375,6 @@ impl Leader {
         }
     }
 
-    /// Returns true if the last fetch of `id` matches its broker epoch in the metadata (R3).
-    pub fn has_current_broker_epoch(&self, id: NodeId, brokers: &impl Brokers) -> bool {
-        let stored = self.followers.get(&id).and_then(|progress| progress.broker_epoch);
-        epochs_match(stored, brokers.broker(id).map(|broker| broker.epoch))
-    }
-
     pub const fn leader_epoch(&self) -> LeaderEpoch {
         self.leader_epoch
     }
@@ -446,6 +440,7 @@ fn begin(in_isr: bool, now: Millis) -> FollowerProgress {
 mod tests {
     use super::*;
     use crate::partition::BrokerState;
+    use crate::partition::eligibility::epochs_match;
 
     type Known = BTreeMap<NodeId, BrokerState>;
 
@@ -498,6 +493,12 @@ mod tests {
         }
     }
 
+    /// Returns true if the last fetch of `id` matches its broker epoch in the metadata (R3).
+    fn has_current_broker_epoch(leader: &Leader, id: NodeId) -> bool {
+        let stored = leader.followers.get(&id).and_then(|progress| progress.broker_epoch);
+        epochs_match(stored, brokers().broker(id).map(|broker| broker.epoch))
+    }
+
     #[test]
     fn r7_a_fetch_with_a_stale_broker_epoch_stores_nothing() {
         let mut leader = leader(&[1, 2]);
@@ -511,7 +512,7 @@ mod tests {
         // until the metadata catches up.
         let newer = FollowerFetch { broker_epoch: BrokerEpoch(99), ..fetch(2, 10, 1) };
         assert!(leader.fetched(newer, &brokers()).is_ok());
-        assert!(!leader.has_current_broker_epoch(NodeId(2), &brokers()));
+        assert!(!has_current_broker_epoch(&leader, NodeId(2)));
         assert_eq!(leader.fetched(fetch(9, 10, 1), &brokers()), Err(FetchRefused::UnknownReplica));
     }
 
@@ -600,11 +601,8 @@ mod tests {
         let mut leader = leader(&[1, 2]);
         let without = FollowerFetch { broker_epoch: BrokerEpoch::BYPASS, ..fetch(2, 10, 1) };
         assert!(leader.fetched(without, &brokers()).is_ok());
-        assert!(leader.has_current_broker_epoch(NodeId(2), &brokers()));
-        assert!(
-            !leader.has_current_broker_epoch(NodeId(3), &brokers()),
-            "the follower has not fetched"
-        );
+        assert!(has_current_broker_epoch(&leader, NodeId(2)));
+        assert!(!has_current_broker_epoch(&leader, NodeId(3)), "the follower has not fetched");
     }
 
     #[test]

@@ -31,7 +31,7 @@ use crate::metadata::Broker;
 use crate::types::{BrokerEpoch, NodeId};
 
 pub use deleted_epochs::{follower_must_restart, unverifiable};
-pub use high_watermark::{FollowerHighWatermark, follower_high_watermark};
+pub use high_watermark::follower_high_watermark;
 pub use isr_change::{AlterPartitionError, AlterPartitionOk, IsrProposal, ProposalKind};
 pub use leader::{
     Acked, Assignment, Effects, FetchRefused, FollowerFetch, FollowerSnapshot, Leader,

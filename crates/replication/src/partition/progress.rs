@@ -66,7 +66,7 @@ impl FollowerProgress {
 
     /// Returns true if the follower is at `leader_end` or was caught up within `lag_max_ms` (R6,
     /// R17).
-    pub fn is_caught_up(&self, leader_end: Offset, now: Millis, lag_max_ms: u64) -> bool {
+    pub(crate) fn is_caught_up(&self, leader_end: Offset, now: Millis, lag_max_ms: u64) -> bool {
         self.log_end == Some(leader_end)
             || self.last_caught_up.is_some_and(|when| now.since(when) <= lag_max_ms)
     }

@@ -39,7 +39,7 @@ impl Bug {
     }
 
     /// Returns the results of `seen` with the bug off and with it on.
-    pub fn off_and_on<T>(self, seen: impl Fn() -> T) -> [T; 2] {
+    pub(crate) fn off_and_on<T>(self, seen: impl Fn() -> T) -> [T; 2] {
         let without = seen();
         let _on = self.on_here();
         [without, seen()]

@@ -98,7 +98,7 @@ impl fmt::Display for ClientChoice {
 }
 
 impl ClientChoice {
-    pub const fn is_built_in(&self) -> bool {
+    pub(crate) const fn is_built_in(&self) -> bool {
         matches!(self, Self::Librdkafka)
     }
 

@@ -70,7 +70,7 @@ pub struct UpgradePlan {
 
 impl UpgradePlan {
     /// Parses the value of `--upgrade-to` for `cluster`.
-    pub fn parse(text: &str, cluster: &ClusterPlan) -> Result<Self, Failure> {
+    pub(crate) fn parse(text: &str, cluster: &ClusterPlan) -> Result<Self, Failure> {
         let invalid = |reason: String| Failure::usage(format!("--upgrade-to {text}: {reason}"));
         cluster.system.check_flag(SystemFlag::UpgradeTo)?;
         if Version::parse(text).is_ok() {
@@ -111,7 +111,7 @@ impl UpgradePlan {
 
 impl ClusterPlan {
     /// Returns true if this release of the system declares `capability`.
-    pub fn supports(&self, capability: Capability) -> bool {
+    pub(crate) fn supports(&self, capability: Capability) -> bool {
         self.system.definition().capabilities_of(&self.version).contains(&capability)
     }
 

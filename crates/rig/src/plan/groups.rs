@@ -22,7 +22,7 @@ impl ClusterPlan {
 
 impl Plan {
     /// Returns the groups that commit offsets of the `queue` topics.
-    pub fn groups(&self) -> Vec<String> {
+    pub(crate) fn groups(&self) -> Vec<String> {
         let of_queue = self.queue_groups().into_iter();
         let others = self.workloads().into_iter().flat_map(workloads::Workload::groups);
         of_queue

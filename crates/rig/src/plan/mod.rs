@@ -441,12 +441,12 @@ impl Plan {
     }
 
     /// Returns the duration of the workload, including the warm-up.
-    pub const fn duration_ms(&self) -> u64 {
+    pub(crate) const fn duration_ms(&self) -> u64 {
         self.time_limit_ms.saturating_add(self.warm_up_ms)
     }
 
     /// Returns the topics of the `queue` workload.
-    pub fn topics(&self) -> Vec<TopicSpec> {
+    pub(crate) fn topics(&self) -> Vec<TopicSpec> {
         let spec = |name: &String| TopicSpec {
             name: name.clone(),
             partitions: i32::try_from(self.queue.partitions_per_topic).unwrap_or(i32::MAX),

@@ -21,7 +21,7 @@ pub struct Probing {
 
 impl Probing {
     /// Returns a jittered interval, given a random `chance` between 0 and 1.
-    pub fn next(&self, chance: f64) -> Duration {
+    pub(crate) fn next(&self, chance: f64) -> Duration {
         let jitter = f64::from(self.jitter_percent) / 100.0;
         Duration::from_millis(self.interval_ms).mul_f64(1.0 - jitter + 2.0 * jitter * chance)
     }

@@ -28,7 +28,7 @@ impl ClusterPlan {
     pub(crate) const MAX_BROKERS: u32 = 60;
     pub(crate) const MAX_CONTROLLERS: u32 = 15;
 
-    pub fn validate(&self) -> Result<(), Failure> {
+    pub(crate) fn validate(&self) -> Result<(), Failure> {
         for (flag, value, min, max) in [
             ("--brokers", self.brokers, 1, Self::MAX_BROKERS),
             ("--controllers", self.controllers, 0, Self::MAX_CONTROLLERS),

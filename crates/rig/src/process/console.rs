@@ -134,7 +134,7 @@ impl Console {
     }
 
     /// Shows progress until dropped.
-    pub fn watch(&self, watched: Watched) -> Progress {
+    pub(crate) fn watch(&self, watched: Watched) -> Progress {
         let panel = self.panel.clone();
         let quiet = self.quiet;
         let task = tokio::spawn(async move {

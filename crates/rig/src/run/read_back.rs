@@ -47,7 +47,7 @@ pub struct ReadBack<'a> {
 }
 
 impl ReadBack<'_> {
-    pub async fn run(self) -> Result<(), Failure> {
+    pub(crate) async fn run(self) -> Result<(), Failure> {
         self.run_with(&Stop::new()).await
     }
 
@@ -136,7 +136,7 @@ impl ReadBack<'_> {
         }
         self.record(&bounds);
         for (group, reason) in
-            &clients.committed_with(self.other_groups.to_vec(), self.write_timeout, stop).await?
+            &clients.committed(self.other_groups.to_vec(), self.write_timeout, stop).await?
         {
             warn!("cannot fetch the committed offsets of group {group}: {reason}");
         }

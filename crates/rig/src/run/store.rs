@@ -362,7 +362,7 @@ pub fn write_json(path: &Path, value: &impl Serialize) -> Result<()> {
 }
 
 /// Reads a JSON file of any known version of `format`.
-pub fn read_stored<T: DeserializeOwned>(format: Format, path: &Path) -> Result<T> {
+pub(crate) fn read_stored<T: DeserializeOwned>(format: Format, path: &Path) -> Result<T> {
     let read = || -> Result<T> { Ok(format.parse(&fs::read(path)?)?) };
     read().with_context(|| format!("cannot read {}", path.display()))
 }

@@ -221,7 +221,7 @@ pub enum SystemFlag {
 }
 
 impl SystemFlag {
-    pub const fn name(self) -> &'static str {
+    pub(crate) const fn name(self) -> &'static str {
         match self {
             Self::Version => "NAME:VERSION",
             Self::KafkaHome => "--kafka-home",

@@ -99,7 +99,7 @@ impl SystemKind {
 
     /// Removes the location of a system's directory, without which it cannot be run.
     #[must_use]
-    pub fn portable(self) -> Self {
+    pub(crate) fn portable(self) -> Self {
         match self {
             Self::Directory(_) => Self::Directory(SystemDir::stored(&self.portable_name())),
             _ => self,

@@ -40,11 +40,6 @@ impl Tuning {
         background_configs: &[],
     };
 
-    /// Returns the broker config that a run needs in order to power off a single node.
-    pub fn config_for_power_off(&self) -> Option<(&'static str, &'static str)> {
-        (!self.tolerates_unsynced_power_off).then_some(self.fsync_config)
-    }
-
     pub(crate) fn has_extension(&self, name: &str) -> bool {
         self.extension_configs.contains(&name)
     }

@@ -88,7 +88,7 @@ impl Security {
         }
     }
 
-    pub const fn is_plaintext(&self) -> bool {
+    pub(crate) const fn is_plaintext(&self) -> bool {
         self.tls.is_none() && self.sasl.is_none()
     }
 

@@ -19,4 +19,4 @@ mod stored_tests;
 #[cfg(test)]
 mod tests;
 
-pub use client_driver::{ClientDriver, StartError};
+pub use client_driver::ClientDriver;

@@ -191,12 +191,12 @@ fn of_send(error: &KafkaError, attempts: Attempts) -> Outcome {
 }
 
 /// Classifies an enqueue error. The record was definitely not sent.
-pub fn of_enqueue(error: &KafkaError) -> Outcome {
+pub(crate) fn of_enqueue(error: &KafkaError) -> Outcome {
     of_send(error, Attempts::None)
 }
 
 /// Classifies a delivery report error.
-pub fn of_delivery(error: &KafkaError) -> Outcome {
+pub(crate) fn of_delivery(error: &KafkaError) -> Outcome {
     of_send(error, Attempts::Unknown)
 }
 

@@ -35,11 +35,12 @@ use history::broker::{BrokerChange as Change, METADATA_LOG};
 use history::{LogLevel, OtherLines};
 use serde::Serialize;
 
-pub use self::activity::Activity;
+pub(crate) use self::activity::Activity;
 pub use self::advice::Advice;
 pub use self::client_finding::{ClientFinding, Impact};
 pub use self::entries::{LogEntries, Unexplained};
-pub use self::known_errors::{KNOWN_ERRORS, KnownError};
+pub use self::known_errors::KNOWN_ERRORS;
+pub(crate) use self::known_errors::KnownError;
 use super::health::{Condition, Health, Period};
 pub use super::offsets::Missing;
 use super::replica_files::{Comparison, OpenTransaction};

@@ -26,7 +26,7 @@ use crate::shared::host::programs;
 
 pub const BASE_TAG: &str = "highwater-base:bookworm";
 /// Environment variable that overrides the parent image. The value `debootstrap` avoids registries.
-pub const BASE_IMAGE_VARIABLE: &str = "HIGHWATER_BASE_IMAGE";
+pub(crate) const BASE_IMAGE_VARIABLE: &str = "HIGHWATER_BASE_IMAGE";
 /// Environment variable that sets the Debian mirror for debootstrap.
 const MIRROR_VARIABLE: &str = "HIGHWATER_DEBIAN_MIRROR";
 const DEFAULT_IMAGE: &str = "debian:bookworm-slim";

@@ -107,7 +107,7 @@ impl Engine {
     ///
     /// # Errors
     /// [`EngineError::Unreachable`] or [`EngineError::Unsuitable`], each with a remedy.
-    pub async fn connect_to(socket: &Path) -> Result<Self, EngineError> {
+    pub(crate) async fn connect_to(socket: &Path) -> Result<Self, EngineError> {
         // Disable pooling, because a pooled connection would stop working when the runtime that
         // opened it shuts down.
         let client = Client::builder()
@@ -143,7 +143,7 @@ impl Engine {
         Ok(engine)
     }
 
-    pub const fn info(&self) -> &EngineInfo {
+    pub(crate) const fn info(&self) -> &EngineInfo {
         &self.info
     }
 

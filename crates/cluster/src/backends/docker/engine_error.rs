@@ -48,15 +48,7 @@ pub enum EngineError {
     },
 }
 
-impl EngineError {
-    /// Returns the HTTP status if the engine returned an error.
-    pub const fn status(&self) -> Option<u16> {
-        match self {
-            Self::Refused { status, .. } => Some(*status),
-            _ => None,
-        }
-    }
-}
+impl EngineError {}
 
 impl From<EngineError> for BackendError {
     fn from(error: EngineError) -> Self {

@@ -41,9 +41,9 @@ mod reaper;
 mod stream;
 mod subnet;
 
-pub use base::{BASE_IMAGE_VARIABLE, BASE_TAG, BaseSource, ensure_base};
-pub use engine::{Engine, EngineInfo};
-pub use engine_error::EngineError;
+pub use base::{BASE_TAG, BaseSource, ensure_base};
+pub use engine::Engine;
+pub(crate) use engine::EngineInfo;
 pub use image_build::image_date;
 pub use image_build::{ImageInfo, Progress, inspect_image};
 pub use image_files::ImageFiles;

@@ -27,7 +27,7 @@ impl Plane {
     pub const ALL: [Self; 2] = [Self::Brokers, Self::Controllers];
 
     /// Returns the port of this plane's listener.
-    pub const fn port(self) -> u16 {
+    pub(crate) const fn port(self) -> u16 {
         match self {
             Self::Brokers => BROKER_PORT,
             Self::Controllers => CONTROLLER_PORT,

@@ -7,7 +7,7 @@ mod link_probe;
 mod links;
 mod speed;
 
-pub use crate::mechanisms::impairer::{Done, Impairer, Impairment};
+pub use crate::mechanisms::impairer::{Done, Impairment};
 pub use cut::{Cut, Endpoint, Plane};
 pub use impair::Measured;
-pub use links::{LinkReport, Network, Passes, Repaired, RepairedLink};
+pub use links::{LinkReport, Network, Passes, RepairedLink};

@@ -4,7 +4,7 @@
 //!
 //! In each node's network namespace, a NAT rule redirects a listener's connections to a proxy in
 //! the rig. Every connection runs the same loop (`connection`), which offers each message to one
-//! set of rules (`rule_set`). [`Rule`] and [`ClientRule`] are two ways to write such a rule.
+//! set of rules (`rule_set`).
 //! A connection to a service has the same rules, applied to its bytes (`service`) or to its HTTP
 //! requests (`http`).
 //!
@@ -57,10 +57,11 @@ use produce_errors::ProduceErrors;
 use service::ServiceLink;
 
 pub use client_rule::{ClientApi, ClientRule};
-pub use node_rule::{Message, Refusal, RelayAction, Rule};
+pub use node_rule::Message;
 pub use rule::ProxyRule;
 pub use rule::{ClientAction, ErrorCode, Side};
-pub use rule_set::{ClientRules, Released, Stopped};
+pub(crate) use rule_set::ClientRules;
+pub use rule_set::Stopped;
 
 /// The traffic that a set of proxies carries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,6 @@ use std::str::FromStr;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ApiKey;
-use serde::{Serialize, Serializer};
-use wire::error_name;
 
 use super::api::{Api, method_key};
 use super::error_response;
@@ -16,13 +14,13 @@ use crate::faults::network::Endpoint;
 use crate::nodes::node::NodeName;
 
 /// The errors that a controller may return for `AlterPartition` (R14 to R16).
-const REFUSALS: [Refusal; 6] = [
-    Refusal(ResponseError::InvalidUpdateVersion),
-    Refusal(ResponseError::FencedLeaderEpoch),
-    Refusal(ResponseError::InvalidRequest),
-    Refusal(ResponseError::IneligibleReplica),
-    Refusal(ResponseError::OperationNotAttempted),
-    Refusal(ResponseError::UnknownServerError),
+const REFUSALS: [ResponseError; 6] = [
+    ResponseError::InvalidUpdateVersion,
+    ResponseError::FencedLeaderEpoch,
+    ResponseError::InvalidRequest,
+    ResponseError::IneligibleReplica,
+    ResponseError::OperationNotAttempted,
+    ResponseError::UnknownServerError,
 ];
 
 /// An API to match, or a wildcard.
@@ -66,7 +64,7 @@ impl Message {
         };
         let errors: &[E] = match (api, side) {
             (A::AlterPartition, Side::Requests) => {
-                return REFUSALS.into_iter().rev().map(ErrorCode::from).collect();
+                return REFUSALS.into_iter().rev().map(ErrorCode).collect();
             }
             (A::AlterPartition, Side::Answers) => &[E::UnknownServerError],
             (A::Fetch | A::ListOffsets | A::OffsetForLeaderEpoch, _) => {
@@ -104,81 +102,6 @@ impl FromStr for Message {
     }
 }
 
-/// An error that the proxy returns on behalf of a request's recipient.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Refusal(ResponseError);
-
-impl fmt::Display for Refusal {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&error_name(self.0))
-    }
-}
-
-impl FromStr for Refusal {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        REFUSALS.into_iter().find(|error| error.to_string() == text).ok_or_else(|| {
-            let names = REFUSALS.map(|error| error.to_string()).join(", ");
-            format!("unknown error code `{text}`; expected one of: {names}")
-        })
-    }
-}
-
-/// The fault to apply to a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RelayAction {
-    /// Holds the message until the rule is removed, then forwards it.
-    Hold,
-    /// Drops the message and closes the connection.
-    Lose,
-    /// Responds with this error instead of forwarding the request.
-    Refuse(Refusal),
-}
-
-/// A fault for matching messages from any node in `from` to any node in `to`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Rule {
-    pub action: RelayAction,
-    pub side: Side,
-    pub message: Message,
-    pub from: BTreeSet<NodeName>,
-    pub to: BTreeSet<NodeName>,
-    /// Number of initial matches to let through.
-    pub spared: u64,
-}
-
-impl fmt::Display for Rule {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        ProxyRule::from(self.clone()).fmt(f)
-    }
-}
-
-impl Serialize for Rule {
-    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
-        out.collect_str(self)
-    }
-}
-
-impl From<Refusal> for ErrorCode {
-    fn from(refusal: Refusal) -> Self {
-        Self(refusal.0)
-    }
-}
-
-impl From<Rule> for ProxyRule {
-    fn from(Rule { action, side, message, from, to, spared }: Rule) -> Self {
-        let action = match action {
-            RelayAction::Hold => ClientAction::Hold,
-            RelayAction::Refuse(error) if side == Side::Requests => {
-                ClientAction::Reject(error.into())
-            }
-            RelayAction::Lose | RelayAction::Refuse(_) => ClientAction::Drop,
-        };
-        Self { skip: spared, ..Self::between_nodes(action, side, message, [from, to]) }
-    }
-}
-
 impl ProxyRule {
     /// Creates a rule for all matching messages from the first set of nodes to the second.
     pub fn between_nodes(
@@ -197,13 +120,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn api_and_error_names_round_trip() {
+    fn api_names_round_trip() {
         for message in Message::all() {
             assert_eq!(message.to_string().parse(), Ok(message));
         }
         assert!("fetch".parse::<Message>().unwrap_err().contains("did you mean `Fetch`?"));
-        let refusal: Refusal = "INELIGIBLE_REPLICA".parse().unwrap();
-        assert_eq!((refusal.to_string().as_str(), refusal.0.code()), ("INELIGIBLE_REPLICA", 107));
-        assert!("NONE".parse::<Refusal>().is_err());
     }
 }

@@ -8,7 +8,6 @@ use serde::Serialize;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use super::client_rule::ClientRule;
 use super::rule::{ClientAction, Envelope, ProxyRule};
 use crate::shared::deadline::Deadline;
 
@@ -76,17 +75,14 @@ impl Interception {
 }
 
 impl ClientRules {
-    pub fn add(&self, id: u64, rule: ClientRule) {
-        self.insert(id, rule.into());
-    }
-
     pub fn insert(&self, id: u64, rule: ProxyRule) {
         let released = watch::Sender::new(false);
         self.entries().insert(id, Entry { rule, matches: 0, repeated: 0, released });
     }
 
     /// Returns the number of messages that an active rule has intercepted.
-    pub fn intercepted(&self, id: u64) -> Option<u64> {
+    #[cfg(test)]
+    pub(crate) fn intercepted(&self, id: u64) -> Option<u64> {
         let entries = self.entries();
         entries.get(&id).filter(|entry| entry.is_active()).map(|entry| entry.counters().stopped)
     }

@@ -22,10 +22,8 @@ use super::connection::Connection;
 use super::isr_changes::IsrChanges;
 use super::produce_errors::ProduceErrors;
 use super::request::RawRequest;
-use super::{
-    ClientAction, ClientRule, ClientRules, ProxyRule, RelayAction, Released, Rule, Side, Stopped,
-    error_response,
-};
+use super::rule_set::Released;
+use super::{ClientAction, ClientRule, ClientRules, ProxyRule, Side, Stopped, error_response};
 use crate::faults::network::Endpoint;
 use crate::nodes::node::{BROKER_PORT, CLIENT_PORT, CONTROLLER_PORT, NodeName};
 
@@ -83,7 +81,7 @@ async fn connect_from(rules: &Arc<ClientRules>, peer: Endpoint, port: u16) -> (P
 fn rules(action: ClientAction, side: Side, api: &str, skip: u64) -> Arc<ClientRules> {
     let (api, brokers, limit) = (api.parse().unwrap(), [BROKER].into(), NonZeroU64::new(1));
     let rules = ClientRules::default();
-    rules.add(1, ClientRule { action, side, api, brokers, skip, limit });
+    rules.insert(1, ClientRule { action, side, api, brokers, skip, limit }.into());
     Arc::new(rules)
 }
 
@@ -225,15 +223,15 @@ fn holding_produce_or_fetch_reorders_no_commits() {
     }
 }
 
-fn node_rule(action: RelayAction, message: &str) -> ProxyRule {
+fn node_rule(action: ClientAction, message: &str) -> ProxyRule {
     let (message, from, to) = (message.parse().unwrap(), [OTHER_NODE].into(), [BROKER].into());
-    Rule { action, side: Side::Requests, message, from, to, spared: 0 }.into()
+    ProxyRule::between_nodes(action, Side::Requests, message, [from, to])
 }
 
 #[tokio::test]
 async fn rejected_alter_partition_counts_as_repeated_only_on_the_same_connection() {
     let rules = Arc::new(ClientRules::default());
-    let reject = RelayAction::Refuse("INELIGIBLE_REPLICA".parse().unwrap());
+    let reject = ClientAction::Reject("INELIGIBLE_REPLICA".parse().unwrap());
     rules.insert(1, node_rule(reject, "AlterPartition"));
     let partition = alter_partition_request::PartitionData::default().with_partition_index(4);
     let topic = alter_partition_request::TopicData::default().with_partitions(vec![partition]);
@@ -259,7 +257,7 @@ async fn nodes_message_passes_through_every_rule_that_lets_it_go() {
     let rules = Arc::new(ClientRules::default());
     let actions = [ClientAction::Observe, ClientAction::Delay(Duration::ZERO), ClientAction::Drop];
     for (id, action) in (1..).zip(actions) {
-        rules.insert(id, ProxyRule { action, ..node_rule(RelayAction::Hold, "quorum") });
+        rules.insert(id, node_rule(action, "quorum"));
     }
     // The in-repo broker's quorum messages have no client ID.
     let message = b"\x70\0\0\0\0\0\0\x09{}";

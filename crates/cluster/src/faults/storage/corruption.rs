@@ -38,7 +38,7 @@ impl Corruption {
     ///
     /// # Errors
     /// Fails on an I/O error or if there is nothing to corrupt.
-    pub fn apply(self, node: &NodeSpec, key: &Key) -> io::Result<Value> {
+    pub(crate) fn apply(self, node: &NodeSpec, key: &Key) -> io::Result<Value> {
         let dir = node.log_dir_of(key).join(key.as_str());
         match self {
             Self::CutTail(bytes) => {

@@ -164,7 +164,7 @@ pub enum FileError {
 }
 
 impl FileError {
-    pub const ALL: [Self; 2] = [Self::Eio, Self::Enospc];
+    pub(crate) const ALL: [Self; 2] = [Self::Eio, Self::Enospc];
 
     const fn number(self) -> Errno {
         match self {

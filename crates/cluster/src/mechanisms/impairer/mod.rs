@@ -102,7 +102,7 @@ impl Impairer {
     ///
     /// # Errors
     /// Fails if the rules cannot be removed. Packets then bypass the queue anyway.
-    pub fn end(self) -> io::Result<Done> {
+    pub(crate) fn end(self) -> io::Result<Done> {
         self.queues.into_iter().try_for_each(|mut queue| queue.remove_rules())?;
         Ok(lock(&self.link).done)
     }

@@ -11,7 +11,7 @@ fn exhaustion(messages: &[(&str, Resource)]) -> Vec<LogPattern> {
 }
 
 /// Returns the `strerror` messages for resource exhaustion, which any program may log.
-pub fn libc() -> Vec<LogPattern> {
+pub(crate) fn libc() -> Vec<LogPattern> {
     exhaustion(&[
         ("Too many open files", Resource::OpenFiles),
         ("No space left on device", Resource::DiskSpace),
@@ -31,7 +31,7 @@ pub fn jvm() -> Vec<LogPattern> {
 
 /// Returns the messages that tokio, the Rust standard library and this program log when they cannot
 /// spawn a thread.
-pub fn rust() -> Vec<LogPattern> {
+pub(crate) fn rust() -> Vec<LogPattern> {
     exhaustion(&[
         ("OS can't spawn worker thread", Resource::Threads),
         ("failed to spawn thread", Resource::Threads),
@@ -92,7 +92,7 @@ pub fn kafka_events() -> Vec<LogPattern> {
 }
 
 /// Returns the state changes and failures that the in-repo broker logs.
-pub fn highwater_events() -> Vec<LogPattern> {
+pub(crate) fn highwater_events() -> Vec<LogPattern> {
     events(&[
         ("became leader partition=\"{partition}\" {}log_end_offset={offset}", NodeEvent::Election),
         ("became leader partition=\"{partition}\"", NodeEvent::Election),

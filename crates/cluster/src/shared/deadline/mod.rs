@@ -118,7 +118,7 @@ impl Deadline {
     }
 
     /// Returns the part of [`Deadline::elapsed`] that was lost to CPU starvation.
-    pub fn starved(&self) -> Duration {
+    pub(crate) fn starved(&self) -> Duration {
         self.stopwatch.starved()
     }
 

@@ -28,7 +28,7 @@ pub struct CpuTimes {
 impl CpuTimes {
     /// Takes a sample, or returns `None` if `/proc` cannot be read. Inside the sandbox only the
     /// run's processes are visible, so all other usage is external.
-    pub fn now() -> Option<Self> {
+    pub(crate) fn now() -> Option<Self> {
         Self::of(|_| true)
     }
 

@@ -14,9 +14,9 @@ use crate::systems::kafka::FAULT_FRIENDLY;
 /// Enables the replication invariant assertions. Brokers inherit it from the rig.
 const ASSERT_INVARIANTS: &str = "HIGHWATER_ASSERT_INVARIANTS";
 /// Path of the executable in the Docker image.
-pub const PROGRAM_IN_IMAGE: &str = "/usr/local/bin/highwater";
+pub(crate) const PROGRAM_IN_IMAGE: &str = "/usr/local/bin/highwater";
 /// Port of a node's HTTP admin endpoint.
-pub const ADMIN_PORT: u16 = crate::nodes::node::ADMIN_PORT;
+pub(crate) const ADMIN_PORT: u16 = crate::nodes::node::ADMIN_PORT;
 
 /// Configs that the rig sets for Kafka but this broker lacks: those for the JVM and share groups,
 /// and the fetch timeout of the pull-based KRaft quorum.

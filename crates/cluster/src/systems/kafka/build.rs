@@ -77,7 +77,7 @@ impl KafkaBuild {
     }
 
     /// Returns the build whose class path is the directory `libs`.
-    pub fn in_dir(libs: &Path) -> Result<Self, String> {
+    pub(crate) fn in_dir(libs: &Path) -> Result<Self, String> {
         let libs = libs.canonicalize().map_err(|error| format!("{}: {error}", libs.display()))?;
         match versions_in(&libs).as_slice() {
             [] => Err(EXPECTED.to_owned()),
@@ -113,12 +113,12 @@ impl KafkaBuild {
     }
 
     /// Returns the class path, sorted by name.
-    pub fn jars(&self) -> Vec<PathBuf> {
+    pub(crate) fn jars(&self) -> Vec<PathBuf> {
         jars_in(&self.libs)
     }
 
     /// Returns the test jars of `kafka-storage`, which have the plugin for tiered storage.
-    pub fn storage_test_jars(&self) -> Vec<PathBuf> {
+    pub(crate) fn storage_test_jars(&self) -> Vec<PathBuf> {
         let mut jars = [self.jars(), jars_in(&self.libs.with_file_name(TEST_LIBS))].concat();
         jars.retain(|jar| is_storage_test_jar(name_of(jar)));
         jars

@@ -138,7 +138,7 @@ impl Distribution {
     }
 
     /// The distribution inside an image: jars in `/opt/kafka/libs`, `java` on the PATH.
-    pub fn in_image(version: &str) -> Self {
+    pub(crate) fn in_image(version: &str) -> Self {
         Self::in_image_dir(version, IMAGE_JAR_DIRS[0])
     }
 

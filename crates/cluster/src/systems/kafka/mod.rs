@@ -22,7 +22,7 @@ mod remote_faults;
 mod tiered;
 mod unpacked;
 
-pub use defaults::{Default as SettingDefault, FAULT_FRIENDLY};
+pub use defaults::FAULT_FRIENDLY;
 pub use distribution::Distribution;
 pub use error::DistributionError;
 pub use java::find_java;
@@ -37,7 +37,7 @@ pub use build::{KafkaBuild, add_jar};
 pub use cache::dir as cache_dir;
 pub use coverage::{COVERAGE_DIR, CoverageAgent, area_of};
 pub use distribution::IMAGE_JAR_DIRS;
-pub use failpoints::{Edge, Failpoint, FailpointAction, FailpointJournal, MethodName};
+pub use failpoints::{Failpoint, FailpointAction};
 pub use jvm::JvmOptions;
 pub use kraft::{DYNAMIC_QUORUM, ELR};
 pub use remote_faults::{FAULTY_REMOTE_STORAGE, RemoteRule};

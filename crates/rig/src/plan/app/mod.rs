@@ -78,7 +78,7 @@ impl AppPlan {
     }
 
     /// Returns the partitions of all of the application's topics.
-    pub fn partitions(&self) -> Vec<Key> {
+    pub(crate) fn partitions(&self) -> Vec<Key> {
         let topics = self.inputs.iter().chain(&self.outputs).chain(&self.other_topics);
         topics.flat_map(|(topic, count)| (0..*count).map(move |it| Key::new(topic, it))).collect()
     }

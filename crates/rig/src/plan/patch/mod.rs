@@ -122,7 +122,7 @@ impl PlanPatch {
         self
     }
 
-    pub fn configs(&self, scope: Scope) -> &[Config] {
+    pub(crate) fn configs(&self, scope: Scope) -> &[Config] {
         let configs = match scope {
             Scope::System => &self.cluster.system_config,
             Scope::Topic => &self.workload.topic_config,

@@ -46,7 +46,7 @@ impl SystemDir {
     }
 
     /// Opens the directory, or its `system.toml`, that the user named.
-    pub fn open(text: &str) -> Result<&'static Self, Failure> {
+    pub(crate) fn open(text: &str) -> Result<&'static Self, Failure> {
         let path = Path::new(text);
         let dir = if path.ends_with(FILE) { path.with_file_name(".") } else { path.to_owned() };
         let dir = dir
@@ -57,7 +57,7 @@ impl SystemDir {
     }
 
     /// Returns true if `dir` describes a system.
-    pub fn exists(dir: &str) -> bool {
+    pub(crate) fn exists(dir: &str) -> bool {
         Path::new(dir).join(FILE).is_file()
     }
 

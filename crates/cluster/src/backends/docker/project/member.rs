@@ -27,7 +27,7 @@ const NODE_CONFIGS: [&str; 2] = ["process.roles", "zookeeper.connect"];
 const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
 
 /// A parser of Java properties.
-pub type ParseProperties = fn(&[u8]) -> Result<BTreeMap<String, String>, String>;
+pub(crate) type ParseProperties = fn(&[u8]) -> Result<BTreeMap<String, String>, String>;
 
 /// What the engine says of a container.
 #[derive(Debug, Default)]

@@ -32,7 +32,7 @@ use wire::security;
 
 pub use self::faults::{BlockedLink, ContainerSite};
 use self::hosts::HostsFile;
-pub use self::member::ParseProperties;
+pub(crate) use self::member::ParseProperties;
 use self::member::{Container, Member};
 use self::routes::{Address, Route};
 use super::engine::Engine;
