@@ -9,6 +9,7 @@ use clap::Args;
 use cluster::NodeSpec;
 use cluster::kubernetes::PodMap;
 use history::Effect;
+use history::decision::UNCLEAN_ELECTION;
 use nemesis::hooks::HookFile;
 use nemesis::{Action, FaultKind, Needs, NodeTarget, PartitionKind, Rhythm};
 use nemesis::{Limits, PROJECT_FAULTS, PodFaults};
@@ -286,6 +287,15 @@ async fn check_cluster(plan: &Plan, limits: Limits, nodes: &[NodeSpec]) -> Resul
             "{reason}. Grant exactly that to this principal, use a super user, or pass \
              --ignore-health. With allow.everyone.if.no.acl.found=true, an ACL on anything else, \
              such as a wildcard or prefix, locks out all who rely on that default"
+        )));
+    }
+    if plan.is_steered()
+        && let Some(topic) = cluster::unclean_topic(nodes).await.map_err(Failure::unavailable)?
+    {
+        return Err(Failure::usage(format!(
+            "topic {} has {UNCLEAN_ELECTION}=true, so the episodes can lose its records. To accept \
+             that, choose the brokers with --target, such as `--target one`",
+            topic.escape_debug()
         )));
     }
     if !limits.one_at_a_time || plan.nemesis.faults.is_empty() {

@@ -6,9 +6,11 @@ use std::process::Command;
 use cluster::docker::BASE_TAG;
 use libtest_mimic::Trial;
 use nix::sys::signal::Signal;
+use wire::requests;
 
 use crate::driver::{PROGRAM, Running, highwater, json, output_text};
 use crate::evidence::TestDir;
+use crate::loopback::call;
 use crate::needs::Need::{Docker, Serial};
 use crate::needs::trial;
 
@@ -123,6 +125,16 @@ fn default_run() {
     let log = fs::read_to_string(results.path().join("latest/n1/logs/stdout.log")).expect("a log");
     assert!(log.contains("highwater-"), "{log}");
     assert_eq!((project.states(), starts()), (states, first_starts));
+
+    let format = "{{range.NetworkSettings.Networks}}{{.IPAddress}}:9092{{end}}";
+    let address = docker(&format!("inspect --format {format} hw-test-n1-1")).parse();
+    let configs = requests::topic_configs(&[("unclean.leader.election.enable", "true")]);
+    let lossy = vec![requests::new_topic("lossy", 1, 3).with_configs(configs)];
+    call(address.expect("an address"), 7, &requests::create_topics(lossy, 10_000))
+        .expect("a topic");
+    let (code, text) = Running::spawn(results.path(), &["test", "--compose", "hw-test"]).wait();
+    assert!(code == Some(64) && text.contains("lossy has unclean.leader.election"), "{text}");
+
     let misspelled = highwater(&["test", "--compose", "hw-tset"]);
     assert!(output_text(&misspelled).contains("did you mean `hw-test`"), "{misspelled:?}");
 }

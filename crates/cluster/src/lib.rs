@@ -49,7 +49,7 @@ pub use cluster::replace_disk::reformat_controller;
 pub use cluster::shortages::external_kills;
 pub use cluster::{Cluster, KILL_TIMEOUT};
 pub use external::groups::list_groups;
-pub use external::health::{check_health, intolerance, responds};
+pub use external::health::{check_health, intolerance, responds, unclean_topic};
 pub use external::impairments::{Impairments, IsrRoles};
 pub use external::service::{check_listening, check_serving};
 pub use external::visibility::missing_acl;

@@ -18,6 +18,7 @@ use crate::model::epoch_bumps::{EpochBumps, UNREAD};
 use crate::model::order::{PartitionOrder, ValueId};
 use crate::model::permissions::{Act, Permission};
 use crate::model::producer_expiry::ExpiredRetries;
+use crate::model::producers::Producers;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
@@ -37,11 +38,13 @@ pub(crate) fn check_values(
     let expired = LazyCell::new(|| {
         ExpiredRetries::new(order.history, order.history.names.find(order.name())?)
     });
+    let producers = LazyCell::new(|| Producers::new(order.history));
     let invocations = LazyCell::new(|| invocations(order));
     for value in values.filter(|value| order.span(*value).is_some_and(|(low, high)| low < high)) {
         let offsets: Vec<i64> = order.copies(value).map(|rank| order.offset(rank)).collect();
         let mut permission = None;
-        if may_be_resent(order, &invocations, value) {
+        let was_pending = may_be_resent(order, &invocations, value);
+        if was_pending {
             let bumps = bumps.get_or_insert_with(|| EpochBumps::new(order));
             if bumps.are_unread
                 || (lacks(order.history, Capability::KafkaDiskFormat)
@@ -53,11 +56,19 @@ pub(crate) fn check_values(
             }
             permission = separating_bump(order, bumps, value, &offsets);
         }
-        if permission.is_none()
-            && let Some(retries) = &*expired
-            && offsets.get(1..).is_some_and(|copies| retries.explain(copies))
-        {
-            *findings.ledger.expected_duplicates.entry(retries.config.clone()).or_default() += 1;
+        if permission.is_none() {
+            let producer = order.writer_op(value).and_then(|send| producers.of(send));
+            let config = if producer.is_some_and(|it| !it.value.idempotent && it.value.retries) {
+                was_pending.then(|| "enable.idempotence=false".to_owned())
+            } else {
+                let retries = (*expired)
+                    .as_ref()
+                    .filter(|it| offsets.get(1..).is_some_and(|copies| it.explain(copies)));
+                retries.map(|it| it.config.clone())
+            };
+            if let Some(config) = config {
+                *findings.ledger.expected_duplicates.entry(config).or_default() += 1;
+            }
         }
         findings.add_unless(permission.as_ref(), AnomalyKind::Duplicate, || example(order, value));
     }

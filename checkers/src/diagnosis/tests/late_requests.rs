@@ -60,6 +60,25 @@ fn only_a_held_send_may_reach_a_recreated_topic_and_only_until_its_release() {
 }
 
 #[test]
+fn duplicate_is_expected_only_of_a_producer_that_retries_without_idempotence() {
+    for (idempotent, retries, is_expected) in
+        [(false, true, true), (true, true, false), (false, false, false)]
+    {
+        let producer = json!({
+            "process": 1, "producer": 1, "idempotent": idempotent, "max_in_flight": 1, "retries": retries
+        });
+        let mut fixture = Fixture::default();
+        fixture.observe("producer", producer);
+        fixture.push(1, "invoke", "send", json!([["send", "t-0", 10]]));
+        fixture.push(1, "ok", "send", json!([["send", "t-0", [1, 10]]]));
+        let verdict = judge(&fixture.read(&[10, 10]).history(), &crate::Options::default());
+        assert!(verdict.broken().any(|name| name == "duplicate"));
+        let note = "1 duplicate expected with enable.idempotence=false";
+        assert_eq!(verdict.headline().ends_with(note), is_expected);
+    }
+}
+
+#[test]
 fn producer_expiry_explains_only_a_send_that_was_pending_for_that_long() {
     for (pending_ms, is_expected) in [(600, true), (400, false)] {
         let configs = json!({ "producer.id.expiration.ms": "500" });

@@ -119,10 +119,7 @@ pub async fn intolerance(nodes: &[NodeSpec]) -> Result<Option<String>, String> {
     let topics = all_topics(node).await?;
     // A broker may be down if the health check is off. That check reports any hidden topic.
     let hidden = hidden_topics(nodes, &topics).await.ok().flatten().unwrap_or_default();
-    let mut known = BTreeMap::new();
-    for topics in topics.chunks(MAX_TOPICS_PER_REQUEST) {
-        known.extend(durability_of(node, topics).await);
-    }
+    let known = durability_of_all(node, &topics).await;
     let visible = topics.iter().filter_map(|topic| {
         Some((name(topic), topic.partitions.iter().map(|it| it.replica_nodes.len()).min()?))
     });
@@ -151,6 +148,18 @@ pub async fn intolerance(nodes: &[NodeSpec]) -> Result<Option<String>, String> {
     Ok(quorum(node).await?.and_then(|quorum| indispensable_voter(&quorum, nodes)))
 }
 
+/// Returns a replicated topic of the user that permits unclean elections. Overlapping faults can
+/// remove its whole ISR, whatever its minimum is, and so lose its records.
+pub async fn unclean_topic(nodes: &[NodeSpec]) -> Result<Option<String>, String> {
+    let node = first(nodes)?;
+    let mut topics = all_topics(node).await?;
+    topics.retain(|topic| {
+        !topic.is_internal && topic.partitions.iter().any(|it| it.replica_nodes.len() > 1)
+    });
+    let mut known = durability_of_all(node, &topics).await.into_iter();
+    Ok(known.find(|(_, configs)| configs.is_unclean).map(|(topic, _)| topic))
+}
+
 struct Durability {
     min_isr: usize,
     is_unclean: bool,
@@ -164,6 +173,17 @@ impl Durability {
 }
 
 /// Returns the configs of those `topics` whose configs can be read.
+async fn durability_of_all(
+    node: &NodeSpec,
+    topics: &[MetadataResponseTopic],
+) -> BTreeMap<String, Durability> {
+    let mut known = BTreeMap::new();
+    for topics in topics.chunks(MAX_TOPICS_PER_REQUEST) {
+        known.extend(durability_of(node, topics).await);
+    }
+    known
+}
+
 async fn durability_of(
     node: &NodeSpec,
     topics: &[MetadataResponseTopic],

@@ -16,7 +16,9 @@ use history::FlushPolicy;
 
 use super::clients::canonical;
 use super::contents::{Contents, Property, Section, Skipped};
-use super::durability::{Unknown, durability_configs, essential_configs, includes};
+use super::durability::{
+    Unknown, durability_configs, essential_configs, includes, resembled_config,
+};
 use super::record::{Applied, ConfigFile, NotApplied};
 use super::rules::{Decision, Recipient, decide, is_config_name};
 use super::source::Location;
@@ -121,7 +123,14 @@ fn decide_section<'a>(
             Decision::Apply { name, value } => {
                 candidates.push(Candidate { section, property, name, value });
             }
-            Decision::Skip(reason) => skipped.push(skip(property, reason)),
+            Decision::Skip(reason) => {
+                skipped.push(skip(property, reason));
+                if let Some(config) = resembled_config(recipient.scope, name)
+                    && last.keys().all(|it| canonical(it) != config)
+                {
+                    add_unknown(config, false, format!("{at}: the key only resembles this name"));
+                }
+            }
             Decision::Unknown(reason) => {
                 skipped.push(skip(property, reason));
                 if durability_configs(recipient.scope).contains(&canonical(name)) {

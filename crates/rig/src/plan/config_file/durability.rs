@@ -5,7 +5,7 @@
 //! 1. A file or an option sets the config.
 //! 2. A placeholder makes it unknown, and overrides an earlier file as a value would.
 //! 3. A source that was not read makes it unknown, unless another file sets it. So does a role of
-//!    which no file describes a node.
+//!    which no file describes a node, and a key that resembles the config but cannot be applied.
 //! 4. An option always supplies an unknown config.
 //!
 //! Only an omitted config gets Kafka's default. An unknown one is an error.
@@ -13,9 +13,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use cluster::Role;
+use cluster::{Role, misspelled};
 use history::decision::{MIN_ISR, UNCLEAN_ELECTION};
 
+use super::clients::canonical;
 use super::contents::Value;
 use super::record::Applied;
 use super::rules::{Decision, Recipient, decide};
@@ -36,6 +37,7 @@ pub(super) const fn durability_configs(scope: Scope) -> &'static [&'static str] 
         Scope::System => &[
             MIN_ISR,
             UNCLEAN_ELECTION,
+            "default.replication.factor",
             "eligible.leader.replicas.enable",
             "log.durability",
             "log.flush.interval.messages",
@@ -59,6 +61,21 @@ pub(super) const fn essential_configs(scope: Scope) -> &'static [&'static str] {
         Scope::Producer => &["acks"],
         Scope::Consumer => &["isolation.level"],
     }
+}
+
+/// Returns the client config that the unknown key `name` probably sets: with a framework's prefix or
+/// spelling, or with a typing error.
+pub(super) fn resembled_config(scope: Scope, name: &str) -> Option<&'static str> {
+    let configs: &[&str] = match scope {
+        Scope::Producer => &["acks", "enable.idempotence"],
+        Scope::Consumer => &["isolation.level"],
+        // A misspelled config of these is an error, and their prefixes name other configs.
+        Scope::System | Scope::Topic => &[],
+    };
+    let dotted = name.to_lowercase().replace(['-', '_'], ".");
+    let mut ends = dotted.match_indices('.').map(|(dot, _)| &dotted[dot + 1..]);
+    let prefixed = ends.find_map(|end| configs.iter().copied().find(|it| *it == canonical(end)));
+    prefixed.or_else(|| misspelled(&dotted, configs.iter().copied()))
 }
 
 /// A config whose value a file does not reveal for the nodes with `role`.

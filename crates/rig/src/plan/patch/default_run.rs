@@ -74,7 +74,10 @@ impl PlanPatch {
         if !is_default || plan.is_steered_by_replicas() || has_own {
             return None;
         }
-        self.draft_steered_by_replicas(plan).ok()?.err()
+        // A config may have limited the replicas.
+        let mut patch = self.clone();
+        patch.workload.replication_factor = Some(plan.replication_factor);
+        patch.draft_steered_by_replicas(plan).ok()?.err()
     }
 
     /// Returns the defaults that make a run inject `faults` as steered episodes.
@@ -174,13 +177,16 @@ mod tests {
             ("", None),
             ("--brokers 2", Some("three replicas")),
             ("--brokers 2 --nemesis kill", None),
+            ("--system-config default.replication.factor=1", Some("three replicas")),
             ("--controllers 0", Some("a dedicated controller")),
             ("--partitions 500", Some("fewer partitions")),
             ("--probe-interval 0s", Some("replica probes")),
             ("--upgrade-to highwater", Some("a run without --upgrade-to")),
         ] {
             let patch = patch(flags);
-            let plan = patch.draft_default_run().unwrap();
+            let mut limited = patch.clone();
+            limited.limit_replicas();
+            let plan = limited.draft_default_run().unwrap();
             assert_eq!(patch.lacks_for_steering(&plan), expected, "{flags}");
         }
     }

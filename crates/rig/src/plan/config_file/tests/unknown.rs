@@ -49,11 +49,29 @@ fn two_roles(broker: &str, controller: &str) -> String {
 }
 
 #[test]
+fn key_that_resembles_a_clients_durability_config_makes_it_unknown() {
+    for (scope, text, expected) in [
+        ("producer", "spring.kafka.producer.acks=1", &["acks"][..]),
+        ("producer", "ack=1", &["acks"]),
+        ("producer", "kafka.request.required.acks=1", &["acks"]),
+        ("producer", "producer.enable-idempotence=false", &["enable.idempotence"]),
+        ("consumer", "spring.kafka.consumer.isolation-level=x", &["isolation.level"]),
+        ("producer", "acks=all\nproducer.acks=1", &[]),
+        ("producer", "app.racks=2", &[]),
+    ] {
+        let other = if scope == "producer" { "linger.ms=5" } else { "fetch.min.bytes=1" };
+        let files = [("f", &*format!("{other}\n{text}"))];
+        assert_eq!(requested(&files, &format!("--{scope}-config @f")), expected, "{text}");
+    }
+}
+
+#[test]
 fn placeholder_is_refused_only_in_a_durability_config() {
     let strimzi = "kind: KafkaTopic\nspec: {config: {flush.messages: '${env:UNSET_N}'}}";
     for (scope, text, expected) in [
         ("system", "node.id=${ID}\nmin.insync.replicas=${N}", &[MIN_ISR][..]),
         ("system", "unclean.leader.election.enable={{ unclean }}", &[UNCLEAN]),
+        ("system", "default.replication.factor=${RF}", &["default.replication.factor"]),
         ("system", "log.flush.interval.messages=${file:/a:b}", &["log.flush.interval.messages"]),
         ("system", "KAFKA_MIN_INSYNC_REPLICAS=$UNSET_N", &[MIN_ISR]),
         ("system", "KAFKA_MIN_INSYNC_REPLICAS=", &[MIN_ISR]),
