@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// Extracts the results that the release `commit` stored.
+/// Extracts the results that the release `commit` stored, or the fixture of a format with that name.
 pub(crate) fn stored_by(commit: &str) -> TempDir {
     let directory = tempfile::tempdir().expect("a directory");
     let archive = format!("{}/tests/stored/{commit}.tar.gz", env!("CARGO_MANIFEST_DIR"));

@@ -17,6 +17,8 @@ fn stored_runs_keep_their_verdicts() {
         ("c959a88d", "steps", 0),
         ("c959a88d", "loss", 1),
         ("97214b01", "spoof", 1),
+        ("runs-2", "run", 0),
+        ("runs-2", "loss", 1),
     ] {
         let directory = stored_by(commit);
         let run = directory.path().join(name);
