@@ -84,6 +84,13 @@ impl<'a> Claim<'a> {
         Self { epoch, ..Self::new(end, sample.index, during_ns, Source::Replica(sample)) }
     }
 
+    /// Returns a time at which the record at [`Self::last`] had not been sent, if the claim has one.
+    pub(crate) fn sent_ns(&self) -> Option<u64> {
+        let is_dated =
+            self.source.is_acknowledgement() || matches!(self.source, Source::Poll { .. });
+        is_dated.then_some(self.since_ns)
+    }
+
     /// Returns the highest offset that is claimed to be committed.
     pub(crate) const fn last(&self) -> i64 {
         self.end.saturating_sub(1)

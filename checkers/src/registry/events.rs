@@ -99,7 +99,7 @@ const fn use_of(kind: Kind) -> Use {
             Use::Harmless("a difference is a warning, and the verdict follows the plan")
         }
         Kind::Episodes => Use::Harmless("the verdict lists them, and judges only what happened"),
-        Kind::Plan => Use::Harmless("it repeats the options of the run, for `replay`"),
+        Kind::Plan => Use::Checked(&crate::checks::coverage::obligations::CHECKER),
         Kind::Interrupted => Use::Harmless("it is a warning; the ledger shows what is unverified"),
         Kind::Source | Kind::SourceInfo | Kind::SourceIds | Kind::SourceLines => {
             Use::Harmless("it describes imported files")

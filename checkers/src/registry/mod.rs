@@ -99,6 +99,7 @@ pub(crate) const CHECKERS: &[&Checker] = &[
     &coverage::final_offsets::CHECKER,
     &coverage::idle_groups::CHECKER,
     &coverage::evidence::CHECKER,
+    &coverage::obligations::CHECKER,
     &events::CHECKER,
     &coverage::exposure::CHECKER,
     &coverage::client_driver::CHECKER,

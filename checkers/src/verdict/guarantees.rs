@@ -51,6 +51,9 @@ pub struct VisibilityEvidence {
     pub acknowledgements: u64,
     /// The same for the high watermarks in brokers' responses.
     pub high_watermarks: u64,
+    /// The claims whose contradiction was permitted. They do not count as compared.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub excused: u64,
     /// The claims that the next high watermark neither confirmed nor contradicted.
     pub uncompared: u64,
     /// The claims of lanes whose partitions were not probed. Only their own later reads bound them.
@@ -71,6 +74,7 @@ impl VisibilityEvidence {
         self.polls += other.polls;
         self.acknowledgements += other.acknowledgements;
         self.high_watermarks += other.high_watermarks;
+        self.excused += other.excused;
         self.uncompared += other.uncompared;
         self.unprobed += other.unprobed;
         self.leader_samples += other.leader_samples;

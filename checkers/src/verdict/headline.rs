@@ -6,7 +6,7 @@ use crate::verdict::class::Class;
 use crate::verdict::ledger::{Ledger, counted};
 use crate::verdict::names::{
     APPLICATION, APPLICATION_EXPOSURE, CLIENT_DRIVER, DECISIONS_COMPLETE, EXPOSURE, IDLE_GROUPS,
-    LIBRARY_READS, LIBRARY_WRITES, PRODUCER_ERRORS, REFERENCE, SCENARIO_STEPS, TRIALS,
+    LIBRARY_READS, LIBRARY_WRITES, OBLIGATIONS, PRODUCER_ERRORS, REFERENCE, SCENARIO_STEPS, TRIALS,
     TXN_OUTCOMES, WRITES,
 };
 use crate::verdict::sentence::{GapKind, Sentence};
@@ -198,7 +198,9 @@ impl Verdict {
             PRODUCER_ERRORS,
             DECISIONS_COMPLETE,
         ];
-        let quoted = quoted.into_iter().find_map(|id| {
+        let obligations =
+            self.checks.keys().map(String::as_str).filter(|id| id.starts_with(OBLIGATIONS));
+        let quoted = quoted.into_iter().chain(obligations).find_map(|id| {
             let check = self.checks.get(id).filter(|it| it.status == CheckStatus::Inconclusive)?;
             summary(check.reason.as_ref()?)
         });

@@ -10,6 +10,8 @@ pub(crate) const VISIBILITY: &str = "visibility";
 pub(crate) const APPLICATION_EXPOSURE: &str = "application.exposure";
 /// The check that is skipped, with the reason, unless the history has all decisions of the controller.
 pub const DECISIONS_COMPLETE: &str = "decisions.complete";
+/// A checker, and the start of the IDs of its checks.
+pub(crate) const OBLIGATIONS: &str = "obligations";
 pub(crate) const LIBRARY_READS: &str = "recovery.library-reads";
 pub(crate) const LIBRARY_WRITES: &str = "recovery.library-writes";
 pub(crate) const REFERENCE: &str = "application.reference";

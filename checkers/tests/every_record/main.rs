@@ -13,6 +13,7 @@
 
 mod broker_ids;
 mod lanes;
+mod obligations;
 mod queue;
 mod sample_seed;
 

@@ -121,9 +121,10 @@ fn visibility(Visibility { valid, anomalies, reason, evidence, .. }: &Visibility
         (evidence.high_watermarks, "high watermark"),
     ];
     let [reads, acks, watermarks] = counts.map(|(count, noun)| counted(count, noun));
+    let excused = if_any(evidence.excused, "excused");
     let uncompared = if_any(evidence.uncompared, "not compared");
     let unprobed = if_any(evidence.unprobed, "on partitions without probes");
-    let counts = format!("{reads}, {acks} and {watermarks} checked{uncompared}{unprobed}");
+    let counts = format!("{reads}, {acks} and {watermarks} checked{excused}{uncompared}{unprobed}");
     match valid {
         Validity::True if evidence.log_ends == 0 => {
             format!("holds: {counts}; replicas not observed")

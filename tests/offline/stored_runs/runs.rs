@@ -32,6 +32,19 @@ fn stored_runs_keep_their_verdicts() {
 }
 
 #[test]
+fn run_without_its_decisions_is_unknown() {
+    let directory = stored_by("runs-2");
+    let path = directory.path().join("run/history.jsonl");
+    let history = fs::read_to_string(&path).expect("a history");
+    let kept = history.lines().filter(|line| !line.contains(r#""f":"decision""#));
+    let renumbered = kept.enumerate().map(|(index, line)| {
+        format!("{{\"index\":{index},{}\n", line.split_once(',').expect("an index").1)
+    });
+    fs::write(&path, renumbered.collect::<Vec<_>>().concat()).expect("a history");
+    assert!(stdout_of(&["check"], &path, 2).contains("the history has no metadata log"));
+}
+
+#[test]
 fn run_stored_by_c959a88d_can_be_explained_and_replayed() {
     let directory = stored_by("c959a88d");
     let run = directory.path().join("loss");

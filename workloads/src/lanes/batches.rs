@@ -2,14 +2,18 @@
 
 use bytes::{Buf as _, Bytes};
 use history::lane::{Batch, Codec, ReadRecord, RecordShape, SentRecord};
+use history::record_check::TimestampType;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::protocol::StrBytes;
-use kafka_protocol::records::{Compression, TimestampType};
+use kafka_protocol::records::Compression;
 use wire::WireError;
-use wire::records::{NO_SEQUENCE, Payload, ProducerId, decode_batches, encode_batch};
+use wire::records::{NO_SEQUENCE, Payload, ProducerId, encode_batch};
 use wire::{FetchedBatch, fetched_batches};
 
+use crate::shared::records::batch::visit_records;
+
 /// Byte positions in a batch header.
+const LEADER_EPOCH: usize = 12;
 const CRC: usize = 17;
 const ATTRIBUTES: usize = 21;
 const MAX_TIMESTAMP: usize = 35;
@@ -33,16 +37,29 @@ fn payload(lane: &str, record: &SentRecord) -> Payload {
     }
 }
 
+/// The name and the value of a header.
+type Header<'a> = (&'a [u8], Option<&'a [u8]>);
+
+fn headers(payload: &Payload) -> impl Iterator<Item = Header<'_>> {
+    payload.headers.iter().map(|(name, value)| (name.as_bytes(), value.as_deref()))
+}
+
 /// Returns zero if the record has no ID of this lane.
 pub(super) fn record_id(lane: &str, payload: &Payload) -> u32 {
-    let header = payload.headers.iter().find(|(name, _)| name.as_str() == lane);
-    header.and_then(|(_, id)| std::str::from_utf8(id.as_ref()?).ok()?.parse().ok()).unwrap_or(0)
+    id_in(lane, headers(payload))
+}
+
+fn id_in<'a>(lane: &str, mut headers: impl Iterator<Item = Header<'a>>) -> u32 {
+    let header = headers.find(|(name, _)| *name == lane.as_bytes());
+    header.and_then(|(_, id)| std::str::from_utf8(id?).ok()?.parse().ok()).unwrap_or(0)
 }
 
 pub(super) fn digest(payload: &Payload) -> u32 {
-    let headers = payload.headers.iter();
-    let headers = headers.flat_map(|(name, value)| [Some(name.as_bytes()), value.as_deref()]);
-    let fields = [payload.key.as_deref(), payload.value.as_deref()].into_iter().chain(headers);
+    digest_of([payload.key.as_deref(), payload.value.as_deref()], headers(payload))
+}
+
+fn digest_of<'a>(body: [Option<&'a [u8]>; 2], headers: impl Iterator<Item = Header<'a>>) -> u32 {
+    let fields = body.into_iter().chain(headers.flat_map(|(name, value)| [Some(name), value]));
     fields.fold(0, |crc, field| {
         let length = field.map_or(usize::MAX, <[u8]>::len).to_le_bytes();
         crc32c::crc32c_append(crc32c::crc32c_append(crc, &length), field.unwrap_or_default())
@@ -89,26 +106,45 @@ pub(super) fn decode(
         fetched_batches(data.records.unwrap_or_default(), &listed)
     {
         next = next.max(end);
-        let max_time_ms = batch.get(MAX_TIMESTAMP..).and_then(|mut it| it.try_get_i64().ok());
-        let (records, _) =
-            decode_batches(batch, from).map_err(|error| WireError::malformed("Fetch", &error))?;
-        for record in records {
-            if record.control || is_aborted || record.offset < from {
-                continue;
+        let epoch = batch.get(LEADER_EPOCH..).and_then(|mut it| it.try_get_i32().ok());
+        let visited = visit_records(&batch, |record| {
+            if !is_aborted && record.offset >= from {
+                let headers = || record.headers.iter().copied();
+                visible.push(ReadRecord {
+                    offset: record.offset,
+                    id: id_in(lane, headers()),
+                    time_ms: record.time_ms,
+                    append_time: record.timestamp_type == TimestampType::LogAppendTime,
+                    epoch: epoch.unwrap_or(-1),
+                    digest: digest_of([record.key, record.value], headers()),
+                });
             }
-            let append_time = record.timestamp_type == TimestampType::LogAppend;
-            let time_ms = max_time_ms.filter(|_| append_time).unwrap_or(record.timestamp);
-            let payload =
-                Payload { key: record.key, value: record.value, time_ms, headers: record.headers };
-            visible.push(ReadRecord {
-                offset: record.offset,
-                id: record_id(lane, &payload),
-                time_ms,
-                append_time,
-                epoch: record.partition_leader_epoch,
-                digest: digest(&payload),
-            });
-        }
+        });
+        visited.map_err(|error| WireError::malformed("Fetch", &error))?;
     }
     Ok((visible, next))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shared::records::batch::tests::rewritten;
+
+    #[test]
+    fn repeated_header_changes_the_digest() {
+        let header = |name: &'static str| (StrBytes::from_static_str(name), Some(Bytes::from("1")));
+        let payload = |names: &[&'static str]| Payload {
+            headers: names.iter().copied().map(header).collect(),
+            ..Payload::default()
+        };
+        let records = vec![payload(&["a", "b"])];
+        let batch =
+            encode_batch(ProducerId::NONE, NO_SEQUENCE, records, Compression::None).unwrap();
+        // The batch ends with the name of its last header, a length and the value.
+        let repeated = rewritten(batch.to_vec(), batch.len() - 3, b'a');
+        let data = PartitionData::default().with_records(Some(repeated.into()));
+        let (read, _) = decode("a", data, 0).unwrap();
+        assert_eq!(read[0].id, 1);
+        assert_ne!(read[0].digest, digest(&payload(&["a"])));
+    }
 }

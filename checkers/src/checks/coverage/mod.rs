@@ -7,6 +7,7 @@ mod failed_writes;
 pub(crate) mod final_offsets;
 pub(crate) mod idle_groups;
 pub(crate) mod libraries;
+pub(crate) mod obligations;
 pub(crate) mod rig_failure;
 pub(crate) mod shortage;
 pub(crate) mod tiered_storage;

@@ -9,6 +9,9 @@
 //! One sweep per replica merges its log ends, its memberships and the claims, each in order of time.
 //! A claim binds the replica until a permission lets it lose records. The sweep keeps the highest claim
 //! since the last such permission, so an excused loss hides no later violation.
+//!
+//! A replica's own loss excuses no membership that begins after it. From its entry into the ISR on,
+//! every claim binds it again that the partition itself has not lost.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,6 +22,7 @@ use crate::checks::findings::Findings;
 use crate::model::decisions::partition::{Membership, PartitionRecord};
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Periods, Permissions, Subject};
+use crate::model::replicas::entries::Entry;
 use crate::model::replicas::{ReplicatedLog, Sample};
 use crate::model::timeline::{Claim, Source, Timelines};
 use crate::verdict::Validity;
@@ -68,7 +72,7 @@ impl<'a> Evidence<'a> {
             record.states.iter().flat_map(|it| it.value.members()).collect();
         for broker in brokers {
             let (partition, node) = (log.name, &self.history.brokers.name(broker));
-            let periods = self.permissions.periods(&acts, Subject::Replica { partition, node });
+            let subject = Subject::Replica { partition, node };
             let probes = log.probes_from(0).filter(|(own, _)| own == node).map(|(_, it)| LogEnd {
                 offset: it.state.log_end,
                 index: it.index,
@@ -78,8 +82,17 @@ impl<'a> Evidence<'a> {
             let mut ends: Vec<_> = probes.chain(self.on_disk(record, broker, node)).collect();
             ends.sort_by_key(|end| end.from_ns);
             let name = log.client_name.unwrap_or(partition);
-            Replica { name, node, periods, memberships: record.memberships(broker) }
-                .check(&ends, &claims, findings);
+            let replica = Replica {
+                name,
+                partition,
+                node,
+                permissions: self.permissions,
+                periods: self.permissions.periods(&acts, subject),
+                of_partition: self.permissions.periods(&[Act::LoseCommitted], subject),
+                memberships: record.memberships(broker),
+                entries: log.entries.iter().filter(|it| it.node == *node).collect(),
+            };
+            replica.check(&ends, &claims, findings);
         }
     }
 
@@ -99,16 +112,41 @@ impl<'a> Evidence<'a> {
     }
 }
 
+/// The highest claim of the latest period that has one.
+#[derive(Default)]
+struct Binding<'c, 'a>(Option<(usize, &'c Claim<'a>)>);
+
+impl<'c, 'a> Binding<'c, 'a> {
+    fn add(&mut self, claim: &'c Claim<'a>, periods: &Periods<'_>) {
+        if let Ok(period) = periods.containing(claim.since_ns, claim.time_ns)
+            && self.0.is_none_or(|(known, it)| (known, it.end) < (period, claim.end))
+        {
+            self.0 = Some((period, claim));
+        }
+    }
+
+    fn beyond(&self, end: &LogEnd) -> Option<&'c Claim<'a>> {
+        self.0.map(|(_, claim)| claim).filter(|claim| end.offset < claim.end)
+    }
+}
+
 struct Replica<'s> {
+    /// The partition, as clients and as brokers name it.
     name: &'s str,
+    partition: &'s str,
     node: &'s str,
+    permissions: &'s Permissions<'s>,
+    /// Between the permissions of this replica, and between those of the whole partition.
     periods: Periods<'s>,
+    of_partition: Periods<'s>,
     memberships: Vec<Membership<'s>>,
+    entries: Vec<&'s Entry>,
 }
 
 impl Replica<'_> {
     fn check(&self, ends: &[LogEnd], claims: &[Claim<'_>], findings: &mut Findings) {
-        let (mut claims, mut binding) = (claims.iter().peekable(), None::<(usize, &Claim<'_>)>);
+        let mut claims = claims.iter().peekable();
+        let (mut own, mut of_partition) = (Binding::default(), Binding::default());
         let (mut reported, mut waived) = (None, None);
         for end in ends {
             let begun =
@@ -119,23 +157,37 @@ impl Replica<'_> {
             };
             let due_ns = end.from_ns.min(membership.until_ns);
             while let Some(claim) = claims.next_if(|it| it.time_ns <= due_ns) {
-                if let Ok(period) = self.periods.containing(claim.since_ns, claim.time_ns)
-                    && binding.is_none_or(|(known, it)| (known, it.end) < (period, claim.end))
-                {
-                    binding = Some((period, claim));
-                }
+                own.add(claim, &self.periods);
+                of_partition.add(claim, &self.of_partition);
             }
-            let Some((_, claim)) = binding.filter(|(_, it)| end.offset < it.end) else { continue };
-            match self.periods.containing(claim.since_ns, end.to_ns) {
-                Ok(_) if reported.replace(begun) != Some(begun) => {
+            let since_entry = of_partition.beyond(end).filter(|claim| {
+                self.of_partition.containing(claim.since_ns, end.to_ns).is_ok()
+                    && self.is_intact_since_entry(membership, end.to_ns)
+            });
+            let Some(claim) = since_entry.or_else(|| own.beyond(end)) else { continue };
+            let permission = self.periods.containing(claim.since_ns, end.to_ns).err();
+            match permission.filter(|_| since_entry.is_none()) {
+                None if reported.replace(begun) != Some(begun) => {
                     self.report(membership, claim, end, findings);
                 }
-                Err(permission) if waived.replace(begun) != Some(begun) => {
+                Some(permission) if waived.replace(begun) != Some(begun) => {
                     findings.waive(permission, IsrInvalid);
                 }
                 _ => {}
             }
         }
+    }
+
+    /// Returns true if a leader began `membership`, and the replica has lost nothing until `to_ns`.
+    fn is_intact_since_entry(&self, membership: &Membership<'_>, to_ns: u64) -> bool {
+        let (partition, node) = (self.partition, self.node);
+        let index = membership.joined.at.index;
+        self.entries.binary_search_by_key(&index, |it| it.at.index).is_ok_and(|position| {
+            let (entry, subject) = (self.entries[position], Subject::Replica { partition, node });
+            let since_ns = entry.at.earliest_ns;
+            !self.permissions.is_damaged_since(partition, entry, to_ns)
+                && self.permissions.find(Act::RebuildReplica, subject, since_ns..=to_ns).is_none()
+        })
     }
 
     fn report(

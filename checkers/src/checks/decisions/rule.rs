@@ -56,6 +56,7 @@ rules! {
     Fencing = "fencing":
         "A broker that is unregistered, fenced or shutting down must not lead or share an ISR",
     UncleanShutdown = "unclean-shutdown": "A broker that registers after a crash must leave the ELR",
+    Durable = "durable": "The quorum must keep every metadata record that it has committed",
 }
 
 impl Rule {

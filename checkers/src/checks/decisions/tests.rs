@@ -81,6 +81,10 @@ impl Script {
             }
             // The previous batch may have been committed at any earlier time.
             ["unbounded"] => run.with("asked_ns", json!(0)),
+            ["offset", offset] => run.with("offset", offset.parse().unwrap()),
+            ["gap", reason] => run.observe("decision", json!({"kind": "gap", "reason": reason})),
+            ["plan", ms] => run.observe("plan", json!({"probe_interval_ms": ids(ms)[0]})),
+            ["application"] => run.declare("processor", "at-least-once"),
             ["misnumbered"] => run.with("number", json!(99)),
             _ => {
                 let (number, changes) = (self.batches, self.changes(step));
@@ -140,6 +144,7 @@ impl Script {
                 "isr" => state.isr = ids,
                 "elr" => state.elr = ids,
                 "last" => state.last_known_elr = ids,
+                "recovering" => state.recovering = true,
                 "adding" => state.adding = ids,
                 "removing" => state.removing = ids,
                 _ => panic!("unknown field: {name}"),
@@ -164,6 +169,7 @@ fn alternatives(script: &str) -> [Fixture; 2] {
     let script = script
         .replace("ALONE", "set isr=12; set isr=1 elr=2")
         .replace("OFFLINE", "set isr=12; set isr=1 elr=2; set leader= isr= elr=12 last=1")
+        .replace("DAMAGED", "set isr=13; fault power-off n2; heal; register 2; unfence 2")
         .replace("MOVING", "set replicas=4231 adding=4 removing=1");
     let [start, a, b, end] = script.split(['{', '|', '}']).collect::<Vec<_>>()[..] else {
         panic!("{script}")
@@ -216,6 +222,8 @@ fn cases(rule: Rule) -> &'static [&'static str] {
             "set isr=1 elr={2|23}",
             "ALONE; set elr=, {fence|register} 2",
             "ALONE; {|min-isr 2,} set elr=",
+            "unclean true; OFFLINE; set leader=2 isr=2 elr={| recovering=}",
+            "ALONE; set elr=; offset 10; register 2; offset {10011|10010}",
         ],
         Rule::Reassignment => &[
             "MOVING; set replicas=423 adding= removing= {leader=2 isr=23|leader=4 isr=234}",
@@ -227,12 +235,14 @@ fn cases(rule: Rule) -> &'static [&'static str] {
             "shutdown 1{|, set leader=2 isr=23}",
             "elr-feature 0; set isr=1; {|set leader=,} fence 1",
             "elr-feature {1|0}; register 3",
+            "shutdown 1; offset 10; set leader=2 isr=23; offset {10011|10010}",
         ],
         Rule::UncleanShutdown => &[
             "ALONE; kill n2; {|set elr=,} register 2",
             "ALONE; kill {n2|n3}; register 2",
             "ALONE; {|fault stop n2;} kill n2; register 2",
         ],
+        Rule::Durable => &["gap {replaced|deleted}", "fault replace-disk {n3|n4}; gap replaced"],
     }
 }
 
@@ -257,6 +267,8 @@ fn member_must_hold_what_was_committed_before_it_left() {
         "leader 1 5; set leader=1 isr=13 replicas={123|13}; follower 2 0",
         "leader 1 5; disk n2 {4|5}",
         "leader 1 5; fault power-off {n3|n2}; follower 2 4",
+        "leader 1 5; DAMAGED; {set isr=123; follower 2 4|follower 2 4; set isr=123}",
+        "leader 1 5; DAMAGED; set isr=123; {|fault power-off n2;} follower 2 4",
     ] {
         // Without a recorded guarantee, a workload might have moved the replicas.
         let runs = alternatives(script).map(|mut run| found(promise(&mut run, 2)));
@@ -320,6 +332,40 @@ fn nothing_after_a_gap_is_judged_and_the_verdict_gives_its_reason() {
         judge(&it.history(), &crate::Options::default()).checks[DECISIONS_COMPLETE].reason.clone()
     });
     assert_eq!(reasons, [None, Some(Gap::Damaged.reason())]);
+}
+
+fn statuses(script: &str, id: &str) -> [CheckStatus; 2] {
+    alternatives(script)
+        .map(|it| judge(&it.history(), &crate::Options::default()).checks[id].status)
+}
+
+#[test]
+fn only_the_plan_excuses_a_gap() {
+    for script in ["plan {1|0}; gap deleted", "plan 1; gap {unavailable|inaccessible}"] {
+        let expected = [CheckStatus::Inconclusive, CheckStatus::Skipped];
+        assert_eq!(statuses(script, DECISIONS_COMPLETE), expected, "{script}");
+    }
+}
+
+#[test]
+fn application_may_have_requested_an_unclean_election_only_without_a_leader() {
+    for script in [
+        "{|application;} OFFLINE; set leader=3 isr=3 elr=",
+        "application; {set isr=12|OFFLINE}; set leader=3 isr=3 elr=",
+    ] {
+        let expected = [CheckStatus::Failed, CheckStatus::Inconclusive];
+        assert_eq!(statuses(script, Rule::Election.id()), expected, "{script}");
+    }
+}
+
+#[test]
+fn cancellation_is_recognized_if_a_replica_is_both_added_and_removed() {
+    let script = "set replicas=1234 adding=4 removing=4; set leader=4 isr=4; \
+                  set leader=1 isr=1 elr=4 replicas=123 adding= removing=";
+    let history = play(script).history();
+    let decisions = Decisions::new(&history);
+    let last = decisions.of("t-0", "").unwrap().elections().last().unwrap();
+    assert_eq!(last.kind, ElectionKind::Cancellation);
 }
 
 #[test]

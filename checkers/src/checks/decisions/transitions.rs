@@ -2,7 +2,7 @@
 //!
 //! The log has the results of requests but not the requests, so a transition is legal if any request
 //! could have caused it. The exception is an `ElectLeaders` request for an unclean election, which no
-//! workload or fault sends.
+//! workload or fault sends. An application may, so such an election is undecided in its runs.
 
 use history::decision::PartitionState;
 use history::{PartitionName, topic_of};
@@ -12,8 +12,11 @@ use super::rule::Rule;
 use crate::checks::findings::Findings;
 use crate::model::decisions::Decisions;
 use crate::model::decisions::state::{Election, ElectionKind, State, describe_decision};
+use crate::verdict::class::Class;
+use crate::verdict::gaps::GapOrigin;
+use crate::verdict::sentence::Sentence;
 
-pub(super) fn check(decisions: &Decisions<'_>, findings: &mut Findings) {
+pub(super) fn check(decisions: &Decisions<'_>, has_application: bool, findings: &mut Findings) {
     let mut caps = FxHashMap::default();
     for record in decisions.all() {
         let Some(first) = record.states.first() else { continue };
@@ -33,6 +36,13 @@ pub(super) fn check(decisions: &Decisions<'_>, findings: &mut Findings) {
             let new =
                 broken_by_state(after).filter(|rule| broken_by_state(before).all(|it| it != *rule));
             for rule in new.chain(transition.broken(cap)) {
+                if rule == Rule::Election && has_application && transition.may_be_requested() {
+                    let start = format!("{}: the application may have requested", record.name);
+                    let reason =
+                        Sentence::new(start).then(" the unclean election").at(after.at.index);
+                    findings.inconclusive_due_to(GapOrigin::Test, rule.id(), Class::Safety, reason);
+                    continue;
+                }
                 rule.report(findings, record.name, &[after.at.index], || {
                     let (before, after) =
                         (describe_decision(before.value), describe_with_configs(after));
@@ -109,6 +119,12 @@ impl Transition<'_> {
         self.election.is_none_or(|it| it.is_clean())
     }
 
+    /// A request elects uncleanly only for a partition without a leader.
+    fn may_be_requested(&self) -> bool {
+        self.before.leader.is_none()
+            && self.election.is_some_and(|it| it.kind == ElectionKind::Unclean)
+    }
+
     fn is_cancellation(&self) -> bool {
         self.election.is_some_and(|it| it.kind == ElectionKind::Cancellation)
     }
@@ -182,7 +198,8 @@ impl Transition<'_> {
         let is_due = configs.has_elr
             && self.after.isr.len() < configs.lowest_min_isr.min(min_isr_cap)
             && self.is_clean()
-            && !batch.sets_min_isr;
+            && !batch.sets_min_isr
+            && !batch.is_cut_off;
         let mut dropped = self.before.members().filter(|id| !self.after.has_member(*id));
         !is_due || dropped.all(|id| !self.is_assigned(id) || batch.replaced.contains(&id))
     }

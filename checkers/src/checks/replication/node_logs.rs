@@ -58,10 +58,11 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
                     .as_deref()
                     .map_or(Subject::Cluster, |partition| Subject::Replica { partition, node });
                 let written = logged.time_ns.saturating_sub(MAX_READ_DELAY_NS)..=logged.time_ns;
-                let permission = orders.permissions.any(
+                let permission = orders.permissions.loss(
                     &[Act::LoseCommitted, Act::ShortenReplica],
                     subject,
                     written,
+                    (offset.unwrap_or(i64::MAX), 0),
                 );
                 (AnomalyKind::TruncationBelowHw, permission)
             }

@@ -30,6 +30,8 @@ use crate::verdict::anomaly::AnomalyKind::{self, Unavailable, WrongAnswer};
 use crate::verdict::class::Class;
 
 const QUORUM: &str = "operator.quorum";
+const ONE_LEADER: &str = "operator.quorum-leader";
+const COMMITTED: &str = "operator.quorum-high-watermark";
 const UNREGISTERED: &str = "operator.unregistered";
 
 const DUPLICATE_VOTER: i16 = 126;
@@ -82,8 +84,8 @@ impl<'a> Voters<'a> {
         }
     }
 
-    /// Returns the way in which `quorum` contradicts the earlier events.
-    fn observe(&mut self, quorum: &'a Quorum) -> Option<String> {
+    /// Returns the check that `quorum` fails, and the way in which it contradicts the earlier events.
+    fn observe(&mut self, quorum: &'a Quorum) -> Option<(&'static str, String)> {
         let &Quorum { leader, epoch, high_watermark, .. } = quorum;
         let found: BTreeSet<&Voter> = quorum.voters.iter().collect();
         self.is_outdated = self.latest.is_some_and(|latest| epoch < latest.epoch);
@@ -91,25 +93,27 @@ impl<'a> Voters<'a> {
             None => self.members.clone_from(&found),
             Some(_) if self.is_outdated => return None,
             Some(latest) if epoch == latest.epoch && leader != latest.leader => {
-                return Some(format!("n{} and n{leader} both led epoch {epoch}", latest.leader));
+                let text = format!("n{} and n{leader} both led epoch {epoch}", latest.leader);
+                return Some((ONE_LEADER, text));
             }
             Some(_) => {}
         }
         let reached = self.high_watermark;
         (self.latest, self.high_watermark) = (Some(quorum), reached.max(high_watermark));
         if (0..reached).contains(&high_watermark) {
-            return Some(format!(
-                "The high watermark fell from {reached} to {high_watermark} on n{leader}"
-            ));
+            let text =
+                format!("The high watermark fell from {reached} to {high_watermark} on n{leader}");
+            return Some((COMMITTED, text));
         }
         let (Voter { id, directory }, is_listed) = found
             .symmetric_difference(&self.members)
             .map(|&voter| (voter, found.contains(voter)))
             .find(|it| !self.uncommitted.contains(it) && !self.in_flight.contains(it))?;
         let verb = if is_listed { "lists" } else { "omits" };
-        Some(format!(
+        let text = format!(
             "n{leader} {verb} the voter n{id} with directory {directory}, contrary to the requested changes"
-        ))
+        );
+        Some((QUORUM, text))
     }
 }
 
@@ -118,8 +122,10 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let faults = history.faults();
     for &At { index, time_ns, ref value } in &history.operator {
         let mut report = |id, anomaly: AnomalyKind, subject: &str, problem: Option<String>| {
-            let Some(text) = problem else { return findings.passed(id, anomaly.class()) };
-            findings.failed(id, anomaly.class(), anomaly, || Example {
+            let class =
+                if [ONE_LEADER, COMMITTED].contains(&id) { Class::Safety } else { anomaly.class() };
+            let Some(text) = problem else { return findings.passed(id, class) };
+            findings.failed(id, class, anomaly, || Example {
                 ops: vec![index],
                 ..Example::new(subject, format!("{text} (index {index})."))
             });
@@ -132,7 +138,11 @@ fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
                 voters.change(voter, *adds, *error_code);
             }
             OperatorValue::Quorum(quorum) => {
-                report(QUORUM, WrongAnswer, "metadata quorum", voters.observe(quorum));
+                let mut broken = voters.observe(quorum);
+                for id in [ONE_LEADER, COMMITTED, QUORUM] {
+                    let text = broken.take_if(|it| it.0 == id).map(|it| it.1);
+                    report(id, WrongAnswer, "metadata quorum", text);
+                }
             }
             OperatorValue::Unregistered { node, since_ns, accepts_replicas } => {
                 let is_transparent =
@@ -206,6 +216,10 @@ mod tests {
     }
 
     fn validity(events: &[Json]) -> Validity {
+        findings(events).valid()
+    }
+
+    fn findings(events: &[Json]) -> Findings {
         let first = [quorum("ab")];
         let lines = first.iter().chain(events).enumerate().map(|(index, value)| {
             let process = if value.get("effects").is_some() { "nemesis" } else { "observer" };
@@ -215,7 +229,21 @@ mod tests {
         let history = History::read(lines.collect::<String>().as_bytes()).unwrap();
         let mut findings = Findings::default();
         check(&Orders::new(&history), &history, &mut findings);
-        findings.valid()
+        findings
+    }
+
+    #[test]
+    fn each_rule_of_the_quorum_has_its_own_check() {
+        for (event, id, class) in [
+            (led(2, 5, 10, "ab"), ONE_LEADER, Class::Safety),
+            (led(2, 6, 9, "ab"), COMMITTED, Class::Safety),
+            (quorum("a"), QUORUM, Class::Conformance),
+        ] {
+            let checks = findings(&[event]).checks.into_iter();
+            let failed = checks.filter(|(_, it)| it.status == crate::CheckStatus::Failed);
+            let failed: Vec<_> = failed.map(|(id, it)| (id, it.class)).collect();
+            assert_eq!(failed, [(id.to_owned(), class)]);
+        }
     }
 
     #[test]

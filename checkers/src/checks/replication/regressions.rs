@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use history::{History, NodeEvent, Probe};
 
 use crate::checks::findings::Findings;
-use crate::model::permissions::{Act, LossIndex, Permissions, Subject};
+use crate::model::permissions::{Act, Permissions, Subject};
 use crate::model::replicas::ReplicatedLog;
 use crate::verdict::anomaly::AnomalyKind::{ReplicaBounds, TruncationBelowHw};
 use crate::verdict::{Example, Validity};
@@ -57,7 +57,6 @@ impl Replica<'_> {
         permissions: &Permissions<'_>,
         findings: &mut Findings,
     ) {
-        let mut losses = LossIndex::new(permissions, self.log.name);
         let rebuilds =
             LazyCell::new(|| permissions.periods(&[Act::RebuildReplica], self.subject()));
         let deletion = permissions.all(Act::DeleteTopic, self.subject()).next();
@@ -66,8 +65,8 @@ impl Replica<'_> {
                 continue;
             }
             let (from_ns, to_ns) = (earlier.asked_ns, later.answered_ns);
-            let permission = losses
-                .find(self.node, from_ns, to_ns)
+            let permission = permissions
+                .loss(&Act::LOSSES, self.subject(), from_ns..=to_ns, (later.state.log_end, 0))
                 .or_else(|| rebuilds.containing(from_ns, to_ns).err())
                 .or_else(|| deletion.filter(|_| [earlier, later].into_iter().any(may_mix_topics)));
             if let Some(permission) = permission {

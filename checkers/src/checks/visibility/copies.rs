@@ -88,7 +88,9 @@ fn shortfall<'a>(
     let known = partition.log_ends.probed_before(claim.since_ns);
     let known = known.chain(placed.into_iter().flat_map(|it| it.nodes));
     let mut lacking: BTreeMap<_, _> = known.filter_map(|it| Some((it, exit(it)?.index))).collect();
-    let behind = partition.log_ends.lacking(claim.end, (claim.since_ns, claim.time_ns));
+    let log_ends =
+        if claim.sent_ns().is_some() { &partition.log_ends_of_sends } else { &partition.log_ends };
+    let behind = log_ends.lacking(claim.end, (claim.since_ns, claim.time_ns));
     lacking.extend(behind.map(|(node, probe)| (node, probe.index)));
     lacking.first_key_value()?;
     let may_lead = |node| exit(partition.history.probed.get(node)).is_none();

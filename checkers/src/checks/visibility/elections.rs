@@ -31,7 +31,8 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
         let permission = |claim: &Claim<'_>| {
             let between =
                 claim.since_ns.min(sample.requested_ns)..=claim.time_ns.max(sample.received_ns);
-            partition.permissions.find(Act::LoseCommitted, partition.subject(), between)
+            let lost = (*start, claim.sent_ns().unwrap_or(0));
+            partition.permissions.loss(&[Act::LoseCommitted], partition.subject(), between, lost)
         };
         if let Some(claim) = lost.iter().find(|claim| permission(claim).is_none()) {
             findings.add(HwRegression, Validity::False, || {

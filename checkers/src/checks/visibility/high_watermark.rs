@@ -64,19 +64,30 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
     let mut reported = BTreeSet::new();
     for decision in decide(partition, &mut findings.visibility) {
         let Decision { claim, sample, is_next, comparison } = decision;
-        match comparison {
+        let is_excused = match comparison {
             Comparison::Confirmed if is_next && is_follower_fetch(&claim) => {
                 findings.passed(FOLLOWER_CHECK, Class::Safety);
+                false
             }
             Comparison::Contradicted(anomaly) => {
-                report(partition, (&claim, sample), anomaly, &mut reported, findings);
+                report(partition, (&claim, sample), anomaly, &mut reported, findings)
             }
-            _ => {}
-        }
+            _ => false,
+        };
+        let evidence = &mut findings.visibility;
+        *match claim.source {
+            _ if is_excused => &mut evidence.excused,
+            _ if !is_next => &mut evidence.uncompared,
+            Source::Poll { .. } | Source::LaneRead => &mut evidence.polls,
+            Source::Acknowledgement { .. } | Source::LaneAcknowledgement => {
+                &mut evidence.acknowledgements
+            }
+            Source::Replica(_) | Source::Response => &mut evidence.high_watermarks,
+        } += claim.count;
     }
 }
 
-/// Compares each claim with the later samples, and counts it in `evidence`.
+/// Compares each claim with the later samples, and counts in `evidence` those that none decides.
 fn decide<'a>(partition: &Partition<'a>, evidence: &mut VisibilityEvidence) -> Vec<Decision<'a>> {
     let timeline = &partition.timeline;
     // A poll is the most direct evidence, so examples prefer it.
@@ -100,14 +111,7 @@ fn decide<'a>(partition: &Partition<'a>, evidence: &mut VisibilityEvidence) -> V
                 *first = Decision { is_next: first.is_next, ..it };
             }
         }
-        *match claim.source {
-            _ if decision.as_ref().is_none_or(|it| !it.is_next) => &mut evidence.uncompared,
-            Source::Poll { .. } | Source::LaneRead => &mut evidence.polls,
-            Source::Acknowledgement { .. } | Source::LaneAcknowledgement => {
-                &mut evidence.acknowledgements
-            }
-            Source::Replica(_) | Source::Response => &mut evidence.high_watermarks,
-        } += claim.count;
+        evidence.uncompared += if decision.is_none() { claim.count } else { 0 };
         decisions.extend(decision);
     }
     decisions
@@ -150,14 +154,15 @@ fn is_sent_to(term: &Term<'_>, claim: &Claim<'_>) -> bool {
         && term.led_ns.is_some_and(|led_ns| led_ns <= claim.since_ns)
 }
 
-/// Reports one contradicted claim for each epoch and high watermark, unless it is permitted.
+/// Reports one contradicted claim for each epoch and high watermark. Returns true instead if it is
+/// permitted.
 fn report(
     partition: &Partition<'_>,
     (claim, sample): (&Claim<'_>, &Sample<'_>),
     anomaly: AnomalyKind,
     reported: &mut BTreeSet<(i32, i64, bool)>,
     findings: &mut Findings,
-) {
+) -> bool {
     let Sample { node, epoch, high_watermark, index, received_ns, .. } = *sample;
     let Partition { permissions, timeline, .. } = partition;
     // A follower keeps a high watermark that its leader forgot in an earlier restart.
@@ -172,8 +177,10 @@ fn report(
         }
         _ => since_ns,
     };
+    let lowest = claim.last().min(sample.log_end().unwrap_or(i64::MAX));
+    let lost = (lowest, claim.sent_ns().unwrap_or(0));
     let permission = permissions
-        .find(Act::LoseCommitted, partition.subject(), claim.since_ns..=received_ns)
+        .loss(&[Act::LoseCommitted], partition.subject(), claim.since_ns..=received_ns, lost)
         .or_else(|| {
             let restart = permissions.find(
                 Act::RestoreCheckpoint,
@@ -191,7 +198,7 @@ fn report(
             })
         });
     if !reported.insert((epoch, high_watermark, permission.is_some())) {
-        return;
+        return permission.is_some();
     }
     let example = || {
         let text = format!(
@@ -208,6 +215,7 @@ fn report(
         }
         None => findings.add(anomaly, Validity::False, example),
     }
+    permission.is_some()
 }
 
 const fn is_follower_fetch(claim: &Claim<'_>) -> bool {

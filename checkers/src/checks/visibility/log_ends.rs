@@ -2,13 +2,14 @@
 //!
 //! Committed records are never truncated, so a replica whose log ends before a committed offset did
 //! not have that record earlier either. For each replica, this holds within a period in which it had
-//! no permission to lose records.
+//! no permission to lose records. A damage takes no record that is sent afterwards, so the periods of
+//! a record with a known send time start as soon as the damage is done.
 
 use std::collections::BTreeMap;
 
 use history::Probe;
 
-use crate::model::permissions::{Act, Periods, Permissions, Subject};
+use crate::model::permissions::{Periods, Subject};
 use crate::model::replicas::ReplicatedLog;
 
 /// The probes of one replica.
@@ -22,13 +23,15 @@ struct Replica<'a> {
 pub(super) struct LogEnds<'a>(BTreeMap<&'a str, Replica<'a>>);
 
 impl<'a> LogEnds<'a> {
-    pub(super) fn new(log: &ReplicatedLog<'a>, permissions: &'a Permissions<'_>) -> Self {
+    pub(super) fn new(
+        log: &ReplicatedLog<'a>,
+        periods: impl Fn(Subject<'_>) -> Periods<'a>,
+    ) -> Self {
         let mut replicas = BTreeMap::new();
         for (node, probe) in log.probes_from(0) {
             let replica = replicas.entry(node).or_insert_with(|| Replica {
                 first_probed_ns: probe.answered_ns,
-                periods: permissions
-                    .periods(&Act::LOSSES, Subject::Replica { partition: log.name, node }),
+                periods: periods(Subject::Replica { partition: log.name, node }),
                 shortest: BTreeMap::new(),
             });
             if let Ok(period) = replica.periods.containing(probe.asked_ns, probe.answered_ns) {

@@ -17,6 +17,8 @@
 //! A partition has one timeline, whether the queue or a lane uses it.
 
 mod copies;
+#[cfg(test)]
+mod damage_tests;
 mod elections;
 mod high_watermark;
 mod isr;
@@ -34,7 +36,7 @@ use crate::algorithms::parallel::map_parallel;
 use crate::checks::findings::Findings;
 use crate::model::downtime::Downtime;
 use crate::model::order::Orders;
-use crate::model::permissions::{LossIndex, Permissions, Subject};
+use crate::model::permissions::{Act, LossIndex, Permissions, Subject};
 use crate::model::replicas::min_isr::MinIsr;
 use crate::model::replicas::{Response, Sample};
 use crate::model::timeline::{Claim, Source, Timeline, Timelines};
@@ -68,7 +70,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             permissions,
             downtime,
             timeline,
-            log_ends: LogEnds::new(log, permissions),
+            log_ends: LogEnds::new(log, |it| permissions.periods(&Act::LOSSES, it)),
+            log_ends_of_sends: LogEnds::new(log, |it| permissions.periods_of_sends(it)),
             min_isr: MinIsr::new(history, log),
             last_reads: OnceCell::new(),
         };
@@ -101,6 +104,8 @@ struct Partition<'a> {
     downtime: &'a Downtime<'a>,
     timeline: Timeline<'a>,
     log_ends: LogEnds<'a>,
+    /// The same for claims with a [`Claim::sent_ns`].
+    log_ends_of_sends: LogEnds<'a>,
     min_isr: Option<MinIsr>,
     /// When each value was last polled.
     last_reads: OnceCell<FxHashMap<i64, u64>>,

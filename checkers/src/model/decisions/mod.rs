@@ -25,6 +25,9 @@ use self::replay::Replay;
 use self::state::Bounds;
 use crate::verdict::sentence::Sentence;
 
+/// Kafka's controller splits a heartbeat or a registration into batches of this many records.
+const MAX_BATCH_RECORDS: u16 = 10_000;
+
 /// Why the record is incomplete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Gap {
@@ -77,18 +80,35 @@ impl<'a> Decisions<'a> {
         let (mut replay, damaged) = (Replay::new(controllers), first_damage(history, controllers));
         replay.apply(
             Bounds { index: first.index, earliest_ns: 0, latest_ns: first.time_ns },
-            initial,
+            &[initial],
+            false,
         );
+        let mut parts = Vec::new();
         let (mut gap, mut known_until_ns) = (Some(Gap::Truncated), 0);
+        let mut following = rest.iter().skip(1);
         for (expected, &At { index, time_ns, ref value }) in (0..).zip(rest) {
+            let next = following.next();
             match value {
                 _ if damaged.is_some_and(|it| it < index) => gap = Some(Gap::Damaged),
-                DecisionValue::Batch { number, asked_ns, changes, .. } if *number == expected => {
-                    known_until_ns = time_ns.min(*asked_ns).max(known_until_ns);
-                    replay.apply(
-                        Bounds { index, earliest_ns: known_until_ns, latest_ns: time_ns },
-                        changes,
-                    );
+                DecisionValue::Batch { number, offset, epoch, asked_ns, changes }
+                    if *number == expected =>
+                {
+                    if parts.is_empty() {
+                        known_until_ns = time_ns.min(*asked_ns).max(known_until_ns);
+                    }
+                    parts.push(changes.as_slice());
+                    let (is_continued, is_cut_off) = match next.map(|it| &it.value) {
+                        Some(DecisionValue::Batch { offset: next, epoch: own, .. }) => (
+                            own == epoch
+                                && next.checked_sub(*offset) == Some(MAX_BATCH_RECORDS.into()),
+                            own != epoch && changes.len() >= MAX_BATCH_RECORDS.into(),
+                        ),
+                        _ => (false, false),
+                    };
+                    if !is_continued {
+                        let at = Bounds { index, earliest_ns: known_until_ns, latest_ns: time_ns };
+                        replay.apply(at, &std::mem::take(&mut parts), is_cut_off);
+                    }
                     continue;
                 }
                 DecisionValue::End { batches, asked_ns }

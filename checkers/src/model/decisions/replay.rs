@@ -49,8 +49,10 @@ impl<'a> Replay<'a> {
         Self { configs: ConfigStore { controllers, ..ConfigStore::default() }, ..Self::default() }
     }
 
-    pub(super) fn apply(&mut self, at: Bounds, changes: &'a [Change]) {
-        let batch = Arc::new(self.summarize(changes));
+    /// Applies the batches of one operation.
+    pub(super) fn apply(&mut self, at: Bounds, parts: &[&'a [Change]], is_cut_off: bool) {
+        let changes = parts.iter().copied().flatten();
+        let batch = Arc::new(Batch { is_cut_off, ..self.summarize(changes.clone()) });
         let known = batch.changed.iter().filter_map(|id| self.brokers.get(id).copied());
         let (known, mut reconfigured) = (known.collect::<Vec<_>>(), BTreeSet::new());
         for change in changes {
@@ -78,12 +80,12 @@ impl<'a> Replay<'a> {
         for state in outdated.map(|it| self.state(at, it.value, &batch)).collect::<Vec<_>>() {
             self.push(state);
         }
-        for before in known {
+        for before in known.into_iter().filter(|_| !is_cut_off) {
             self.departures.extend(self.departure(at, before));
         }
     }
 
-    fn summarize(&self, changes: &[Change]) -> Batch {
+    fn summarize(&self, changes: impl Iterator<Item = &'a Change>) -> Batch {
         let mut batch = Batch::default();
         for change in changes {
             let (id, epoch) = match change {

@@ -25,6 +25,8 @@ pub(crate) struct Batch {
     pub(crate) replaced: BTreeSet<i32>,
     /// True if it wrote a `min.insync.replicas`, even an unchanged one.
     pub(crate) sets_min_isr: bool,
+    /// True if its controller failed before it wrote the rest of the operation.
+    pub(crate) is_cut_off: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -67,7 +69,7 @@ impl<'s> Election<'s> {
         let ends_move = before.is_reassigning() && !after.is_reassigning();
         if let [leader] = after.isr[..]
             && ends_move
-            && before.removing.iter().all(is_assigned)
+            && before.removing.iter().all(|it| is_assigned(it) || before.adding.contains(it))
             && before.last_known_elr != [leader]
             && !before.adding.iter().chain(&before.isr).any(is_assigned)
             && !before.has_member(leader)
@@ -80,9 +82,11 @@ impl<'s> Election<'s> {
             ends_move && !after.recovering && before.leader.is_some_and(|it| !is_assigned(&it));
         let has_candidate =
             before.members().any(|it| is_assigned(&it) && !state.batch.replaced.contains(&it));
+        // Kafka elects from the ELR only if the ISR is empty, so a member can win an unclean election.
+        let is_marked = after.recovering && !before.recovering;
         let kind = if before.isr.contains(&leader) || has_just_joined {
             ElectionKind::Isr
-        } else if before.elr.contains(&leader) {
+        } else if before.elr.contains(&leader) && !is_marked {
             ElectionKind::Elr
         } else if before.last_known_elr == [leader] && !has_candidate {
             ElectionKind::LastKnownLeader

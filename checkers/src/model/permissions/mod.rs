@@ -41,6 +41,7 @@ pub(crate) use history::topic_of;
 
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::assignments::Nodes;
+use crate::model::replicas::entries::Entry;
 
 pub(crate) use lanes::admin_api;
 pub(crate) use loss_index::LossIndex;
@@ -90,7 +91,7 @@ pub(crate) struct Permissions<'a> {
     by_partition: BTreeMap<Act, BTreeMap<String, Vec<Arc<Permission>>>>,
     /// The probed partitions, each with the nodes that may have held a replica if those are known.
     probed: BTreeMap<&'a str, Option<Nodes<'a>>>,
-    /// For the partitions of lanes, whose permissions depend on their replicas ([`Outages`]).
+    /// What the faults did to replicas. The permissions of lanes depend on it too ([`Outages`]).
     damages: Vec<Damage<'a>>,
 }
 
@@ -172,7 +173,38 @@ impl<'a> Permissions<'a> {
 
     /// Returns the periods in which `subject` has no permission for any of `acts`.
     pub(crate) fn periods(&self, acts: &[Act], subject: Subject<'_>) -> Periods<'_> {
-        Periods::new(acts.iter().flat_map(|act| self.all(*act, subject)))
+        let permissions = acts.iter().flat_map(|act| self.all(*act, subject));
+        Periods::new(permissions, |it| (it.from_ns, it.until_ns))
+    }
+
+    /// Returns the periods in which `subject` cannot lose a record that is sent in the same period.
+    pub(crate) fn periods_of_sends(&self, subject: Subject<'_>) -> Periods<'_> {
+        let permissions = Act::LOSSES.iter().flat_map(|act| self.all(*act, subject));
+        Periods::new(permissions, Permission::among_sends_ns)
+    }
+
+    /// Like [`Self::any`], for the loss of the record at `offset`, which was sent at `sent_ns` or later.
+    pub(crate) fn loss(
+        &self,
+        acts: &[Act],
+        subject: Subject<'_>,
+        during_ns: RangeInclusive<u64>,
+        (offset, sent_ns): (i64, u64),
+    ) -> Option<&Arc<Permission>> {
+        let (from_ns, to_ns) = during_ns.into_inner();
+        let mut started = acts.iter().flat_map(|act| self.started_by(*act, subject, to_ns));
+        started.find(|it| from_ns <= it.until_ns && it.may_lose(offset, sent_ns))
+    }
+
+    /// Returns true if a fault may have damaged the replica of `partition` between its `entry` into
+    /// the ISR and `to_ns`.
+    pub(crate) fn is_damaged_since(&self, partition: &str, entry: &Entry, to_ns: u64) -> bool {
+        self.damages.iter().any(|damage| {
+            damage.from_ns <= to_ns
+                && damage.node.is_none_or(|node| node == entry.node)
+                && damage.partition.is_none_or(|name| name == partition)
+                && !damage.precedes(entry)
+        })
     }
 
     /// Returns the earliest permission for `act` that covers `subject` at `time_ns`.

@@ -4,20 +4,33 @@ use std::sync::Arc;
 
 use super::Permission;
 
-/// The start times of some permissions in order, each with the one that ends last among those
-/// started so far.
-pub(crate) struct Periods<'a>(Vec<(u64, &'a Arc<Permission>)>);
+#[derive(Clone, Copy)]
+struct Interval<'a> {
+    from_ns: u64,
+    /// The end of the permission that ends last among those started so far, and that permission.
+    latest: (u64, &'a Arc<Permission>),
+}
+
+/// The intervals of some permissions, in order of their start.
+pub(crate) struct Periods<'a>(Vec<Interval<'a>>);
 
 impl<'a> Periods<'a> {
-    pub(super) fn new(permissions: impl Iterator<Item = &'a Arc<Permission>>) -> Self {
-        let mut starts: Vec<_> = permissions.map(|it| (it.from_ns, it)).collect();
-        starts.sort_by_key(|(from_ns, _)| *from_ns);
-        for position in 1..starts.len() {
-            if starts[position - 1].1.until_ns >= starts[position].1.until_ns {
-                starts[position].1 = starts[position - 1].1;
+    pub(super) fn new(
+        permissions: impl Iterator<Item = &'a Arc<Permission>>,
+        interval_ns: fn(&Permission) -> (u64, u64),
+    ) -> Self {
+        let intervals = permissions.map(|permission| {
+            let (from_ns, until_ns) = interval_ns(permission);
+            Interval { from_ns, latest: (until_ns, permission) }
+        });
+        let mut intervals: Vec<_> = intervals.collect();
+        intervals.sort_by_key(|it| it.from_ns);
+        for position in 1..intervals.len() {
+            if intervals[position - 1].latest.0 >= intervals[position].latest.0 {
+                intervals[position].latest = intervals[position - 1].latest;
             }
         }
-        Self(starts)
+        Self(intervals)
     }
 
     /// Returns the earliest permission that overlaps the inclusive interval.
@@ -26,8 +39,8 @@ impl<'a> Periods<'a> {
         from_ns: u64,
         to_ns: u64,
     ) -> Option<&'a Arc<Permission>> {
-        let ended = self.0.partition_point(|(_, permission)| permission.until_ns < from_ns);
-        self.0.get(ended).filter(|(start_ns, _)| *start_ns <= to_ns).map(|(_, it)| *it)
+        let ended = self.0.partition_point(|it| it.latest.0 < from_ns);
+        self.0.get(ended).filter(|it| it.from_ns <= to_ns).map(|it| it.latest.1)
     }
 
     /// Returns the period that contains the whole inclusive interval, as the number of earlier
@@ -37,9 +50,9 @@ impl<'a> Periods<'a> {
         from_ns: u64,
         to_ns: u64,
     ) -> Result<usize, &'a Arc<Permission>> {
-        let started = self.0.partition_point(|(start_ns, _)| *start_ns <= to_ns);
-        match self.0[..started].last() {
-            Some((_, permission)) if permission.until_ns >= from_ns => Err(permission),
+        let started = self.0.partition_point(|it| it.from_ns <= to_ns);
+        match self.0[..started].last().map(|it| it.latest) {
+            Some((until_ns, permission)) if until_ns >= from_ns => Err(permission),
             _ => Ok(started),
         }
     }

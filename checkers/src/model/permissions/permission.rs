@@ -158,6 +158,8 @@ pub(crate) enum Size {
     OlderThan { ms: u64 },
     /// Offsets below this one.
     Below(i64),
+    /// The records from offset `from` on that were sent by `sent_by_ns`.
+    Tail { from: i64, sent_by_ns: u64 },
     /// Records that are followed by at least this many others.
     AllButLast(u64),
     /// Records that have a successor with the same key, and tombstones of at least this age.
@@ -192,6 +194,7 @@ impl fmt::Display for Size {
             Self::Unbounded => f.write_str("unbounded"),
             Self::OlderThan { ms } => write!(f, "older than {ms} ms"),
             Self::Below(offset) => write!(f, "below offset {offset}"),
+            Self::Tail { from, .. } => write!(f, "earlier records from offset {from} on"),
             Self::AllButLast(count) => write!(f, "all but the last {count} records"),
             Self::Superseded { tombstone_ms } => {
                 write!(f, "superseded records, and tombstones older than {tombstone_ms} ms")
@@ -267,6 +270,10 @@ impl Draft {
         Self(Permission { from_ns, ..self.0 })
     }
 
+    pub(super) fn sized(self, size: Size) -> Self {
+        Self(Permission { size, ..self.0 })
+    }
+
     pub(super) const fn start_ns(&self) -> u64 {
         self.0.from_ns
     }
@@ -283,6 +290,24 @@ impl Draft {
 }
 
 impl Permission {
+    /// Returns false if a permission to lose records spares the one at `offset`, which was sent at
+    /// `sent_ns` or later.
+    pub(super) const fn may_lose(&self, offset: i64, sent_ns: u64) -> bool {
+        match self.size {
+            Size::Tail { from, sent_by_ns } => from <= offset && sent_ns <= sent_by_ns,
+            _ => true,
+        }
+    }
+
+    /// Returns the inclusive interval that separates the records which this permission may take from
+    /// those that were sent too late for it.
+    pub(super) fn among_sends_ns(&self) -> (u64, u64) {
+        match self.size {
+            Size::Tail { sent_by_ns, .. } => (self.from_ns.min(sent_by_ns), sent_by_ns),
+            _ => (self.from_ns, self.until_ns),
+        }
+    }
+
     /// Returns the cause, with its event.
     pub(crate) fn sentence(&self) -> Sentence {
         let cause = Sentence::new(self.cause.as_str());

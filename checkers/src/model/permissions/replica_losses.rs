@@ -9,7 +9,11 @@
 //! | `remove-replica` | a replica | a reassignment that adds or removes it, or the replacement of its drained disk | it has caught up |
 //! | `lose-committed` | a partition | the election of a damaged replica, or an unclean election | all replicas have converged |
 //!
-//! An election counts unless the controller's record or the samples rule it out. A partition without probes shows neither
+//! A damage has a size: it takes only records that were sent before it, and only from the offset that
+//! the fault reports, or else from 0. An election spreads no more than that.
+//!
+//! An election counts unless the replica had made up for the damage by then. The evidence is a probe
+//! of its log, or its entry into the ISR, which `checks/decisions/members.rs` verifies. A partition without probes shows neither
 //! elections nor convergence, so it has `lose-committed` from the fault or the config on.
 //!
 //! Damages are granted in order of time, and an election that one of them has granted is not granted
@@ -27,6 +31,7 @@ use super::permission::{Act, Draft, Permission, Scope, Size};
 use super::topic_of;
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::convergence::Convergence;
+use crate::model::replicas::entries::Entry;
 use crate::model::replicas::lane_topics::UNCLEAN;
 use crate::model::replicas::leadership::Term;
 
@@ -56,6 +61,46 @@ impl Damage<'_> {
     pub(super) fn can_spread(&self) -> bool {
         self.act != Some(Act::RemoveReplica)
     }
+
+    /// Returns true if all damage was done before the fetch that led to `entry`. A request to add a
+    /// replica can outlive its process, but not the registration of the next one (R3).
+    pub(super) fn precedes(&self, entry: &Entry) -> bool {
+        if self.restarts {
+            let injected_ns = self.fault.injected().time_ns;
+            entry
+                .registered
+                .is_some_and(|at| self.from_ns <= at.earliest_ns && injected_ns <= at.latest_ns)
+        } else {
+            // A forged fetch can itself cause a late entry.
+            self.act.is_some() && self.done_ns <= entry.at.earliest_ns
+        }
+    }
+
+    /// Returns what the replica of `partition` on `node` may lack.
+    fn extent(&self, node: &str, partition: &str) -> Extent {
+        let is_down = self.running_ns > self.from_ns;
+        Extent {
+            from: self.fault.lost_from(node, partition).unwrap_or(0),
+            sent_by_ns: if is_down { self.running_ns } else { self.done_ns },
+        }
+    }
+}
+
+/// The records that a replica may lack.
+#[derive(Clone, Copy)]
+struct Extent {
+    from: i64,
+    sent_by_ns: u64,
+}
+
+impl Extent {
+    fn union(self, other: Self) -> Self {
+        Self { from: self.from.min(other.from), sent_by_ns: self.sent_by_ns.max(other.sent_by_ns) }
+    }
+
+    const fn size(self) -> Size {
+        Size::Tail { from: self.from, sent_by_ns: self.sent_by_ns }
+    }
 }
 
 pub(super) fn permissions(
@@ -72,11 +117,14 @@ pub(super) fn permissions(
         let probed: BTreeSet<&str> = log.probes_from(0).map(|(node, _)| node).collect();
         let assigned = log.assignments.during(0, u64::MAX).map(|replicas| replicas.nodes);
         let nodes = assigned.as_ref().map_or(probed.clone(), |assigned| assigned | &probed);
-        for damage in damages.iter().filter(|it| it.partition.is_none_or(|name| name == log.name)) {
+        let mut own = damages.clone();
+        own.retain(|it| it.partition.is_none_or(|name| name == log.name));
+        for (position, damage) in own.iter().enumerate() {
+            let later = &own[position + 1..];
             match damage.node {
                 Some(node) if assigned.is_some() && !nodes.contains(node) => {}
-                Some(node) => grants.damage(damage, node),
-                None => nodes.iter().for_each(|node| grants.damage(damage, node)),
+                Some(node) => grants.damage(damage, node, later),
+                None => nodes.iter().for_each(|node| grants.damage(damage, node, later)),
             }
         }
         for moved in &log.assignments.moves {
@@ -258,23 +306,26 @@ impl<'a> Grants<'a> {
         later.map(|(epoch, term)| (*epoch, term))
     }
 
-    fn damage(&mut self, damage: &Damage<'_>, node: &'a str) {
+    /// Grants `damage` to the replica on `node`. The `later` damages are in order of time.
+    fn damage(&mut self, damage: &Damage<'_>, node: &'a str, later: &[&Damage<'_>]) {
         let Damage { fault, running_ns, done_ns, .. } = *damage;
         let (log, caught_up) = (self.log, self.convergence().caught_up(node, done_ns));
-        let end_ns = caught_up.map(|probe| probe.answered_ns);
+        let (end_ns, extent) = (caught_up.map(|it| it.answered_ns), damage.extent(node, log.name));
         if let Some(act) = damage.act {
-            self.add(
-                Permission::of_fault(act, fault, self.replica(node)).starting(damage.from_ns),
-                end_ns,
-            );
+            let draft = Permission::of_fault(act, fault, self.replica(node));
+            let size = if damage.can_spread() { extent.size() } else { Size::Unbounded };
+            self.add(draft.starting(damage.from_ns).sized(size), end_ns);
         }
         if !damage.can_spread() || running_ns == u64::MAX {
             return;
         }
         let draft =
             Permission::of_fault(Act::LoseCommitted, fault, Scope::Replicas(log.name.to_owned()));
-        // An election after the replica has caught up loses nothing.
-        let last_epoch = caught_up.map_or(i32::MAX, |probe| probe.state.leader_epoch);
+        // An election after the replica has its records again loses nothing.
+        let refilled = self.convergence().refilled(node, extent.sent_by_ns);
+        let probed = caught_up.into_iter().chain(refilled).map(|probe| probe.state.leader_epoch);
+        let entry = log.entries.iter().find(|it| it.node == node && damage.precedes(it));
+        let last_epoch = probed.chain(entry.map(|it| it.leader_epoch)).min().unwrap_or(i32::MAX);
         let lowest = self.ungranted.get(node).copied().unwrap_or(1);
         self.ungranted.insert(node, lowest.max(last_epoch.saturating_add(1)));
         let elected = self
@@ -287,7 +338,11 @@ impl<'a> Grants<'a> {
             resumed.map(|probe| (probe.state.leader_epoch, running_ns, Some(probe.asked_ns)));
         for (epoch, from_ns, seen_ns) in elected.chain(resumed) {
             let end_ns = seen_ns.and_then(|ns| self.convergence().converged_ns(epoch, ns));
-            self.add(draft.clone().starting(from_ns.max(running_ns)), end_ns);
+            // The later damages do not grant this election again.
+            let done = later.iter().take_while(|it| seen_ns.is_none_or(|ns| it.running_ns <= ns));
+            let done = done.filter(|it| it.node.is_none_or(|own| own == node));
+            let size = done.map(|it| it.extent(node, log.name)).fold(extent, Extent::union).size();
+            self.add(draft.clone().starting(from_ns.max(running_ns)).sized(size), end_ns);
         }
     }
 

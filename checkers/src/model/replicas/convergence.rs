@@ -66,6 +66,8 @@ impl<'a> Epoch<'a> {
 #[derive(Default)]
 pub(crate) struct Convergence<'a> {
     by_node: BTreeMap<&'a str, Recoveries<'a>>,
+    /// The probes in which a follower's log had the length of its leader's.
+    refilled: BTreeMap<&'a str, Recoveries<'a>>,
     of_partition: Recoveries<'a>,
 }
 
@@ -82,6 +84,10 @@ impl<'a> Convergence<'a> {
             let reached_ns = epoch.ended_below_ns(state.high_watermark.saturating_add(1), probe);
             if let Some(since_ns) = reached_ns.filter(|_| epoch.isr.contains(&probe.id)) {
                 convergence.by_node.entry(node).or_default().push(probe, since_ns);
+            }
+            let refilled_ns = epoch.ended_below_ns(state.log_end.saturating_add(1), probe);
+            if let Some(since_ns) = refilled_ns.filter(|_| !probe.leads) {
+                convergence.refilled.entry(node).or_default().push(probe, since_ns);
             }
             // A follower that has not truncated yet still has the high watermark of another log.
             let has_truncated = probe.epochs.last().is_some_and(|it| it.0 == state.leader_epoch);
@@ -106,6 +112,12 @@ impl<'a> Convergence<'a> {
     /// leader before, and that can still be committed.
     pub(crate) fn caught_up(&self, node: &str, from_ns: u64) -> Option<&'a Probe> {
         self.by_node.get(node)?.after(from_ns).next()
+    }
+
+    /// Returns the first probe in which the follower on `node` had as long a log as its leader at some
+    /// time after `from_ns`. It then has again whatever it had reported to that leader before.
+    pub(crate) fn refilled(&self, node: &str, from_ns: u64) -> Option<&'a Probe> {
+        self.refilled.get(node)?.after(from_ns).next()
     }
 
     /// Returns the time by which all replicas had the log of one leader of `epoch` or a later one.

@@ -6,6 +6,7 @@
 
 pub(crate) mod assignments;
 pub(crate) mod convergence;
+pub(crate) mod entries;
 pub(crate) mod lane_topics;
 pub(crate) mod leadership;
 pub(crate) mod min_isr;
@@ -20,6 +21,7 @@ use crate::model::capabilities::lacks;
 use crate::model::decisions::Decisions;
 use crate::model::decisions::state::Bounds;
 use assignments::Assignments;
+use entries::{Entry, entries};
 use lane_topics::{LanePartition, LanePartitions};
 use leadership::Leadership;
 use topic_ids::{TopicIds, attributable_probes};
@@ -134,6 +136,8 @@ pub(crate) struct ReplicatedLog<'a> {
     /// By leader epoch, the elections from outside the ISR and the ELR. `None` unless the controller's
     /// record of the partition is complete.
     pub(crate) unclean_elections: Option<BTreeMap<i32, Bounds>>,
+    /// The additions to the ISR in the controller's record.
+    pub(crate) entries: Vec<Entry>,
     pub(crate) assignments: Assignments<'a>,
 }
 
@@ -187,8 +191,9 @@ pub(crate) fn replicated_logs<'a>(
         logs.push(log);
     }
     for log in &mut logs {
-        let record = decisions.of(log.name, log.topic_id).filter(|it| it.is_complete);
-        log.unclean_elections = record.map(|record| {
+        let record = decisions.of(log.name, log.topic_id);
+        log.entries = record.map(|it| entries(history, decisions, it)).unwrap_or_default();
+        log.unclean_elections = record.filter(|it| it.is_complete).map(|record| {
             let unclean = record.elections().filter(|it| !it.is_clean());
             unclean.map(|it| (it.state.value.leader_epoch, it.state.at)).collect()
         });

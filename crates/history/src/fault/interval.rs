@@ -148,6 +148,11 @@ impl Fault {
         Some(evidence.lost_from.as_ref()?.keys().map(String::as_str).collect())
     }
 
+    /// Returns the lowest offset that the fault took from a log that it tore.
+    pub fn lost_from(&self, node: &str, partition: &str) -> Option<i64> {
+        self.injection.as_ref()?.evidence.get(node)?.lost_from.as_ref()?.get(partition).copied()
+    }
+
     /// Returns true if the fault tore the logs of other partitions, and changed nothing else.
     pub fn spares(&self, partition: &str) -> bool {
         self.tears_only(|logs| !logs.contains(&partition))

@@ -66,7 +66,13 @@ impl Migration {
         // Releases that verified records also recorded groups and the origin of their topics.
         let has_verified = !history.record_checks.is_empty();
         let has_groups = has_verified || !history.consumer_groups.is_empty();
+        // The report of episodes and this pattern of the in-repo broker came after the decisions.
+        let mut patterns = history.system.iter().flat_map(|system| &system.log_patterns);
+        let has_decisions = !history.decisions.is_empty()
+            || !history.episodes.is_empty()
+            || patterns.any(|it| it.text.ends_with("{}log_end_offset={offset}"));
         let marks = [
+            (Unrecorded::Decisions, !has_decisions),
             (Unrecorded::ConsumerGroups, !has_groups),
             (Unrecorded::LibraryClosings, history.library_closings.is_empty()),
             (Unrecorded::RepeatedTraffic, true),

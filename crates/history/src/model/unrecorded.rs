@@ -6,6 +6,8 @@
 pub enum Unrecorded {
     /// The group at whose offsets each consumer starts.
     ConsumerGroups,
+    /// The controller's decisions.
+    Decisions,
     /// The closing writes and final reads of the workload's client library.
     LibraryClosings,
     /// The kinds of traffic that each lane repeated on the healed cluster.

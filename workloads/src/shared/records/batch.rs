@@ -16,11 +16,13 @@ const CODEC_MASK: i16 = 0b111;
 const LOG_APPEND_TIME: i16 = 1 << 3;
 const CONTROL: i16 = 1 << 5;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum BatchError {
     /// The CRC does not match, so every client rejects the batch.
+    #[error("the CRC of a batch does not match")]
     Damaged,
     /// The CRC matches, but the records cannot be parsed.
+    #[error("the records of a batch cannot be parsed")]
     Malformed,
 }
 

@@ -197,7 +197,8 @@ fn power_loss_excuses_nothing_that_happens_after_the_replicas_have_converged() {
         verdict.broken().map(str::to_owned).collect::<Vec<_>>()
     };
     assert_eq!(broken("power-off", 5), ["ack-under-replicated", "hw-regression"]);
-    assert_eq!(broken("power-off", 3), [""; 0], "the follower has not caught up since the heal");
+    // The follower has not caught up since the heal, but the fault cannot have taken a later record.
+    assert_eq!(broken("power-off", 3), ["ack-under-replicated"]);
 }
 
 #[test]

@@ -32,8 +32,8 @@ use crate::plan::Plan;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Timeout for reading to the end of the log, before the workload and after it.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(2);
-/// A run that gives up at its start has no decisions at all.
-const MAX_START_ATTEMPTS: u32 = 6;
+/// A run that gives up is unknown.
+const MAX_ATTEMPTS: u32 = 6;
 const CATCH_UP_BACKOFF: Duration = Duration::from_millis(20);
 
 /// Records decisions until it is finished or dropped.
@@ -55,7 +55,7 @@ impl Decisions {
         }
         let nodes = cluster.nodes().to_vec();
         let reader = Arc::new(Reader { source, nodes, recorder, tail: Mutex::default() });
-        if let Err(reason) = reader.first_catch_up().await {
+        if let Err(reason) = reader.catch_up_patiently().await {
             record(&*reader.recorder, DecisionValue::Gap { reason });
             return Self::default();
         }
@@ -71,7 +71,7 @@ impl Decisions {
     pub(super) async fn finish(mut self) {
         let Some(reader) = self.reader else { return };
         self.tasks.shutdown().await;
-        let last = match reader.catch_up().await {
+        let last = match reader.catch_up_patiently().await {
             Ok(asked_ns) => reader.tail().end(asked_ns),
             Err(reason) => DecisionValue::Gap { reason },
         };
@@ -136,10 +136,10 @@ impl Reader {
         }
     }
 
-    /// Catches up before the first fault, when only a busy host can keep a controller from responding.
-    async fn first_catch_up(&self) -> Result<u64, GapReason> {
+    /// Catches up while no fault is active, when only a busy host can keep a controller from responding.
+    async fn catch_up_patiently(&self) -> Result<u64, GapReason> {
         let mut result = self.catch_up().await;
-        for _ in 1..MAX_START_ATTEMPTS {
+        for _ in 1..MAX_ATTEMPTS {
             if result != Err(GapReason::Unavailable) {
                 break;
             }
