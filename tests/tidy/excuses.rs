@@ -46,6 +46,7 @@ const READERS: &[Uses] = &[
     ("checks/coverage/failed_writes.rs", 1, "finds a gap in the fault-free intervals"),
     ("checks/coverage/final_offsets.rs", 1, EXPOSURE),
     ("checks/coverage/idle_groups.rs", 1, "attributes a gap, which stays one"),
+    ("checks/coverage/obligations.rs", 1, "requires a probe after the last fault"),
     ("checks/coverage/unconfirmed_faults.rs", 2, "reports faults that had no effect or never came"),
     ("checks/decisions/departures.rs", 1, SUBJECT),
     ("checks/liveness/node_exits.rs", 2, "an injected stop is not a crash"),

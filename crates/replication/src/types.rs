@@ -62,7 +62,7 @@ impl LeaderEpoch {
 
     /// The epoch after this one.
     #[must_use]
-    pub(crate) const fn next(self) -> Self {
+    pub const fn next(self) -> Self {
         Self(self.0 + 1)
     }
 }

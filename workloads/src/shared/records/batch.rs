@@ -67,7 +67,7 @@ fn parse(base: i64, mut bytes: &[u8], mut visit: impl FnMut(&ReadRecord<'_>)) ->
     // The producer ID, producer epoch and base sequence.
     bytes.split_off(..14)?;
     let count = bytes.try_get_u32().ok()?;
-    if attributes & CONTROL != 0 || count == 0 {
+    if count == 0 {
         return Some(());
     }
     let codec = match attributes & CODEC_MASK {
@@ -98,7 +98,10 @@ fn parse(base: i64, mut bytes: &[u8], mut visit: impl FnMut(&ReadRecord<'_>)) ->
             _ => (max_ms, TimestampType::LogAppendTime),
         };
         let offset = base.wrapping_add(offset_delta);
-        visit(&ReadRecord { offset, key, value, headers, time_ms, timestamp_type });
+        // A consumer parses a marker too, and fails if it is malformed.
+        if attributes & CONTROL == 0 {
+            visit(&ReadRecord { offset, key, value, headers, time_ms, timestamp_type });
+        }
     }
     records.is_empty().then_some(())
 }
