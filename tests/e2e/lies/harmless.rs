@@ -158,10 +158,6 @@ pub(super) const HARMLESS: &[(&[&str], &str)] = &[
 /// The lies that can do harm, and why no rule catches them.
 pub(super) const KNOWN: &[(&[&str], &str)] = &[
     (
-        &[r"Fetch/\S+ \S+headers RepeatsFirst"],
-        "The lanes' decoder keeps one header of each name. Only librdkafka's reads compare all.",
-    ),
-    (
         &[r"Fetch/(uncommitted|follower) \S+preferred_read_replica PlusOne"],
         "Lanes choose their replica themselves. Only librdkafka follows this field.",
     ),
