@@ -13,8 +13,9 @@ fn main() -> Result<(), VarError> {
     cc::Build::new()
         .file(FETCHER)
         .include(env::var("DEP_RDKAFKA_ROOT")? + "/src")
-        // Not set for headers in the compiler's own search path.
+        // Neither is set for headers in the compiler's own search path.
         .includes(env::var_os("DEP_OPENSSL_INCLUDE"))
+        .includes(env::var("DEP_Z_ROOT").map(|root| root + "/include"))
         .warnings(false)
         .link_lib_modifier("+whole-archive")
         .compile("rdkafka_fetcher");
