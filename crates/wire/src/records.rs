@@ -1,7 +1,10 @@
 //! Encodes and decodes record batches (magic 2).
 
+use std::hash::BuildHasher as _;
+
 use bytes::{Buf as _, Bytes, BytesMut};
 use kafka_protocol::indexmap::IndexMap;
+use kafka_protocol::indexmap::map::RawEntryApiV1 as _;
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records::{
     Compression, Record, RecordBatchDecoder, RecordBatchEncoder, RecordEncodeOptions, TimestampType,
@@ -38,6 +41,19 @@ pub struct Payload {
     /// Timestamp in epoch milliseconds.
     pub time_ms: i64,
     pub headers: IndexMap<StrBytes, Option<Bytes>>,
+}
+
+/// Collects headers in their order. Unlike `collect`, it keeps each one of the same name, so the map
+/// can only be iterated over.
+pub fn all_headers(
+    headers: impl IntoIterator<Item = (StrBytes, Option<Bytes>)>,
+) -> IndexMap<StrBytes, Option<Bytes>> {
+    let mut map = IndexMap::new();
+    for (name, value) in headers {
+        let hash = map.hasher().hash_one(&name);
+        map.raw_entry_mut_v1().from_hash(hash, |_| false).or_insert(name, value);
+    }
+    map
 }
 
 /// Encodes a record batch whose first offset is 0.

@@ -7,7 +7,7 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records::Compression;
 use wire::WireError;
-use wire::records::{NO_SEQUENCE, Payload, ProducerId, encode_batch};
+use wire::records::{NO_SEQUENCE, Payload, ProducerId, all_headers, encode_batch};
 use wire::{FetchedBatch, fetched_batches};
 
 use crate::shared::records::batch::visit_records;
@@ -26,14 +26,16 @@ pub(super) fn new_record(lane: &str, id: u32, shape: RecordShape, now_ms: i64) -
     SentRecord { digest: digest(&payload(lane, &record)), ..record }
 }
 
-/// The ID is in a header, because a tombstone has no value.
+/// The ID is in a header, because a tombstone has no value. Every fourth record repeats that header,
+/// which a broker must not merge.
 fn payload(lane: &str, record: &SentRecord) -> Payload {
     let id = record.id.to_string();
+    let header = (StrBytes::from(lane.to_owned()), Some(Bytes::from(id.clone())));
     Payload {
         key: record.key.map(|length| vec![b'k'; length.into()].into()),
         value: record.bytes.map(|length| id.bytes().cycle().take(length.into()).collect()),
         time_ms: record.time_ms,
-        headers: [(StrBytes::from(lane.to_owned()), Some(Bytes::from(id)))].into_iter().collect(),
+        headers: all_headers(vec![header; if record.id.is_multiple_of(4) { 2 } else { 1 }]),
     }
 }
 
@@ -129,6 +131,21 @@ pub(super) fn decode(
 mod tests {
     use super::*;
     use crate::shared::records::batch::tests::rewritten;
+
+    #[test]
+    fn header_that_is_sent_twice_must_be_read_twice() {
+        let record = SentRecord { id: 4, key: None, bytes: None, time_ms: 0, digest: 0 };
+        let sent = payload("a", &record);
+        let merged =
+            Payload { headers: sent.headers.clone().into_iter().collect(), ..sent.clone() };
+        for (stored, is_intact) in [(sent.clone(), true), (merged, false)] {
+            let batch =
+                encode_batch(ProducerId::NONE, NO_SEQUENCE, vec![stored], Compression::None);
+            let data = PartitionData::default().with_records(batch.ok());
+            let (read, _) = decode("a", data, 0).unwrap();
+            assert_eq!((read[0].id, read[0].digest == digest(&sent)), (4, is_intact));
+        }
+    }
 
     #[test]
     fn repeated_header_changes_the_digest() {

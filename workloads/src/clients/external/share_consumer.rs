@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use history::lane::AckType;
-use wire::records::Payload;
+use wire::records::{Payload, all_headers};
 
 use super::protocol::{ConsumedRecord, Headers, Request};
 use super::session::{Failure, Session};
@@ -57,7 +57,7 @@ fn convert(record: ConsumedRecord) -> Option<SharedRecord> {
             key: record.key.map(Into::into),
             value: record.value.map(Into::into),
             time_ms: record.timestamp.unwrap_or_default(),
-            headers: headers.map(|(name, value)| (name.into(), value.map(Into::into))).collect(),
+            headers: all_headers(headers.map(|(name, value)| (name.into(), value.map(Into::into)))),
         },
     })
 }
