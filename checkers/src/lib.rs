@@ -92,7 +92,7 @@ pub use verdict::guarantees::{Durability, Visibility};
 pub use verdict::lane_report::{FailedLaneCheck, LaneGap, LaneReport};
 pub use verdict::ledger::{Ledger, TransactionLedger};
 pub use verdict::ledger::{counted, first_of, is_zero, listed};
-pub use verdict::names::{DECISIONS_COMPLETE, SCENARIO_STEPS};
+pub use verdict::names::{DECISIONS_COMPLETE, OBLIGATIONS_PLAN, SCENARIO_STEPS};
 pub use verdict::pairs::Pairs;
 pub use verdict::sentence::Sentence;
 pub use verdict::situation_report::SituationReport;

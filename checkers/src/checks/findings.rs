@@ -98,9 +98,17 @@ impl Findings {
         self.found.entry((anomaly.name(), anomaly.class())).or_default().count += count;
     }
 
-    /// Records that `permission` excuses what would otherwise be one occurrence of `anomaly`.
+    /// Records that `permission` excuses what would otherwise be one occurrence of `anomaly`. If the
+    /// history lacks the evidence for that permission, the occurrence is undecided instead.
     pub(crate) fn waive(&mut self, permission: &Arc<Permission>, anomaly: AnomalyKind) {
-        self.waivers.add(permission, anomaly.name(), 1);
+        let Some(doubt) = permission.doubt else {
+            return self.waivers.add(permission, anomaly.name(), 1);
+        };
+        let summary = format!("a possible {} is undecided", anomaly.name());
+        let reason = Sentence::summarized(&summary, "it can follow from ")
+            .then(permission.sentence())
+            .then(format!(" on {}, but {doubt}", permission.scope));
+        self.inconclusive_due_to(GapOrigin::Test, "coverage.permissions", anomaly.class(), reason);
     }
 
     /// Counts one occurrence of `anomaly`, which is allowed if there is a `permission`.
@@ -114,6 +122,9 @@ impl Findings {
             return self.add(anomaly, Validity::False, example);
         };
         self.waive(permission, anomaly);
+        if permission.doubt.is_some() {
+            return self.add(anomaly, Validity::Unknown, example);
+        }
         self.add(anomaly, Validity::True, || {
             let example = example();
             let text = example.text.trim_end_matches('.');

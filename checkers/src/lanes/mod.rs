@@ -108,12 +108,24 @@ pub(crate) fn failures(
     recognize: Recognize,
 ) -> Vec<(AnomalyKind, Example, Site, LaneEvidence)> {
     let mut all = Vec::new();
-    let logs = replicated_logs(history, &Decisions::new(history));
-    with_judgments(history, &logs, &Permissions::new(history, &logs), recognize, |lane| {
-        all.extend(lane.failures().map(|(failure, site, evidence)| {
-            (failure.signature.rule.anomaly(), failure.example(lane.name), site, evidence.clone())
-        }));
-    });
+    let decisions = &Decisions::new(history);
+    let logs = replicated_logs(history, decisions);
+    with_judgments(
+        history,
+        &logs,
+        &Permissions::new(history, decisions, &logs),
+        recognize,
+        |lane| {
+            all.extend(lane.failures().map(|(failure, site, evidence)| {
+                (
+                    failure.signature.rule.anomaly(),
+                    failure.example(lane.name),
+                    site,
+                    evidence.clone(),
+                )
+            }));
+        },
+    );
     all
 }
 
@@ -123,8 +135,9 @@ pub(crate) fn with_checker<T>(
     recognize: Recognize,
     test: impl FnOnce(&dyn Fn(&[At<LaneValue>]) -> LaneReport) -> T,
 ) -> T {
-    let logs = &replicated_logs(history, &Decisions::new(history));
-    let permissions = &Permissions::new(history, logs);
+    let decisions = &Decisions::new(history);
+    let logs = &replicated_logs(history, decisions);
+    let permissions = &Permissions::new(history, decisions, logs);
     let outages = &Outages::new(history, logs, permissions);
     test(&|events| {
         let name = events.first().map_or("", |it| &it.value.lane);

@@ -148,10 +148,17 @@ fn sleep(seconds: u64) -> Json {
 
 fn judge_lanes(history: &History) -> Vec<LaneResult> {
     let mut results = Vec::new();
-    let logs = replicated_logs(history, &Decisions::new(history));
-    with_judgments(history, &logs, &Permissions::new(history, &logs), lane_signature, |lane| {
-        results.push(lane.result());
-    });
+    let decisions = &Decisions::new(history);
+    let logs = replicated_logs(history, decisions);
+    with_judgments(
+        history,
+        &logs,
+        &Permissions::new(history, decisions, &logs),
+        lane_signature,
+        |lane| {
+            results.push(lane.result());
+        },
+    );
     results
 }
 

@@ -12,6 +12,7 @@ pub(crate) mod held_requests;
 pub(crate) mod horizon;
 pub(crate) mod order;
 pub(crate) mod permissions;
+pub(crate) mod probe_interval;
 pub(crate) mod producer_expiry;
 pub(crate) mod producers;
 pub(crate) mod removal;

@@ -15,6 +15,7 @@ use rustc_hash::FxHashMap;
 
 use super::downtime::Downtime;
 use super::order::recorded_txn;
+use super::permissions::Missing;
 use super::replicas::{ReplicatedLog, Response, Sample};
 
 /// The observation that implies a [`Claim`].
@@ -54,6 +55,8 @@ pub(crate) struct Claim<'a> {
     /// for a poll this is when its last record was sent.
     pub(crate) since_ns: u64,
     pub(crate) time_ns: u64,
+    /// A time at which the record at [`Self::last`] had not been appended.
+    pub(crate) sent_ns: u64,
     /// The latest leader epoch in which the offsets can have been committed, if it is known.
     pub(crate) epoch: Option<i32>,
     pub(crate) source: Source<'a>,
@@ -68,7 +71,8 @@ impl<'a> Claim<'a> {
         (since_ns, time_ns): (u64, u64),
         source: Source<'a>,
     ) -> Self {
-        Self { end, index, since_ns, time_ns, epoch: None, source, count: 1 }
+        let sent_ns = if source.is_acknowledgement() { since_ns } else { 0 };
+        Self { end, index, since_ns, time_ns, sent_ns, epoch: None, source, count: 1 }
     }
 
     pub(crate) fn of_sample(sample: &'a Sample<'a>) -> Self {
@@ -84,11 +88,13 @@ impl<'a> Claim<'a> {
         Self { epoch, ..Self::new(end, sample.index, during_ns, Source::Replica(sample)) }
     }
 
-    /// Returns a time at which the record at [`Self::last`] had not been sent, if the claim has one.
-    pub(crate) fn sent_ns(&self) -> Option<u64> {
-        let is_dated =
-            self.source.is_acknowledgement() || matches!(self.source, Source::Poll { .. });
-        is_dated.then_some(self.since_ns)
+    /// Describes the claimed records, which a log lacked from `offset` on at `missed_ns`.
+    pub(crate) fn missing(&self, offset: i64, missed_ns: u64) -> Missing {
+        let seen_in = match self.source {
+            Source::Replica(Sample { leads: true, epoch, .. }) => Some(*epoch),
+            _ => None,
+        };
+        Missing { sent_ns: self.sent_ns, seen_in, ..Missing::new(offset, self.since_ns, missed_ns) }
     }
 
     /// Returns the highest offset that is claimed to be committed.
@@ -152,7 +158,7 @@ impl<'a> Timelines<'a> {
         let history = self.history;
         let mut samples: Vec<&Sample<'_>> = log.samples.iter().collect();
         samples.sort_by_key(|sample| sample.requested_ns);
-        let mut claims: Vec<_> = log.samples.iter().map(Claim::of_sample).collect();
+        let mut claims = of_samples(log);
         let id = log.client_name.and_then(|name| history.names.find(name)).map(|id| id as usize);
         let operations = id.and_then(|id| history.logs.get(id));
         if let Some((operations, name)) = operations.zip(log.client_name) {
@@ -204,6 +210,25 @@ impl<'a> Timelines<'a> {
     }
 }
 
+/// Returns the claims of the replicas. A leader's earlier probes date the records that it commits.
+fn of_samples<'a>(log: &'a ReplicatedLog<'a>) -> Vec<Claim<'a>> {
+    let mut log_ends: BTreeMap<(i32, &str), Vec<(i64, u64)>> = BTreeMap::new();
+    let claims = log.samples.iter().map(|sample| {
+        let mut claim = Claim::of_sample(sample);
+        if sample.leads {
+            let earlier = log_ends.entry((sample.epoch, sample.node)).or_default();
+            let shorter = &earlier[..earlier.partition_point(|(end, _)| *end < claim.end)];
+            claim.sent_ns = shorter.last().map_or(0, |(_, ns)| claim.since_ns.min(*ns));
+            if let Some(log_end) = sample.log_end() {
+                earlier.truncate(earlier.partition_point(|(end, _)| *end < log_end));
+                earlier.push((log_end, sample.requested_ns));
+            }
+        }
+        claim
+    });
+    claims.collect()
+}
+
 fn polls<'a>(history: &'a History, log: &'a KeyLog) -> impl Iterator<Item = Claim<'a>> {
     log.batches.iter().filter_map(|batch| {
         let op = Some(history.op(batch.op)).filter(|op| op.outcome == Outcome::Ok)?;
@@ -229,6 +254,7 @@ fn set_send_times(history: &History, log: &KeyLog, polls: &mut [Claim<'_>]) {
     for poll in polls {
         let send = value_of(poll).and_then(|value| sends[&value]);
         poll.since_ns = send.map_or(0, |op| history.op(op).invoked_ns.min(poll.time_ns));
+        poll.sent_ns = poll.since_ns;
     }
 }
 

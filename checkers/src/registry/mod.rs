@@ -205,8 +205,12 @@ impl Suite<'_> {
                 findings.append(guarded(|findings| check(&all.ledger, history, findings)));
             }
             if let Some(reason) = checker.skip_reason(history) {
-                findings = Findings::default();
-                findings.skipped(checker.name, Class::Safety, reason);
+                if std::mem::take(&mut findings).valid() == Validity::False {
+                    let reason = format!("it found a contradiction, but {reason}");
+                    findings.inconclusive(checker.name, Class::Safety, reason);
+                } else {
+                    findings.skipped(checker.name, Class::Safety, reason);
+                }
             } else if let Some(reason) = checker.missing_input(history) {
                 let mut recorded = history.system.iter().flat_map(|system| &system.unobserved);
                 let cause = recorded.find(|it| it.0 == checker.name).map(|it| it.1.clone());
@@ -326,6 +330,19 @@ mod tests {
         assert_eq!(reason, Some("x does not have the capability kafka-disk-format".into()));
         assert_eq!(check("system", "kafka-disk-format").valid, Validity::Unknown);
         assert_eq!(check("other", "").valid, Validity::Unknown, "no system is recorded");
+    }
+
+    #[test]
+    fn contradiction_without_the_capability_is_undecided() {
+        let checker = checker::gray_box("disks", &[], |_, _, findings| {
+            let anomaly = crate::verdict::anomaly::AnomalyKind::DamagedBatch;
+            findings.add(anomaly, Validity::False, crate::Example::default);
+        })
+        .requiring(history::Capability::KafkaDiskFormat);
+        let mut run = crate::diagnosis::fixture::Fixture::default();
+        run.observe("system", serde_json::json!({"name": "x", "version": "1", "capabilities": []}));
+        let history = run.history();
+        assert_eq!(run_all(&[&checker], &Orders::new(&history), &history).valid, Validity::Unknown);
     }
 
     #[test]

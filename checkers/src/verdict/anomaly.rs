@@ -234,6 +234,8 @@ anomalies! {
         /// A stuck reassignment both adds and removes the same replica.
         ContradictoryReassignment = "contradictory-reassignment":
             "a reassignment adds and removes one replica",
+        /// The active controller logged an unexpected exception, after which it usually resigns.
+        ControllerFault = "controller-fault": "the active controller failed on an exception",
         /// A node logged that a background thread, such as a replica fetcher or the log cleaner,
         /// ended with an error.
         DeadThread = "dead-thread": "a broker's background thread died",

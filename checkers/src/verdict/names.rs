@@ -12,6 +12,8 @@ pub(crate) const APPLICATION_EXPOSURE: &str = "application.exposure";
 pub const DECISIONS_COMPLETE: &str = "decisions.complete";
 /// A checker, and the start of the IDs of its checks.
 pub(crate) const OBLIGATIONS: &str = "obligations";
+/// The check that a history without a plan lists as skipped, in place of the obligations.
+pub const OBLIGATIONS_PLAN: &str = "obligations.plan";
 pub(crate) const LIBRARY_READS: &str = "recovery.library-reads";
 pub(crate) const LIBRARY_WRITES: &str = "recovery.library-writes";
 pub(crate) const REFERENCE: &str = "application.reference";

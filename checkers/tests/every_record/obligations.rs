@@ -6,11 +6,13 @@ use checkers::{Detail, Validity, judge};
 use history::History;
 use libtest_mimic::Failed;
 
-fn validity_without(recording: &str, kinds: &[&str]) -> Result<Validity, Failed> {
+/// Removes the events of these `kinds`, except among the first `kept` lines.
+fn validity_without(recording: &str, kinds: &[&str], kept: usize) -> Result<Validity, Failed> {
     let fields: Vec<_> = kinds.iter().map(|kind| format!(r#""f":"{kind}""#)).collect();
-    let lines = recording.lines().filter(|line| !fields.iter().any(|it| line.contains(it)));
+    let lines = recording.lines().enumerate();
+    let lines = lines.filter(|(at, line)| *at < kept || !fields.iter().any(|it| line.contains(it)));
     let mut text = String::new();
-    for (index, line) in lines.enumerate() {
+    for (index, (_, line)) in lines.enumerate() {
         let (_, rest) = line.split_once(',').ok_or("a line has no index")?;
         writeln!(text, r#"{{"index":{index},{rest}"#)?;
     }
@@ -19,10 +21,12 @@ fn validity_without(recording: &str, kinds: &[&str]) -> Result<Validity, Failed>
 
 fn needs_each_kind(name: &str) -> Result<(), Failed> {
     let recording = super::read(name)?;
-    assert_eq!(validity_without(&recording, &[])?, Validity::True);
+    assert_eq!(validity_without(&recording, &[], 0)?, Validity::True);
     for kinds in [&["probe"][..], &["fetch"], &["recovery", "wait"], &["disk", "log"], &["lane"]] {
-        assert_ne!(validity_without(&recording, kinds)?, Validity::True, "{kinds:?}");
+        assert_ne!(validity_without(&recording, kinds, 0)?, Validity::True, "{kinds:?}");
     }
+    let half = recording.lines().count() / 2;
+    assert_ne!(validity_without(&recording, &["probe"], half)?, Validity::True);
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use checkers::{
     ANOMALIES, ApplicationLedger, CheckStatus, Durability, TransactionLedger, Validity, Visibility,
 };
-use checkers::{DECISIONS_COMPLETE, Verdict, counted};
+use checkers::{DECISIONS_COMPLETE, OBLIGATIONS_PLAN, Verdict, counted};
 use history::OMITTED_PREFIX;
 
 use crate::permissions::permission_rows;
@@ -16,12 +16,13 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     rows.extend(verdict.durability.as_ref().map(|it| ("durability", durability(it))));
     rows.extend(verdict.visibility.as_ref().map(|it| ("visibility", visibility(it))));
-    let gap = verdict.checks.get(DECISIONS_COMPLETE).and_then(|check| check.reason.as_ref());
-    rows.extend(
-        gap.map(|reason| {
-            ("elections", format!("only sampled: {}", sanitized(&reason.to_string())))
-        }),
-    );
+    for (id, label, result) in [
+        (DECISIONS_COMPLETE, "elections", "only sampled"),
+        (OBLIGATIONS_PLAN, "evidence", "taken as it is"),
+    ] {
+        let reason = verdict.checks.get(id).and_then(|check| check.reason.as_ref());
+        rows.extend(reason.map(|it| (label, format!("{result}: {}", sanitized(&it.to_string())))));
+    }
     rows.extend((!verdict.episodes.is_empty()).then(|| ("episodes", episodes(&verdict.episodes))));
     let application = verdict.ledger.as_ref().and_then(|ledger| ledger.application.as_ref());
     rows.extend(application.into_iter().flat_map(application_rows));

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use cluster::{Cluster, Corruption, NodeName};
-use history::fault::FaultTargets;
+use history::fault::{Evidence, FaultTargets};
 use history::{Effect, Key};
 use serde_json::json;
 
@@ -93,7 +93,11 @@ impl Fault for Corrupt {
     async fn inject(&mut self, cluster: &Arc<Cluster>) -> Outcome {
         let mut results = TargetResults::default();
         for node in &self.nodes {
-            results.add(node, cluster.corrupt_replica(*node, &self.key, self.corruption).await);
+            let applied = cluster.corrupt_replica(*node, &self.key, self.corruption).await;
+            let mut kept_below = cluster.kept_below(*node).await;
+            kept_below.retain(|key, _| key == self.key.as_str() && self.corruption.is_of_records());
+            let evidence = Evidence { kept_below, ..Evidence::default() };
+            results.add(node, applied.map(|details| evidence.with_details(details)));
         }
         Outcome::of_injection(results, false)
     }

@@ -110,7 +110,8 @@ impl PowerOff {
             // Mark the node for healing, because it may be down even if the power loss was not
             // confirmed.
             self.injected.insert(*node);
-            results.add(node, met.map(|met| lost_at(*side, met)));
+            let lost = met.map(|met| lost_at(*side, met));
+            results.add(node, without_power(cluster, *node, lost).await);
         }
         Outcome::of_injection(results, false)
     }
@@ -130,17 +131,25 @@ impl PowerOff {
             inject_at_sampled(cluster, node, CallAction::PowerOff(side), &calls).await.ok()?;
         self.injected.insert(node);
         let mut results = TargetResults::default();
-        results.add(&node, Ok::<_, String>(lost_at(side, met)));
+        let lost = Ok::<_, String>(lost_at(side, met));
+        results.add(&node, without_power(cluster, node, lost).await);
         Some(Outcome::of_injection(results, true))
     }
 }
 
-fn lost_at(side: Side, met: CallMet) -> Value {
-    without_power(&Evidence { at: Some(json!(crashed(side, met))), ..Evidence::default() })
+fn lost_at(side: Side, met: CallMet) -> Evidence {
+    Evidence { at: Some(json!(crashed(side, met))), ..Evidence::default() }
 }
 
-fn without_power(evidence: &Evidence) -> Value {
-    evidence.with_details(json!({ "gone": true, "unsynced": "dropped" }))
+/// Adds what a confirmed power loss has left on the disk of `node`.
+async fn without_power<E>(
+    cluster: &Cluster,
+    node: NodeName,
+    lost: Result<Evidence, E>,
+) -> Result<Value, E> {
+    let evidence = lost?;
+    let evidence = Evidence { kept_below: cluster.kept_below(node).await, ..evidence };
+    Ok(evidence.with_details(json!({ "gone": true, "unsynced": "dropped" })))
 }
 
 #[async_trait]
@@ -164,8 +173,7 @@ impl Fault for PowerOff {
             if lost.is_ok() {
                 self.injected.insert(node);
             }
-            let evidence = lost.map(|code| without_power(&Evidence::exited(code)));
-            results.add(&node, evidence);
+            results.add(&node, without_power(cluster, node, lost.map(Evidence::exited)).await);
         }
         Outcome::of_injection(results, !self.injected.is_empty())
     }

@@ -25,7 +25,7 @@ use super::observations::{Observations, Record, Sighting, Stream};
 use super::outputs::{Outputs, Shortfall};
 use super::reference::Expected;
 use crate::model::delivery::{Delivery, Visibility, delivery};
-use crate::model::permissions::{Act, Permission, Permissions, Subject};
+use crate::model::permissions::{Missing, Permission, Permissions};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
@@ -218,7 +218,7 @@ pub(crate) fn cluster_may_lose<'a>(
     record: &Record<'_>,
 ) -> Option<&'a Permission> {
     let since_ns = record.started.time_ns;
-    permissions.find(Act::LoseCommitted, Subject::Cluster, since_ns..=u64::MAX).map(|it| &**it)
+    permissions.loss_anywhere(Missing::sent(i64::MAX, since_ns, u64::MAX)).map(|it| &**it)
 }
 
 /// Returns why the wait that ended `at` does not show that the application was idle although it

@@ -7,20 +7,25 @@
 use std::collections::BTreeSet;
 
 use history::lane::MIX;
-use history::{Capability, History, Outcome, PartitionName};
+use history::wait::Expectation;
+use history::{Capability, History, LogMeaning, NodeEvent, Outcome, PartitionName};
 use serde_json::Value as Json;
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::{Orders, Partition};
+use crate::model::probe_interval::probe_interval_ns;
+use crate::model::starvation::stalled;
 use crate::verdict::class::Class;
-use crate::verdict::names::OBLIGATIONS;
+use crate::verdict::names::{OBLIGATIONS, OBLIGATIONS_PLAN};
 use crate::verdict::sentence::Sentence;
 
 pub(crate) const CHECKER: Checker = gray_box(OBLIGATIONS, &[], check);
 
 /// Besides two probe intervals, the time in which a healthy cluster responds to a probe.
 const PROBE_GRACE_NS: u64 = 1_000_000_000;
+/// How long a fault may keep a leader that serves clients from responding to probes.
+const PROBE_DELAY_NS: u64 = 20_000_000_000;
 
 enum Obligation {
     Met,
@@ -32,22 +37,24 @@ enum Obligation {
 
 use Obligation::{Met, Unmet, Waived};
 
-/// Returns the time between two probes, if the history has a plan that asks for any.
-pub(crate) fn probe_interval_ns(history: &History) -> Option<u64> {
-    let ms = history.plan.as_ref()?["probe_interval_ms"].as_u64()?;
-    (ms > 0).then(|| ms.saturating_mul(1_000_000))
-}
-
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
+    if history.plan.is_none() {
+        let reason =
+            "without a plan, nothing shows whether probes, decisions, disks or steps are missing";
+        findings.skipped(OBLIGATIONS_PLAN, Class::Safety, reason);
+    }
     // The ledger reports a run that stopped before its final reads.
     let Some((plan, closing)) = history.plan.as_ref().zip(history.closing.last()) else { return };
     let run = Run { orders, history, plan, end_ns: closing.time_ns };
     for (id, obligation) in [
+        ("obligations.setup", run.setup()),
         ("obligations.probes", run.probes()),
         ("obligations.fetches", run.fetches()),
         ("obligations.recovery", run.recovery()),
         ("obligations.disks", run.disks()),
         ("obligations.lanes", run.lanes()),
+        ("obligations.node-logs", run.node_logs()),
+        ("obligations.steps", run.steps()),
     ] {
         match obligation {
             Met => findings.passed(id, Class::Safety),
@@ -85,23 +92,23 @@ impl Run<'_> {
         }
     }
 
-    /// Returns true if the run went on for long enough after `since_ns` to owe a probe.
-    fn owes_probe(&self, since_ns: u64) -> bool {
+    /// Returns true if the interval is long enough to owe a probe.
+    fn owes_probe(&self, from_ns: u64, to_ns: u64) -> bool {
         probe_interval_ns(self.history).is_some_and(|interval_ns| {
             let due_ns = interval_ns.saturating_mul(2).saturating_add(PROBE_GRACE_NS);
-            since_ns.saturating_add(due_ns) <= self.end_ns
+            from_ns.saturating_add(due_ns) <= to_ns
         })
     }
 
     /// Returns why the run owes no probes.
     fn unprobed(&self) -> Option<&'static str> {
-        let is_off = !self.owes_probe(0);
+        let is_off = !self.owes_probe(0, self.end_ns);
         self.lacks(Capability::ReplicaProbes)
             .or(is_off.then_some("--probe-interval is 0 or too long"))
     }
 
     /// Iterates over the partitions that the plan names, and that kept an acknowledged record.
-    fn partitions(&self) -> impl Iterator<Item = &str> {
+    fn partitions(&self) -> impl Iterator<Item = &Partition<'_>> {
         let (history, queue) = (self.history, &self.plan["queue"]);
         let is_planned = move |name: &str| {
             PartitionName::parse(name).is_some_and(|it| {
@@ -114,32 +121,72 @@ impl Run<'_> {
         let acknowledged = self.orders.partitions.iter().filter(move |partition| {
             partition.log.sends.iter().any(|sent| history.op(sent.op).outcome == Outcome::Ok)
         });
-        let names = acknowledged.map(Partition::name);
-        names.filter(move |name| is_planned(name) && !history.deleted.contains(*name))
+        acknowledged.filter(move |it| is_planned(it.name()) && !history.deleted.contains(it.name()))
     }
 
+    fn setup(&self) -> Obligation {
+        let history = self.history;
+        if self.plan["cluster"]["system"].is_null() {
+            return Waived("the plan names no system");
+        }
+        let is_promised = !history.promises.is_empty()
+            || self.lacks(Capability::KafkaDiskFormat).is_some()
+            || self.partitions().next().is_none();
+        require(history.system.is_some() && is_promised, "description of the system and its topics")
+    }
+
+    /// A partition owes a probe of its leader once, again after the last fault, and whenever it has
+    /// acknowledged writes for a long time.
     fn probes(&self) -> Obligation {
         if let Some(reason) = self.unprobed() {
             return Waived(reason);
         }
-        let logs = &self.orders.replicas;
-        let is_led = |name: &&str| {
-            let named = logs[logs.partition_point(|log| log.name < *name)..].iter();
-            let mut probes = named.take_while(|log| log.name == *name).flat_map(|log| &log.probes);
-            probes.any(|probe| probe.leads)
-        };
-        if let Some(name) = self.partitions().find(|name| !is_led(name)) {
-            return Unmet(format!("probe of a leader of {name}"));
+        let (history, logs) = (self.history, &self.orders.replicas);
+        let healed_ns = history.faults().possible().map(|it| it.last().time_ns).max().unwrap_or(0);
+        for partition in self.partitions() {
+            let name = partition.name();
+            let named = logs[logs.partition_point(|log| log.name < name)..].iter();
+            let probes = named.take_while(|log| log.name == name).flat_map(|log| &log.probes);
+            let led_ns: Vec<_> = probes.filter(|it| it.leads).map(|it| it.answered_ns).collect();
+            let Some(&last_ns) = led_ns.last() else {
+                return Unmet(format!("probe of a leader of {name}"));
+            };
+            // The first and the last acknowledgement in an interval.
+            let served = |from_ns: u64, to_ns: u64| {
+                let sends = partition.log.sends.iter().map(|sent| history.op(sent.op));
+                let mut times_ns = sends
+                    .filter(|op| {
+                        op.outcome == Outcome::Ok
+                            && from_ns <= op.invoked_ns
+                            && op.completed_ns <= to_ns
+                    })
+                    .map(|op| op.completed_ns);
+                times_ns.next().map(|first_ns| (first_ns, times_ns.next_back().unwrap_or(first_ns)))
+            };
+            let is_long = |from_ns: u64, to_ns| {
+                self.owes_probe(from_ns.saturating_add(PROBE_DELAY_NS), to_ns)
+            };
+            let gaps = [0].iter().chain(&led_ns).zip(led_ns.iter().chain([&self.end_ns]));
+            let mut gaps = gaps
+                .filter(|(from, to)| is_long(**from, **to))
+                .filter_map(|(from, to)| served(*from, *to));
+            let after_faults =
+                (last_ns < healed_ns).then(|| served(healed_ns, self.end_ns)).flatten();
+            let gap = (gaps.find(|(from_ns, to_ns)| is_long(*from_ns, *to_ns))).or_else(|| {
+                after_faults
+                    .map(|(ns, _)| (ns, self.end_ns))
+                    .filter(|(from, to)| self.owes_probe(*from, *to))
+            });
+            if let Some((from_ns, to_ns)) =
+                gap.filter(|(from, to)| !stalled(history, &(*from..*to)))
+            {
+                let [from_s, to_s] = [from_ns, to_ns].map(|ns| ns as f64 / 1e9);
+                return Unmet(format!(
+                    "probe of a leader of {name} from {from_s:.1} s to {to_s:.1} s"
+                ));
+            }
         }
-        let healed_ns = self.history.nemesis.last().map_or(0, |event| event.time_ns);
-        let mut operations = self.history.operations.iter().rev();
-        let is_served =
-            operations.any(|op| op.invoked_ns >= healed_ns && op.outcome == Outcome::Ok);
-        let is_probed = self.history.probes.last().is_some_and(|it| it.answered_ns >= healed_ns);
-        require(
-            is_probed || !is_served || !self.owes_probe(healed_ns),
-            "probe after the last fault",
-        )
+        Met
     }
 
     fn fetches(&self) -> Obligation {
@@ -151,10 +198,11 @@ impl Run<'_> {
         if self.plan["recovery_limit_ms"].is_null() {
             return Waived("the plan has no time for it");
         }
-        require(
-            !self.history.recovery.is_empty() || !self.history.waits.is_empty(),
-            "final recovery",
-        )
+        let History { recovery, waits, .. } = self.history;
+        let waited = waits.iter().filter(|it| it.value.expectation == Expectation::Recovered);
+        let last = recovery.iter().map(|it| it.index).chain(waited.map(|it| it.index)).max();
+        let fault = self.history.faults().possible().map(|it| it.requested.index).max();
+        require(last.is_some() && last > fault, "final recovery")
     }
 
     fn disks(&self) -> Obligation {
@@ -166,8 +214,25 @@ impl Run<'_> {
         // `coverage` reports the disks that could not be read.
         let tried: BTreeSet<_> =
             read.chain(history.unread.iter().map(|it| it.value.key.as_str())).collect();
-        let missing = self.partitions().find(|name| !tried.contains(name));
+        let missing = self.partitions().map(Partition::name).find(|name| !tried.contains(name));
         missing.map_or(Met, |name| Unmet(format!("log of {name} from any disk")))
+    }
+
+    fn node_logs(&self) -> Obligation {
+        let mut patterns = self.history.system.iter().flat_map(|system| &system.log_patterns);
+        let election = LogMeaning::Event { event: NodeEvent::Election };
+        let is_unknown = !patterns.any(|it| it.meaning == election);
+        let reason = self.lacks(Capability::KafkaDiskFormat);
+        let reason = reason.or(is_unknown.then_some("the system's messages are not known"));
+        let is_present = !self.history.node_logs.is_empty() || self.partitions().next().is_none();
+        reason.map_or_else(|| require(is_present, "message from a node's log"), Waived)
+    }
+
+    fn steps(&self) -> Obligation {
+        if self.plan["scenario"]["steps"].as_str().is_none_or(|it| it.trim().is_empty()) {
+            return Waived("the plan is not a scenario");
+        }
+        require(!self.history.faults().steps.is_empty(), "step of the scenario")
     }
 
     fn lanes(&self) -> Obligation {

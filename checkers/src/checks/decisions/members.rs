@@ -7,13 +7,14 @@
 //! while it was one.
 //!
 //! One sweep per replica merges its log ends, its memberships and the claims, each in order of time.
-//! A claim binds the replica until a permission lets it lose records. The sweep keeps the highest claim
-//! since the last such permission, so an excused loss hides no later violation.
+//! A claim binds the replica unless a loss can have taken its records. The sweep compares each log end
+//! with the latest claim above it, which is the hardest to excuse, so a loss hides no later violation.
 //!
 //! A replica's own loss excuses no membership that begins after it. From its entry into the ISR on,
 //! every claim binds it again that the partition itself has not lost.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use history::{History, OnDisk};
 
@@ -21,8 +22,7 @@ use super::rule::example;
 use crate::checks::findings::Findings;
 use crate::model::decisions::partition::{Membership, PartitionRecord};
 use crate::model::order::Orders;
-use crate::model::permissions::{Act, Periods, Permissions, Subject};
-use crate::model::replicas::entries::Entry;
+use crate::model::permissions::{Act, Losses, Missing, Permission, Permissions, Subject};
 use crate::model::replicas::{ReplicatedLog, Sample};
 use crate::model::timeline::{Claim, Source, Timelines};
 use crate::verdict::Validity;
@@ -67,12 +67,11 @@ impl<'a> Evidence<'a> {
         // A follower's high watermark can stem from a damaged checkpoint or a replaced log.
         claims.retain(|it| !matches!(it.source, Source::Replica(Sample { leads: false, .. })));
         claims.sort_by_key(|claim| claim.time_ns);
-        let acts = [&Act::LOSSES[..], &[Act::RebuildReplica]].concat();
+        let losses = &self.permissions.losses(log.name);
         let brokers: BTreeSet<i32> =
             record.states.iter().flat_map(|it| it.value.members()).collect();
         for broker in brokers {
             let (partition, node) = (log.name, &self.history.brokers.name(broker));
-            let subject = Subject::Replica { partition, node };
             let probes = log.probes_from(0).filter(|(own, _)| own == node).map(|(_, it)| LogEnd {
                 offset: it.state.log_end,
                 index: it.index,
@@ -87,10 +86,8 @@ impl<'a> Evidence<'a> {
                 partition,
                 node,
                 permissions: self.permissions,
-                periods: self.permissions.periods(&acts, subject),
-                of_partition: self.permissions.periods(&[Act::LoseCommitted], subject),
+                losses,
                 memberships: record.memberships(broker),
-                entries: log.entries.iter().filter(|it| it.node == *node).collect(),
             };
             replica.check(&ends, &claims, findings);
         }
@@ -112,21 +109,18 @@ impl<'a> Evidence<'a> {
     }
 }
 
-/// The highest claim of the latest period that has one.
+/// The claims that no later one has reached, so in descending order.
 #[derive(Default)]
-struct Binding<'c, 'a>(Option<(usize, &'c Claim<'a>)>);
+struct Peaks<'c, 'a>(Vec<&'c Claim<'a>>);
 
-impl<'c, 'a> Binding<'c, 'a> {
-    fn add(&mut self, claim: &'c Claim<'a>, periods: &Periods<'_>) {
-        if let Ok(period) = periods.containing(claim.since_ns, claim.time_ns)
-            && self.0.is_none_or(|(known, it)| (known, it.end) < (period, claim.end))
-        {
-            self.0 = Some((period, claim));
-        }
+impl<'c, 'a> Peaks<'c, 'a> {
+    fn add(&mut self, claim: &'c Claim<'a>) {
+        self.0.truncate(self.0.partition_point(|it| it.end > claim.end));
+        self.0.push(claim);
     }
 
-    fn beyond(&self, end: &LogEnd) -> Option<&'c Claim<'a>> {
-        self.0.map(|(_, claim)| claim).filter(|claim| end.offset < claim.end)
+    fn latest_beyond(&self, end: &LogEnd) -> Option<&'c Claim<'a>> {
+        self.0[..self.0.partition_point(|it| it.end > end.offset)].last().copied()
     }
 }
 
@@ -136,17 +130,15 @@ struct Replica<'s> {
     partition: &'s str,
     node: &'s str,
     permissions: &'s Permissions<'s>,
-    /// Between the permissions of this replica, and between those of the whole partition.
-    periods: Periods<'s>,
-    of_partition: Periods<'s>,
+    losses: &'s Losses<'s>,
     memberships: Vec<Membership<'s>>,
-    entries: Vec<&'s Entry>,
 }
 
-impl Replica<'_> {
+impl<'s> Replica<'s> {
     fn check(&self, ends: &[LogEnd], claims: &[Claim<'_>], findings: &mut Findings) {
         let mut claims = claims.iter().peekable();
-        let (mut own, mut of_partition) = (Binding::default(), Binding::default());
+        // A claim without a date is easier to excuse, and so must not replace one that has a date.
+        let (mut dated, mut undated) = (Peaks::default(), Peaks::default());
         let (mut reported, mut waived) = (None, None);
         for end in ends {
             let begun =
@@ -157,16 +149,16 @@ impl Replica<'_> {
             };
             let due_ns = end.from_ns.min(membership.until_ns);
             while let Some(claim) = claims.next_if(|it| it.time_ns <= due_ns) {
-                own.add(claim, &self.periods);
-                of_partition.add(claim, &self.of_partition);
+                if claim.sent_ns > 0 { dated.add(claim) } else { undated.add(claim) }
             }
-            let since_entry = of_partition.beyond(end).filter(|claim| {
-                self.of_partition.containing(claim.since_ns, end.to_ns).is_ok()
-                    && self.is_intact_since_entry(membership, end.to_ns)
-            });
-            let Some(claim) = since_entry.or_else(|| own.beyond(end)) else { continue };
-            let permission = self.periods.containing(claim.since_ns, end.to_ns).err();
-            match permission.filter(|_| since_entry.is_none()) {
+            let lacked = [&dated, &undated].into_iter().filter_map(|it| it.latest_beyond(end));
+            let lacked = lacked.map(|claim| (claim, self.permission(membership, claim, end)));
+            let Some((claim, permission)) =
+                lacked.min_by_key(|(claim, permission)| (permission.is_some(), -claim.end))
+            else {
+                continue;
+            };
+            match permission {
                 None if reported.replace(begun) != Some(begun) => {
                     self.report(membership, claim, end, findings);
                 }
@@ -178,16 +170,23 @@ impl Replica<'_> {
         }
     }
 
-    /// Returns true if a leader began `membership`, and the replica has lost nothing until `to_ns`.
-    fn is_intact_since_entry(&self, membership: &Membership<'_>, to_ns: u64) -> bool {
+    /// Returns why the member may lack the records of `claim`.
+    fn permission(
+        &self,
+        membership: &Membership<'_>,
+        claim: &Claim<'_>,
+        end: &LogEnd,
+    ) -> Option<&'s Arc<Permission>> {
         let (partition, node) = (self.partition, self.node);
-        let index = membership.joined.at.index;
-        self.entries.binary_search_by_key(&index, |it| it.at.index).is_ok_and(|position| {
-            let (entry, subject) = (self.entries[position], Subject::Replica { partition, node });
-            let since_ns = entry.at.earliest_ns;
-            !self.permissions.is_damaged_since(partition, entry, to_ns)
-                && self.permissions.find(Act::RebuildReplica, subject, since_ns..=to_ns).is_none()
-        })
+        let missing = Missing {
+            asked_ns: end.from_ns,
+            member_in: membership.joined.at.index,
+            ..claim.missing(end.offset, end.to_ns)
+        };
+        let since_ns = membership.joined.at.earliest_ns.min(claim.since_ns);
+        let loss = self.losses.of(node, missing);
+        let subject = Subject::Replica { partition, node };
+        loss.or_else(|| self.permissions.find(Act::RebuildReplica, subject, since_ns..=end.to_ns))
     }
 
     fn report(

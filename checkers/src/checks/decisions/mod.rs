@@ -26,10 +26,10 @@ use history::{At, History, METADATA_PARTITION, Unrecorded};
 
 use self::rule::Rule;
 use crate::checks::checker::{Checker, gray_box};
-use crate::checks::coverage::obligations::probe_interval_ns;
 use crate::checks::findings::Findings;
 use crate::model::decisions::Gap;
 use crate::model::order::Orders;
+use crate::model::probe_interval::probe_interval_ns;
 use crate::verdict::anomaly::AnomalyKind::{IllegalDecision, IsrInvalid};
 use crate::verdict::class::Class;
 use crate::verdict::gaps::GapOrigin;

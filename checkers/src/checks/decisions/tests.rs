@@ -61,10 +61,16 @@ impl Script {
             ["leader", id, end] => run
                 .leader(ids(id)[0], state.leader_epoch, end.parse().unwrap(), &state.isr)
                 .with("high_watermark", end.parse().unwrap())
+                .with("epochs", json!([]))
                 .with("partition_epoch", json!(-1)),
             ["follower", id, end] => run
                 .follower(ids(id)[0], state.leader_epoch, end.parse().unwrap(), &state.isr)
                 .with("partition_epoch", json!(-1)),
+            ["committed", id, end] => run
+                .follower(ids(id)[0], state.leader_epoch, end.parse().unwrap(), &state.isr)
+                .with("high_watermark", end.parse().unwrap())
+                .with("partition_epoch", json!(-1)),
+            ["high-watermark", offset] => run.with("high_watermark", offset.parse().unwrap()),
             ["uses", isr] => {
                 run.leader(1, state.leader_epoch, 0, &ids(isr)).with("partition_epoch", epochs)
             }
@@ -325,13 +331,77 @@ fn sampled_elr_is_stale_only_by_the_highest_min_isr() {
 }
 
 #[test]
-fn nothing_after_a_gap_is_judged_and_the_verdict_gives_its_reason() {
-    let script = "set isr=12; fault replace-disk {n3|n4}; set isr=1 elr=23";
+fn damage_of_a_voter_excuses_only_a_gap() {
+    let script = "set isr=12; fault replace-disk n4; set isr=1 elr={23|2}";
     assert_only_first_shows(Rule::ElrEntry.id(), script);
-    let reasons = alternatives(script).map(|it| {
-        judge(&it.history(), &crate::Options::default()).checks[DECISIONS_COMPLETE].reason.clone()
+    let script = "fault replace-disk {n3|n4}; gap replaced";
+    assert_only_first_shows(Rule::Durable.id(), script);
+    let verdict = judge(&alternatives(script)[1].history(), &crate::Options::default());
+    assert_eq!(verdict.checks[DECISIONS_COMPLETE].reason, Some(Gap::Damaged.reason()));
+}
+
+#[test]
+fn member_in_a_failed_log_directory_cannot_prevent_an_unclean_election() {
+    // A change that leaves the registration as it was is about its directories.
+    let rest = "set isr=12; set leader=3 isr=3, fence 1";
+    let script = format!(
+        "unclean true; set isr=12; set isr=1 elr=2{{|, unfence 2}}; set isr=12 elr=; {rest}"
+    );
+    assert_only_first_shows(Rule::Election.id(), &script);
+    let script = format!("unclean true; set isr=1 elr=2; unfence {{4|2}}; set isr=12 elr=; {rest}");
+    let expected = [CheckStatus::Failed, CheckStatus::Inconclusive];
+    assert_eq!(statuses(&script, Rule::Election.id()), expected);
+}
+
+#[test]
+fn unclean_election_is_recognized_while_the_partition_is_still_recovering() {
+    let script =
+        "unclean true; OFFLINE; set isr=3 elr=2 {|recovering=}; set leader=2 isr=2 elr= last=";
+    let kinds = alternatives(script).map(|it| {
+        let history = it.history();
+        Decisions::new(&history).of("t-0", "").unwrap().elections().last().unwrap().kind
     });
-    assert_eq!(reasons, [None, Some(Gap::Damaged.reason())]);
+    assert_eq!(kinds, [ElectionKind::Elr, ElectionKind::Unclean]);
+}
+
+/// Returns the verdict's violations for each alternative.
+fn broken(script: &str) -> [Vec<String>; 2] {
+    alternatives(script).map(|it| {
+        let verdict = judge(&it.history(), &crate::Options::default());
+        verdict.broken().map(str::to_owned).collect()
+    })
+}
+
+fn assert_only_first_breaks(anomaly: &str, script: &str) {
+    let [first, second] = broken(script);
+    assert!(first.iter().any(|it| it == anomaly) && second.is_empty(), "{first:?} {second:?}");
+}
+
+#[test]
+fn unclean_election_loses_only_what_the_winner_had_not_committed() {
+    let script = "unclean true; leader 1 3; committed 3 3; ALONE; leader 1 9; \
+                  set leader=3 isr=3 elr=, fence 1; leader 3 {2|3}";
+    assert_only_first_breaks("hw-regression", script);
+}
+
+#[test]
+fn members_must_hold_what_is_committed_after_an_unclean_election() {
+    let script = "unclean true; ALONE; leader 1 9; set leader=3 isr=3 elr=, fence 1; leader 3 2; \
+                  set isr=32; leader 3 5; follower 2 {4|5}";
+    assert_only_first_breaks("isr-invalid", script);
+}
+
+#[test]
+fn only_the_unassigned_replica_may_lose_its_log() {
+    let script = "leader 1 5; committed 2 5; committed 3 5; set replicas=12 isr=12 epoch=1; \
+                  set replicas=123 adding=3; follower {2|3} 0";
+    assert_only_first_breaks("truncation-below-hw", script);
+}
+
+#[test]
+fn restart_excuses_no_lower_high_watermark_if_the_controller_is_recorded() {
+    let script = "{|gap inaccessible;} leader 1 5; kill n1; heal; leader 1 5; high-watermark 3";
+    assert_only_first_breaks("hw-regression", script);
 }
 
 fn statuses(script: &str, id: &str) -> [CheckStatus; 2] {

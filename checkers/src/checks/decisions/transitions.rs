@@ -3,6 +3,10 @@
 //! The log has the results of requests but not the requests, so a transition is legal if any request
 //! could have caused it. The exception is an `ElectLeaders` request for an unclean election, which no
 //! workload or fault sends. An application may, so such an election is undecided in its runs.
+//!
+//! The controller elects no replica in a failed log directory, although a late request can add one to
+//! the ISR. The record does not name the directories. A replica is known to be in the failed one if
+//! that failure took it out of the ISR. If it was not a member then, its availability is undecided.
 
 use history::decision::PartitionState;
 use history::{PartitionName, topic_of};
@@ -29,17 +33,32 @@ pub(super) fn check(decisions: &Decisions<'_>, has_application: bool, findings: 
         }
         let cap =
             *caps.entry(record.topic_id).or_insert_with(|| min_isr_cap(decisions, first.value));
+        let mut directories = Directories::default();
         for (before, after) in record.transitions() {
+            directories.update(before.value, after);
             let election = Election::between(before.value, after);
-            let transition =
-                Transition { before: before.value, after: after.value, state: after, election };
+            let transition = Transition {
+                before: before.value,
+                after: after.value,
+                state: after,
+                election,
+                offline: &directories.offline,
+            };
             let new =
                 broken_by_state(after).filter(|rule| broken_by_state(before).all(|it| it != *rule));
             for rule in new.chain(transition.broken(cap)) {
-                if rule == Rule::Election && has_application && transition.may_be_requested() {
-                    let start = format!("{}: the application may have requested", record.name);
-                    let reason =
-                        Sentence::new(start).then(" the unclean election").at(after.at.index);
+                let doubt = match rule {
+                    Rule::Election if has_application && transition.may_be_requested() => {
+                        Some("the application may have requested")
+                    }
+                    Rule::Election if transition.is_allowed_without(&directories.unknown) => {
+                        Some("a failed log directory may explain")
+                    }
+                    _ => None,
+                };
+                if let Some(doubt) = doubt {
+                    let start = format!("{}: {doubt} the unclean election", record.name);
+                    let reason = Sentence::new(start).at(after.at.index);
                     findings.inconclusive_due_to(GapOrigin::Test, rule.id(), Class::Safety, reason);
                     continue;
                 }
@@ -50,6 +69,31 @@ pub(super) fn check(decisions: &Decisions<'_>, has_application: bool, findings: 
                 });
             }
         }
+    }
+}
+
+/// The replicas of one partition whose brokers have a failed log directory.
+#[derive(Default)]
+struct Directories {
+    /// Those that are in it.
+    offline: Vec<i32>,
+    /// Those that may be, because they have joined the ISR since.
+    unknown: Vec<i32>,
+}
+
+impl Directories {
+    fn update(
+        &mut self,
+        before: &PartitionState,
+        State { value, degraded, batch, .. }: &State<'_>,
+    ) {
+        for ids in [&mut self.offline, &mut self.unknown] {
+            ids.retain(|id| degraded.contains(id));
+        }
+        let left = before.isr.iter().filter(|id| !value.isr.contains(id));
+        self.offline.extend(left.filter(|id| batch.lost_directory.contains(id)));
+        let joined = value.isr.iter().filter(|id| !before.isr.contains(id));
+        self.unknown.extend(joined.filter(|id| degraded.contains(id)));
     }
 }
 
@@ -92,6 +136,8 @@ struct Transition<'s> {
     /// The circumstances of `after`.
     state: &'s State<'s>,
     election: Option<Election<'s>>,
+    /// The replicas in a failed log directory.
+    offline: &'s [i32],
 }
 
 impl Transition<'_> {
@@ -104,7 +150,7 @@ impl Transition<'_> {
                 state.configs.has_elr || before.isr.is_empty() || !after.isr.is_empty(),
             ),
             (Rule::Epochs, self.has_new_epochs()),
-            (Rule::Election, self.election.is_none_or(|it| self.is_allowed(it))),
+            (Rule::Election, self.is_allowed_without(&[])),
             (Rule::UncleanReset, self.is_clean() || self.is_cancellation() || is_reset),
             (Rule::IsrEntry, self.is_expanded_by_leader()),
             (Rule::ActiveBroker, self.promotes_only_active()),
@@ -154,13 +200,16 @@ impl Transition<'_> {
                 && after.leader_epoch >= before.leader_epoch.saturating_add(increase))
     }
 
-    fn is_allowed(&self, Election { kind, state, .. }: Election<'_>) -> bool {
-        let Self { before, .. } = self;
+    /// Returns true if the election is legal, given that the replicas `unavailable` could not lead.
+    fn is_allowed_without(&self, unavailable: &[i32]) -> bool {
+        let (before, Some(Election { kind, state, .. })) = (self.before, self.election) else {
+            return true;
+        };
         // An active member of the ELR proves nothing, because its log directory may have failed.
         let is_available = |id: &i32| {
             before.leader.is_some_and(|it| it != *id)
                 && self.is_assigned(*id)
-                && !state.inactive.contains(id)
+                && ![&state.inactive, self.offline, unavailable].iter().any(|ids| ids.contains(id))
                 && !state.batch.changed.contains(id)
         };
         match kind {

@@ -14,7 +14,7 @@ use crate::checks::checker::{Checker, gray_box, per_partition};
 use crate::checks::findings::Findings;
 use crate::model::compaction::may_rewrite;
 use crate::model::order::{Orders, PartitionOrder, Record};
-use crate::model::permissions::{Act, Permission, Permissions, Subject};
+use crate::model::permissions::{Missing, Permission, Permissions};
 use crate::model::replicas::topic_ids::TopicIds;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
@@ -54,7 +54,7 @@ fn check_log_ends(orders: &Orders<'_>, history: &History, findings: &mut Finding
         if may_rewrite(history, key) {
             continue;
         }
-        if let Some(permission) = loss(&orders.permissions, disk, probe.asked_ns) {
+        if let Some(permission) = loss(&orders.permissions, disk, log_end, probe.asked_ns) {
             findings.waive(permission, AnomalyKind::HwRegression);
             continue;
         }
@@ -87,7 +87,7 @@ fn check_log_starts(order: &PartitionOrder<'_>, findings: &mut Findings) {
         let Some(offset) = records.find(is_required).map(|it| order.offset(it.rank)) else {
             continue;
         };
-        if let Some(permission) = loss(&order.permissions, disk, 0) {
+        if let Some(permission) = loss(&order.permissions, disk, offset, 0) {
             findings.waive(permission, AnomalyKind::WrongDeletion);
             continue;
         }
@@ -102,15 +102,16 @@ fn check_log_starts(order: &PartitionOrder<'_>, findings: &mut Findings) {
     }
 }
 
-/// Returns a permission under which `disk` may lack records that it had at `since_ns`.
+/// Returns a permission under which `disk` may lack the record that it had at `offset` at `since_ns`.
 fn loss<'a>(
     permissions: &'a Permissions<'_>,
-    disk: &'a OnDisk,
+    disk: &OnDisk,
+    offset: i64,
     since_ns: u64,
 ) -> Option<&'a Arc<Permission>> {
-    let subject = Subject::Replica { partition: &disk.value.key, node: &disk.value.node };
-    let mut losses = Act::LOSSES.into_iter().flat_map(|act| permissions.all(act, subject));
-    losses.find(|it| it.evidence < Some(disk.index) && since_ns <= it.until_ns)
+    let (losses, missing) =
+        (permissions.losses(&disk.value.key), Missing::new(offset, since_ns, u64::MAX));
+    losses.of(&disk.value.node, missing).filter(|it| it.evidence < Some(disk.index))
 }
 
 /// Checks that a log was found for each ISR member of the partitions whose disks were read.

@@ -17,7 +17,7 @@ use history::Outcome;
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
 use crate::model::order::PartitionOrder;
-use crate::model::permissions::{Act, Subject};
+use crate::model::permissions::Missing;
 use crate::model::removal::LogStart;
 use crate::model::survival::queue::QueueEvidence;
 use crate::model::survival::{Fate, fate};
@@ -58,13 +58,12 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
             is_excluded.then_some((offset, send))
         });
         let Some((offset, send)) = excluded else { continue };
+        let losses = order.permissions.losses(name);
         let (role, permission) = if *leads {
-            let (subject, during_ns) = (Subject::Partition(name), send.invoked_ns..=*time_ns);
-            ("leader", order.permissions.find(Act::LoseCommitted, subject, during_ns))
+            ("leader", losses.of_partition(Missing::new(offset, send.invoked_ns, *time_ns)))
         } else {
             let held_ns = last_held_ns(order, node, offset, *index).unwrap_or(send.invoked_ns);
-            let subject = Subject::Replica { partition: name, node };
-            ("follower", order.permissions.any(&Act::LOSSES, subject, held_ns..=*time_ns))
+            ("follower", losses.of(node, Missing::new(offset, held_ns, *time_ns)))
         };
         if let Some(permission) = permission {
             findings.waive(permission, AnomalyKind::WrongDeletion);

@@ -82,8 +82,7 @@ fn permission<'a>(
     key: &str,
 ) -> Option<&'a Arc<Permission>> {
     let between = event.value.requested_ns..=event.time_ns;
-    let restart =
-        permissions.find(Act::RestoreCheckpoint, Subject::Node(&event.value.node), between);
+    let restart = permissions.find(Act::Restart, Subject::Node(&event.value.node), between);
     restart.or_else(|| permissions.at(Act::Corrupt, Subject::Partition(key), event.time_ns))
 }
 

@@ -13,7 +13,7 @@ use history::{At, Capability, History, Probe};
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::model::permissions::{Act, Subject};
+use crate::model::permissions::Missing;
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::WrongAnswer;
 use crate::verdict::class::Class;
@@ -43,12 +43,11 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         let passed = earlier.partition_point(|probe| probe.state.log_end < *high_watermark);
         let next = probes.get(probes.partition_point(|probe| probe.asked_ns < *time_ns));
         let Some((&before, &after)) = earlier[..passed].last().zip(next) else { continue };
-        let replica = Subject::Replica { partition, node: follower };
+        let missing = Missing::new(before.state.log_end, before.asked_ns, after.answered_ns);
         let log_start = before.state.log_start.min(after.state.log_start);
         if log_start <= *offset || before.state.log_end >= *high_watermark {
             findings.passed(CHECK, Class::Conformance);
-        } else if let Some(permission) =
-            orders.permissions.any(&Act::LOSSES, replica, 0..=after.answered_ns)
+        } else if let Some(permission) = orders.permissions.losses(partition).of(follower, missing)
         {
             findings.waive(permission, WrongAnswer);
         } else {

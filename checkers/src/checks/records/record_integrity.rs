@@ -17,13 +17,13 @@ use history::record_check::{
     ReaderTotals, RecordCheckValue, RecordDefect, RecordMismatch, RecordPosition, RecordReader,
     RecordSetup, TimestampType,
 };
-use history::{History, Outcome};
+use history::{History, NodeEvent, Outcome};
 
 use crate::checks::checker::{Checker, overall};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::model::permissions::Subject;
 use crate::model::permissions::late_requests::late_records;
+use crate::model::permissions::{Act, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind::{CorruptRecord, ForeignRecord};
 use crate::verdict::class::Class::Safety;
@@ -76,7 +76,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             RecordCheckValue::Finished { readers } => {
                 is_finished = true;
                 for (reader, totals) in readers {
-                    coverage(*reader, totals, findings);
+                    coverage(orders, history, *reader, totals, findings);
                 }
                 timestamps(orders, setup.unwrap_or_default(), readers, event.index, findings);
             }
@@ -146,7 +146,13 @@ fn report(mismatch: &RecordMismatch, index: u64, is_proven: bool, findings: &mut
 }
 
 /// Reports what a reader verified, and what it could not.
-fn coverage(reader: RecordReader, totals: &ReaderTotals, findings: &mut Findings) {
+fn coverage(
+    orders: &Orders<'_>,
+    history: &History,
+    reader: RecordReader,
+    totals: &ReaderTotals,
+    findings: &mut Findings,
+) {
     let ReaderTotals {
         verified, untimed, prefixes, unidentified, unlisted, damaged_batches, ..
     } = *totals;
@@ -172,12 +178,24 @@ fn coverage(reader: RecordReader, totals: &ReaderTotals, findings: &mut Findings
                       sends are unverified";
         findings.skipped(CREATE_TIME, Safety, reason.to_owned());
     }
-    // Clients reject such a batch, so it delivers no wrong record. A Fetch that races with a
-    // truncation can return one, and `disks.rs` reports those that are stored.
     if damaged_batches > 0 {
+        let id = format!("{id}.damaged");
         let reason = format!("{damaged_batches} batches had a CRC mismatch, and were not parsed");
-        findings.skipped(&format!("{id}.damaged"), Safety, reason);
+        if may_be_damaged(orders, history, damaged_batches) {
+            findings.skipped(&id, Safety, reason);
+        } else {
+            findings.inconclusive(&id, Safety, reason + "; no fault or truncation explains that");
+        }
     }
+}
+
+/// Returns true if the history explains that `count` served batches had a wrong CRC. Clients reject such
+/// a batch, and `disks.rs` reports those that are stored. A truncation can tear the Fetch in progress.
+fn may_be_damaged(orders: &Orders<'_>, history: &History, count: u64) -> bool {
+    let truncations = history.node_logs.iter().filter(|it| it.value.event == NodeEvent::Truncation);
+    let acts = [Act::Corrupt, Act::DamageResponse];
+    count <= truncations.count() as u64
+        || orders.permissions.any(&acts, Subject::Cluster, 0..=u64::MAX).is_some()
 }
 
 /// Checks the timestamp types against the topics' config, and each `LogAppendTime` against the

@@ -9,7 +9,7 @@ use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::compaction::may_rewrite;
 use crate::model::order::Orders;
-use crate::model::permissions::{Act, Subject};
+use crate::model::permissions::{Act, Missing, Subject};
 use crate::model::replicas::topic_ids::TopicIds;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
@@ -53,8 +53,10 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         let (replicas, _) = keys.entry(replica.key).or_default();
         let partition = Subject::Partition(history.probed.get(replica.key));
         let deletion = || orders.permissions.all(Act::DeleteTopic, partition).next();
-        let own = Subject::Replica { partition: &replica.value.key, node: &replica.value.node };
-        let change = orders.permissions.any(&Act::LOSSES, own, 0..=u64::MAX).or_else(deletion);
+        let OnDisk { value, .. } = replica;
+        let missing = Missing::new(value.log_end, history.duration_ns, u64::MAX);
+        let change =
+            orders.permissions.losses(&value.key).of(&value.node, missing).or_else(deletion);
         match change.filter(|_| is_left_behind(history, replica)) {
             Some(permission) => findings.waivers.add(permission, UNCOMPARED_DISKS, 1),
             None => replicas.push(replica),

@@ -3,13 +3,14 @@
 //!
 //! A record below a replica's high watermark is committed, so every replica that commits its offset
 //! must have it in the same leader epoch. This holds for probes taken at any two times, unless
-//! committed records may have been lost in between. The check compares offsets rather than cache
+//! an election in between may have dropped that offset. The check compares offsets rather than cache
 //! entries, because an epoch without records may be in only some caches.
 //!
 //! Compacted partitions are not compared. A replica that copies a compacted log starts an epoch at
 //! its first remaining record, so its cache assigns the removed ones to an earlier epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use history::COORDINATOR_TOPICS;
 use history::{Capability, History, Probe};
@@ -18,7 +19,7 @@ use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::compaction::may_rewrite;
 use crate::model::order::Orders;
-use crate::model::permissions::{Act, LossIndex, Subject, topic_of};
+use crate::model::permissions::{Act, Missing, Subject, topic_of};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
 
@@ -58,26 +59,29 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
             .all(Act::Compact, subject)
             .next()
             .filter(|_| may_rewrite(history, log.name));
-        let periods = permissions.periods(&[Act::LoseCommitted], subject);
-        let mut by_period: BTreeMap<usize, Vec<(&Probe, i64)>> = BTreeMap::new();
+        let losses = permissions.losses(log.name);
+        let periods = losses.between_elections();
+        // The offsets that no election drops later, and all offsets between two such elections.
+        let (mut lasting, mut by_period) = (Vec::new(), BTreeMap::<usize, Vec<_>>::new());
         // A damaged cache may stay wrong for the records that its replica had at that time.
         let mut intact_from: BTreeMap<&str, i64> = BTreeMap::new();
-        let mut losses = LossIndex::new(permissions, log.name);
         for (node, probe) in log.probes_from(0) {
-            let damage = losses.find(node, probe.asked_ns, probe.answered_ns);
+            let missing = Missing::new(i64::MAX, probe.asked_ns, probe.answered_ns);
             let offset = intact_from.entry(node).or_default();
-            match damage
-                .or(compaction)
-                .map_or(periods.containing(probe.asked_ns, probe.answered_ns), Err)
-            {
-                Ok(period) => by_period.entry(period).or_default().push((probe, *offset)),
-                Err(permission) => {
-                    *offset = probe.state.log_end;
-                    findings.waivers.add(permission, UNCOMPARED_PROBES, 1);
-                }
+            if let Some(permission) = losses.of_own(node, missing).or(compaction) {
+                *offset = probe.state.log_end;
+                findings.waivers.add(permission, UNCOMPARED_PROBES, 1);
+                continue;
+            }
+            lasting.push((probe, *offset..losses.lowest_at_risk(probe.asked_ns)));
+            match periods.containing(probe.asked_ns, probe.answered_ns) {
+                Ok(period) => by_period.entry(period).or_default().push((probe, *offset..i64::MAX)),
+                Err(permission) => findings.waivers.add(permission, UNCOMPARED_PROBES, 1),
             }
         }
-        for probes in by_period.values() {
+        // Without such an election, the only period has the same offsets.
+        let across = Some(&lasting).filter(|_| periods.containing(0, u64::MAX).is_err());
+        for probes in by_period.values().chain(across) {
             disagreement(history, log.name, &spans(probes), findings);
         }
     }
@@ -104,14 +108,14 @@ fn own_epoch(history: &History, probe: &Probe, findings: &mut Findings) {
     });
 }
 
-/// Takes each probe with the lowest offset for which its cache is reliable.
-fn spans<'a>(probes: &[(&'a Probe, i64)]) -> BTreeMap<i32, Span<'a>> {
+/// Takes each probe with the offsets for which its cache is comparable.
+fn spans<'a>(probes: &[(&'a Probe, Range<i64>)]) -> BTreeMap<i32, Span<'a>> {
     let mut spans: BTreeMap<i32, Span<'a>> = BTreeMap::new();
-    for &(probe, lowest) in probes {
+    for &(probe, ref offsets) in probes {
         let ends = probe.epochs.iter().skip(1).map(|(_, start)| *start).chain([i64::MAX]);
         for ((epoch, start), end) in probe.epochs.iter().zip(ends) {
-            let first = (*start).max(probe.state.log_start).max(lowest);
-            let last = end.min(probe.state.high_watermark) - 1;
+            let first = (*start).max(probe.state.log_start).max(offsets.start);
+            let last = end.min(probe.state.high_watermark).min(offsets.end) - 1;
             if first > last {
                 continue;
             }

@@ -1,5 +1,5 @@
-//! Reports the broken invariants that nodes log themselves: `truncation-below-hw`, `dead-thread`
-//! and `fatal-fault`. Messages that an injected fault explains are allowed.
+//! Reports the broken invariants that nodes log themselves: `truncation-below-hw`, `dead-thread`,
+//! `controller-fault` and `fatal-fault`. Messages that an injected fault explains are allowed.
 //!
 //! A decrease of the high watermark counts only if the replica truncated to that offset in the same
 //! leader epoch, because a follower also adopts the lower high watermark of a new leader.
@@ -11,7 +11,7 @@ use history::{At, History, LogMeaning, NodeEvent, NodeLogValue};
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
-use crate::model::permissions::{Act, Subject};
+use crate::model::permissions::{Act, Missing, Subject};
 use crate::verdict::Example;
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::class::Class;
@@ -22,7 +22,12 @@ pub(super) const MAX_READ_DELAY_NS: u64 = 10_000_000_000;
 
 pub(crate) const CHECKER: Checker = gray_box(
     "node-logs",
-    &[AnomalyKind::TruncationBelowHw, AnomalyKind::DeadThread, AnomalyKind::FatalFault],
+    &[
+        AnomalyKind::TruncationBelowHw,
+        AnomalyKind::ControllerFault,
+        AnomalyKind::DeadThread,
+        AnomalyKind::FatalFault,
+    ],
     check,
 );
 
@@ -37,7 +42,9 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut truncated = BTreeMap::new();
     for logged in &history.node_logs {
         let NodeLogValue { node, event, partition, offset, .. } = &logged.value;
-        let permitted = |act, subject| orders.permissions.at(act, subject, logged.time_ns);
+        let written_ns = logged.time_ns.saturating_sub(MAX_READ_DELAY_NS);
+        let exit =
+            || orders.permissions.find(Act::Exit, Subject::Node(node), written_ns..=logged.time_ns);
         let (anomaly, permission) = match event {
             NodeEvent::Truncation => {
                 truncated.insert((node, partition), *offset);
@@ -54,24 +61,20 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
                 continue;
             }
             NodeEvent::HighWatermarkDecrease | NodeEvent::TruncationBelowHighWatermark => {
-                let subject = partition
-                    .as_deref()
-                    .map_or(Subject::Cluster, |partition| Subject::Replica { partition, node });
-                let written = logged.time_ns.saturating_sub(MAX_READ_DELAY_NS)..=logged.time_ns;
-                let permission = orders.permissions.loss(
-                    &[Act::LoseCommitted, Act::ShortenReplica],
-                    subject,
-                    written,
-                    (offset.unwrap_or(i64::MAX), 0),
-                );
+                let missing = Missing::new(offset.unwrap_or(i64::MAX), written_ns, logged.time_ns);
+                let permission = match partition {
+                    Some(partition) => {
+                        orders.permissions.losses(partition).of_truncated(node, missing)
+                    }
+                    None => orders.permissions.loss_anywhere(missing),
+                };
                 (AnomalyKind::TruncationBelowHw, permission)
             }
-            NodeEvent::ThreadDeath => {
-                (AnomalyKind::DeadThread, permitted(Act::Exit, Subject::Node(node)))
+            NodeEvent::ControllerFault | NodeEvent::RegistrationFault => {
+                (AnomalyKind::ControllerFault, exit())
             }
-            NodeEvent::FatalFault => {
-                (AnomalyKind::FatalFault, permitted(Act::Exit, Subject::Node(node)))
-            }
+            NodeEvent::ThreadDeath => (AnomalyKind::DeadThread, exit()),
+            NodeEvent::FatalFault => (AnomalyKind::FatalFault, exit()),
             NodeEvent::Panic => (AnomalyKind::FatalFault, None),
             _ => continue,
         };

@@ -18,13 +18,13 @@ use std::collections::{BTreeMap, VecDeque};
 use history::{History, NodeEvent, Probe};
 
 use crate::checks::findings::Findings;
-use crate::model::permissions::{Act, Permissions, Subject};
+use crate::model::permissions::{Act, Missing, Permissions, Subject};
 use crate::model::replicas::ReplicatedLog;
 use crate::verdict::anomaly::AnomalyKind::{ReplicaBounds, TruncationBelowHw};
 use crate::verdict::{Example, Validity};
 
 /// The acts after which a node may start with older metadata than it had applied.
-const RESTARTS: [Act; 3] = [Act::RestoreCheckpoint, Act::Exit, Act::RebuildReplica];
+const RESTARTS: [Act; 3] = [Act::Restart, Act::Exit, Act::RebuildReplica];
 
 /// The probes of one replica, in history order.
 struct Replica<'a> {
@@ -59,14 +59,20 @@ impl Replica<'_> {
     ) {
         let rebuilds =
             LazyCell::new(|| permissions.periods(&[Act::RebuildReplica], self.subject()));
+        let losses = LazyCell::new(|| permissions.losses(self.log.name));
         let deletion = permissions.all(Act::DeleteTopic, self.subject()).next();
         for [earlier, later] in decreases(&self.probes, committed_end, |it| it.state.log_end) {
             if self.is_logged(history, earlier, later) {
                 continue;
             }
             let (from_ns, to_ns) = (earlier.asked_ns, later.answered_ns);
-            let permission = permissions
-                .loss(&Act::LOSSES, self.subject(), from_ns..=to_ns, (later.state.log_end, 0))
+            let seen_in = earlier.leads.then_some(earlier.state.leader_epoch);
+            let missing = Missing {
+                seen_in,
+                asked_ns: later.asked_ns,
+                ..Missing::new(later.state.log_end, from_ns, to_ns)
+            };
+            let permission = (losses.of(self.node, missing))
                 .or_else(|| rebuilds.containing(from_ns, to_ns).err())
                 .or_else(|| deletion.filter(|_| [earlier, later].into_iter().any(may_mix_topics)));
             if let Some(permission) = permission {

@@ -14,7 +14,7 @@ use crate::algorithms::search::partition_point_near;
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
 use crate::model::order::PartitionOrder;
-use crate::model::permissions::{Act, Permission, Subject};
+use crate::model::permissions::{Act, Losses, Missing, Permission, Subject};
 use crate::model::stable_offsets::{StableOffsets, StableSample};
 use crate::verdict::anomaly::AnomalyKind;
 use crate::verdict::{Example, Validity};
@@ -39,12 +39,10 @@ fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
         samples.filter(|sample| sample.value.partition == order.name() && !is_deleted).collect();
     let reads = FirstReads::new(order);
     let offsets = stable_offsets(&samples);
-    let loss = order.permissions.all(Act::LoseCommitted, Subject::Partition(order.name())).next();
-    let loss_ns = loss.map_or(u64::MAX, |loss| loss.from_ns);
-    check_open_transactions(order, &reads, (&samples, &offsets), loss_ns, findings);
-    check_samples(order, &samples, &offsets, findings);
-    let intact = samples.partition_point(|sample| sample.time_ns < loss_ns);
-    check_earlier_reads(order, &reads, &samples[..intact], findings);
+    let losses = &order.permissions.losses(order.name());
+    check_open_transactions(order, &reads, (&samples, &offsets), losses, findings);
+    check_samples(order, &samples, &offsets, losses, findings);
+    check_earlier_reads(order, &reads, &samples, losses, findings);
 }
 
 /// For each rank, the first poll that returned that rank or a higher one: its completion index and
@@ -89,7 +87,7 @@ fn check_open_transactions(
     order: &PartitionOrder<'_>,
     reads: &FirstReads,
     (samples, offsets): (&[&Sample], &StableOffsets),
-    loss_ns: u64,
+    losses: &Losses<'_>,
     findings: &mut Findings,
 ) {
     let ends = &order.history.transactions.ends;
@@ -106,8 +104,11 @@ fn check_open_transactions(
         let offset = sent.offset().unwrap_or_else(|| order.offset(rank));
         // A record that is no longer in the log does not hold back the LSO.
         let may_be_gone = || {
-            order.removal.permits(offset, Some(order.history.op(sent.op)), end.time_ns)
-                || (loss_ns <= end.time_ns
+            let send = order.history.op(sent.op);
+            order.removal.permits(offset, Some(send), end.time_ns)
+                || (losses
+                    .of_partition(Missing::sent(offset, send.invoked_ns, end.time_ns))
+                    .is_some()
                     && order.value_id(sent.value).is_none_or(|value| !order.is_read(value)))
         };
         // Evidence from before the transaction began concerns offsets that were reused after a loss.
@@ -151,6 +152,7 @@ fn check_samples(
     order: &PartitionOrder<'_>,
     samples: &[&Sample],
     offsets: &StableOffsets,
+    losses: &Losses<'_>,
     findings: &mut Findings,
 ) {
     let mut reported = None;
@@ -169,8 +171,13 @@ fn check_samples(
         let Some(before) = offsets.exceeding(position).map(|it| samples[it]) else { continue };
         let permission = match before.value.leader_epoch.cmp(leader_epoch) {
             Ordering::Less => {
-                let between = before.value.requested_ns..=sample.time_ns;
-                order.permissions.find(Act::LoseCommitted, Subject::Partition(partition), between)
+                // The loss of a marker reopens a transaction that began at any lower offset.
+                let last = before.value.high_watermark.saturating_sub(1);
+                losses.of_partition(Missing {
+                    seen_in: Some(before.value.leader_epoch),
+                    missed_in: Some(*leader_epoch),
+                    ..Missing::new(last, before.value.requested_ns, sample.time_ns)
+                })
             }
             Ordering::Equal => restart(order, before.value.requested_ns, sample),
             Ordering::Greater => None,
@@ -212,6 +219,7 @@ fn check_earlier_reads(
     order: &PartitionOrder<'_>,
     reads: &FirstReads,
     samples: &[&Sample],
+    losses: &Losses<'_>,
     findings: &mut Findings,
 ) {
     let leads_until = leads_until(order, samples);
@@ -228,6 +236,14 @@ fn check_earlier_reads(
             continue;
         }
         reported = Some(poll);
+        // The read may also depend on a later marker, so any lost offset can explain it.
+        let send =
+            order.writer_op(order.at(read)).filter(|_| !order.has_conflict_at(order.offset(read)));
+        let missing = Missing::sent(i64::MAX, send.map_or(0, |it| it.invoked_ns), sample.time_ns);
+        if let Some(loss) = losses.of_partition(missing) {
+            findings.waive(loss, AnomalyKind::ReadBeyondLso);
+            continue;
+        }
         // A leader that resumes its epoch after a restart starts from its last checkpoint.
         let first = samples.iter().find(|it| it.value.leader_epoch == sample.value.leader_epoch);
         if let Some(restart) = restart(order, op.invoked_ns, sample)

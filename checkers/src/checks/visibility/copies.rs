@@ -5,8 +5,9 @@
 //! send until the acknowledgement. A restarted replica often catches up before its first probe.
 //!
 //! Before Kafka 3.7, the high watermark also advanced with a smaller ISR (KAFKA-15583). Claims other
-//! than acknowledgements are therefore checked only if every probe comes from a broker that reports
-//! eligible leader replicas (KIP-966), which depend on that fix, or partition epochs.
+//! than acknowledgements are therefore checked only for records from after the last broker of such a
+//! release. A newer one reports eligible leader replicas (KIP-966), which depend on that fix, or
+//! partition epochs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +19,7 @@ use crate::model::replicas::min_isr::MinIsr;
 use crate::model::timeline::{Claim, Source};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::{AckUnderReplicated, HwViolation};
+use crate::verdict::class::Class;
 
 /// The evidence that too few replicas had a record.
 struct Shortfall<'a> {
@@ -28,11 +30,14 @@ struct Shortfall<'a> {
 }
 
 pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
-    findings.visibility.log_ends += partition.log_ends.count() as u64;
+    findings.visibility.log_ends += partition.timeline.log.probes.len() as u64;
     let Some(min_isr) = &partition.min_isr else { return };
     check_small_isr(partition, min_isr, findings);
-    let mut probes = partition.timeline.log.probes.iter();
-    let is_strict = probes.all(|probe| probe.state.elr.is_some() || probe.is_atomic());
+    let strict_ns = strict_since_ns(&partition.timeline.log.probes);
+    if strict_ns > 0 {
+        let reason = "brokers before Kafka 3.7 may expose records below min.insync.replicas";
+        findings.skipped("under-replicated.reads", Class::Safety, reason);
+    }
     let (mut reported_epochs, mut reported_end) = (BTreeSet::new(), 0);
     for claim in &partition.timeline.claims {
         let Some(Shortfall { lacking, required, replicas }) = shortfall(partition, min_isr, claim)
@@ -58,7 +63,10 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
                 let example = partition.example(&format!("value {value} at {text}"), events);
                 example.offsets([offset]).values([value]).lines([op.invoked])
             });
-        } else if is_strict && claim.end > reported_end && reported_epochs.insert(claim.epoch) {
+        } else if claim.sent_ns >= strict_ns
+            && claim.end > reported_end
+            && reported_epochs.insert(claim.epoch)
+        {
             findings.add(HwViolation, Validity::False, || {
                 let text = format!(
                     "{}, but {nodes} later reported a lower log end offset; committed records must \
@@ -70,6 +78,22 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
         }
         reported_end = reported_end.max(claim.end);
     }
+}
+
+/// Returns the time from which every broker is known to have the fix. `probes` are in history order.
+fn strict_since_ns(probes: &[&Probe]) -> u64 {
+    let mut by_node = BTreeMap::new();
+    for probe in probes {
+        let (since_ns, strict_epoch) = by_node.entry(probe.node).or_insert((0, None));
+        if probe.state.elr.is_some() || probe.is_atomic() {
+            *strict_epoch = Some(probe.state.leader_epoch);
+            *since_ns = probe.answered_ns.min(*since_ns);
+        } else if *strict_epoch != Some(probe.state.leader_epoch) {
+            // A rollback starts a new leader epoch before that broker leads.
+            *since_ns = u64::MAX;
+        }
+    }
+    by_node.into_values().map(|(since_ns, _)| since_ns).max().unwrap_or(0)
 }
 
 fn shortfall<'a>(
@@ -88,9 +112,7 @@ fn shortfall<'a>(
     let known = partition.log_ends.probed_before(claim.since_ns);
     let known = known.chain(placed.into_iter().flat_map(|it| it.nodes));
     let mut lacking: BTreeMap<_, _> = known.filter_map(|it| Some((it, exit(it)?.index))).collect();
-    let log_ends =
-        if claim.sent_ns().is_some() { &partition.log_ends_of_sends } else { &partition.log_ends };
-    let behind = log_ends.lacking(claim.end, (claim.since_ns, claim.time_ns));
+    let behind = partition.log_ends.lacking(*claim);
     lacking.extend(behind.map(|(node, probe)| (node, probe.index)));
     lacking.first_key_value()?;
     let may_lead = |node| exit(partition.history.probed.get(node)).is_none();

@@ -110,3 +110,55 @@ fn new_leader_may_contradict_only_a_claim_from_before_the_tear() {
         assert_eq!(verdict(&run).visibility.unwrap().evidence.excused, u64::from(!is_later));
     }
 }
+
+#[test]
+fn power_loss_must_keep_what_the_disk_still_had() {
+    for (end, is_broken) in [(2, true), (3, false)] {
+        let mut run = committed(5);
+        run.fault("power-off", "n2").with("evidence", json!({"n2": {"kept_below": {"t-0": 3}}}));
+        follow(run.heal(), 2, end);
+        assert_eq!(breaks(&run, "truncation-below-hw"), is_broken);
+    }
+}
+
+#[test]
+fn other_replicas_must_keep_what_the_elected_one_had() {
+    for (end, is_broken) in [(3, true), (4, false)] {
+        let mut run = committed(5);
+        elect_n2(tear_n2(&mut run, 1), 4).follower(3, 1, end, &[2]);
+        assert_eq!(breaks(&run, "truncation-below-hw"), is_broken);
+    }
+}
+
+#[test]
+fn epoch_caches_must_agree_below_the_lost_records() {
+    for (start, is_broken) in [(1, true), (3, false)] {
+        let mut run = committed(5);
+        elect_n2(tear_n2(&mut run, 3), 3).follower(3, 1, 4, &[2]).with("high_watermark", json!(4));
+        run.with("epochs", json!([[0, 0], [1, start]]));
+        assert_eq!(breaks(&run, "replica-divergence"), is_broken);
+    }
+}
+
+#[test]
+fn node_may_exit_only_until_it_has_run_on_its_repaired_disk() {
+    for has_run in [true, false] {
+        let mut run = committed(5);
+        run.fault("power-off", "n2").heal().wait_ms(1_000);
+        follow(&mut run, if has_run { 2 } else { 3 }, 5).wait_ms(20_000);
+        run.observe("node-log", json!({"node": "n2", "event": "fatal-fault", "line": 1}));
+        assert_eq!(breaks(&run, "fatal-fault"), has_run);
+    }
+}
+
+#[test]
+fn one_probe_without_the_elr_turns_no_rule_off() {
+    for (epoch, is_broken) in [(0, true), (1, false)] {
+        let mut run = committed(5);
+        // In a new epoch, that broker may have been rolled back.
+        run.follower(3, epoch, 5, &[1]).with("partition_epoch", json!(-1)).with("elr", json!(null));
+        run.leader(1, epoch, 5, &[1]).leader(1, epoch, 7, &[1]).with("high_watermark", json!(7));
+        run.follower(2, epoch, 5, &[1]).follower(3, epoch, 5, &[1]);
+        assert_eq!(breaks(&run, "hw-violation"), is_broken);
+    }
+}

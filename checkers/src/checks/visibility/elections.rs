@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use super::{Partition, describe};
 use crate::checks::findings::Findings;
-use crate::model::permissions::Act;
+use crate::model::permissions::Missing;
 use crate::model::replicas::Sample;
 use crate::model::timeline::Claim;
 use crate::verdict::Validity;
@@ -29,10 +29,9 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
         let mut lost: Vec<_> = standing.split_off(start).into_values().rev().flatten().collect();
         lost.retain(|claim| !partition.is_left_to_ledger(claim, sample.received_ns));
         let permission = |claim: &Claim<'_>| {
-            let between =
-                claim.since_ns.min(sample.requested_ns)..=claim.time_ns.max(sample.received_ns);
-            let lost = (*start, claim.sent_ns().unwrap_or(0));
-            partition.permissions.loss(&[Act::LoseCommitted], partition.subject(), between, lost)
+            let missing = claim.missing(*start, claim.time_ns.max(sample.received_ns));
+            let seen_ns = claim.since_ns.min(sample.requested_ns);
+            partition.losses.of_partition(Missing { seen_ns, ..missing })
         };
         if let Some(claim) = lost.iter().find(|claim| permission(claim).is_none()) {
             findings.add(HwRegression, Validity::False, || {
@@ -40,7 +39,9 @@ pub(super) fn check(partition: &Partition<'_>, findings: &mut Findings) {
                     format!("{}, but {}", describe(claim), loss(claim, (*epoch, *start), sample));
                 partition.example(&text, [claim.index, sample.index]).offsets([claim.last()])
             });
-        } else if let Some(permission) = lost.first().and_then(|claim| permission(claim)) {
+        } else if let Some(permission) =
+            lost.iter().rev().filter_map(|claim| permission(claim)).max_by_key(|it| it.doubt)
+        {
             findings.waive(permission, HwRegression);
         }
     }

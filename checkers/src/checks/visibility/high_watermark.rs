@@ -20,7 +20,7 @@ use std::collections::BTreeSet;
 
 use super::{Partition, describe};
 use crate::checks::findings::Findings;
-use crate::model::permissions::{Act, Subject};
+use crate::model::permissions::{Act, Missing, Subject};
 use crate::model::replicas::leadership::Term;
 use crate::model::replicas::{Response, Sample};
 use crate::model::timeline::{Claim, Source, requested_from};
@@ -178,9 +178,8 @@ fn report(
         _ => since_ns,
     };
     let lowest = claim.last().min(sample.log_end().unwrap_or(i64::MAX));
-    let lost = (lowest, claim.sent_ns().unwrap_or(0));
-    let permission = permissions
-        .loss(&[Act::LoseCommitted], partition.subject(), claim.since_ns..=received_ns, lost)
+    let missing = Missing { missed_in: Some(epoch), ..claim.missing(lowest, received_ns) };
+    let permission = (partition.losses.of_partition(missing))
         .or_else(|| {
             let restart = permissions.find(
                 Act::RestoreCheckpoint,

@@ -15,11 +15,15 @@ use history::{History, LogMeaning, NodeEvent, Probe};
 
 use super::Partition;
 use crate::checks::findings::Findings;
+use crate::model::timeline::{Claim, Source};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::IsrInvalid;
 
 /// The time of a logged shrink, and the leader's high watermark if the message has it.
 type Shrink = (u64, Option<i64>);
+
+/// The members that have been reported, each with the epochs of its ISR.
+type Reported = BTreeSet<((i32, i32), i32)>;
 
 /// The ISR shrinks by partition and node. Has an entry only if that node's log is known to be read.
 pub(super) struct Shrinks<'a>(BTreeMap<(&'a str, &'a str), Vec<Shrink>>);
@@ -59,8 +63,8 @@ impl<'a> Shrinks<'a> {
 }
 
 pub(super) fn check(partition: &Partition<'_>, shrinks: &Shrinks<'_>, findings: &mut Findings) {
-    check_members(partition, findings);
-    check_former_members(partition, shrinks, findings);
+    let reported = check_members(partition, findings);
+    check_former_members(partition, shrinks, reported, findings);
     check_new_members(partition, findings);
 }
 
@@ -68,9 +72,20 @@ const fn epochs(probe: &Probe) -> (i32, i32) {
     (probe.state.leader_epoch, probe.state.partition_epoch)
 }
 
+/// Returns the claim of a leader's `probe`, which bound the members until `until_ns`.
+const fn committed(probe: &Probe, until_ns: u64) -> Claim<'static> {
+    Claim::new(
+        probe.state.high_watermark,
+        probe.index,
+        (probe.asked_ns, until_ns),
+        Source::Response,
+    )
+}
+
 /// Checks the members that were probed between two probes of their leader. No permission applies,
 /// because a replica that has lost records must leave the ISR.
-fn check_members(partition: &Partition<'_>, findings: &mut Findings) {
+fn check_members(partition: &Partition<'_>, findings: &mut Findings) -> Reported {
+    let mut reported = Reported::new();
     let probes = partition.timeline.log.probes.iter().filter(|it| it.is_atomic());
     let mut leaders: BTreeMap<_, Vec<&Probe>> = BTreeMap::new();
     for probe in probes.clone().filter(|probe| probe.leads) {
@@ -86,14 +101,21 @@ fn check_members(partition: &Partition<'_>, findings: &mut Findings) {
             && before.state.isr.contains(&member.id)
             && member.state.log_end < before.state.high_watermark
         {
+            reported.insert((epochs(before), member.id));
             report(partition, [before, after], member, findings);
         }
     }
+    reported
 }
 
 /// Checks the members that were probed later, for example because they were down.
-fn check_former_members(partition: &Partition<'_>, shrinks: &Shrinks<'_>, findings: &mut Findings) {
-    let (mut previous, mut reported) = (BTreeMap::new(), BTreeSet::new());
+fn check_former_members(
+    partition: &Partition<'_>,
+    shrinks: &Shrinks<'_>,
+    mut reported: Reported,
+    findings: &mut Findings,
+) {
+    let mut previous = BTreeMap::new();
     for (leader, after) in partition.timeline.log.probes_from(0).filter(|(_, probe)| probe.leads) {
         let is_cached = !after.is_atomic();
         let before = previous.insert((leader, is_cached), after);
@@ -103,18 +125,9 @@ fn check_former_members(partition: &Partition<'_>, shrinks: &Shrinks<'_>, findin
             continue;
         };
         let member_ns = if is_cached { after.answered_ns } else { before.answered_ns };
-        for (_, member) in
-            partition.log_ends.lacking(before.state.high_watermark, (before.asked_ns, member_ns))
-        {
-            let is_due = || {
-                if is_cached {
-                    shrinks.none_before(partition, leader, before)
-                } else {
-                    epochs(member) != epochs(before)
-                }
-            };
+        for (_, member) in partition.log_ends.lacking(committed(before, member_ns)) {
             if [before, after].iter().all(|probe| probe.state.isr.contains(&member.id))
-                && is_due()
+                && (!is_cached || shrinks.none_before(partition, leader, before))
                 && reported.insert((epochs(before), member.id))
             {
                 report(partition, [before, after], member, findings);
@@ -159,9 +172,7 @@ fn check_new_members(partition: &Partition<'_>, findings: &mut Findings) {
             continue;
         }
         let (high_watermark, epoch) = (probe.state.high_watermark, newer.state.partition_epoch);
-        for (node, member) in
-            partition.log_ends.lacking(high_watermark, (probe.asked_ns, probe.answered_ns))
-        {
+        for (node, member) in partition.log_ends.lacking(committed(probe, probe.answered_ns)) {
             let is_new =
                 newer.state.isr.contains(&member.id) && !probe.state.isr.contains(&member.id);
             if is_new && reported.insert((epoch, member.id)) {

@@ -36,7 +36,7 @@ use crate::algorithms::parallel::map_parallel;
 use crate::checks::findings::Findings;
 use crate::model::downtime::Downtime;
 use crate::model::order::Orders;
-use crate::model::permissions::{Act, LossIndex, Permissions, Subject};
+use crate::model::permissions::{Losses, Permissions};
 use crate::model::replicas::min_isr::MinIsr;
 use crate::model::replicas::{Response, Sample};
 use crate::model::timeline::{Claim, Source, Timeline, Timelines};
@@ -63,15 +63,15 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let (permissions, downtime) = (&*orders.permissions, &timelines.downtime);
     let results = map_parallel(&orders.replicas, |log| {
         let (mut timeline, mut findings) = (timelines.of(log), Findings::default());
-        let mut losses = LossIndex::new(permissions, log.name);
-        timeline.claims.retain(|claim| is_credible(claim, &mut losses, &mut findings));
+        let losses = &permissions.losses(log.name);
+        timeline.claims.retain(|claim| is_credible(claim, losses, &mut findings));
         let partition = Partition {
             history,
             permissions,
             downtime,
             timeline,
-            log_ends: LogEnds::new(log, |it| permissions.periods(&Act::LOSSES, it)),
-            log_ends_of_sends: LogEnds::new(log, |it| permissions.periods_of_sends(it)),
+            losses,
+            log_ends: LogEnds::new(log, losses),
             min_isr: MinIsr::new(history, log),
             last_reads: OnceCell::new(),
         };
@@ -88,9 +88,9 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 /// Returns false for a follower whose high watermark may come from a damaged checkpoint, or from a
 /// log that its leader has replaced.
-fn is_credible<'a>(claim: &Claim<'a>, losses: &mut LossIndex<'a>, findings: &mut Findings) -> bool {
+fn is_credible(claim: &Claim<'_>, losses: &Losses<'_>, findings: &mut Findings) -> bool {
     let Source::Replica(sample @ Sample { leads: false, .. }) = claim.source else { return true };
-    let permission = losses.find(sample.node, claim.since_ns, claim.time_ns);
+    let permission = losses.of(sample.node, claim.missing(claim.last(), claim.time_ns));
     if let (Some(permission), Response::Fetch(_)) = (permission, sample.response) {
         findings.waivers.add(permission, UNCOMPARED_FETCHES, 1);
     }
@@ -104,18 +104,13 @@ struct Partition<'a> {
     downtime: &'a Downtime<'a>,
     timeline: Timeline<'a>,
     log_ends: LogEnds<'a>,
-    /// The same for claims with a [`Claim::sent_ns`].
-    log_ends_of_sends: LogEnds<'a>,
+    losses: &'a Losses<'a>,
     min_isr: Option<MinIsr>,
     /// When each value was last polled.
     last_reads: OnceCell<FxHashMap<i64, u64>>,
 }
 
 impl Partition<'_> {
-    const fn subject(&self) -> Subject<'_> {
-        Subject::Partition(self.timeline.log.name)
-    }
-
     /// Returns true if the claim is about a client's record that was not polled after `time_ns`. If
     /// a leader lacks such a record, the ledger or `vanished` reports it. They cannot see the loss
     /// of a record that a retry wrote again.

@@ -230,12 +230,11 @@ pub trait Identified {
 
     /// Returns true if it stops a node or one of its threads, and so can keep it from recovering.
     fn breaks_cluster(&self) -> bool {
-        use AnomalyKind::{DeadThread, FatalFault, NodeCrash};
-        matches!(AnomalyKind::named(self.anomaly()), Some(DeadThread | FatalFault | NodeCrash))
-            || matches!(
-                self.cause_or_crash(),
-                Some(DefectId::Cause(Cause::BlockedByRemoteDeletion))
-            )
+        use AnomalyKind::{ControllerFault, DeadThread, FatalFault, NodeCrash};
+        matches!(
+            AnomalyKind::named(self.anomaly()),
+            Some(ControllerFault | DeadThread | FatalFault | NodeCrash)
+        ) || matches!(self.cause_or_crash(), Some(DefectId::Cause(Cause::BlockedByRemoteDeletion)))
     }
 }
 

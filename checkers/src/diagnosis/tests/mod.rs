@@ -684,7 +684,10 @@ fn crash_is_a_failed_registration_only_after_that_nodes_unclean_stop() {
         fixture.fault(fault, node).heal();
         fixture.observe("node-log", json!({ "node": "n3", "event": event, "line": 7 }));
         fixture.wait(&json!({ "exited": { "n2": "CancellationException" } }));
-        assert_eq!(signatures_of(&fixture), [Some(expected.into())].into(), "{fault} {node}");
+        // Without a deleted topic, the controller's own fault has no cause.
+        let of_controller = (event == "registration-fault").then_some(None);
+        let expected = [Some(expected.into())].into_iter().chain(of_controller).collect();
+        assert_eq!(signatures_of(&fixture), expected, "{fault} {node}");
     }
 }
 
@@ -694,7 +697,7 @@ fn shutdown_that_did_not_complete_can_precede_a_failed_registration() {
     fixture.fault("stop", "n2").with("outcome", json!("indeterminate")).heal();
     fixture.log("n3", "registration-fault", 0);
     fixture.wait(&json!({ "exited": { "n2": "CancellationException" } }));
-    assert_eq!(signatures_of(&fixture), [Some("elr.stale-index".into())].into());
+    assert_eq!(signatures_of(&fixture), [None, Some("elr.stale-index".into())].into());
 }
 
 #[test]

@@ -37,7 +37,7 @@ pub(crate) enum Gap {
     Truncated,
     /// The event with this index does not continue the record, which no run writes.
     Misplaced(u64),
-    /// The quorum may have forgotten decisions after a fault.
+    /// The log could not be followed after a fault had damaged it.
     Damaged,
 }
 
@@ -56,11 +56,38 @@ impl Gap {
     }
 }
 
+/// What became of the part of an operation that did not fit into a batch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Rest {
+    None,
+    Follows,
+    /// The controller failed before it wrote that part.
+    Lost,
+}
+
+impl Rest {
+    /// Takes the offset, the epoch and the number of changes of a batch.
+    fn of((offset, epoch, count): (i64, i32, usize), next: Option<&DecisionValue>) -> Self {
+        let Some(DecisionValue::Batch { offset: next, epoch: own, .. }) = next else {
+            return Self::None;
+        };
+        if *own == epoch && next.checked_sub(offset) == Some(MAX_BATCH_RECORDS.into()) {
+            Self::Follows
+        } else if *own != epoch && count >= MAX_BATCH_RECORDS.into() {
+            Self::Lost
+        } else {
+            Self::None
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Decisions<'a> {
     /// The incarnations of each partition, oldest first, by the brokers' name for it.
     partitions: BTreeMap<&'a str, Vec<PartitionRecord<'a>>>,
     pub(crate) departures: Vec<Departure<'a>>,
+    /// When each broker registered a process, in order.
+    pub(crate) registrations: BTreeMap<i32, Vec<Bounds>>,
     pub(crate) gap: Option<Gap>,
     /// Every decision before this time is in the record.
     pub(crate) known_until_ns: u64,
@@ -89,7 +116,6 @@ impl<'a> Decisions<'a> {
         for (expected, &At { index, time_ns, ref value }) in (0..).zip(rest) {
             let next = following.next();
             match value {
-                _ if damaged.is_some_and(|it| it < index) => gap = Some(Gap::Damaged),
                 DecisionValue::Batch { number, offset, epoch, asked_ns, changes }
                     if *number == expected =>
                 {
@@ -97,17 +123,10 @@ impl<'a> Decisions<'a> {
                         known_until_ns = time_ns.min(*asked_ns).max(known_until_ns);
                     }
                     parts.push(changes.as_slice());
-                    let (is_continued, is_cut_off) = match next.map(|it| &it.value) {
-                        Some(DecisionValue::Batch { offset: next, epoch: own, .. }) => (
-                            own == epoch
-                                && next.checked_sub(*offset) == Some(MAX_BATCH_RECORDS.into()),
-                            own != epoch && changes.len() >= MAX_BATCH_RECORDS.into(),
-                        ),
-                        _ => (false, false),
-                    };
-                    if !is_continued {
+                    let rest = Rest::of((*offset, *epoch, changes.len()), next.map(|it| &it.value));
+                    if rest != Rest::Follows {
                         let at = Bounds { index, earliest_ns: known_until_ns, latest_ns: time_ns };
-                        replay.apply(at, &std::mem::take(&mut parts), is_cut_off);
+                        replay.apply(at, &std::mem::take(&mut parts), rest == Rest::Lost);
                     }
                     continue;
                 }
@@ -116,17 +135,20 @@ impl<'a> Decisions<'a> {
                 {
                     (gap, known_until_ns) = (None, *asked_ns);
                 }
+                DecisionValue::Gap { .. } if damaged.is_some_and(|it| it < index) => {
+                    gap = Some(Gap::Damaged);
+                }
                 DecisionValue::Gap { reason } => gap = Some(Gap::Unread(*reason)),
                 _ => gap = Some(Gap::Misplaced(index)),
             }
             break;
         }
-        let Replay { mut partitions, departures, .. } = replay;
+        let Replay { mut partitions, departures, registrations, .. } = replay;
         for record in partitions.values_mut().flatten() {
             record.is_complete = gap.is_none() || record.deleted.is_some();
             record.known_until_ns = record.deleted.map_or(known_until_ns, |it| it.earliest_ns);
         }
-        Self { partitions, departures, gap, known_until_ns }
+        Self { partitions, departures, registrations, gap, known_until_ns }
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = &PartitionRecord<'a>> {

@@ -32,12 +32,14 @@ struct Registration {
     state: BrokerState,
     since: Bounds,
     is_active: bool,
+    has_failed_directory: bool,
 }
 
 #[derive(Default)]
 pub(super) struct Replay<'a> {
     pub(super) partitions: BTreeMap<&'a str, Vec<PartitionRecord<'a>>>,
     pub(super) departures: Vec<Departure<'a>>,
+    pub(super) registrations: BTreeMap<i32, Vec<Bounds>>,
     /// The partitions of each existing topic.
     topics: BTreeMap<&'a str, BTreeSet<&'a str>>,
     brokers: BTreeMap<i32, Registration>,
@@ -71,7 +73,7 @@ impl<'a> Replay<'a> {
                     reconfigured.extend(self.topics.keys());
                 }
                 Change::Feature { .. } => {}
-                Change::Broker(state) => self.register(at, *state),
+                Change::Broker(state) => self.register(at, *state, &batch),
                 Change::Unregistered { id } => _ = self.brokers.remove(id),
             }
         }
@@ -97,7 +99,11 @@ impl<'a> Replay<'a> {
                     continue;
                 }
             };
-            batch.changed.insert(id);
+            let known = self.brokers.get(&id).map(|it| Change::Broker(it.state));
+            // The record omits the directories, which are all that such a change can be about.
+            if batch.changed.insert(id) && known.as_ref() == Some(change) {
+                batch.lost_directory.insert(id);
+            }
             if self.brokers.get(&id).map(|it| it.state.epoch) != epoch {
                 batch.replaced.insert(id);
             }
@@ -109,12 +115,21 @@ impl<'a> Replay<'a> {
         self.brokers.get(&id).is_some_and(|it| it.is_active)
     }
 
-    fn register(&mut self, at: Bounds, state: BrokerState) {
+    fn register(&mut self, at: Bounds, state: BrokerState, batch: &Batch) {
         let before = self.brokers.get(&state.id).filter(|it| it.state.epoch == state.epoch);
+        if before.is_none() {
+            self.registrations.entry(state.id).or_default().push(at);
+        }
         // Kafka elects a broker that it unfences, even if an earlier shutdown request is still on record.
-        let is_stopping = state.in_controlled_shutdown && before.is_none_or(|it| !it.state.fenced);
+        let is_stopping = state.in_controlled_shutdown
+            && before.is_none_or(|it| {
+                !(it.state.fenced || (it.is_active && it.state.in_controlled_shutdown))
+            });
         let (since, is_active) = (before.map_or(at, |it| it.since), !state.fenced && !is_stopping);
-        self.brokers.insert(state.id, Registration { state, since, is_active });
+        let has_failed_directory = before
+            .is_some_and(|it| it.has_failed_directory || batch.lost_directory.contains(&state.id));
+        self.brokers
+            .insert(state.id, Registration { state, since, is_active, has_failed_directory });
     }
 
     fn departure(&self, at: Bounds, before: Registration) -> Option<Departure<'a>> {
@@ -136,7 +151,16 @@ impl<'a> Replay<'a> {
 
     fn state(&self, at: Bounds, value: &'a PartitionState, batch: &Arc<Batch>) -> State<'a> {
         let inactive = value.replicas.iter().copied().filter(|id| !self.is_active(*id)).collect();
-        State { at, value, configs: self.configs.of(value), inactive, batch: Arc::clone(batch) }
+        let is_degraded = |id: &i32| self.brokers.get(id).is_some_and(|it| it.has_failed_directory);
+        let degraded = value.replicas.iter().copied().filter(is_degraded).collect();
+        State {
+            at,
+            value,
+            configs: self.configs.of(value),
+            inactive,
+            degraded,
+            batch: Arc::clone(batch),
+        }
     }
 
     fn push(&mut self, state: State<'a>) {

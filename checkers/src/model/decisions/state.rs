@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use history::decision::PartitionState;
+use history::fault::Moment;
 
 use super::configs::Configs;
 
@@ -16,6 +17,12 @@ pub(crate) struct Bounds {
     pub(crate) latest_ns: u64,
 }
 
+impl Bounds {
+    pub(crate) const fn latest(self) -> Moment {
+        Moment { index: self.index, time_ns: self.latest_ns }
+    }
+}
+
 /// What was committed together with a state.
 #[derive(Debug, Default)]
 pub(crate) struct Batch {
@@ -23,6 +30,8 @@ pub(crate) struct Batch {
     pub(crate) changed: BTreeSet<i32>,
     /// Those of them that registered a new process, or were unregistered.
     pub(crate) replaced: BTreeSet<i32>,
+    /// Those of them whose change can only have been the failure of a log directory.
+    pub(crate) lost_directory: BTreeSet<i32>,
     /// True if it wrote a `min.insync.replicas`, even an unchanged one.
     pub(crate) sets_min_isr: bool,
     /// True if its controller failed before it wrote the rest of the operation.
@@ -37,6 +46,8 @@ pub(crate) struct State<'a> {
     pub(crate) configs: Configs,
     /// The replicas whose brokers were unregistered, fenced or in controlled shutdown.
     pub(crate) inactive: Vec<i32>,
+    /// The replicas whose brokers had reported a failed log directory since they registered.
+    pub(crate) degraded: Vec<i32>,
     pub(crate) batch: Arc<Batch>,
 }
 
@@ -83,7 +94,8 @@ impl<'s> Election<'s> {
         let has_candidate =
             before.members().any(|it| is_assigned(&it) && !state.batch.replaced.contains(&it));
         // Kafka elects from the ELR only if the ISR is empty, so a member can win an unclean election.
-        let is_marked = after.recovering && !before.recovering;
+        let is_refilled = before.leader.is_none() && !before.isr.is_empty();
+        let is_marked = after.recovering && (!before.recovering || is_refilled);
         let kind = if before.isr.contains(&leader) || has_just_joined {
             ElectionKind::Isr
         } else if before.elr.contains(&leader) && !is_marked {

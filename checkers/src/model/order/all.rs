@@ -13,7 +13,7 @@ use super::values::PartitionValues;
 use crate::algorithms::parallel::{into_map_parallel, join, map_parallel};
 use crate::model::decisions::Decisions;
 use crate::model::horizon::Horizon;
-use crate::model::permissions::{Act, Permissions, Subject};
+use crate::model::permissions::Permissions;
 use crate::model::removal::{Removal, Removals};
 use crate::model::replicas::{ReplicatedLog, replicated_logs};
 
@@ -97,7 +97,7 @@ impl<'a> Orders<'a> {
             join(|| Horizon::new(history), || history.operations.iter().any(|op| op.sends > 1));
         let decisions = Decisions::new(history);
         let replicas = replicated_logs(history, &decisions);
-        let permissions = Arc::new(Permissions::new(history, &replicas));
+        let permissions = Arc::new(Permissions::new(history, &decisions, &replicas));
         let mut orders = Self {
             partitions,
             transactional: Vec::new(),
@@ -197,7 +197,7 @@ fn kept<'a>(history: &'a History, permissions: &Permissions<'_>) -> BTreeMap<&'a
     starts.retain(|key, starts| {
         let promise = history.promises.first().and_then(|event| event.value.of(key));
         promise.is_some_and(|promise| promise.replicas == starts.len())
-            && permissions.any(&Act::LOSSES, Subject::Partition(key), 0..=u64::MAX).is_none()
+            && permissions.losses(key).starts_ns().next().is_none()
     });
     starts.into_iter().filter_map(|(key, starts)| Some((key, starts.into_iter().max()?))).collect()
 }

@@ -2,15 +2,16 @@
 //! fault's [`Damage`] (`replica_losses.rs`).
 //!
 //! - `skew-timers`: until 10 s after its heal, a `clock` fault makes data appear older (`skew.rs`).
-//! - `restore-checkpoint`: until its heal, a fault that restarts the leader excuses
-//!   `hw-regression` and `lso-regression` within an epoch, as they occur with `ZooKeeper`. Any
-//!   replica on that node may also return with an older leader epoch, while it replays its metadata.
+//! - `restore-checkpoint`: until its heal, any replica on a restarted node may return with an older
+//!   leader epoch, while it replays its metadata. Without a controller's record, the restart also
+//!   excuses `hw-regression` and `lso-regression` within an epoch, as they occur with `ZooKeeper`.
 //! - `rebuild-replica`: a broker that restarts during a move between log directories may replace the
 //!   replica with its incomplete copy (KIP-858). On an existing cluster, an operator may replace a
 //!   disk or move a replica at any time.
 //! - `exit`: `power-off`, `corrupt`, a failing or full disk, a `throw` that was reached, or a start
 //!   during 55 s of other faults excuse `node-crash`, `dead-thread` and `fatal-fault` of that node,
-//!   but no panic. It ends 60 s after the heal or the restart, and 10 s after the heal of `throw`.
+//!   but no panic. It ends when a process that started after the heal responds to a probe, and 60 s
+//!   after the heal at the latest. A corruption remains, and so permits an exit after each restart.
 //! - `fill-disk`: under `disk-full` or `io-error-at`, a node's lack of disk space is not the
 //!   host's. It ends 60 s after the heal.
 //! - `corrupt` and `damage-response`: a corrupted replica, or an `impair` that corrupts packets
@@ -23,13 +24,15 @@
 //! - `reorder`: an epoch bump allows one producer's concurrent sends to be reordered. Without
 //!   idempotence, so do retries and any fault, until 10 s after its heal.
 
-use history::fault::{Fault, FaultOutcome, Faults, StartEvent};
+use history::fault::{Fault, FaultOutcome, StartEvent};
 use history::{Effect, History};
 
+use super::damages::Damage;
 use super::fault_index::{EXIT_DELAY_NS, FAILING_DISK, FaultIndex, targets};
+use super::losses::Loss;
 use super::permission::{Act, Draft, Permission, Scope, Size};
-use super::replica_losses::{self, Damage};
-use super::{EXIT_GRACE_NS, SETTLE_NS, lanes, open_commits, removals};
+use super::{EXIT_GRACE_NS, SETTLE_NS, lanes, open_commits, removals, replica_losses};
+use crate::model::decisions::Decisions;
 use crate::model::replicas::ReplicatedLog;
 use crate::verdict::anomaly::AnomalyKind;
 
@@ -40,12 +43,13 @@ const REGISTRATION_TIMEOUT_NS: u64 = 55_000_000_000;
 /// Returns the permissions, and the damages from which those to lose records follow.
 pub(super) fn all<'a>(
     history: &'a History,
+    decisions: &Decisions<'_>,
     logs: &[ReplicatedLog<'_>],
 ) -> (Vec<Permission>, Vec<Damage<'a>>) {
     let faults = history.faults();
     let (index, mut permissions, mut damages) = (FaultIndex::new(faults), Vec::new(), Vec::new());
     for fault in faults.possible() {
-        let grant = Grant { fault, faults, index: &index };
+        let grant = Grant { fault, history, index: &index, has_record: decisions.gap.is_none() };
         damages.extend(grant.damages());
         fault.effects.iter().for_each(|effect| grant.of_effect(*effect, &mut permissions));
         permissions.push(grant.permit(Act::Reorder, Scope::All).until(grant.after_end(SETTLE_NS)));
@@ -53,7 +57,7 @@ pub(super) fn all<'a>(
             permissions.extend(lanes::permissions(history, fault));
         }
     }
-    permissions.extend(replica_losses::permissions(history, logs, &damages));
+    permissions.extend(replica_losses::permissions(history, decisions, logs, &damages));
     permissions.extend(unmanaged_brokers(history));
     permissions.sort();
     permissions.dedup();
@@ -74,8 +78,10 @@ fn unmanaged_brokers(history: &History) -> Option<Permission> {
 
 struct Grant<'a, 'i> {
     fault: &'a Fault,
-    faults: &'a Faults,
+    history: &'a History,
     index: &'i FaultIndex<'a>,
+    /// True if the controller's record shows that a restarted leader gets a new epoch.
+    has_record: bool,
 }
 
 impl<'a> Grant<'a, '_> {
@@ -84,8 +90,9 @@ impl<'a> Grant<'a, '_> {
         let on_nodes = |act| self.permit(act, self.nodes());
         match effect {
             Effect::Crash | Effect::Shutdown | Effect::RollingRestart => {
-                let restart = on_nodes(Act::RestoreCheckpoint);
-                permissions.push(restart.until(fault.end().time_ns));
+                let until_heal = |act| on_nodes(act).until(fault.end().time_ns);
+                permissions.push(until_heal(Act::Restart));
+                permissions.extend((!self.has_record).then(|| until_heal(Act::RestoreCheckpoint)));
                 permissions.extend(self.start_without_quorum());
             }
             Effect::ClockSkew => {
@@ -97,15 +104,14 @@ impl<'a> Grant<'a, '_> {
                 let Some(scope) = self.nodes_except(|node| self.was_only_delayed(node)) else {
                     return;
                 };
-                let permit =
-                    |act| self.permit(act, scope.clone()).until(self.after_end(EXIT_GRACE_NS));
-                permissions.push(permit(Act::Exit));
-                permissions.extend((effect == Effect::DiskFull).then(|| permit(Act::FillDisk)));
+                let full = self.permit(Act::FillDisk, scope.clone());
+                permissions.extend((effect == Effect::DiskFull).then(|| full.until(self.after_end(EXIT_GRACE_NS))));
+                permissions.push(self.exit(scope));
             }
             // The node was dead before its logs were torn, and must recover them.
             Effect::UnsyncedDataLoss if fault.only_tears_logs() => {}
             Effect::LogDirFailure | Effect::UnsyncedDataLoss => {
-                permissions.push(on_nodes(Act::Exit).until(self.after_end(EXIT_GRACE_NS)));
+                permissions.push(self.exit(self.nodes()));
             }
             Effect::IoException => {
                 let Some(scope) = self.nodes_except(|node| self.was_never_reached(node)) else {
@@ -148,16 +154,36 @@ impl<'a> Grant<'a, '_> {
         Permission::of_fault(act, self.fault, scope)
     }
 
+    /// Permits the nodes of `scope` to exit until each has been seen to run on its repaired disk.
+    fn exit(&self, scope: Scope) -> Permission {
+        let (history, limit_ns) = (self.history, self.after_end(EXIT_GRACE_NS));
+        let running_ns = |node: &String| {
+            let is_new = self.fault.has_any(&[Effect::Crash, Effect::LogDirFailure])
+                || self.fault.own_exits().any(|(own, _)| own == node);
+            // A process that has met the fault may take a while to stop.
+            let since_ns = self.after_end(if is_new { 0 } else { SETTLE_NS });
+            let (id, probes) = (history.probed.find(node)?, &history.probes);
+            let later = probes[probes.partition_point(|it| it.answered_ns < since_ns)..].iter();
+            let mut later = later.take_while(|it| it.answered_ns < limit_ns);
+            Some(later.find(|it| it.node == id && it.asked_ns > since_ns)?.asked_ns - 1)
+        };
+        let until_ns = match &scope {
+            Scope::Nodes(nodes) => nodes.iter().map(|it| running_ns(it).unwrap_or(limit_ns)).max(),
+            _ => None,
+        };
+        self.permit(Act::Exit, scope).until(until_ns.unwrap_or(limit_ns))
+    }
+
     /// Returns the occasions on which the fault may have left a replica without committed records.
     fn damages(&self) -> Vec<Damage<'a>> {
         let fault = self.fault;
         let is_corruption = fault.has_any(&[Effect::ReplicaCorruption]);
         // Recovery discards everything after a batch that is corrupt, or was written only in part.
         let is_latent = is_corruption || fault.has_any(&FAILING_DISK);
-        let act = if fault.targets.drains == Some(true) {
-            Some(Act::RemoveReplica)
+        let loss = if fault.targets.drains == Some(true) {
+            Some(Loss::Removed)
         } else if is_latent || fault.has_any(&[Effect::UnsyncedDataLoss, Effect::DiskLoss]) {
-            Some(Act::ShortenReplica)
+            Some(Loss::Shortened)
         } else if fault.has_any(&[Effect::ForgedFetches]) {
             None
         } else {
@@ -170,12 +196,12 @@ impl<'a> Grant<'a, '_> {
             let damage = Damage {
                 fault,
                 node,
-                act,
+                loss,
                 partition: fault.targets.key.as_deref(),
                 from_ns: fault.requested.time_ns,
                 running_ns: self.running_ns(),
                 done_ns: done.map_or(u64::MAX, |at| at.time_ns),
-                restarts: !is_latent && act.is_some(),
+                restarts: !is_latent && loss.is_some(),
             };
             for (from_ns, done_ns) in if is_latent { self.restarts(node) } else { Vec::new() } {
                 damages.push(Damage {
@@ -187,8 +213,8 @@ impl<'a> Grant<'a, '_> {
                 });
             }
             match node.and_then(|node| fault.torn_logs(node)) {
-                Some(logs) => damages
-                    .extend(logs.into_iter().map(|it| Damage { partition: Some(it), ..damage })),
+                Some(torn) => damages
+                    .extend(torn.into_iter().map(|it| Damage { partition: Some(it), ..damage })),
                 None => damages.push(damage),
             }
         }
@@ -207,7 +233,12 @@ impl<'a> Grant<'a, '_> {
         });
         // A corruption also permits an exit at each restart.
         let successor = successor.filter(|_| !fault.has_any(&[Effect::ReplicaCorruption]));
-        let ends = [of_node.crash_after(fault.end()), successor.map(|it| it.requested)];
+        let done = if fault.has_any(&[Effect::ReplicaCorruption]) {
+            fault.injected()
+        } else {
+            fault.end()
+        };
+        let ends = [of_node.crash_after(done), successor.map(|it| it.requested)];
         let to_ns = ends.into_iter().flatten().min().map_or(u64::MAX, |at| at.time_ns);
         let from_ns = fault.requested.time_ns;
         let own = fault.own_exits().next().map(|_| (from_ns, fault.end().time_ns));
@@ -273,7 +304,7 @@ impl<'a> Grant<'a, '_> {
     /// Returns the earliest time at which the fault's nodes may run again. Until
     /// then, what they lost cannot spread to other replicas.
     fn running_ns(&self) -> u64 {
-        let Self { fault, faults, .. } = self;
+        let (fault, faults) = (self.fault, self.history.faults());
         // Unless a crash was confirmed on every node, some may have kept running after losing data.
         let confirmed = fault.injection.as_ref().filter(|report| {
             report.outcome == FaultOutcome::Installed && report.problems.is_empty()
@@ -344,7 +375,12 @@ mod tests {
 
     fn damaging_restarts(faults: &[&str]) -> Vec<u64> {
         let history = history_of(faults);
-        all(&history, &[]).1.iter().filter(|it| it.restarts).map(|it| it.from_ns / 2).collect()
+        all(&history, &Decisions::default(), &[])
+            .1
+            .iter()
+            .filter(|it| it.restarts)
+            .map(|it| it.from_ns / 2)
+            .collect()
     }
 
     #[test]
@@ -360,7 +396,11 @@ mod tests {
                 (40, "power-on", json!({"id": 1, "phase": "asked", "of": "power-off"})),
             ];
             let history = read(events.map(|(seconds, f, value)| (seconds * SECOND_NS, f, value)));
-            assert_eq!(all(&history, &[]).1[0].running_ns, expected_s * SECOND_NS, "{node}");
+            assert_eq!(
+                all(&history, &Decisions::default(), &[]).1[0].running_ns,
+                expected_s * SECOND_NS,
+                "{node}"
+            );
         }
     }
 

@@ -10,17 +10,21 @@
 //!
 //! - A skipped fault grants nothing.
 //! - No permission starts before its cause was requested.
+//! - A permission to lose records names them, and a rule must name the missing one (`losses.rs`).
+//! - A permission that lacks evidence excuses nothing: it leaves the contradiction undecided.
 //! - Each permission ends at an event, or states why it does not (`permission::Draft`).
 //! - A fault on nodes covers a partition only if one of them may hold a replica. If the history
 //!   does not show the replicas, every node may.
 
+mod damages;
 mod delete_records;
+mod election_configs;
 mod fault_index;
 mod grants;
 mod guarantee;
 mod lanes;
 pub(crate) mod late_requests;
-mod loss_index;
+mod losses;
 mod open_commits;
 mod outages;
 mod periods;
@@ -39,16 +43,17 @@ use history::History;
 use history::PartitionName;
 pub(crate) use history::topic_of;
 
+use crate::model::decisions::Decisions;
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::assignments::Nodes;
-use crate::model::replicas::entries::Entry;
 
+use damages::Damage;
 pub(crate) use lanes::admin_api;
-pub(crate) use loss_index::LossIndex;
+use losses::Loss;
+pub(crate) use losses::{Losses, Missing};
 pub(crate) use outages::{Copies, Outages, may_stop_nodes};
 pub(crate) use periods::Periods;
 pub(crate) use permission::{Act, Permission, Scope, Size};
-use replica_losses::Damage;
 pub(crate) use report::Waivers;
 pub(crate) use skew::{Skew, due_ns};
 
@@ -93,12 +98,19 @@ pub(crate) struct Permissions<'a> {
     probed: BTreeMap<&'a str, Option<Nodes<'a>>>,
     /// What the faults did to replicas. The permissions of lanes depend on it too ([`Outages`]).
     damages: Vec<Damage<'a>>,
+    /// True if the controller's record has every election.
+    has_record: bool,
 }
 
 impl<'a> Permissions<'a> {
-    pub(crate) fn new(history: &'a History, logs: &[ReplicatedLog<'a>]) -> Self {
-        let (mut all, damages) = grants::all(history, logs);
-        let mut permissions = Self { damages, ..Self::default() };
+    pub(crate) fn new(
+        history: &'a History,
+        decisions: &Decisions<'a>,
+        logs: &[ReplicatedLog<'a>],
+    ) -> Self {
+        let (mut all, damages) = grants::all(history, decisions, logs);
+        let mut permissions =
+            Self { damages, has_record: decisions.gap.is_none(), ..Self::default() };
         all.sort_by_key(|permission| permission.from_ns);
         for permission in all {
             let list = match &permission.scope {
@@ -174,37 +186,17 @@ impl<'a> Permissions<'a> {
     /// Returns the periods in which `subject` has no permission for any of `acts`.
     pub(crate) fn periods(&self, acts: &[Act], subject: Subject<'_>) -> Periods<'_> {
         let permissions = acts.iter().flat_map(|act| self.all(*act, subject));
-        Periods::new(permissions, |it| (it.from_ns, it.until_ns))
+        Periods::new(permissions)
     }
 
-    /// Returns the periods in which `subject` cannot lose a record that is sent in the same period.
-    pub(crate) fn periods_of_sends(&self, subject: Subject<'_>) -> Periods<'_> {
-        let permissions = Act::LOSSES.iter().flat_map(|act| self.all(*act, subject));
-        Periods::new(permissions, Permission::among_sends_ns)
+    pub(crate) fn losses(&self, partition: &str) -> Losses<'_> {
+        let subject = Subject::Partition(partition);
+        Losses::new(Act::LOSSES.iter().flat_map(|act| self.all(*act, subject)))
     }
 
-    /// Like [`Self::any`], for the loss of the record at `offset`, which was sent at `sent_ns` or later.
-    pub(crate) fn loss(
-        &self,
-        acts: &[Act],
-        subject: Subject<'_>,
-        during_ns: RangeInclusive<u64>,
-        (offset, sent_ns): (i64, u64),
-    ) -> Option<&Arc<Permission>> {
-        let (from_ns, to_ns) = during_ns.into_inner();
-        let mut started = acts.iter().flat_map(|act| self.started_by(*act, subject, to_ns));
-        started.find(|it| from_ns <= it.until_ns && it.may_lose(offset, sent_ns))
-    }
-
-    /// Returns true if a fault may have damaged the replica of `partition` between its `entry` into
-    /// the ISR and `to_ns`.
-    pub(crate) fn is_damaged_since(&self, partition: &str, entry: &Entry, to_ns: u64) -> bool {
-        self.damages.iter().any(|damage| {
-            damage.from_ns <= to_ns
-                && damage.node.is_none_or(|node| node == entry.node)
-                && damage.partition.is_none_or(|name| name == partition)
-                && !damage.precedes(entry)
-        })
+    /// Returns an election that can have dropped a record whose partition is unknown.
+    pub(crate) fn loss_anywhere(&self, missing: Missing) -> Option<&Arc<Permission>> {
+        Losses::new(self.all(Act::Lose(Loss::Committed), Subject::Cluster)).of_partition(missing)
     }
 
     /// Returns the earliest permission for `act` that covers `subject` at `time_ns`.

@@ -24,9 +24,10 @@ use std::sync::Arc;
 use history::fault::{Fault, Moment};
 use history::{Effect, History, NodeEvent, RecoveryValue};
 
+use super::damages::Damage;
 use super::guarantee::Guarantee;
+use super::losses::Loss;
 use super::permission::{Act, Permission, Scope, Size};
-use super::replica_losses::Damage;
 use super::{Permissions, SETTLE_NS, Subject};
 use crate::model::downtime::has_restarted;
 use crate::model::replicas::{ReplicatedLog, find_log};
@@ -235,12 +236,23 @@ impl<'a> Outages<'a> {
         }
         let is_probed = log.probes_from(to_ns).any(|(_, probe)| probe.leads);
         let granted = self.permissions.find(
-            Act::LoseCommitted,
+            Act::Lose(Loss::Committed),
             Subject::Partition(log.name),
             from_ns..=to_ns,
         );
         (!is_probed || granted.is_some())
             && log.lane.as_ref().is_none_or(|lane| !lane.has_one_epoch(from_ns, to_ns))
+    }
+
+    /// Returns false if the controller's record has no election in the interval that can have lost data.
+    fn may_have_spread(&self, copies: &Copies, from_ns: u64, to_ns: u64) -> bool {
+        let subject = copies.partition.as_deref().map_or(Subject::Cluster, Subject::Partition);
+        let mut elections = self.permissions.started_by(Act::Lose(Loss::Committed), subject, to_ns);
+        !self.permissions.has_record
+            || elections.any(|it| {
+                from_ns <= it.until_ns
+                    && matches!(&it.scope, Scope::Replicas(name) if copies.is_in(name))
+            })
     }
 
     /// Returns the permission to lack, at `now_ns`, data that was last observed at `seen_ns`.
@@ -261,9 +273,14 @@ impl<'a> Outages<'a> {
                 seen_ns <= until_ns
                     && self.may_be_alone(copies, node, from_ns, until_ns.min(now_ns))
             };
-            if let Some(node) = copies.nodes(damage.node).find(is_elected) {
-                let draft =
-                    Permission::of_fault(Act::LoseCommitted, damage.fault, copies.scope(node));
+            if let Some(node) = copies.nodes(damage.node).find(is_elected)
+                && self.may_have_spread(copies, from_ns, now_ns)
+            {
+                let draft = Permission::of_fault(
+                    Act::Lose(Loss::Committed),
+                    damage.fault,
+                    copies.scope(node),
+                );
                 let permission = draft.starting(from_ns).until(until_ns);
                 return Some(Arc::new(Permission { size: Size::SeenEarlier, ..permission }));
             }
@@ -290,7 +307,7 @@ impl<'a> Outages<'a> {
             let cause = "unclean.leader.election.enable=true";
             // A deposed leader can acknowledge records after the election.
             self.may_elect_uncleanly(copies, from_ns.min(seen_ns), now_ns)
-                .then(|| outage.permit(Act::LoseCommitted, cause, copies.scope(node)))
+                .then(|| outage.permit(Act::Lose(Loss::Committed), cause, copies.scope(node)))
         })
     }
 

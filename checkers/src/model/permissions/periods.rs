@@ -1,4 +1,4 @@
-//! The stretches of time between permissions, within which observations can be compared.
+//! An index of permissions by time.
 
 use std::sync::Arc;
 
@@ -6,41 +6,35 @@ use super::Permission;
 
 #[derive(Clone, Copy)]
 struct Interval<'a> {
-    from_ns: u64,
-    /// The end of the permission that ends last among those started so far, and that permission.
-    latest: (u64, &'a Arc<Permission>),
+    own: &'a Arc<Permission>,
+    /// The permission that ends last among those started so far.
+    latest: &'a Arc<Permission>,
 }
 
-/// The intervals of some permissions, in order of their start.
+/// Some permissions, in order of their start.
 pub(crate) struct Periods<'a>(Vec<Interval<'a>>);
 
 impl<'a> Periods<'a> {
-    pub(super) fn new(
-        permissions: impl Iterator<Item = &'a Arc<Permission>>,
-        interval_ns: fn(&Permission) -> (u64, u64),
-    ) -> Self {
-        let intervals = permissions.map(|permission| {
-            let (from_ns, until_ns) = interval_ns(permission);
-            Interval { from_ns, latest: (until_ns, permission) }
-        });
-        let mut intervals: Vec<_> = intervals.collect();
-        intervals.sort_by_key(|it| it.from_ns);
+    pub(super) fn new(permissions: impl Iterator<Item = &'a Arc<Permission>>) -> Self {
+        let mut intervals: Vec<_> = permissions.map(|own| Interval { own, latest: own }).collect();
+        intervals.sort_by_key(|it| it.own.from_ns);
         for position in 1..intervals.len() {
-            if intervals[position - 1].latest.0 >= intervals[position].latest.0 {
+            if intervals[position - 1].latest.until_ns >= intervals[position].own.until_ns {
                 intervals[position].latest = intervals[position - 1].latest;
             }
         }
         Self(intervals)
     }
 
-    /// Returns the earliest permission that overlaps the inclusive interval.
-    pub(super) fn first_overlapping(
+    /// Iterates over the permissions that overlap the inclusive interval.
+    pub(super) fn overlapping(
         &self,
         from_ns: u64,
         to_ns: u64,
-    ) -> Option<&'a Arc<Permission>> {
-        let ended = self.0.partition_point(|it| it.latest.0 < from_ns);
-        self.0.get(ended).filter(|it| it.from_ns <= to_ns).map(|it| it.latest.1)
+    ) -> impl Iterator<Item = &'a Arc<Permission>> {
+        let started = &self.0[..self.0.partition_point(|it| it.own.from_ns <= to_ns)];
+        let ended = started.partition_point(|it| it.latest.until_ns < from_ns);
+        started[ended..].iter().map(|it| it.own).filter(move |it| from_ns <= it.until_ns)
     }
 
     /// Returns the period that contains the whole inclusive interval, as the number of earlier
@@ -50,9 +44,9 @@ impl<'a> Periods<'a> {
         from_ns: u64,
         to_ns: u64,
     ) -> Result<usize, &'a Arc<Permission>> {
-        let started = self.0.partition_point(|it| it.from_ns <= to_ns);
-        match self.0[..started].last().map(|it| it.latest) {
-            Some((until_ns, permission)) if until_ns >= from_ns => Err(permission),
+        let started = self.0.partition_point(|it| it.own.from_ns <= to_ns);
+        match self.0[..started].last() {
+            Some(last) if last.latest.until_ns >= from_ns => Err(last.latest),
             _ => Ok(started),
         }
     }

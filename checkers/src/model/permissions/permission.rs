@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::losses::{Extent, Loss};
 use crate::verdict::sentence::Sentence;
 use history::fault::Fault;
 
@@ -16,14 +17,12 @@ pub(crate) enum Act {
     DeleteTopic,
     /// Remove a group's committed offsets.
     ExpireOffsets,
-    /// Let one replica lose records that it had.
-    ShortenReplica,
-    /// Delete one replica, or start it with an empty log.
-    RemoveReplica,
+    /// Lack records. Only [`Losses`](super::Losses) finds these permissions.
+    Lose(Loss),
     /// Replace one replica with a shorter copy, which excuses only the comparison with its own past.
     RebuildReplica,
-    /// Elect a leader that lacks committed records.
-    LoseCommitted,
+    /// Start a new process, which lacks the sessions and the latest metadata of the old one.
+    Restart,
     /// Resume a leader epoch with the high watermark of the last checkpoint.
     RestoreCheckpoint,
     /// Return bytes other than those that were written.
@@ -71,12 +70,11 @@ pub(crate) enum Act {
 }
 
 impl Act {
-    /// The acts after which a replica may lack committed records.
-    pub(crate) const LOSSES: [Self; 3] =
-        [Self::LoseCommitted, Self::ShortenReplica, Self::RemoveReplica];
+    pub(super) const LOSSES: [Self; 3] =
+        [Self::Lose(Loss::Committed), Self::Lose(Loss::Shortened), Self::Lose(Loss::Removed)];
 
     /// The acts after which a node may have a new process.
-    pub(crate) const RESTARTS: [Self; 2] = [Self::RestoreCheckpoint, Self::Exit];
+    pub(crate) const RESTARTS: [Self; 2] = [Self::Restart, Self::Exit];
 
     /// Returns the name used in `verdict.json`.
     pub(crate) const fn name(self) -> &'static str {
@@ -85,11 +83,11 @@ impl Act {
             Self::Compact => "compact",
             Self::DeleteTopic => "delete-topic",
             Self::ExpireOffsets => "expire-offsets",
-            Self::ShortenReplica => "shorten-replica",
-            Self::RemoveReplica => "remove-replica",
+            Self::Lose(Loss::Shortened) => "shorten-replica",
+            Self::Lose(Loss::Removed) => "remove-replica",
             Self::RebuildReplica => "rebuild-replica",
-            Self::LoseCommitted => "lose-committed",
-            Self::RestoreCheckpoint => "restore-checkpoint",
+            Self::Lose(Loss::Committed) => "lose-committed",
+            Self::Restart | Self::RestoreCheckpoint => "restore-checkpoint",
             Self::Corrupt => "corrupt",
             Self::DamageResponse => "damage-response",
             Self::LeadWhileDeposed => "lead-while-deposed",
@@ -158,8 +156,8 @@ pub(crate) enum Size {
     OlderThan { ms: u64 },
     /// Offsets below this one.
     Below(i64),
-    /// The records from offset `from` on that were sent by `sent_by_ns`.
-    Tail { from: i64, sent_by_ns: u64 },
+    /// The end of a log.
+    Tail(Extent),
     /// Records that are followed by at least this many others.
     AllButLast(u64),
     /// Records that have a successor with the same key, and tombstones of at least this age.
@@ -194,7 +192,7 @@ impl fmt::Display for Size {
             Self::Unbounded => f.write_str("unbounded"),
             Self::OlderThan { ms } => write!(f, "older than {ms} ms"),
             Self::Below(offset) => write!(f, "below offset {offset}"),
-            Self::Tail { from, .. } => write!(f, "earlier records from offset {from} on"),
+            Self::Tail(Extent { from, .. }) => write!(f, "earlier records from offset {from} on"),
             Self::AllButLast(count) => write!(f, "all but the last {count} records"),
             Self::Superseded { tombstone_ms } => {
                 write!(f, "superseded records, and tombstones older than {tombstone_ms} ms")
@@ -230,6 +228,8 @@ pub(crate) struct Permission {
     pub(crate) size: Size,
     /// Why the permission does not end. Set exactly if `until_ns` is `u64::MAX`.
     pub(crate) open_end: Option<&'static str>,
+    /// The evidence that the history lacks for it. What only such a permission explains is undecided.
+    pub(crate) doubt: Option<&'static str>,
 }
 
 impl Permission {
@@ -245,6 +245,7 @@ impl Permission {
             scope,
             size,
             open_end: None,
+            doubt: None,
         })
     }
 
@@ -274,6 +275,10 @@ impl Draft {
         Self(Permission { size, ..self.0 })
     }
 
+    pub(super) fn doubted(self, doubt: Option<&'static str>) -> Self {
+        Self(Permission { doubt: self.0.doubt.or(doubt), ..self.0 })
+    }
+
     pub(super) const fn start_ns(&self) -> u64 {
         self.0.from_ns
     }
@@ -290,24 +295,6 @@ impl Draft {
 }
 
 impl Permission {
-    /// Returns false if a permission to lose records spares the one at `offset`, which was sent at
-    /// `sent_ns` or later.
-    pub(super) const fn may_lose(&self, offset: i64, sent_ns: u64) -> bool {
-        match self.size {
-            Size::Tail { from, sent_by_ns } => from <= offset && sent_ns <= sent_by_ns,
-            _ => true,
-        }
-    }
-
-    /// Returns the inclusive interval that separates the records which this permission may take from
-    /// those that were sent too late for it.
-    pub(super) fn among_sends_ns(&self) -> (u64, u64) {
-        match self.size {
-            Size::Tail { sent_by_ns, .. } => (self.from_ns.min(sent_by_ns), sent_by_ns),
-            _ => (self.from_ns, self.until_ns),
-        }
-    }
-
     /// Returns the cause, with its event.
     pub(crate) fn sentence(&self) -> Sentence {
         let cause = Sentence::new(self.cause.as_str());

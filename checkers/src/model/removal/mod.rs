@@ -241,10 +241,7 @@ impl<'a> Removals<'a> {
             (from_ns.saturating_sub(PROBE_DELAY_NS), to_ns.saturating_add(PROBE_DELAY_NS))
         };
         let blind = if probed.is_some() {
-            let losses = Act::LOSSES
-                .into_iter()
-                .flat_map(|act| permissions.all(act, Subject::Partition(partition)));
-            losses.map(|loss| around(loss.from_ns, loss.from_ns)).collect()
+            permissions.losses(partition).starts_ns().map(|ns| around(ns, ns)).collect()
         } else {
             let faults = self.history.faults().possible();
             faults.map(|fault| around(fault.requested.time_ns, fault.end().time_ns)).collect()

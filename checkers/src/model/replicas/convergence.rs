@@ -114,6 +114,12 @@ impl<'a> Convergence<'a> {
         self.by_node.get(node)?.after(from_ns).next()
     }
 
+    /// Like [`Self::caught_up`], for `epoch` or a later one. Returns the time of the response.
+    pub(crate) fn rejoined_ns(&self, node: &str, epoch: i32, from_ns: u64) -> Option<u64> {
+        let mut probes = self.by_node.get(node)?.after(from_ns);
+        probes.find(|probe| probe.state.leader_epoch >= epoch).map(|probe| probe.answered_ns)
+    }
+
     /// Returns the first probe in which the follower on `node` had as long a log as its leader at some
     /// time after `from_ns`. It then has again whatever it had reported to that leader before.
     pub(crate) fn refilled(&self, node: &str, from_ns: u64) -> Option<&'a Probe> {

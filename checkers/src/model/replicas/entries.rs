@@ -14,7 +14,7 @@ pub(crate) struct Entry {
     pub(crate) node: String,
     pub(crate) at: Bounds,
     pub(crate) leader_epoch: i32,
-    /// When the node had last registered in place of an earlier process.
+    /// When the node had last registered a process.
     pub(crate) registered: Option<Bounds>,
 }
 
@@ -30,16 +30,13 @@ pub(super) fn entries(
         if after.leader.is_none() || after.leader != before.leader {
             continue;
         }
-        let departures = &decisions.departures;
-        let earlier = &departures[..departures.partition_point(|it| it.at.index < at.index)];
         for &broker in after.isr.iter().filter(|id| !before.isr.contains(id)) {
-            let restart =
-                earlier.iter().rfind(|it| it.broker == broker && it.predecessor.is_some());
+            let all = decisions.registrations.get(&broker).map_or(&[][..], Vec::as_slice);
             entries.push(Entry {
                 node: history.brokers.name(broker),
                 at,
                 leader_epoch: after.leader_epoch,
-                registered: restart.map(|it| it.at),
+                registered: all[..all.partition_point(|it| it.index < at.index)].last().copied(),
             });
         }
     }

@@ -77,9 +77,9 @@ impl Progress {
         }
     }
 
-    fn before(&self, epoch: i32) -> u64 {
+    fn before(&self, epoch: i32) -> Option<u64> {
         let earlier = self.0.partition_point(|(known, _)| *known < epoch);
-        self.0[..earlier].last().map_or(0, |(_, time_ns)| *time_ns)
+        self.0[..earlier].last().map(|(_, time_ns)| *time_ns)
     }
 }
 
@@ -133,8 +133,10 @@ impl<'a> Leadership<'a> {
             let earliest = term.candidates.iter().map(|(_, time_ns)| *time_ns).min();
             // If every replica followed, the epoch had no leader.
             let otherwise = seen_ns.filter(|_| candidates.is_some());
-            term.not_before_ns =
-                earliest.or(otherwise).unwrap_or_else(|| leadership.of_cluster.before(*epoch));
+            term.not_before_ns = earliest
+                .or(otherwise)
+                .or_else(|| leadership.of_cluster.before(*epoch))
+                .unwrap_or(0);
             term.idle_until_ns = term.idle_until_ns.max(term.not_before_ns);
             leadership.current_until.extend(until_ns.map(|until_ns| (*epoch, until_ns)));
             leadership.first_seen.push((*epoch, seen_ns.unwrap_or(u64::MAX)));
@@ -154,8 +156,12 @@ impl<'a> Leadership<'a> {
 
     /// Returns a time at which `node` had not yet reached `epoch`.
     pub(crate) fn before(&self, node: &str, epoch: i32) -> u64 {
-        let own_ns = self.by_node.get(node).map_or(0, |progress| progress.before(epoch));
-        own_ns.max(self.of_cluster.before(epoch))
+        self.before_on(node, epoch).max(self.of_cluster.before(epoch)).unwrap_or(0)
+    }
+
+    /// Returns when the last probe of `node` was requested before it first reported `epoch`.
+    pub(crate) fn before_on(&self, node: &str, epoch: i32) -> Option<u64> {
+        self.by_node.get(node)?.before(epoch)
     }
 
     /// Returns the lowest epoch that had not been reported before `time_ns`.

@@ -19,6 +19,7 @@ use history::{At, Capability, FetchValue, Fetched, History, LogBoundsValue, Name
 
 use crate::model::capabilities::lacks;
 use crate::model::decisions::Decisions;
+use crate::model::decisions::partition::PartitionRecord;
 use crate::model::decisions::state::Bounds;
 use assignments::Assignments;
 use entries::{Entry, entries};
@@ -142,6 +143,16 @@ pub(crate) struct ReplicatedLog<'a> {
 }
 
 impl<'a> ReplicatedLog<'a> {
+    /// Describes a partition that only the controller's record shows.
+    pub(crate) fn unprobed(
+        history: &History,
+        decisions: &Decisions<'_>,
+        record: &PartitionRecord<'a>,
+    ) -> Self {
+        let entries = entries(history, decisions, record);
+        Self { name: record.name, topic_id: record.topic_id, entries, ..Self::default() }
+    }
+
     /// Iterates over the probes that were requested at `from_ns` or later, with their nodes.
     pub(crate) fn probes_from(&self, from_ns: u64) -> impl Iterator<Item = (&'a str, &'a Probe)> {
         let earlier = self.samples.partition_point(|sample| sample.received_ns < from_ns);

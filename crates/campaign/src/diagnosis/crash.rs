@@ -49,7 +49,7 @@ impl<'a> Crashes<'a> {
         let index = *example.ops.first()?;
         let earlier = &node_logs[..node_logs.partition_point(|it| it.index <= index)];
         let message = match anomaly {
-            "fatal-fault" | "dead-thread" => &earlier.last()?.value,
+            "fatal-fault" | "dead-thread" | "controller-fault" => &earlier.last()?.value,
             "node-crash" => {
                 let node = example.key.as_ref()?;
                 if let Some(wait) = waits.iter().find(|wait| wait.index == index) {

@@ -38,6 +38,7 @@ const WITHOUT_PARTITION: &[(&str, &[&str])] = &[
         &[
             "broker-knows-only-its-leader",
             "cleared-elr-of-deleted-topic",
+            "deleted-offline-topic",
             "full-index-on-follower",
             "leader-cannot-open-its-log",
             "removed-voter-responds",

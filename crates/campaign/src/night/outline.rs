@@ -1,6 +1,6 @@
 //! Describes the summary of a night as a report.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use checkers::{counted, first_of};
 use report::document::Document;
@@ -218,6 +218,20 @@ impl Summary<'_> {
         items
     }
 
+    fn skipped_checks(&self) -> Vec<Item> {
+        let mut cases: BTreeMap<_, BTreeSet<&str>> = BTreeMap::new();
+        for entry in self.tonight {
+            for check in &entry.assessment.skipped {
+                cases.entry(check).or_default().insert(&entry.case);
+            }
+        }
+        let items = cases.into_iter().map(|((id, reason), cases)| {
+            let names = first_of(cases.into_iter().map(str::to_owned), MAX_NAMED_CASES);
+            Item::new(format!("{id}: {reason}")).detail(names.join(", "))
+        });
+        items.collect()
+    }
+
     fn details(&self) -> Vec<Section> {
         let classes = self.classes.iter().map(|(class, valid)| format!("{class}: {valid}"));
         let has_known = !self.defects.known.0.is_empty();
@@ -240,6 +254,7 @@ impl Summary<'_> {
             cases,
             Section::new("test cases without a verdict", untested),
             Section::new("runs without a verdict", unknown),
+            Section::new("skipped checks", self.skipped_checks()),
             section_of(&self.known_issues),
             Section::new("risky states", risky_states),
             Section::new(

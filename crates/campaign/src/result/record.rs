@@ -39,6 +39,9 @@ pub(crate) struct Assessment {
     /// The inconclusive checks, by check id.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub inconclusive: BTreeMap<String, CheckReport>,
+    /// Why each skipped check did not apply, by check id.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) skipped: BTreeMap<String, String>,
     /// The reasons for an unknown result, by checker name. A run without a verdict has the key
     /// `timeout`, `unavailable` or `no-verdict`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

@@ -32,6 +32,11 @@ impl Assessed {
         self.run.add(verdict, violations);
         let checks = verdict.checks.iter().filter(|(_, it)| it.status == CheckStatus::Inconclusive);
         self.assessment.inconclusive.extend(checks.map(|(id, it)| (id.clone(), it.clone())));
+        for (id, check) in verdict.checks.iter().filter(|(_, it)| it.status == CheckStatus::Skipped)
+        {
+            let reason = check.reason.as_ref().map(ToString::to_string).unwrap_or_default();
+            self.assessment.skipped.insert(id.clone(), reason);
+        }
     }
 }
 

@@ -17,6 +17,7 @@ use crate::faults::storage::config_changes::ConfigTarget;
 use crate::faults::storage::corruption::Corruption;
 use crate::faults::storage::disk::{DiskFault, Disks};
 use crate::faults::storage::lost_tail::{LostTails, lose_tails};
+use crate::faults::storage::on_disk::kept_below;
 use crate::mechanisms::file_calls::{AtCall, AwaitedCalls, CallMet, CutPower, Side};
 use crate::nodes::node::{NodeName, NodeSpec};
 use crate::shared::deadline::hard_limit;
@@ -148,6 +149,7 @@ impl Cluster {
         if !has_exited && !was_killed {
             return Ok(json!(evidence));
         }
+        let evidence = Evidence { kept_below: self.kept_below(node).await, ..evidence };
         Ok(evidence.with_details(self.start(node).await?))
     }
 
@@ -201,6 +203,21 @@ impl Cluster {
             })
         })
         .await
+    }
+
+    /// Reads how much of each of the run's partitions is intact on the stopped `node`. Omits a log
+    /// that cannot be read, which may have lost anything.
+    pub async fn kept_below(&self, node: NodeName) -> BTreeMap<String, i64> {
+        if self.mount_disk(node).is_err() {
+            return BTreeMap::new();
+        }
+        let read = |spec: &NodeSpec| {
+            let keys = self.keys().iter();
+            Ok(keys
+                .filter_map(|key| Some((key.to_string(), kept_below(spec, key).ok()??)))
+                .collect())
+        };
+        self.corrupt_files(node, read).await.unwrap_or_default()
     }
 
     /// Flushes the node's file system, if it has a dedicated disk.

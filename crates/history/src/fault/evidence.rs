@@ -36,6 +36,9 @@ pub struct Evidence {
     /// The first lost offset of each partition whose log was torn, if no other file was changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lost_from: Option<BTreeMap<String, i64>>,
+    /// For each log that was read after the damage, the offset below which its records are intact.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub kept_below: BTreeMap<String, i64>,
     /// The intercepted file system call. It is a `cluster::Crashed` if the process was killed there.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<Json>,

@@ -148,9 +148,12 @@ impl Fault {
         Some(evidence.lost_from.as_ref()?.keys().map(String::as_str).collect())
     }
 
-    /// Returns the lowest offset that the fault took from a log that it tore.
+    /// Returns the lowest offset that the fault can have taken from a log, if it has reported one.
     pub fn lost_from(&self, node: &str, partition: &str) -> Option<i64> {
-        self.injection.as_ref()?.evidence.get(node)?.lost_from.as_ref()?.get(partition).copied()
+        let reports = self.injection.iter().chain(&self.heals);
+        let mut evidence = reports.filter_map(|report| report.evidence.get(node));
+        evidence
+            .find_map(|it| it.lost_from.as_ref().unwrap_or(&it.kept_below).get(partition).copied())
     }
 
     /// Returns true if the fault tore the logs of other partitions, and changed nothing else.

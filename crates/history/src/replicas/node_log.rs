@@ -42,6 +42,8 @@ pub enum NodeEvent {
     ControllerElection,
     /// The active controller resigned, because its state was inconsistent when a broker registered.
     RegistrationFault,
+    /// The active controller met an unexpected exception in another event.
+    ControllerFault,
     /// The broker began to delete the remote segments of a deleted partition.
     RemoteDeletion,
     /// The broker stopped tracking the remote segments of a partition, which ends their deletion.

@@ -38,7 +38,7 @@ pub(super) fn check(
                 .then(|| Sentence::new("another application may write to the topic"))
         } else {
             // Brokers send segments without copying them, so a truncation can tear a response.
-            let truncation = poll.permission(orders, Act::LoseCommitted);
+            let truncation = poll.truncation(orders);
             truncation.map(|cause| {
                 Sentence::new("it may have raced with a truncation after ").then(cause.sentence())
             })

@@ -9,8 +9,8 @@
 //! - The previous transaction was aborted with sends in flight, which can arrive during this one.
 //!
 //! A fault's `reorder` permission covers it too, because an old request or a retry may then change the
-//! epoch. That of a fault which only drops the clients' messages does not, because the same coordinator
-//! must accept a retry. None covers the rejection of a sequence number.
+//! epoch. That of a fault which disrupts nothing does not. Neither does that of one which only drops the
+//! clients' messages, because the same coordinator must accept a retry. None covers the rejection of a sequence number.
 
 use std::sync::Arc;
 
@@ -101,15 +101,16 @@ fn reordering<'a>(
     since_ns: u64,
     op: &Operation,
 ) -> Option<&'a Arc<Permission>> {
-    let only_drops = |permission: &Permission| {
+    let is_harmless = |permission: &Permission| {
         let mut faults = history.faults().possible();
         let fault = faults.find(|it| Some(it.requested.index) == permission.evidence);
-        fault.and_then(|it| it.targets.rule.as_ref()).is_some_and(|rule| {
-            rule.involves_clients()
-                && matches!(rule.action, MessageAction::Drop | MessageAction::Observe)
-        })
+        fault.is_some_and(|it| !it.is_disruptive())
+            || fault.and_then(|it| it.targets.rule.as_ref()).is_some_and(|rule| {
+                rule.involves_clients()
+                    && matches!(rule.action, MessageAction::Drop | MessageAction::Observe)
+            })
     };
     let mut started =
         orders.permissions.started_by(Act::Reorder, Subject::Cluster, op.completed_ns);
-    started.find(|it| since_ns <= it.until_ns && !only_drops(it))
+    started.find(|it| since_ns <= it.until_ns && !is_harmless(it))
 }

@@ -150,7 +150,7 @@ fn permission<'a>(
     });
     // A config that allows unclean elections causes none by itself.
     let follows_fault = history.faults().possible().any(|fault| fault.overlaps(0, now_ns));
-    let truncated = || poll.permission(orders, Act::LoseCommitted).filter(|_| follows_fault);
+    let truncated = || poll.truncation(orders).filter(|_| follows_fault);
     let deposed =
         || poll.permission(orders, Act::LeadWhileDeposed).filter(|_| poll.has_unknown_position());
     removed.or_else(truncated).or_else(deposed)

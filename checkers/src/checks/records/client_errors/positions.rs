@@ -13,7 +13,7 @@ use history::source::printable;
 use history::{Change, History, NameId, OpId, Operation};
 
 use crate::model::order::Orders;
-use crate::model::permissions::{Act, Permission, Subject};
+use crate::model::permissions::{Act, Missing, Permission, Subject};
 use crate::verdict::Example;
 use crate::verdict::sentence::Sentence;
 
@@ -28,6 +28,8 @@ pub(super) struct FailedPoll<'a> {
     pub(super) code: Option<ErrorCode>,
     /// The offset after the last record returned, for each partition that may have caused the error.
     pub(super) positions: BTreeMap<NameId, Option<i64>>,
+    /// The value of the record before each known position.
+    last_values: BTreeMap<NameId, i64>,
 }
 
 impl FailedPoll<'_> {
@@ -43,9 +45,24 @@ impl FailedPoll<'_> {
     ) -> Option<&'a Arc<Permission>> {
         self.positions.keys().find_map(|partition| {
             let subject = Subject::Partition(self.history.key(*partition));
-            // A consumer may notice a truncation at any later time.
-            let since_ns = if act == Act::LoseCommitted { 0 } else { self.op.invoked_ns };
-            orders.permissions.find(act, subject, since_ns..=self.op.completed_ns)
+            orders.permissions.find(act, subject, self.op.invoked_ns..=self.op.completed_ns)
+        })
+    }
+
+    /// Returns an election that can have dropped the records at one of the positions. A consumer may
+    /// notice that at any later time, until it has read a record that was sent afterwards.
+    pub(super) fn truncation<'a>(&self, orders: &'a Orders<'_>) -> Option<&'a Arc<Permission>> {
+        let history = self.history;
+        self.positions.iter().find_map(|(partition, position)| {
+            let losses = orders.permissions.losses(history.key(*partition));
+            // The fetch position is beyond any markers and aborted records.
+            let since = |ns| losses.of_partition(Missing::sent(i64::MAX, ns, self.op.completed_ns));
+            since(0)?;
+            let last_read = position.and(self.last_values.get(partition));
+            let mut sends =
+                history.logs.get(*partition as usize).into_iter().flat_map(|it| &it.sends);
+            let sent = sends.find(|it| Some(&it.value) == last_read);
+            since(sent.map_or(0, |it| history.op(it.op).invoked_ns))
         })
     }
 
@@ -71,7 +88,7 @@ impl FailedPoll<'_> {
 
 /// Within one operation, steps apply in this order.
 enum Step<'a> {
-    Read { partition: NameId, next: i64 },
+    Read { partition: NameId, next: i64, value: i64 },
     Setup(&'a Change),
     Failure(&'a str),
 }
@@ -92,8 +109,11 @@ pub(super) fn failed_polls<'a>(
             if let Some(steps) = steps.get_mut(&history.op(batch.op).process)
                 && let Some(last) = log.id_ranges(batch).last()
             {
-                let next = log.records[last.end as usize - 1].0.saturating_add(1);
-                steps.push((batch.op, Step::Read { partition, next }));
+                let (offset, value) = log.records[last.end as usize - 1];
+                steps.push((
+                    batch.op,
+                    Step::Read { partition, next: offset.saturating_add(1), value },
+                ));
             }
         }
     }
@@ -113,9 +133,13 @@ pub(super) fn failed_polls<'a>(
 fn replay<'a>(history: &'a History, mut steps: Vec<(OpId, Step<'a>)>) -> Vec<FailedPoll<'a>> {
     steps.sort_by_key(|(op, _)| *op);
     let (mut positions, mut polls) = (BTreeMap::new(), Vec::new());
+    let mut last_values = BTreeMap::new();
     for (op, step) in steps {
         match step {
-            Step::Read { partition, next } => drop(positions.insert(partition, Some(next))),
+            Step::Read { partition, next, value } => {
+                positions.insert(partition, Some(next));
+                last_values.insert(partition, value);
+            }
             Step::Setup(Change::Assign { keys, .. }) => {
                 positions = keys.iter().map(|key| (*key, None)).collect();
             }
@@ -130,7 +154,8 @@ fn replay<'a>(history: &'a History, mut steps: Vec<(OpId, Step<'a>)>) -> Vec<Fai
             Step::Failure(error) => {
                 let (op, code) = (history.op(op), ErrorCode::of(error));
                 let positions = candidates(history, &positions, error);
-                polls.push(FailedPoll { history, op, error, code, positions });
+                let last_values = last_values.clone();
+                polls.push(FailedPoll { history, op, error, code, positions, last_values });
             }
         }
     }

@@ -25,7 +25,7 @@ use rustc_hash::FxHashMap;
 use super::{broker_config_ms, is_unmanaged, may_have_elapsed};
 use crate::checks::findings::Findings;
 use crate::model::order::{Orders, PartitionOrder};
-use crate::model::permissions::{Act, Permission, Scope, Size, Subject};
+use crate::model::permissions::{Act, Missing, Permission, Scope, Size, Subject};
 use crate::model::producers::Producers;
 use crate::model::survival::queue::QueueEvidence;
 use crate::model::survival::{Fate, fate};
@@ -175,9 +175,11 @@ fn permission(
             .since(send.invoked.into(), send.invoked_ns);
         may_have_elapsed(orders, ms, send.invoked_ns, now_ns).then(|| Arc::new(draft.until(now_ns)))
     };
-    let acts = [Act::LoseCommitted, Act::DeleteTopic];
-    permissions
-        .any(&acts, Subject::Partition(name), send.invoked_ns..=now_ns)
+    let missing = Missing::sent(anchor.offset().unwrap_or(i64::MAX), send.invoked_ns, now_ns);
+    (permissions.losses(name).of_partition(missing))
+        .or_else(|| {
+            permissions.find(Act::DeleteTopic, Subject::Partition(name), send.invoked_ns..=now_ns)
+        })
         .or_else(deletion)
         .or_else(|| {
             // The cleaner keeps the last batch of each producer, if only its header.

@@ -24,6 +24,7 @@ pub const KNOWN_ERRORS: &[([&str; 2], &str)] = &[
     (["Error applying topics delta", "IOException"], "findings/log-not-created.md"),
     (["Unexpected acknowledgement from non-voter", ""], "findings/removed-voter.md"),
     (["Expected to be Follower", "Unattached"], "findings/unknown-voters.md"),
+    (["fault: processBrokerHeartbeat", "RuntimeException"], "findings/stale-directory-index.md"),
     (["fault: registerBroker", "RuntimeException"], "findings/stale-elr-index.md"),
 ];
 

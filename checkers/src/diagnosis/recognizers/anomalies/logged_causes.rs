@@ -15,6 +15,7 @@ use crate::diagnosis::evidence::faults::{Fault, STOPPING};
 use crate::diagnosis::evidence::probes::probes_of;
 use crate::diagnosis::finding::{Basis, Conclusion};
 use crate::lanes::Detail;
+use crate::model::decisions::Decisions;
 use crate::model::replicas::MAX_LOG_DELAY_NS;
 
 type Message = At<NodeLogValue>;
@@ -225,6 +226,22 @@ impl Symptom<'_> {
         let is_clean = stop.has_any(CLEAN_STOP) && stop.outcome() == Some(FaultOutcome::Installed);
         (!is_clean && !has_own_fault)
             .then(|| inferred(Cause::ElrStaleIndex, text).citing([failure.index]))
+    }
+
+    /// Matches only if a registration failed after an unclean stop and the deletion of a topic.
+    pub(in crate::diagnosis) fn registration_fault(&self) -> Option<Conclusion> {
+        let (history, index) = (self.history, *self.example.ops.first()?);
+        let logged = history.node_logs.iter().find(|it| it.index == index)?;
+        let has_crashed = self
+            .faults
+            .iter()
+            .any(|it| it.has_any(&[Effect::Crash]) && it.injected().index < index);
+        let has_deleted = Decisions::new(history)
+            .all()
+            .any(|it| it.deleted.is_some_and(|deleted| deleted.index < index));
+        let text = "the controller still listed a crashed broker in the ELR of a deleted topic";
+        (logged.value.event == NodeEvent::RegistrationFault && has_crashed && has_deleted)
+            .then(|| inferred(Cause::ElrStaleIndex, text))
     }
 
     /// Matches only if a replica's broker began to delete remote segments long before the wait ended,

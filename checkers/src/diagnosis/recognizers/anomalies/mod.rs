@@ -117,6 +117,7 @@ const RECOGNIZERS: &[(&[A], &[R], Recognizer)] = &[
     (&[A::StuckReplica, A::StuckHw, A::Leaderless], &[], |it| it.blocked_by_remote_deletion()),
     (&[], &[R::Leaderless], |it| it.erased_elr()),
     (&[A::NodeCrash], &[], |it| it.failed_registration()),
+    (&[A::ControllerFault], &[], |it| it.registration_fault()),
     (&[A::StuckReplica], &[], |it| it.failed_follower()),
     (&[A::StuckReplica], &[], |it| it.follower_with_full_index()),
     (&[A::NodeCrash], &[], |it| it.crash_on_full_index()),

@@ -283,7 +283,8 @@ impl<'a> Run<'a> {
     fn qualified(&self, mut conclusion: Conclusion, record: &Record<'_>) -> Conclusion {
         let history = self.fates.seen.history;
         let permissions = self.permissions.get_or_init(|| {
-            Permissions::new(history, &replicated_logs(history, &Decisions::new(history)))
+            let decisions = &Decisions::new(history);
+            Permissions::new(history, decisions, &replicated_logs(history, decisions))
         });
         let Some(permission) = cluster_may_lose(permissions, record) else { return conclusion };
         if conclusion.basis == Basis::Observed {

@@ -198,7 +198,7 @@ fn power_loss_excuses_nothing_that_happens_after_the_replicas_have_converged() {
     };
     assert_eq!(broken("power-off", 5), ["ack-under-replicated", "hw-regression"]);
     // The follower has not caught up since the heal, but the fault cannot have taken a later record.
-    assert_eq!(broken("power-off", 3), ["ack-under-replicated"]);
+    assert_eq!(broken("power-off", 3), ["ack-under-replicated", "hw-regression"]);
 }
 
 #[test]

@@ -29,7 +29,7 @@ store() {
   tar --create --directory "$kept" --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner . |
     zstd -19 --quiet --force -o "$recorded/${name#scenario-}.tar.zst"
 }
-fatal='Encountered fatal fault|Exiting Kafka due to fatal exception|: Error due to [(]'
+fatal='Encountered fatal fault|quorum controller fault|Exiting Kafka due to fatal exception|: Error due to [(]'
 
 # Stores each variant, if all gave their expected result.
 record() {

@@ -33,6 +33,11 @@ pub enum Corruption {
 }
 
 impl Corruption {
+    /// Returns false for a wrong checkpoint, which can make a replica truncate intact records.
+    pub const fn is_of_records(self) -> bool {
+        !matches!(self, Self::EmptyEpochs | Self::StaleEpochs(_) | Self::SetHighWatermark(_))
+    }
+
     /// Corrupts the replica of partition `key` on `node`, which must be stopped. Returns a
     /// description of the previous state.
     ///

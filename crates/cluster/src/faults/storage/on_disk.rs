@@ -120,6 +120,23 @@ impl ReplicaLog {
     }
 }
 
+/// Returns the offset below which the recovery of a damaged replica must keep every record.
+///
+/// That is where the first batch is missing or damaged, but at most the checkpointed high watermark.
+/// A power loss can undo a truncation, so the records above that may be ones that the replica had
+/// replaced.
+pub(crate) fn kept_below(node: &NodeSpec, key: &Key) -> io::Result<Option<i64>> {
+    let Some(mut log) = ReplicaLog::open(node, key)? else { return Ok(None) };
+    let mut end = log.replica.log_start;
+    while let Some(batch) = log.next_batch()?
+        && batch.first <= end
+        && log.replica.damaged.is_empty()
+    {
+        end = batch.last.saturating_add(1);
+    }
+    Ok(log.replica.high_watermark.map(|high_watermark| high_watermark.min(end)))
+}
+
 struct Batch {
     mark: BatchMark,
     intact: bool,
@@ -247,6 +264,27 @@ mod tests {
         let mut log = ReplicaLog::open(&node, &Key::from("t-0")).unwrap().unwrap();
         assert_eq!(all(&mut log).len(), 5);
         assert_eq!((log.replica.renumbered, log.replica.misnumbered), (vec![2], vec![4]));
+    }
+
+    #[test]
+    fn kept_records_end_at_a_gap_a_damaged_batch_or_the_high_watermark() {
+        let dir = tempfile::tempdir().unwrap();
+        let (node, key) = (NodeSpec::sample(1, dir.path()), Key::from("t-0"));
+        let log_dir = node.data_dir().join("t-0");
+        fs::create_dir_all(&log_dir).unwrap();
+        let damaged = batch(mark(5, 6, 1, 0), 0);
+        for (second, high_watermark, expected) in [
+            (intact(5, 6, 1).1, 9, 9),
+            (intact(5, 6, 1).1, 3, 3),
+            (damaged, 9, 5),
+            (Vec::new(), 9, 5),
+        ] {
+            let bytes = [intact(0, 4, 1).1, second, intact(7, 8, 1).1].concat();
+            fs::write(log_dir.join("00000000000000000000.log"), bytes).unwrap();
+            let checkpoint = format!("0\n1\nt 0 {high_watermark}\n");
+            fs::write(node.data_dir().join(HIGH_WATERMARKS), checkpoint).unwrap();
+            assert_eq!(kept_below(&node, &key).unwrap(), Some(expected));
+        }
     }
 
     #[test]

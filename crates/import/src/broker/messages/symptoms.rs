@@ -27,12 +27,13 @@ const OF_RUNS: &[(Row, NodeEvent)] = &[
     ),
     (
         (
-            "quorum controller fault: registerBroker",
-            "with RuntimeException",
+            "quorum controller fault: ",
+            "registerBroker: event failed with RuntimeException",
             Symptom::MetadataFault,
         ),
         NodeEvent::RegistrationFault,
     ),
+    (("quorum controller fault: ", "", Symptom::MetadataFault), NodeEvent::ControllerFault),
     (
         ("Unable to start fetching ", "due to IOException", Symptom::FollowerError),
         NodeEvent::FollowerIoError,

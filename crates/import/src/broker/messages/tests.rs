@@ -201,6 +201,8 @@ fn each_event_of_a_run_comes_from_a_rule_for_imports() {
         Uncaught exception in thread 'a' => thread-death
         Encountered fatal fault: x => fatal-fault
         Encountered quorum controller fault: registerBroker: event failed with RuntimeException => registration-fault
+        Encountered quorum controller fault: registerBroker: event failed with NullPointerException => controller-fault
+        Encountered quorum controller fault: processBrokerHeartbeat: event failed with RuntimeException => controller-fault
         Deleting the remote log segments task for partition: x:t-0 => remote-deletion
         Updating assignments for partitions added: [] and removed: [x:t-0] => remote-stop
         Updating assignments for partitions added: [x:t-0] and removed: [] =>
