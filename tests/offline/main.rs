@@ -4,4 +4,5 @@
 mod broker_files;
 mod broker_logs;
 mod counterexamples;
+mod gate;
 mod stored_runs;
