@@ -20,6 +20,7 @@ mod compose;
 mod containers;
 #[path = "../../crates/cluster/tests/contract/mod.rs"]
 mod contract;
+mod controller_model;
 mod coverage;
 mod driver;
 #[path = "../../crates/cluster/tests/needs/engine.rs"]
@@ -103,6 +104,7 @@ fn main() {
     .chain(applications::trials())
     .chain(client_drivers::trials())
     .chain(compose::trials())
+    .chain(controller_model::trials())
     .chain(coverage::trials())
     .chain(existing_cluster::trials())
     .chain(failpoints::trials())
