@@ -5,7 +5,7 @@
 
 use history::fault::Fault;
 
-use super::losses::{Extent, Loss};
+use super::permission::{Extent, Loss};
 use crate::model::replicas::entries::Entry;
 
 /// An occasion on which replicas may have come to lack committed records.

@@ -5,8 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::fault::Moment;
 use history::{COORDINATOR_TOPICS, History};
 
-use super::losses::Loss;
-use super::permission::{Act, Draft, Permission, Scope, Size};
+use super::permission::{Act, Draft, Loss, Permission, Scope, Size};
 use super::topic_of;
 use crate::model::replicas::ReplicatedLog;
 use crate::model::replicas::lane_topics::UNCLEAN;

@@ -29,8 +29,7 @@ use history::{Effect, History};
 
 use super::damages::Damage;
 use super::fault_index::{EXIT_DELAY_NS, FAILING_DISK, FaultIndex, targets};
-use super::losses::Loss;
-use super::permission::{Act, Draft, Permission, Scope, Size};
+use super::permission::{Act, Draft, Loss, Permission, Scope, Size};
 use super::{EXIT_GRACE_NS, SETTLE_NS, lanes, open_commits, removals, replica_losses};
 use crate::model::decisions::Decisions;
 use crate::model::replicas::ReplicatedLog;

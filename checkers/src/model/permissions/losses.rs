@@ -12,51 +12,8 @@
 
 use std::sync::Arc;
 
-use history::fault::Moment;
-
 use super::periods::Periods;
-use super::permission::{Act, Permission, Scope, Size};
-
-/// Who has lost records. Only this module's parent can name the variants.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Loss {
-    /// One replica lacks records that it had.
-    Shortened,
-    /// One replica was deleted, which the controller knows.
-    Removed,
-    /// A leader was elected without committed records.
-    Committed,
-}
-
-/// The records that a loss can have taken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Extent {
-    /// The lowest offset.
-    pub(super) from: i64,
-    pub(super) sent_by_ns: u64,
-    /// The leader epoch whose election dropped them.
-    pub(super) epoch: Option<i32>,
-    /// The decision that added their replica to the ISR again.
-    pub(super) rejoined: Option<Moment>,
-}
-
-impl Extent {
-    /// Every record, until the replicas have recovered.
-    pub(super) const ALL: Self =
-        Self { from: 0, sent_by_ns: u64::MAX, epoch: None, rejoined: None };
-
-    pub(super) fn union(self, other: Self) -> Self {
-        let sent_by_ns = self.sent_by_ns.max(other.sent_by_ns);
-        Self { from: self.from.min(other.from), sent_by_ns, ..Self::ALL }
-    }
-
-    pub(super) const fn of(permission: &Permission) -> Self {
-        match permission.size {
-            Size::Tail(extent) => extent,
-            _ => Self::ALL,
-        }
-    }
-}
+use super::permission::{Act, Extent, Loss, Permission, Scope};
 
 /// A record that one observation implies, and that a later one lacks.
 #[derive(Clone, Copy, Debug)]

@@ -49,10 +49,10 @@ use crate::model::replicas::assignments::Nodes;
 
 use damages::Damage;
 pub(crate) use lanes::admin_api;
-use losses::Loss;
 pub(crate) use losses::{Losses, Missing};
 pub(crate) use outages::{Copies, Outages, may_stop_nodes};
 pub(crate) use periods::Periods;
+use permission::Loss;
 pub(crate) use permission::{Act, Permission, Scope, Size};
 pub(crate) use report::Waivers;
 pub(crate) use skew::{Skew, due_ns};

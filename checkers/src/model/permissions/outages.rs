@@ -26,8 +26,7 @@ use history::{Effect, History, NodeEvent, RecoveryValue};
 
 use super::damages::Damage;
 use super::guarantee::Guarantee;
-use super::losses::Loss;
-use super::permission::{Act, Permission, Scope, Size};
+use super::permission::{Act, Loss, Permission, Scope, Size};
 use super::{Permissions, SETTLE_NS, Subject};
 use crate::model::downtime::has_restarted;
 use crate::model::replicas::{ReplicatedLog, find_log};

@@ -27,8 +27,8 @@ use history::{Effect, History, Probe};
 
 use super::damages::Damage;
 use super::election_configs::Configs;
-use super::losses::{Extent, Loss, affects};
-use super::permission::{Act, Draft, Permission, Scope, Size};
+use super::losses::affects;
+use super::permission::{Act, Draft, Extent, Loss, Permission, Scope, Size};
 use super::topic_of;
 use crate::model::decisions::Decisions;
 use crate::model::decisions::partition::PartitionRecord;

@@ -236,9 +236,10 @@ impl Symptom<'_> {
             .faults
             .iter()
             .any(|it| it.has_any(&[Effect::Crash]) && it.injected().index < index);
-        let has_deleted = Decisions::new(history)
-            .all()
-            .any(|it| it.deleted.is_some_and(|deleted| deleted.index < index));
+        let has_deleted = !history.deleted.is_empty()
+            || Decisions::new(history)
+                .all()
+                .any(|it| it.deleted.is_some_and(|deleted| deleted.index < index));
         let text = "the controller still listed a crashed broker in the ELR of a deleted topic";
         (logged.value.event == NodeEvent::RegistrationFault && has_crashed && has_deleted)
             .then(|| inferred(Cause::ElrStaleIndex, text))
