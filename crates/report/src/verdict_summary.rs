@@ -16,13 +16,11 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
     let mut rows = Vec::new();
     rows.extend(verdict.durability.as_ref().map(|it| ("durability", durability(it))));
     rows.extend(verdict.visibility.as_ref().map(|it| ("visibility", visibility(it))));
-    for (id, label, result) in [
-        (DECISIONS_COMPLETE, "elections", "only sampled"),
-        (OBLIGATIONS_PLAN, "evidence", "taken as it is"),
-    ] {
-        let reason = verdict.checks.get(id).and_then(|check| check.reason.as_ref());
-        rows.extend(reason.map(|it| (label, format!("{result}: {}", sanitized(&it.to_string())))));
-    }
+    let gap = |id, result| {
+        let reason = verdict.checks.get(id)?.reason.as_ref()?;
+        Some(format!("{result}: {}", sanitized(&reason.to_string())))
+    };
+    rows.extend(gap(DECISIONS_COMPLETE, "only sampled").map(|it| ("elections", it)));
     rows.extend((!verdict.episodes.is_empty()).then(|| ("episodes", episodes(&verdict.episodes))));
     let application = verdict.ledger.as_ref().and_then(|ledger| ledger.application.as_ref());
     rows.extend(application.into_iter().flat_map(application_rows));
@@ -48,6 +46,7 @@ pub fn summary_rows(verdict: &Verdict) -> Vec<(&'static str, String)> {
         rows.extend(ledger.transactions.map(|counts| ("transactions", transactions(&counts))));
     }
     rows.extend(permission_rows(&verdict.permissions).into_iter().map(|row| ("permitted", row)));
+    rows.extend(gap(OBLIGATIONS_PLAN, "taken as it is").map(|it| ("evidence", it)));
     for (class, valid) in &verdict.classes {
         let is_allowed = |name: &str| verdict.allowed.contains(name);
         let mut found = verdict.anomalies.iter().filter(|(_, anomaly)| anomaly.class == *class);

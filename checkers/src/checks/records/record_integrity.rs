@@ -180,7 +180,8 @@ fn coverage(
     }
     if damaged_batches > 0 {
         let id = format!("{id}.damaged");
-        let reason = format!("{damaged_batches} batches had a CRC mismatch, and were not parsed");
+        let reason =
+            format!("the CRC did not match in {damaged_batches} of the batches that were read");
         if may_be_damaged(orders, history, damaged_batches) {
             findings.skipped(&id, Safety, reason);
         } else {

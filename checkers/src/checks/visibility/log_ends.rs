@@ -57,7 +57,8 @@ impl<'a> Replica<'a> {
             .take_while(|(_, probe)| !is_excused(probe))
             .min_by_key(|(position, probe)| (probe.state.log_end, Reverse(*position)))?;
         let last = self.run_ends.get(self.run_ends.partition_point(|it| *it < position));
-        last.map_or(self.probes.last(), |it| self.probes.get(*it)).copied()
+        let run = &self.probes[position..last.map_or(self.probes.len(), |it| it + 1)];
+        run[..run.partition_point(|it| !is_excused(it)).max(1)].last().copied()
     }
 }
 
