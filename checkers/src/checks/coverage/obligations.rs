@@ -135,58 +135,55 @@ impl Run<'_> {
         require(history.system.is_some() && is_promised, "description of the system and its topics")
     }
 
-    /// A partition owes a probe of its leader once, again after the last fault, and whenever it has
-    /// acknowledged writes for a long time.
     fn probes(&self) -> Obligation {
         if let Some(reason) = self.unprobed() {
             return Waived(reason);
         }
-        let (history, logs) = (self.history, &self.orders.replicas);
-        let healed_ns = history.faults().possible().map(|it| it.last().time_ns).max().unwrap_or(0);
+        let (logs, faults) = (&self.orders.replicas, self.history.faults().possible());
+        let healed_ns = faults.map(|it| it.last().time_ns).max().unwrap_or(0);
         for partition in self.partitions() {
             let name = partition.name();
             let named = logs[logs.partition_point(|log| log.name < name)..].iter();
             let probes = named.take_while(|log| log.name == name).flat_map(|log| &log.probes);
             let led_ns: Vec<_> = probes.filter(|it| it.leads).map(|it| it.answered_ns).collect();
-            let Some(&last_ns) = led_ns.last() else {
+            if led_ns.is_empty() {
                 return Unmet(format!("probe of a leader of {name}"));
-            };
-            // The first and the last acknowledgement in an interval.
-            let served = |from_ns: u64, to_ns: u64| {
-                let sends = partition.log.sends.iter().map(|sent| history.op(sent.op));
-                let mut times_ns = sends
-                    .filter(|op| {
-                        op.outcome == Outcome::Ok
-                            && from_ns <= op.invoked_ns
-                            && op.completed_ns <= to_ns
-                    })
-                    .map(|op| op.completed_ns);
-                times_ns.next().map(|first_ns| (first_ns, times_ns.next_back().unwrap_or(first_ns)))
-            };
-            let is_long = |from_ns: u64, to_ns| {
-                self.owes_probe(from_ns.saturating_add(PROBE_DELAY_NS), to_ns)
-            };
-            let gaps = [0].iter().chain(&led_ns).zip(led_ns.iter().chain([&self.end_ns]));
-            let mut gaps = gaps
-                .filter(|(from, to)| is_long(**from, **to))
-                .filter_map(|(from, to)| served(*from, *to));
-            let after_faults =
-                (last_ns < healed_ns).then(|| served(healed_ns, self.end_ns)).flatten();
-            let gap = (gaps.find(|(from_ns, to_ns)| is_long(*from_ns, *to_ns))).or_else(|| {
-                after_faults
-                    .map(|(ns, _)| (ns, self.end_ns))
-                    .filter(|(from, to)| self.owes_probe(*from, *to))
-            });
-            if let Some((from_ns, to_ns)) =
-                gap.filter(|(from, to)| !stalled(history, &(*from..*to)))
-            {
-                let [from_s, to_s] = [from_ns, to_ns].map(|ns| ns as f64 / 1e9);
+            }
+            if let Some(gap_ns) = self.gap(partition, &led_ns, healed_ns) {
+                let [from_s, to_s] = gap_ns.map(|ns| ns as f64 / 1e9);
                 return Unmet(format!(
                     "probe of a leader of {name} from {from_s:.1} s to {to_s:.1} s"
                 ));
             }
         }
         Met
+    }
+
+    /// Returns an interval in which `partition` owed a probe besides those at `led_ns`: it acknowledged
+    /// writes for a long time, or after the last fault.
+    fn gap(&self, partition: &Partition<'_>, led_ns: &[u64], healed_ns: u64) -> Option<[u64; 2]> {
+        // The first and the last acknowledgement in an interval.
+        let served = |[from_ns, to_ns]: [u64; 2]| {
+            let sends = partition.log.sends.iter().map(|sent| self.history.op(sent.op));
+            let within = sends.filter(|op| from_ns <= op.invoked_ns && op.completed_ns <= to_ns);
+            let mut times_ns =
+                within.filter(|op| op.outcome == Outcome::Ok).map(|op| op.completed_ns);
+            times_ns.next().map(|first_ns| [first_ns, times_ns.next_back().unwrap_or(first_ns)])
+        };
+        let is_long = |&[from_ns, to_ns]: &[u64; 2]| {
+            self.owes_probe(from_ns.saturating_add(PROBE_DELAY_NS), to_ns)
+        };
+        let between = [0].iter().chain(led_ns).zip(led_ns.iter().chain([&self.end_ns]));
+        let long = between
+            .map(|(from, to)| [*from, *to])
+            .filter(is_long)
+            .filter_map(served)
+            .filter(is_long);
+        let after_faults =
+            (led_ns.last() < Some(&healed_ns)).then(|| served([healed_ns, self.end_ns]));
+        let after_faults = after_faults.flatten().map(|[from_ns, _]| [from_ns, self.end_ns]);
+        let mut gaps = long.chain(after_faults.filter(|[from, to]| self.owes_probe(*from, *to)));
+        gaps.find(|[from_ns, to_ns]| !stalled(self.history, &(*from_ns..*to_ns)))
     }
 
     fn fetches(&self) -> Obligation {

@@ -104,7 +104,8 @@ impl<'a> Grant<'a, '_> {
                     return;
                 };
                 let full = self.permit(Act::FillDisk, scope.clone());
-                permissions.extend((effect == Effect::DiskFull).then(|| full.until(self.after_end(EXIT_GRACE_NS))));
+                let full = full.until(self.after_end(EXIT_GRACE_NS));
+                permissions.extend((effect == Effect::DiskFull).then_some(full));
                 permissions.push(self.exit(scope));
             }
             // The node was dead before its logs were torn, and must recover them.

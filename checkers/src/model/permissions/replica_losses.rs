@@ -253,7 +253,9 @@ impl<'a> Grants<'a> {
     /// incarnation of the topic.
     fn add(&mut self, draft: Draft, extent: Extent, end_ns: Option<u64>) {
         let last = self.log.samples.last().filter(|_| self.log.is_replaced);
-        let until_ns = end_ns.or(last.map(|sample| sample.received_ns)).unwrap_or(u64::MAX);
+        // A lane can lose records and delete its topic before the next sample.
+        let deleted_ns = self.record.and_then(|it| it.deleted).map_or(0, |it| it.latest_ns);
+        let until_ns = end_ns.or(last.map(|it| it.received_ns.max(deleted_ns))).unwrap_or(u64::MAX);
         let permission = draft.sized(Size::Tail(extent)).until(until_ns);
         self.permissions.extend(Some(permission).filter(|it| it.from_ns <= until_ns));
     }
