@@ -25,6 +25,11 @@ fn stored_runs_keep_their_verdicts() {
         let mut then = read_json(&run.join("verdict.json"));
         // A later release may need fewer permissions for the same verdict.
         then.as_object_mut().expect("an object").remove("permissions");
+        if name == "spoof" {
+            // That release compared no sample of a follower during a loss.
+            let evidence = &mut then["visibility"]["evidence"];
+            (evidence["high_watermarks"], evidence["log_ends"]) = (57.into(), 63.into());
+        }
         stdout_of(&["show"], &run, 0);
         let now = stdout_of(&["check", "--format", "json"], &run, code);
         assert_same_result(&format!("{name} of {commit}"), &now.parse().expect("JSON"), &then);

@@ -180,8 +180,7 @@ fn coverage(
     }
     if damaged_batches > 0 {
         let id = format!("{id}.damaged");
-        let reason =
-            format!("the CRC did not match in {damaged_batches} of the batches that were read");
+        let reason = format!("{damaged_batches} batches had a CRC mismatch, and were not parsed");
         if may_be_damaged(orders, history, damaged_batches) {
             findings.skipped(&id, Safety, reason);
         } else {
