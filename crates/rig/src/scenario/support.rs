@@ -126,6 +126,7 @@ mod tests {
     fn in_repo_broker_runs_all_but_the_listed_scenarios() {
         const UNSUPPORTED: &[&str] = &[
             "broker-knows-only-its-leader",
+            "deleted-offline-topic",
             "late-share-state",
             "missed-voter-change",
             "moved-leader-forgets-its-epoch",
