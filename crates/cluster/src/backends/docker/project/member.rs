@@ -241,7 +241,9 @@ pub(super) mod tests {
 
     #[test]
     fn node_is_not_killed_if_that_would_remove_its_container_or_its_data() {
-        let disk = env!("CARGO_MANIFEST_DIR");
+        // The sources and the temporary directory may be in memory.
+        let dir = tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
+        let disk = dir.path().display();
         let controller = "process.roles=controller log.dirs=/missing metadata.log.dir";
         for (configs, host_config, expected) in [
             (format!("log.dirs={disk}"), json!({}), ""),
@@ -252,7 +254,8 @@ pub(super) mod tests {
             (format!("log.dirs={disk}"), json!({ "AutoRemove": true }), "removes team-kafka-1-1"),
         ] {
             let obstacle = member(&configs, &host_config).obstacle_to_kills().unwrap_or_default();
-            assert!(obstacle.contains(expected) && obstacle.is_empty() == expected.is_empty());
+            assert!(obstacle.contains(expected), "{configs}: {obstacle}");
+            assert_eq!(obstacle.is_empty(), expected.is_empty(), "{configs}: {obstacle}");
         }
     }
 
