@@ -82,6 +82,13 @@ impl Subject {
         Self { txn, ..Self::default() }
     }
 
+    /// Returns the offset of a missing record, unless the loss of a later one can explain that too: of
+    /// its marker, of a record that superseded it, or of those whose deletion moved the log start.
+    pub(super) fn lost_offset(self) -> Option<i64> {
+        let is_removed = matches!(self.fate, Fate::Deleted | Fate::Skipped { is_compacted: true });
+        self.record.filter(|_| self.txn.is_none() && !is_removed).map(|it| it.offset)
+    }
+
     pub(super) const fn since(self, index: u64) -> Self {
         Self { since: Some(index), ..self }
     }

@@ -42,6 +42,7 @@ impl<'a> Lane<'a> {
                     && is_blocked
                     && let Some(permission) = self.record_loss(
                         Some(partition),
+                        None,
                         self.start_ns(record.confirmed),
                         now.time_ns,
                     )

@@ -133,15 +133,18 @@ impl Lane<'_> {
         self.start_ns(index.unwrap_or(0))
     }
 
-    /// Returns the permission to lose a record that a partition held at `since_ns`.
+    /// Returns the permission to lose a record that a partition held at `since_ns`. Without its `offset`,
+    /// any loss of the partition can have taken it.
     pub(super) fn record_loss(
         &self,
         partition: Option<i32>,
+        offset: Option<i64>,
         since_ns: u64,
         now_ns: u64,
     ) -> Option<Arc<Permission>> {
-        let outages = self.conditions.outages;
-        self.copies(partition).iter().find_map(|it| outages.record_loss(it, since_ns, now_ns))
+        let (outages, offset) = (self.conditions.outages, offset.unwrap_or(i64::MAX));
+        let copies = self.copies(partition);
+        copies.iter().find_map(|it| outages.record_loss(it, offset, since_ns, now_ns))
     }
 
     pub(super) fn follows_unclean_election(&self, broken: &Broken, now: &Now) -> bool {
@@ -185,7 +188,8 @@ impl Lane<'_> {
             _ => {}
         }
         if RECORD_LOSSES.contains(&broken.rule) && broken.subject.leader.is_none() {
-            return self.record_loss(broken.partition, since_ns, now.time_ns);
+            let offset = broken.subject.lost_offset();
+            return self.record_loss(broken.partition, offset, since_ns, now.time_ns);
         }
         let of_log = || {
             let copies = self.copies(broken.partition);

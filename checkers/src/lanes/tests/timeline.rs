@@ -146,6 +146,27 @@ fn record_of_the_controller_decides_whether_an_election_was_unclean() {
 }
 
 #[test]
+fn election_of_a_damaged_replica_excuses_only_the_records_that_it_lacked() {
+    let state = |epoch: i32| {
+        json!([{"partition": {
+            "key": "t-0", "topic_id": "a", "replicas": [1], "isr": [1], "leader": 1,
+            "leader_epoch": epoch, "partition_epoch": epoch,
+        }}])
+    };
+    let start = json!({"decision": {"kind": "start", "controllers": [9], "changes": state(0)}});
+    let batch = json!({"kind": "batch", "number": 0, "offset": 1, "epoch": 1, "asked_ns": 0, "changes": state(1)});
+    let end = json!({"decision": {"kind": "end", "batches": 1, "asked_ns": 99}});
+    let mut damage = power_cycle("n1");
+    damage[1]["power-off"]["evidence"] = json!({"n1": {"kept_below": {"t-0": 1}}});
+    let written = json!([produce(1, at(0)), produce(2, at(1))]);
+    for (offset, expected) in [(1, vec![]), (0, vec![Rule::LostRecord])] {
+        let events =
+            json!([start, written, damage, {"decision": batch}, produce(3, at(offset)), end]);
+        assert_eq!(rules(&events), expected, "{offset}");
+    }
+}
+
+#[test]
 fn lost_record_does_not_convict_an_uncommitted_one_at_its_offset() {
     let reused = json!([produce(1, at(0)), in_epoch(1, &[]), leader_only(2, 0), in_epoch(1, &[])]);
     for survivor in [1, 2] {

@@ -16,7 +16,11 @@
 //! A recovery shows only that all brokers serve the run's own topics. By then a controller has
 //! elected any replica that it was waiting for, but other partitions may still be catching up.
 //!
-//! Invariant: data that was written or read after that recovery is not covered.
+//! Invariants:
+//!
+//! - Data that was written or read after that recovery is not covered.
+//! - With the controller's record, a damage spreads only by a recorded election, and an election
+//!   loses no record below the offset that its winner is known to have reached.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +30,7 @@ use history::{Effect, History, NodeEvent, RecoveryValue};
 
 use super::damages::Damage;
 use super::guarantee::Guarantee;
-use super::permission::{Act, Loss, Permission, Scope, Size};
+use super::permission::{Act, Extent, Loss, Permission, Scope, Size};
 use super::{Permissions, SETTLE_NS, Subject};
 use crate::model::downtime::has_restarted;
 use crate::model::replicas::{ReplicatedLog, find_log};
@@ -207,10 +211,12 @@ impl<'a> Outages<'a> {
         find_log(self.logs, copies.partition.as_ref()?, &copies.topic_id)
     }
 
-    /// Like [`Self::loss`], for an acknowledged or consumed record itself.
+    /// Like [`Self::loss`], for an acknowledged or consumed record itself. `offset` is the highest one
+    /// whose loss can make that record disappear.
     pub(crate) fn record_loss(
         &self,
         copies: &Copies,
+        offset: i64,
         seen_ns: u64,
         now_ns: u64,
     ) -> Option<Arc<Permission>> {
@@ -224,7 +230,8 @@ impl<'a> Outages<'a> {
                     nodes.len() == *count && self.guarantee.covers(log, nodes)
                 })
         });
-        self.loss(copies, seen_ns, now_ns).filter(|_| !is_guaranteed)
+        let loss = self.loss(copies, seen_ns, now_ns).filter(|_| !is_guaranteed);
+        loss.filter(|_| self.lowest_lost(copies, seen_ns, now_ns) <= Some(offset))
     }
 
     /// Returns false if the timeline of a partition rules out an unclean election in the interval.
@@ -243,15 +250,18 @@ impl<'a> Outages<'a> {
             && log.lane.as_ref().is_none_or(|lane| !lane.has_one_epoch(from_ns, to_ns))
     }
 
-    /// Returns false if the controller's record has no election in the interval that can have lost data.
-    fn may_have_spread(&self, copies: &Copies, from_ns: u64, to_ns: u64) -> bool {
+    /// Returns the lowest offset that the elections of the interval can have lost, if one can have.
+    fn lowest_lost(&self, copies: &Copies, from_ns: u64, to_ns: u64) -> Option<i64> {
+        if !self.permissions.has_record {
+            return Some(0);
+        }
         let subject = copies.partition.as_deref().map_or(Subject::Cluster, Subject::Partition);
-        let mut elections = self.permissions.started_by(Act::Lose(Loss::Committed), subject, to_ns);
-        !self.permissions.has_record
-            || elections.any(|it| {
-                from_ns <= it.until_ns
-                    && matches!(&it.scope, Scope::Replicas(name) if copies.is_in(name))
-            })
+        let elections = self.permissions.started_by(Act::Lose(Loss::Committed), subject, to_ns);
+        let own = elections.filter(|it| {
+            from_ns <= it.until_ns
+                && matches!(&it.scope, Scope::Replicas(name) if copies.is_in(name))
+        });
+        own.map(|it| Extent::of(it).from).min()
     }
 
     /// Returns the permission to lack, at `now_ns`, data that was last observed at `seen_ns`.
@@ -273,7 +283,7 @@ impl<'a> Outages<'a> {
                     && self.may_be_alone(copies, node, from_ns, until_ns.min(now_ns))
             };
             if let Some(node) = copies.nodes(damage.node).find(is_elected)
-                && self.may_have_spread(copies, from_ns, now_ns)
+                && self.lowest_lost(copies, from_ns, now_ns).is_some()
             {
                 let draft = Permission::of_fault(
                     Act::Lose(Loss::Committed),
