@@ -5,6 +5,7 @@ use history::{Capability, History};
 use crate::checks::findings::Findings;
 use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::anomaly::AnomalyKind;
+use crate::verdict::class::Class;
 use crate::verdict::ledger::Ledger;
 
 /// A checker's entry point. The variant determines which input the checker receives.
@@ -33,7 +34,12 @@ pub(crate) struct Checker {
     pub(crate) requires: Option<Capability>,
     /// The events that the checker needs, if a broker can keep the rig from getting them.
     pub(crate) input: Option<Input>,
+    /// The checks that every run with a plan lists, even if this checker has nothing to evaluate.
+    pub(crate) listed: &'static [Listed],
 }
+
+/// The id and class of a check, and the reason why a run can lack a result for it.
+pub(crate) type Listed = (&'static str, Class, &'static str);
 
 /// A description of some events, and whether a history has any.
 pub(crate) type Input = (&'static str, fn(&History) -> bool);
@@ -51,6 +57,11 @@ impl Checker {
         is_present: fn(&History) -> bool,
     ) -> Self {
         Self { input: Some((events, is_present)), ..self }
+    }
+
+    /// Declares the checks that every run with a plan lists.
+    pub(crate) const fn listing(self, listed: &'static [Listed]) -> Self {
+        Self { listed, ..self }
     }
 
     /// Describes the input that the history lacks. On a built-in system the rig's mechanisms work, so
@@ -81,6 +92,7 @@ pub(crate) const fn per_partition(
         is_gray_box: false,
         requires: None,
         input: None,
+        listed: &[],
     }
 }
 
@@ -97,6 +109,7 @@ pub(crate) const fn overall(
         is_gray_box: false,
         requires: None,
         input: None,
+        listed: &[],
     }
 }
 
@@ -113,5 +126,6 @@ pub(crate) const fn gray_box(
         is_gray_box: true,
         requires: None,
         input: None,
+        listed: &[],
     }
 }

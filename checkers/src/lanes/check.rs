@@ -12,6 +12,8 @@ use crate::verdict::Validity;
 use crate::verdict::class::Class;
 use crate::verdict::lane_report::LaneGap;
 
+const MODELLED: &str = "lanes.modelled";
+
 pub(crate) const CHECKER: Checker = Checker {
     name: "lanes",
     anomalies: Rule::ANOMALIES,
@@ -19,6 +21,7 @@ pub(crate) const CHECKER: Checker = Checker {
     is_gray_box: true,
     requires: None,
     input: None,
+    listed: &[(MODELLED, Class::Safety, "no lane is valid")],
 };
 
 pub(crate) fn check(
@@ -36,7 +39,7 @@ pub(crate) fn check(
         let broken: Vec<_> = result.failures.iter().map(|it| it.signature.rule).collect();
         lane.preset_checks.report(result.valid, &broken, findings);
         if result.valid == Validity::True {
-            findings.passed("lanes.modelled", Class::Safety);
+            findings.passed(MODELLED, Class::Safety);
         }
         if let Some(LaneGap { origin, reason, .. }) = &result.gap {
             findings.unknown_due_to(*origin, Class::Safety, format!("{key}: {reason}"));

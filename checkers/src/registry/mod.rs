@@ -200,6 +200,7 @@ impl Suite<'_> {
             findings
         };
         let mut all = Findings::default();
+        let is_finished_run = history.plan.is_some() && !history.closing.is_empty();
         for (checker, mut findings) in self.0.iter().zip(sums) {
             if let Scope::Ledger(check) = checker.scope {
                 findings.append(guarded(|findings| check(&all.ledger, history, findings)));
@@ -215,6 +216,10 @@ impl Suite<'_> {
                 let mut recorded = history.system.iter().flat_map(|system| &system.unobserved);
                 let cause = recorded.find(|it| it.0 == checker.name).map(|it| it.1.clone());
                 findings.skipped(checker.name, Class::Safety, cause.unwrap_or(reason));
+            }
+            for (id, class, reason) in checker.listed.iter().filter(|_| is_finished_run) {
+                // Any other result of the check takes precedence.
+                findings.skipped(id, *class, *reason);
             }
             all.append(report(checker.name, findings));
         }

@@ -2,12 +2,23 @@
 
 use std::fmt::Write as _;
 
-use checkers::{Detail, Validity, judge};
+use checkers::{CheckStatus, Detail, Validity, Verdict, judge};
 use history::History;
 use libtest_mimic::Failed;
 
+const REQUIRED: [&[&str]; 8] = [
+    &["probe"],
+    &["fetch"],
+    &["follower-fetch"],
+    &["session-fetch"],
+    &["record-check"],
+    &["wait"],
+    &["disk", "log"],
+    &["lane"],
+];
+
 /// Removes the events of these `kinds`, except among the first `kept` lines.
-fn validity_without(recording: &str, kinds: &[&str], kept: usize) -> Result<Validity, Failed> {
+fn judge_without(recording: &str, kinds: &[&str], kept: usize) -> Result<Verdict, Failed> {
     let fields: Vec<_> = kinds.iter().map(|kind| format!(r#""f":"{kind}""#)).collect();
     let lines = recording.lines().enumerate();
     let lines = lines.filter(|(at, line)| *at < kept || !fields.iter().any(|it| line.contains(it)));
@@ -16,17 +27,22 @@ fn validity_without(recording: &str, kinds: &[&str], kept: usize) -> Result<Vali
         let (_, rest) = line.split_once(',').ok_or("a line has no index")?;
         writeln!(text, r#"{{"index":{index},{rest}"#)?;
     }
-    Ok(judge(&History::read(text.as_bytes())?, &Detail::FindingsOnly.into()).valid)
+    Ok(judge(&History::read(text.as_bytes())?, &Detail::FindingsOnly.into()))
 }
 
 fn needs_each_kind(name: &str) -> Result<(), Failed> {
     let recording = super::read(name)?;
-    assert_eq!(validity_without(&recording, &[], 0)?, Validity::True);
-    for kinds in [&["probe"][..], &["fetch"], &["recovery", "wait"], &["disk", "log"], &["lane"]] {
-        assert_ne!(validity_without(&recording, kinds, 0)?, Validity::True, "{kinds:?}");
+    let whole = judge_without(&recording, &[], 0)?;
+    assert_eq!(whole.valid, Validity::True);
+    for kinds in REQUIRED {
+        assert_eq!(judge_without(&recording, kinds, 0)?.valid, Validity::Unknown, "{kinds:?}");
     }
     let half = recording.lines().count() / 2;
-    assert_ne!(validity_without(&recording, &["probe"], half)?, Validity::True);
+    assert_ne!(judge_without(&recording, &["probe"], half)?.valid, Validity::True);
+
+    let blind = judge_without(&recording, &["deposed-leader", "assignment", "record-check"], 0)?;
+    assert!(blind.checks.keys().eq(whole.checks.keys()), "{:?}", blind.checks.keys());
+    assert_eq!(blind.checks["leaders.resign"].status, CheckStatus::Skipped);
     Ok(())
 }
 

@@ -24,7 +24,7 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use self::recording::Recording;
 
 /// The kinds of event that every recording owes its plan.
-const REQUIRED: [&[&str]; 11] = [
+const REQUIRED: [&[&str]; 13] = [
     &["system"],
     &["promise"],
     &["probe"],
@@ -32,7 +32,9 @@ const REQUIRED: [&[&str]; 11] = [
     &["decision"],
     &["node-log"],
     &["step"],
-    &["recovery", "wait"],
+    &["wait"],
+    &["session-fetch"],
+    &["record-check"],
     &["closing"],
     &["poll"],
     &["disk", "log"],
@@ -98,6 +100,11 @@ fn evidence(recording: &Recording) -> Result<(), Failed> {
     for kinds in REQUIRED {
         // The reader rejects a history without some of them.
         assert_ne!(without(kinds).ok(), Some(Validity::True), "without {kinds:?}");
+    }
+    let steps: Vec<_> = recording.all("step").map(|(index, _)| index).collect();
+    for last in [steps.len() / 2, steps.len()] {
+        let edit = steps[last - 2..last].iter().map(|index| (*index, Vec::new())).collect();
+        assert_eq!(recording.judge(&edit)?.valid, Validity::Unknown, "without step event {last}");
     }
     Ok(())
 }

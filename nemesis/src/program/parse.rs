@@ -45,9 +45,7 @@ pub fn parse_steps(text: &str) -> Result<Vec<Step>, String> {
 
 /// Yields the one-based number, text and parse result of each line that contains a step.
 pub fn numbered_steps(text: &str) -> impl Iterator<Item = (usize, &str, Result<Step, String>)> {
-    let without_comment = |line: &str| line.find('#').unwrap_or(line.len());
-    let lines = (1..).zip(text.lines().map(move |line| line[..without_comment(line)].trim()));
-    lines.filter(|(_, line)| !line.is_empty()).map(|(number, line)| (number, line, line.parse()))
+    history::fault::step_lines(text).map(|(number, line)| (number, line, line.parse()))
 }
 
 impl FromStr for Step {

@@ -18,6 +18,7 @@ pub(crate) const CHECKER: Checker = Checker {
     is_gray_box: false,
     requires: None,
     input: None,
+    listed: &[],
 };
 
 fn check(ledger: &Ledger, history: &History, findings: &mut Findings) {

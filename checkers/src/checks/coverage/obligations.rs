@@ -6,9 +6,10 @@
 
 use std::collections::BTreeSet;
 
+use history::fault::{StepResult, required_steps};
 use history::lane::MIX;
 use history::wait::Expectation;
-use history::{Capability, History, LogMeaning, NodeEvent, Outcome, PartitionName};
+use history::{Capability, History, LogMeaning, NodeEvent, Outcome, PartitionName, Unrecorded};
 use serde_json::Value as Json;
 
 use crate::checks::checker::{Checker, gray_box};
@@ -50,6 +51,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         ("obligations.setup", run.setup()),
         ("obligations.probes", run.probes()),
         ("obligations.fetches", run.fetches()),
+        ("obligations.records", run.records()),
         ("obligations.recovery", run.recovery()),
         ("obligations.disks", run.disks()),
         ("obligations.lanes", run.lanes()),
@@ -187,8 +189,32 @@ impl Run<'_> {
     }
 
     fn fetches(&self) -> Obligation {
-        let is_present = !self.history.fetches.is_empty();
-        self.unprobed().map_or_else(|| require(is_present, "Fetch probe"), Waived)
+        let (history, plan) = (self.history, self.plan);
+        if let Some(reason) = self.unprobed() {
+            return Waived(reason);
+        } else if history.fetches.is_empty() {
+            return Unmet("Fetch probe".to_owned());
+        } else if history.omits(Unrecorded::Observers) {
+            return Met;
+        } else if history.session_fetches.is_empty() {
+            return Unmet("probe in a fetch session".to_owned());
+        }
+        // Only the episodes are known to leave the followers running, with records to serve.
+        let has_followers = plan["steered"] == true
+            && plan["replication_factor"].as_u64() > Some(1)
+            && self.owes_probe(PROBE_DELAY_NS, self.end_ns);
+        require(!has_followers || !history.follower_fetches.is_empty(), "Fetch probe of a follower")
+    }
+
+    fn records(&self) -> Obligation {
+        if self.plan["cluster"]["system"].is_null() {
+            Waived("the plan names no system")
+        } else if self.history.omits(Unrecorded::Observers) && self.history.record_checks.is_empty()
+        {
+            Waived("the release that recorded the run may not have verified them")
+        } else {
+            require(!self.history.record_checks.is_empty(), "verification of the records' bytes")
+        }
     }
 
     fn recovery(&self) -> Obligation {
@@ -197,7 +223,9 @@ impl Run<'_> {
         }
         let History { recovery, waits, .. } = self.history;
         let waited = waits.iter().filter(|it| it.value.expectation == Expectation::Recovered);
-        let last = recovery.iter().map(|it| it.index).chain(waited.map(|it| it.index)).max();
+        // Only a wait has the observations from which its result follows.
+        let decided = recovery.iter().filter(|_| self.history.omits(Unrecorded::Observers));
+        let last = decided.map(|it| it.index).chain(waited.map(|it| it.index)).max();
         let fault = self.history.faults().possible().map(|it| it.requested.index).max();
         require(last.is_some() && last > fault, "final recovery")
     }
@@ -226,10 +254,25 @@ impl Run<'_> {
     }
 
     fn steps(&self) -> Obligation {
-        if self.plan["scenario"]["steps"].as_str().is_none_or(|it| it.trim().is_empty()) {
-            return Waived("the plan is not a scenario");
+        let steps = &self.history.faults().steps;
+        let planned = self.plan["scenario"]["steps"].as_str();
+        let Some(planned) = planned.filter(|it| !it.trim().is_empty()) else {
+            if self.history.episodes.is_empty() {
+                return Waived("the plan has neither a scenario nor episodes");
+            }
+            return require(!steps.is_empty(), "step of an episode");
+        };
+        if self.history.omits(Unrecorded::Observers) {
+            return require(!steps.is_empty(), "step of the scenario");
         }
-        require(!self.history.faults().steps.is_empty(), "step of the scenario")
+        // `coverage` reports the step that ended the scenario early.
+        if steps.iter().any(|it| it.value.result == Some(StepResult::Unmet)) {
+            return Met;
+        }
+        let done = steps.iter().filter(|it| it.value.result.is_some());
+        let done: BTreeSet<_> = done.filter_map(|it| it.value.number).collect();
+        let missing = required_steps(planned, &done).into_iter().find(|it| !done.contains(it));
+        missing.map_or(Met, |number| Unmet(format!("result of step {number} of the scenario")))
     }
 
     fn lanes(&self) -> Obligation {

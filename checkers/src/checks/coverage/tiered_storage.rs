@@ -13,7 +13,11 @@ use crate::verdict::gaps::GapOrigin;
 
 const CHECK: &str = "tiered-storage.segments-offloaded";
 
-pub(crate) const CHECKER: Checker = gray_box("tiered-storage", &[], check);
+pub(crate) const CHECKER: Checker = gray_box("tiered-storage", &[], check).listing(&[(
+    CHECK,
+    Class::Safety,
+    "the plan has no tiered storage",
+)]);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     if !history.run_config.as_ref().is_some_and(|config| config.tiered_storage) {

@@ -27,7 +27,8 @@ const KILLED: i32 = 137;
 /// The exit codes of a process that shut down on SIGTERM.
 const TERMINATED: [i32; 2] = [0, 143];
 
-pub(crate) const CHECKER: Checker = gray_box("node-exits", &[AnomalyKind::NodeCrash], check);
+pub(crate) const CHECKER: Checker = gray_box("node-exits", &[AnomalyKind::NodeCrash], check)
+    .listing(&[(CHECK, Class::Liveness, "the rig does not observe the nodes' processes")]);
 
 struct Exit<'a> {
     node: &'a str,
@@ -37,6 +38,9 @@ struct Exit<'a> {
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let faults = history.faults();
+    if is_supervised(history) {
+        findings.passed(CHECK, Class::Liveness);
+    }
     for At { index, time_ns, value } in &faults.crashes {
         let (node, noticed) = (&value.node, Moment { index: *index, time_ns: *time_ns });
         if let Some(code) = value.exit_code {
@@ -51,6 +55,13 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for exit in faults.possible().flat_map(|fault| exits(history, fault)) {
         check_exit(orders, history, &exit, findings);
     }
+}
+
+/// Returns true if the rig started the nodes, and the run reached the heal that examines them.
+fn is_supervised(history: &History) -> bool {
+    let cluster = history.plan.as_ref().map(|plan| &plan["cluster"]);
+    !history.closing.is_empty()
+        && cluster.is_some_and(|it| it["existing"].is_null() && !it["system"].is_null())
 }
 
 /// Returns the exits that the events of `fault` reveal.

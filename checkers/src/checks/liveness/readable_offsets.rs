@@ -14,9 +14,14 @@ use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "recovery.serves-offsets";
 
-pub(crate) const CHECKER: Checker = overall("readable-offsets", &[AnomalyKind::Unavailable], check);
+pub(crate) const CHECKER: Checker = overall("readable-offsets", &[AnomalyKind::Unavailable], check)
+    .listing(&[(CHECK, Class::Liveness, "no committed offset was fetched")]);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
+    let closed = history.closing.first().map(|it| it.index);
+    if closed.is_some() && history.committed.last().map(|it| it.index) > closed {
+        findings.passed(CHECK, Class::Liveness);
+    }
     for At { index, value: CommittedUnreadValue { group, error, timing }, .. } in
         &history.committed_unread
     {

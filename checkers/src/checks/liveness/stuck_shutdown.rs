@@ -14,8 +14,12 @@ use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "shutdown.rolling-restart";
 
-pub(crate) const CHECKER: Checker =
-    gray_box("stuck-shutdown", &[AnomalyKind::StuckShutdown], check);
+pub(crate) const CHECKER: Checker = gray_box(
+    "stuck-shutdown",
+    &[AnomalyKind::StuckShutdown],
+    check,
+)
+.listing(&[(CHECK, Class::Liveness, "no rolling restart ran")]);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     for restart in history.faults().with_effects(&[Effect::RollingRestart]) {

@@ -25,7 +25,8 @@ const MAX_EMPTY_RESPONSES: u32 = 3;
 
 pub(crate) const CHECKER: Checker = gray_box("fetch-sessions", &[WrongAnswer], check)
     .requiring(Capability::ReplicaProbes)
-    .reading("response in a fetch session", |history| !history.session_fetches.is_empty());
+    .reading("response in a fetch session", |history| !history.session_fetches.is_empty())
+    .listing(&[(CHECK, Class::Conformance, "no probe fetched in a session")]);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let is_tiered = history.run_config.as_ref().is_some_and(|config| config.tiered_storage);

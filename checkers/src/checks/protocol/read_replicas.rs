@@ -20,8 +20,9 @@ use crate::verdict::class::Class;
 
 const CHECK: &str = "followers.have-fetch-offset";
 
-pub(crate) const CHECKER: Checker =
-    gray_box("read-replicas", &[WrongAnswer], check).requiring(Capability::ReplicaProbes);
+pub(crate) const CHECKER: Checker = gray_box("read-replicas", &[WrongAnswer], check)
+    .requiring(Capability::ReplicaProbes)
+    .listing(&[(CHECK, Class::Conformance, "no leader redirected a probe to a follower")]);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.read_replicas.is_empty() {

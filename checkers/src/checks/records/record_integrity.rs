@@ -38,7 +38,12 @@ const APPEND_TIME: &str = "records.log-append-time";
 const CLOCK_TOLERANCE_MS: u64 = 5_000;
 
 pub(crate) const CHECKER: Checker =
-    overall("record-integrity", &[CorruptRecord, ForeignRecord], check);
+    overall("record-integrity", &[CorruptRecord, ForeignRecord], check).listing(&[
+        (names(RecordReader::Consumer).0, Safety, "the rig's consumers verified no record"),
+        (names(RecordReader::FetchProbe).0, Safety, "no Fetch probe verified a record"),
+        (names(RecordReader::Disk).0, Safety, "no record was verified on a disk"),
+        (TIMESTAMP_TYPE, Safety, "no timestamp was read"),
+    ]);
 
 fn setup(history: &History) -> Option<RecordSetup> {
     history.record_checks.iter().find_map(|event| match event.value {

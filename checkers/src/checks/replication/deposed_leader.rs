@@ -21,7 +21,8 @@ use crate::verdict::class::Class;
 
 const CHECK: &str = "leaders.resign";
 
-pub(crate) const CHECKER: Checker = gray_box("deposed-leader", &[WronglyAccepted], check);
+pub(crate) const CHECKER: Checker = gray_box("deposed-leader", &[WronglyAccepted], check)
+    .listing(&[(CHECK, Class::Conformance, "no probe reached a deposed leader")]);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     for At { index, time_ns, value } in &history.deposed_leaders {

@@ -29,7 +29,8 @@ pub(crate) const CHECKER: Checker = gray_box(
         AnomalyKind::FatalFault,
     ],
     check,
-);
+)
+.listing(&[(CHECK, Class::Safety, "no message of the nodes' logs was read")]);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let mut patterns = history.system.iter().flat_map(|system| &system.log_patterns);

@@ -34,7 +34,10 @@ const TRANSPARENT: [Effect; 4] =
     [Effect::Crash, Effect::Shutdown, Effect::Reassignment, Effect::AdminOnly];
 
 pub(crate) const CHECKER: Checker =
-    gray_box("reassignments", &[EarlyReassignment, StuckReassignment], check);
+    gray_box("reassignments", &[EarlyReassignment, StuckReassignment], check).listing(&[
+        (COMPLETES, Class::Liveness, "no reassignment was observed"),
+        (KEEPS_MIN_ISR, Class::Conformance, "no completed reassignment was sampled"),
+    ]);
 
 type Nodes = BTreeSet<String>;
 type Sample = At<AssignmentValue>;

@@ -13,7 +13,8 @@ use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "recovery.commits-transactions";
 
-pub(crate) const CHECKER: Checker = overall("txn-closing", &[AnomalyKind::Unavailable], check);
+pub(crate) const CHECKER: Checker = overall("txn-closing", &[AnomalyKind::Unavailable], check)
+    .listing(&[(CHECK, Class::Liveness, "no transactional workload ran")]);
 
 fn check(_: &Orders<'_>, history: &History, findings: &mut Findings) {
     let transactions = &history.transactions;

@@ -18,7 +18,8 @@ use crate::verdict::gaps::GapOrigin;
 const CHECK: &str = "transactions.exactly-once";
 
 pub(crate) const CHECKER: Checker =
-    overall("exactly-once", &[AnomalyKind::DuplicateOutput, AnomalyKind::MissingOutput], check);
+    overall("exactly-once", &[AnomalyKind::DuplicateOutput, AnomalyKind::MissingOutput], check)
+        .listing(&[(CHECK, Class::Safety, "the eos workload did not run")]);
 
 /// An attempt to write the output of an input record.
 struct Output<'a> {

@@ -16,7 +16,8 @@ use crate::verdict::sentence::Sentence;
 
 const CHECK: &str = "recovery.transactions-end";
 
-pub(crate) const CHECKER: Checker = overall("hanging-txn", &[AnomalyKind::HangingTxn], check);
+pub(crate) const CHECKER: Checker = overall("hanging-txn", &[AnomalyKind::HangingTxn], check)
+    .listing(&[(CHECK, Class::Liveness, "no transactional workload ran")]);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     let skew = orders.permissions.skew(Subject::Cluster);

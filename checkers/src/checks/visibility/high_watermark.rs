@@ -29,7 +29,7 @@ use crate::verdict::anomaly::AnomalyKind::{self, HwRegression, HwViolation};
 use crate::verdict::class::Class;
 use crate::verdict::guarantees::VisibilityEvidence;
 
-const FOLLOWER_CHECK: &str = "followers.serve-committed";
+pub(super) const FOLLOWER_CHECK: &str = "followers.serve-committed";
 /// The number of inconclusive samples after which a claim is left uncompared, to keep time linear.
 const MAX_SAMPLES: usize = 256;
 

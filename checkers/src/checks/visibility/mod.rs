@@ -52,7 +52,12 @@ use log_ends::LogEnds;
 const UNCOMPARED_FETCHES: &str = "uncompared-fetches";
 
 pub(crate) const CHECKER: Checker =
-    gray_box(VISIBILITY, &[AckUnderReplicated, HwRegression, HwViolation, IsrInvalid], check);
+    gray_box(VISIBILITY, &[AckUnderReplicated, HwRegression, HwViolation, IsrInvalid], check)
+        .listing(&[(
+            high_watermark::FOLLOWER_CHECK,
+            Class::Safety,
+            "no fetch from a follower was compared with its leader",
+        )]);
 
 fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     if history.promises.is_empty() && history.run_config.is_some() && history.system.is_some() {

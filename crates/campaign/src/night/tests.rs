@@ -117,6 +117,22 @@ fn unconfirmed_finding_makes_the_night_unknown_despite_passed_runs() {
     assert_eq!(json["cells"][1]["classes"]["liveness"], "unknown");
 }
 
+#[test]
+fn skipped_check_is_listed_once_with_its_test_cases() {
+    let cases = cases("systems = ['highwater']\nfaults = { a = '', b = '', c = '' }");
+    let mut tonight =
+        ["a", "b", "c"].map(|it| entry(&format!("highwater {it}"), Outcome::Passed, ""));
+    for entry in &mut tonight[..2] {
+        entry.assessment.skipped.insert("decisions.complete".to_owned(), "no probes".to_owned());
+    }
+    let summary = summary(&cases, &tonight, &[], frame());
+    for page in [text(&summary), markdown(&summary)] {
+        let (_, listed) = page.split_once("decisions.complete: no probes").expect(&page);
+        assert!(listed.contains("highwater a, highwater b\n"), "{page}");
+        assert!(!listed.contains("decisions.complete"), "{page}");
+    }
+}
+
 /// Returns `classname/name:element` for each test case.
 fn junit_cases(xml: &str) -> Vec<String> {
     let document = roxmltree::Document::parse(xml).unwrap();

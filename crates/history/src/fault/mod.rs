@@ -21,5 +21,5 @@ pub use interval::{Fault, Faults, Moment, Report};
 pub use link::{Link, LinkEnd};
 pub use message_rule::{MessageAction, MessageRule, MessageSide};
 pub use starts::StartEvent;
-pub use step::{StepKind, StepResult, StepValue};
+pub use step::{StepKind, StepResult, StepValue, required_steps, step_lines};
 pub use value::{CrashedValue, FaultOutcome, FaultPhase, FaultTargets, FaultValue};

@@ -73,6 +73,7 @@ impl Migration {
             || patterns.any(|it| it.text.ends_with("{}log_end_offset={offset}"));
         let marks = [
             (Unrecorded::Decisions, !has_decisions),
+            (Unrecorded::Observers, !has_decisions),
             (Unrecorded::ConsumerGroups, !has_groups),
             (Unrecorded::LibraryClosings, history.library_closings.is_empty()),
             (Unrecorded::RepeatedTraffic, true),

@@ -10,6 +10,9 @@ pub enum Unrecorded {
     Decisions,
     /// The closing writes and final reads of the workload's client library.
     LibraryClosings,
+    /// The probes of followers and of fetch sessions, the waits, the numbers of steps, and the
+    /// verification of records.
+    Observers,
     /// The kinds of traffic that each lane repeated on the healed cluster.
     RepeatedTraffic,
     /// Whether a run on an existing cluster created its topics.
