@@ -89,6 +89,8 @@ struct Driver<'a, 'c> {
     sites: BTreeMap<FaultClass, Vec<(u64, Site)>>,
     /// The latest name of each lasting lane.
     lasting: [String; LASTING_LANES],
+    /// The topics of all lanes so far. Later rounds still probe those that remain.
+    topics: BTreeSet<String>,
     start: Instant,
     /// The rounds so far, including those that reduced a failure.
     played: u32,
@@ -116,6 +118,7 @@ impl Session {
             report: SessionReport::default(),
             sites: BTreeMap::new(),
             lasting: Default::default(),
+            topics: BTreeSet::new(),
             start: Instant::now(),
             played: 0,
             failed: None,
@@ -331,9 +334,10 @@ impl Driver<'_, '_> {
         }
         self.report.write(&self.dir)?;
         let Finished { verdict, history, .. } = &played.run;
+        self.topics.extend(lane_topics(history));
         let has_failed = cluster_validity(verdict) == Validity::False;
         if self.cluster.is_interrupted()
-            || (has_failed && !is_confined_to_lanes(verdict, &lane_topics(history)))
+            || (has_failed && !is_confined_to_lanes(verdict, &self.topics))
             || has_gap_of_cluster(verdict)
             || played.lanes.has_open_gap(verdict)
         {
@@ -384,16 +388,15 @@ fn has_gap_of_cluster(verdict: &Verdict) -> bool {
     verdict.gaps.iter().any(|gap| gap.checker != LANES && gap.origin != GapOrigin::Test)
 }
 
-fn lane_topics(history: &History) -> BTreeSet<&str> {
-    let topics = history.lanes.iter().filter_map(|it| match &it.value.event {
-        LaneEvent::Started { topic, .. } => Some(topic.as_str()),
+fn lane_topics(history: &History) -> impl Iterator<Item = String> {
+    history.lanes.iter().filter_map(|it| match &it.value.event {
+        LaneEvent::Started { topic, .. } => Some(topic.clone()),
         _ => None,
-    });
-    topics.collect()
+    })
 }
 
 /// Returns true if each example of a violation is a lane's failure, or is on one of these `topics`.
-fn is_confined_to_lanes(verdict: &Verdict, topics: &BTreeSet<&str>) -> bool {
+fn is_confined_to_lanes(verdict: &Verdict, topics: &BTreeSet<String>) -> bool {
     let own: BTreeSet<_> =
         verdict.lanes.iter().flat_map(|it| &it.failures).map(|it| &it.check).collect();
     let violations = verdict.anomalies.values().filter(|it| it.valid == Validity::False);
