@@ -43,6 +43,13 @@ fn needs_each_kind(name: &str) -> Result<(), Failed> {
     let blind = judge_without(&recording, &["deposed-leader", "assignment", "record-check"], 0)?;
     assert!(blind.checks.keys().eq(whole.checks.keys()), "{:?}", blind.checks.keys());
     assert_eq!(blind.checks["leaders.resign"].status, CheckStatus::Skipped);
+
+    let unmanaged = r#""unobserved":{"node-crash":"not observed"},"capabilities":["#;
+    let recording = recording.replacen(r#""capabilities":["#, unmanaged, 1);
+    let checks = judge_without(&recording, &["session-fetch", "follower-fetch"], 0)?.checks;
+    for id in ["obligations.fetches", "nodes.keep-running"] {
+        assert_eq!(checks[id].status, CheckStatus::Skipped, "{id}");
+    }
     Ok(())
 }
 

@@ -14,6 +14,7 @@ use serde_json::Value as Json;
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
+use crate::model::capabilities::is_unmanaged;
 use crate::model::order::{Orders, Partition};
 use crate::model::probe_interval::probe_interval_ns;
 use crate::model::starvation::stalled;
@@ -85,7 +86,7 @@ impl Run<'_> {
     /// Returns why the run cannot use `capability`. A user's cluster may deny any such request.
     fn lacks(&self, capability: Capability) -> Option<&'static str> {
         let mut capabilities = self.history.system.iter().flat_map(|system| &system.capabilities);
-        if !self.plan["cluster"]["existing"].is_null() {
+        if is_unmanaged(self.history) {
             Some("the rig did not start the cluster")
         } else if self.history.discovery.is_some() || !capabilities.any(|it| *it == capability) {
             Some("the system is not known to support it")

@@ -10,6 +10,7 @@ use history::{At, Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
+use crate::model::capabilities::is_unmanaged;
 use crate::model::downtime::STOPPING;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Subject};
@@ -59,9 +60,8 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
 
 /// Returns true if the rig started the nodes, and the run reached the heal that examines them.
 fn is_supervised(history: &History) -> bool {
-    let cluster = history.plan.as_ref().map(|plan| &plan["cluster"]);
-    !history.closing.is_empty()
-        && cluster.is_some_and(|it| it["existing"].is_null() && !it["system"].is_null())
+    let is_run = history.plan.is_some() && history.system.is_some();
+    is_run && !history.closing.is_empty() && !is_unmanaged(history)
 }
 
 /// Returns the exits that the events of `fault` reveal.

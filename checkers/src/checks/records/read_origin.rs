@@ -11,6 +11,7 @@ use super::aborted_read;
 use super::record_integrity::has_shared_topics;
 use crate::checks::checker::{Checker, per_partition};
 use crate::checks::findings::Findings;
+use crate::model::capabilities::is_unmanaged;
 use crate::model::order::{PartitionOrder, Record, recorded_txn};
 use crate::model::permissions::late_requests::late_records;
 use crate::verdict::anomaly::AnomalyKind;
@@ -52,10 +53,8 @@ pub(crate) fn check(order: &PartitionOrder<'_>, findings: &mut Findings) {
 
 /// Returns true if only the recorded sends can have written to the run's topics.
 fn has_every_send(history: &History) -> bool {
-    let mut unobserved = history.system.iter().flat_map(|system| system.unobserved.keys());
-    let is_existing = unobserved.any(|id| id == AnomalyKind::NodeCrash.name());
-    let is_shared =
-        has_shared_topics(history) || (is_existing && history.omits(Unrecorded::TopicOrigin));
+    let is_shared = has_shared_topics(history)
+        || (is_unmanaged(history) && history.omits(Unrecorded::TopicOrigin));
     // Only the completion of a transaction lists its sends. Open operations come last.
     let open = history.operations.iter().rev();
     let mut open = open.take_while(|op| op.outcome == Outcome::Open);

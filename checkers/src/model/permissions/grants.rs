@@ -31,9 +31,9 @@ use super::damages::Damage;
 use super::fault_index::{EXIT_DELAY_NS, FAILING_DISK, FaultIndex, targets};
 use super::permission::{Act, Draft, Loss, Permission, Scope, Size};
 use super::{EXIT_GRACE_NS, SETTLE_NS, lanes, open_commits, removals, replica_losses};
+use crate::model::capabilities::is_unmanaged;
 use crate::model::decisions::Decisions;
 use crate::model::replicas::ReplicatedLog;
-use crate::verdict::anomaly::AnomalyKind;
 
 /// The outage after which a starting Kafka broker exits because it cannot register: slightly less
 /// than the default `initial.broker.registration.timeout.ms`.
@@ -67,8 +67,7 @@ pub(super) fn all<'a>(
 
 /// Permits what an operator does to brokers whose processes the run does not observe.
 fn unmanaged_brokers(history: &History) -> Option<Permission> {
-    let unobserved = &history.system.as_ref()?.unobserved;
-    unobserved.contains_key(AnomalyKind::NodeCrash.name()).then(|| {
+    is_unmanaged(history).then(|| {
         let cause = "the operation of an existing cluster";
         Permission::draft(Act::RebuildReplica, cause, Scope::All, Size::Unbounded)
             .open("the history does not record its restarts, disks and reassignments")

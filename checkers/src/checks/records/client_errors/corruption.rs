@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use history::client_error::ErrorCode;
 use history::{History, NameId, Outcome};
 
-use super::is_unmanaged;
 use super::positions::FailedPoll;
 use crate::checks::findings::Findings;
 use crate::checks::records::record_integrity::has_shared_topics;
+use crate::model::capabilities::is_unmanaged;
 use crate::model::order::Orders;
 use crate::model::permissions::Act;
 use crate::verdict::anomaly::AnomalyKind::CorruptRecord;

@@ -19,9 +19,9 @@ use std::sync::Arc;
 use history::client_error::ErrorCode;
 use history::{At, History, LogBoundsValue, NameId, Sent};
 
-use super::is_unmanaged;
 use super::positions::FailedPoll;
 use crate::checks::findings::Findings;
+use crate::model::capabilities::is_unmanaged;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Permission};
 use crate::model::removal::Removal;

@@ -30,9 +30,7 @@ use crate::checks::coverage::client_driver::is_unfinished;
 use crate::checks::findings::Findings;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Subject};
-use crate::verdict::anomaly::AnomalyKind::{
-    self, CorruptRecord, FalseOutOfRange, G1a, SequenceRefused,
-};
+use crate::verdict::anomaly::AnomalyKind::{CorruptRecord, FalseOutOfRange, G1a, SequenceRefused};
 use crate::verdict::class::Class;
 use crate::verdict::ledger::counted;
 use crate::verdict::sentence::Sentence;
@@ -90,12 +88,6 @@ fn report_unclassified(history: &History, errors: &[ClientError], findings: &mut
                 .then(format!(": {}", printable(history.error_texts.get(first.text))));
         findings.unknown(Class::Safety, reason);
     }
-}
-
-/// Returns true for an existing cluster, whose other clients and faults the history does not show.
-fn is_unmanaged(history: &History) -> bool {
-    let crashes = AnomalyKind::NodeCrash.name();
-    history.system.as_ref().is_some_and(|system| system.unobserved.contains_key(crashes))
 }
 
 /// Returns the duration that the plan gives to the broker config `name`.

@@ -22,8 +22,9 @@ use history::source::printable;
 use history::{History, OpId, Operation, Outcome, Sent};
 use rustc_hash::FxHashMap;
 
-use super::{broker_config_ms, is_unmanaged, may_have_elapsed};
+use super::{broker_config_ms, may_have_elapsed};
 use crate::checks::findings::Findings;
+use crate::model::capabilities::is_unmanaged;
 use crate::model::order::{Orders, PartitionOrder};
 use crate::model::permissions::{Act, Missing, Permission, Scope, Size, Subject};
 use crate::model::producers::Producers;

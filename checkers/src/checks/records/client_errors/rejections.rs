@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use history::client_error::ErrorCode;
 use history::{History, Outcome};
 
-use super::is_unmanaged;
 use crate::checks::findings::Findings;
 use crate::checks::records::aborted_read::example;
+use crate::model::capabilities::is_unmanaged;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Subject};
 use crate::verdict::Validity;
