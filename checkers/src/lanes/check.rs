@@ -21,7 +21,7 @@ pub(crate) const CHECKER: Checker = Checker {
     is_gray_box: true,
     requires: None,
     input: None,
-    listed: &[(MODELLED, Class::Safety, "no lane is valid")],
+    listed: &[(MODELLED, Class::Safety, "no lane ran, or none is valid")],
 };
 
 pub(crate) fn check(

@@ -200,10 +200,11 @@ impl Run<'_> {
         } else if history.session_fetches.is_empty() {
             return Unmet("probe in a fetch session".to_owned());
         }
+        let limit_ns = plan["time_limit_ms"].as_u64().unwrap_or(0).saturating_mul(1_000_000);
         // Only the episodes are known to leave the followers running, with records to serve.
         let has_followers = plan["steered"] == true
             && plan["replication_factor"].as_u64() > Some(1)
-            && self.owes_probe(PROBE_DELAY_NS, self.end_ns);
+            && self.owes_probe(PROBE_DELAY_NS, self.end_ns.min(limit_ns));
         require(!has_followers || !history.follower_fetches.is_empty(), "Fetch probe of a follower")
     }
 
