@@ -17,7 +17,7 @@ without_paths() { sed -e "s|$results/||g" -e "s|$HOME/||g"; }
 # Stores a run without the bulky events that no diagnosis needs. The test renumbers the rest.
 store() {
   kept=$(mktemp -d -p "$results")
-  grep -Ev -e '"f":"(busy|session-fetch|follower-fetch)"' -e '"f":"probe".*"key":"(lane-|__)' \
+  grep -Ev -e '"f":"(busy|follower-fetch)"' -e '"f":"probe".*"key":"(lane-|__)' \
     "$1/history.jsonl" | without_paths >"$kept/history.jsonl"
   # A crash is identified by its stack trace, at a line number that the history has.
   for log in $(cd "$1" && grep -lE "$fatal" n*/logs/stdout.log); do
