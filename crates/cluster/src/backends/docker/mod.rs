@@ -34,10 +34,13 @@ mod launcher;
 mod leftovers;
 mod monitor;
 mod namespaces;
+mod node_process;
 mod nodes;
 mod one_off;
+mod output;
 pub(crate) mod project;
 mod reaper;
+mod storage;
 mod stream;
 mod subnet;
 

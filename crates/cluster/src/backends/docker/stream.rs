@@ -25,15 +25,44 @@ impl Lines {
     }
 }
 
-/// Demultiplexes a container's stdout and stderr. Each frame has a stream byte (1 or 2), three zero
-/// bytes, a big-endian `u32` length and the payload.
+/// A frame of a container's output has a stream byte (1 or 2), three zero bytes, a big-endian `u32`
+/// length and the payload.
+const HEADER_BYTES: usize = 8;
+
+fn payload_length(header: [u8; HEADER_BYTES]) -> usize {
+    let length = u32::from_be_bytes([header[4], header[5], header[6], header[7]]);
+    usize::try_from(length).unwrap_or(usize::MAX)
+}
+
+/// A buffer that merges the frames of stdout and stderr.
+#[derive(Debug, Default)]
+pub(super) struct Frames {
+    pending: Vec<u8>,
+}
+
+impl Frames {
+    /// Appends a chunk and returns the lines in the frames that it completes.
+    pub(super) fn push(&mut self, chunk: &[u8]) -> Vec<u8> {
+        self.pending.extend_from_slice(chunk);
+        let (mut rest, mut payloads) = (&self.pending[..], Vec::new());
+        while let Some((header, after)) = rest.split_first_chunk()
+            && let Some((payload, after)) = after.split_at_checked(payload_length(*header))
+        {
+            payloads.extend_from_slice(payload);
+            // Each frame starts with its time, also if it continues a long line.
+            payloads.extend((!payload.ends_with(b"\n")).then_some(b'\n'));
+            rest = after;
+        }
+        self.pending = rest.to_vec();
+        payloads
+    }
+}
+
+/// Demultiplexes a container's stdout and stderr.
 pub(super) fn split_outputs(mut frames: &[u8]) -> (String, String) {
-    const HEADER_BYTES: usize = 8;
     let (mut stdout, mut stderr) = (Vec::new(), Vec::new());
     while let Some((header, rest)) = frames.split_first_chunk::<HEADER_BYTES>() {
-        let length = u32::from_be_bytes([header[4], header[5], header[6], header[7]]);
-        let length = usize::try_from(length).unwrap_or(usize::MAX).min(rest.len());
-        let (content, rest) = rest.split_at(length);
+        let (content, rest) = rest.split_at(payload_length(*header).min(rest.len()));
         match header[0] {
             2 => stderr.extend_from_slice(content),
             _ => stdout.extend_from_slice(content),
@@ -55,6 +84,13 @@ mod tests {
         assert_eq!(lines.push(b":1}\r\n{\"b\":2}\n{"), ["{\"a\":1}", "{\"b\":2}"]);
         assert_eq!(lines.rest().as_deref(), Some("{"));
         assert_eq!(Lines::default().rest(), None);
+    }
+
+    #[test]
+    fn frames_are_reassembled_across_chunks() {
+        let mut frames = Frames::default();
+        assert!(frames.push(&[1, 0, 0, 0, 0, 0, 0, 2, b'a']).is_empty());
+        assert_eq!(frames.push(&[b'\n', 2, 0, 0, 0, 0, 0, 0, 1, b'b', 1, 0]), b"a\nb\n");
     }
 
     #[test]

@@ -15,7 +15,8 @@ use serde_json::Value;
 
 use super::super::engine::Engine;
 use super::super::namespaces;
-use super::{PROJECT_LABEL, storage};
+use super::super::storage;
+use super::PROJECT_LABEL;
 use crate::backend::BackendError;
 use crate::nodes::node::{NodeName, Role};
 use crate::shared::host::proc_stat::{age, descendants_of};

@@ -4,7 +4,6 @@
 //! |---|---|
 //! | `member.rs` | a node's container, and the config file of its process |
 //! | `routes.rs` | chooses the listener at which this host reaches the brokers |
-//! | `storage.rs` | finds data that is only in memory |
 //! | `hosts.rs` | resolves the containers' names, for this process only |
 //! | `faults.rs` | kills, pauses and partitions containers, and restores them |
 //!
@@ -18,7 +17,6 @@ mod faults;
 mod hosts;
 mod member;
 mod routes;
-mod storage;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

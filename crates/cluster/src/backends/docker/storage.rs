@@ -15,14 +15,17 @@ use nix::sys::statfs::{FsType, HUGETLBFS_MAGIC, TMPFS_MAGIC, fstatfs};
 /// The last is `RAMFS_MAGIC`.
 const IN_MEMORY: [FsType; 3] = [TMPFS_MAGIC, HUGETLBFS_MAGIC, FsType(0x8584_58f6)];
 
+/// Returns a handle to what process `pid` finds at `path`.
+pub(super) fn resolve(pid: u32, path: &Path) -> io::Result<OwnedFd> {
+    let root = File::open(format!("/proc/{pid}/root"))?;
+    let path = fs::read_link(format!("/proc/{pid}/cwd"))?.join(path);
+    let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC);
+    Ok(openat2(&root, &path, how.resolve(ResolveFlag::RESOLVE_IN_ROOT))?)
+}
+
 /// Returns `dir`, or an entry of it, if process `pid` finds that in memory.
 pub(super) fn in_memory(pid: u32, dir: &str) -> io::Result<Option<PathBuf>> {
-    let root = File::open(format!("/proc/{pid}/root"))?;
-    let dir = fs::read_link(format!("/proc/{pid}/cwd"))?.join(dir);
-    let open = |path: &Path| -> io::Result<OwnedFd> {
-        let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC);
-        Ok(openat2(&root, path, how.resolve(ResolveFlag::RESOLVE_IN_ROOT))?)
-    };
+    let (dir, open) = (PathBuf::from(dir), |path: &Path| resolve(pid, path));
     let is_in_memory =
         |file: &OwnedFd| fstatfs(file).map(|it| IN_MEMORY.contains(&it.filesystem_type()));
     let opened = open(&dir)?;
