@@ -76,8 +76,7 @@ impl Bench {
         let name = NodeName::new(1);
         let (addresses, _) =
             runtime.block_on(backend.create_network(&[name])).expect("create the network");
-        let node =
-            NodeSpec { name, role: Role::Combined, address: addresses[0], dir: dir.path().into() };
+        let node = NodeSpec::new(name, Role::Combined, addresses[0], dir.path().into());
         Self { runtime, backend, node, _dir: dir }
     }
 

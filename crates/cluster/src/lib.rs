@@ -71,7 +71,7 @@ pub use mechanisms::trace;
 pub use nodes::config::node_secrets::hide_named_secrets;
 pub use nodes::config::server_properties;
 pub use nodes::node;
-pub use nodes::node::{Launch, NodeName, NodeSpec, Role};
+pub use nodes::node::{Launch, NodeName, NodeSpec, Ports, Role};
 pub use nodes::node_logs::log_patterns;
 pub use nodes::node_logs::log_tail::LogTail;
 pub use nodes::node_logs::log_tail::{take_final_shortages, take_shortages};
@@ -100,8 +100,11 @@ pub use shared::text::suggestions::{nearest, no_such};
 pub use systems::{highwater, kafka};
 pub use wire::security;
 
-/// The containers of an existing cluster.
+/// A running Compose project, and the file from which a run starts its own copy of one.
 pub mod compose {
+    pub use crate::backends::docker::copy::{
+        CopyError, Layout, Original, SurveyedNode, is_compose_file,
+    };
     pub use crate::backends::docker::project::{BlockedLink, ContainerSite, Project, ProjectError};
 }
 

@@ -106,6 +106,7 @@ impl Cluster {
                 role: *role,
                 address: *address,
                 dir: dir.join(name.to_string()),
+                ports: system.ports(*name),
             })
             .collect();
         let mut by_name: BTreeMap<_, _> = names.into_iter().zip(addresses.clone()).collect();
@@ -130,7 +131,7 @@ impl Cluster {
                 backend.redirect(node.name, OBSERVER_PORT, CLIENT_PORT).await?;
             }
         }
-        let network = Network::new(Arc::clone(&backend), by_name, driver);
+        let network = Network::new(Arc::clone(&backend), by_name, driver).with_ports(&nodes);
         let killed_by_others = Mutex::default();
         Ok(Self {
             system,

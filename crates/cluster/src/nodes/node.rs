@@ -43,6 +43,42 @@ pub const OBSERVER_PORT: u16 = 9094;
 /// Port of the HTTP admin endpoint of the in-repo broker.
 pub(crate) const ADMIN_PORT: u16 = 9644;
 
+/// The ports at which a node serves each kind of traffic. Several kinds can share one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Ports {
+    pub client: u16,
+    pub broker: u16,
+    pub controller: u16,
+    pub observer: u16,
+}
+
+impl Ports {
+    /// The ports of a node that the rig configures.
+    pub const OWN: Self = Self {
+        client: CLIENT_PORT,
+        broker: BROKER_PORT,
+        controller: CONTROLLER_PORT,
+        observer: OBSERVER_PORT,
+    };
+
+    /// Returns the port that takes the place of the rig's own `port`, unless that is none of the four.
+    pub(crate) const fn instead_of(self, port: u16) -> Option<u16> {
+        Some(match port {
+            CLIENT_PORT => self.client,
+            BROKER_PORT => self.broker,
+            CONTROLLER_PORT => self.controller,
+            OBSERVER_PORT => self.observer,
+            _ => return None,
+        })
+    }
+}
+
+impl Default for Ports {
+    fn default() -> Self {
+        Self::OWN
+    }
+}
+
 /// One node of the cluster. Paths are the same on the host and as the node sees them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeSpec {
@@ -53,13 +89,21 @@ pub struct NodeSpec {
     /// Absolute path of the directory that contains `config`, `data` and `logs`. In a cluster with
     /// credentials, `config` and `logs` are masked copies.
     pub dir: PathBuf,
+    /// They are not stored, because a cluster that outlives the rig has the rig's own.
+    #[serde(skip)]
+    pub ports: Ports,
 }
 
 impl NodeSpec {
+    /// Describes a node with the rig's own ports.
+    pub const fn new(name: NodeName, role: Role, address: Ipv4Addr, dir: PathBuf) -> Self {
+        Self { name, role, address, dir, ports: Ports::OWN }
+    }
+
     /// Describes a broker that the rig did not start, and reaches only at `endpoint` (`host:port`).
     /// Its `address` is a placeholder.
     pub(crate) fn external(name: NodeName, endpoint: &str, dir: &Path) -> Self {
-        Self { name, role: Role::Broker, address: advertised::register(endpoint), dir: dir.into() }
+        Self::new(name, Role::Broker, advertised::register(endpoint), dir.into())
     }
 
     pub(crate) fn is_external(&self) -> bool {
@@ -69,6 +113,7 @@ impl NodeSpec {
     /// Returns the `host:port` of one of the rig's listeners. An external broker serves all
     /// requests at its advertised address.
     pub fn endpoint(&self, port: u16) -> String {
+        let port = self.ports.instead_of(port).unwrap_or(port);
         advertised::lookup(self.address).unwrap_or_else(|| format!("{}:{port}", self.address))
     }
 
@@ -112,12 +157,7 @@ impl NodeSpec {
     /// Creates a broker spec for tests.
     #[cfg(test)]
     pub(crate) fn sample(id: u32, dir: &Path) -> Self {
-        Self {
-            name: NodeName::new(id),
-            role: Role::Broker,
-            address: Ipv4Addr::LOCALHOST,
-            dir: dir.to_owned(),
-        }
+        Self::new(NodeName::new(id), Role::Broker, Ipv4Addr::LOCALHOST, dir.to_owned())
     }
 
     /// Returns the client listener's address, such as `10.0.0.11:9092`.

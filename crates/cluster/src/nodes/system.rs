@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::backend::BackendError;
-use crate::nodes::node::{Launch, NodeName, NodeSpec, Role};
+use crate::nodes::node::{Launch, NodeName, NodeSpec, Ports, Role};
 use crate::nodes::node_logs::log_patterns;
 
 /// User options for a cluster's configuration.
@@ -125,6 +125,11 @@ pub trait System: Send + Sync {
     /// are then redirected to the client listener.
     fn has_observer_listener(&self) -> bool {
         true
+    }
+
+    /// Returns the ports of `node`.
+    fn ports(&self, _node: NodeName) -> Ports {
+        Ports::OWN
     }
 
     /// Returns the conditions to wait for, in order, after a node's first start.

@@ -82,7 +82,9 @@ fn read(response: &DescribeTopicPartitionsResponse) -> BTreeMap<Key, PartitionMe
                 let metadata = PartitionMetadata {
                     view: PartitionView::new(name_of, entry.leader_id, entry.leader_epoch, nodes),
                     topic_id: topic.topic_id.to_string(),
-                    elr: elr.map(|elr| elr.iter().map(|id| id.0).collect()),
+                    elr: elr.map(|elr| {
+                        elr.iter().filter_map(|id| Some(name_of(*id)?.id().cast_signed())).collect()
+                    }),
                 };
                 (Key::new(name.0.as_str(), entry.partition_index), metadata)
             })

@@ -246,13 +246,12 @@ mod tests {
     #[tokio::test]
     async fn unreachable_broker_error_includes_log_tail() {
         let dir = tempfile::tempdir().unwrap();
-        let node = NodeSpec {
-            name: NodeName::new(1),
-            role: Role::Combined,
-            // An unused loopback address.
-            address: Ipv4Addr::new(127, 201, 202, 203),
-            dir: dir.path().to_owned(),
-        };
+        let node = NodeSpec::new(
+            NodeName::new(1),
+            Role::Combined, // An unused loopback address.
+            Ipv4Addr::new(127, 201, 202, 203),
+            dir.path().to_owned(),
+        );
         let deadline = Duration::from_millis(150);
         let bare = await_brokers(std::slice::from_ref(&node), deadline).await.unwrap_err();
         assert!(bare.contains("n1 is not registered on every broker"), "{bare}");

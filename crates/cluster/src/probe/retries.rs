@@ -7,6 +7,7 @@ use tokio::time::sleep;
 use wire::requests;
 
 use super::client::send;
+use super::identities::id_of;
 use super::versions;
 use crate::nodes::node::NodeSpec;
 use crate::shared::deadline::Deadline;
@@ -24,6 +25,7 @@ pub(crate) fn should_retry_write(error: ResponseError) -> bool {
 
 pub(crate) struct Retries<'a> {
     brokers: Vec<&'a NodeSpec>,
+    has_controllers: bool,
     attempts: usize,
     throttled: usize,
     deadline: Deadline,
@@ -34,6 +36,7 @@ impl<'a> Retries<'a> {
     pub(crate) fn new(nodes: &'a [NodeSpec], timeout: Duration) -> Self {
         Self {
             brokers: nodes.iter().filter(|node| node.role.is_broker()).collect(),
+            has_controllers: nodes.iter().any(|node| node.role.is_controller()),
             attempts: 0,
             throttled: 0,
             deadline: Deadline::after(timeout),
@@ -54,18 +57,18 @@ impl<'a> Retries<'a> {
         Some(broker)
     }
 
-    /// Like [`Self::next_broker`], but on an existing cluster returns the controller that the
+    /// Like [`Self::next_broker`], but if no node is known as a controller, returns the controller that the
     /// broker names. In `ZooKeeper` mode, the other brokers reject changes to topics.
     pub(crate) async fn next_controller(&mut self) -> Option<&'a NodeSpec> {
         loop {
             let broker = self.next_broker().await?;
-            if !broker.is_external() {
+            if self.has_controllers {
                 return Some(broker);
             }
             match send(broker, versions::METADATA, &requests::metadata(&[]), LOOKUP_TIMEOUT).await {
                 Ok(metadata) => {
                     let id = metadata.controller_id.0;
-                    let named = self.brokers.iter().find(|it| it.name.id().cast_signed() == id);
+                    let named = self.brokers.iter().find(|it| id_of(it.name) == id);
                     return Some(named.copied().unwrap_or(broker));
                 }
                 Err(error) => self.last_error = error.to_string(),

@@ -1,4 +1,4 @@
-//! Finds the controller of an existing cluster in ZooKeeper mode.
+//! Finds the controller of a cluster in ZooKeeper mode.
 //!
 //! Only there does Metadata name the controller: a KRaft broker names a random broker. The modes
 //! are distinguished by `LeaderAndIsr`, which only brokers in ZooKeeper mode serve.
@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use wire::{Pool, requests};
 
 use super::client::{observer_address, request_timeout};
+use super::identities::name_of;
 use super::versions;
 use crate::nodes::node::{NodeName, NodeSpec};
 
@@ -18,7 +19,8 @@ const MAX_QUERIED: usize = 3;
 /// Returns the controller that most of the responding brokers name, since an isolated one may be
 /// outdated.
 pub(super) async fn controller(nodes: &[NodeSpec], timeout: Duration) -> Option<NodeName> {
-    let brokers = nodes.iter().filter(|node| node.is_external()).take(MAX_QUERIED);
+    let has_controllers = nodes.iter().any(|node| node.role.is_controller());
+    let brokers = nodes.iter().filter(|_| !has_controllers).take(MAX_QUERIED);
     let named = join_all(brokers.map(|broker| named_by(broker, timeout))).await;
     let named: Vec<NodeName> = named.into_iter().flatten().collect();
     let votes = |node: &NodeName| named.iter().filter(|other| *other == node).count();
@@ -33,7 +35,7 @@ async fn named_by(broker: &NodeSpec, timeout: Duration) -> Option<NodeName> {
             return Ok(None);
         }
         let metadata = connection.send(versions::METADATA, &requests::metadata(&[])).await?;
-        Ok(u32::try_from(metadata.controller_id.0).ok().map(NodeName::new))
+        Ok(name_of(metadata.controller_id))
     };
     request_timeout(timeout).run(&address, exchange).await.ok()?
 }

@@ -108,11 +108,8 @@ impl Lan {
         let nodes: Vec<NodeSpec> = names
             .iter()
             .zip(&addresses)
-            .map(|(name, address)| NodeSpec {
-                name: *name,
-                role: Role::Combined,
-                address: *address,
-                dir: dir.path().join(name.to_string()),
+            .map(|(name, address)| {
+                NodeSpec::new(*name, Role::Combined, *address, dir.path().join(name.to_string()))
             })
             .collect();
         for node in &nodes {

@@ -10,9 +10,10 @@ use nemesis::{
     BlackBoxConfig, Program, Rotation, SERVICE_FAULTS, Step, black_box_episodes,
     with_service_faults, without_roles,
 };
-use nemesis::{FaultKind, Needs, Rhythm};
+use nemesis::{FaultKind, Rhythm};
 use workloads::rng::stream;
 
+use super::durations::as_millis;
 use super::existing::ProjectPlan;
 use super::patch::PlanPatch;
 use super::{ClusterPlan, Plan};
@@ -34,12 +35,18 @@ impl ClusterPlan {
     /// Returns true if the system replicates as Kafka does, whether or not its replicas are checked.
     /// Its Metadata responses then have real ISRs, and it honors the assignment of replicas.
     pub(crate) fn has_kafka_replication(&self) -> bool {
-        let has_listener = self.system.definition().lacks(Needs::Relays).is_none();
+        let has_listener = self.system.definition().has_broker_listener();
         self.supports(Capability::ReplicaProbes) || (has_listener && !self.has_standbys())
     }
 
     pub(crate) fn project(&self) -> Option<&ProjectPlan> {
         self.existing.as_ref()?.project.as_ref()
+    }
+
+    /// Returns the time after which the controller fences a silent broker, if the rig cannot set it.
+    fn session_timeout(&self) -> Option<Duration> {
+        let of_project = self.project().map(|it| Duration::from_millis(it.session_timeout_ms));
+        of_project.or_else(|| self.system.definition().session_timeout())
     }
 
     pub(crate) fn has_standbys(&self) -> bool {
@@ -79,7 +86,7 @@ impl ClusterPlan {
         nodes.filter(|(_, role)| role.is_broker()).map(|(name, _)| name).collect()
     }
 
-    /// Returns the faults that the black-box episodes cannot do without.
+    /// Returns the faults that the black-box episodes cannot do without, unless the system lacks them.
     pub(super) fn black_box_faults(&self) -> &'static [FaultKind] {
         if self.is_lone_broker() { &[FaultKind::KILL] } else { &SERVICE_FAULTS }
     }
@@ -96,17 +103,27 @@ impl Plan {
     pub(super) fn supports_black_box_steering(&self) -> bool {
         let cluster = &self.cluster;
         let has_faults = cluster.system.definition().needs_discovery()
-            && cluster.black_box_faults().iter().all(|fault| self.nemesis.faults.contains(fault));
+            && cluster.black_box_faults().iter().all(|fault| {
+                self.nemesis.faults.contains(fault) || self.nemesis.left_out.contains_key(fault)
+            });
         (has_faults || cluster.project().is_some()) && cluster.app.is_none() && self.slos.is_empty()
+    }
+
+    /// Extends the limit for a recovery by the sessions that the rig cannot shorten.
+    pub(super) fn allow_for_sessions(&mut self) {
+        let session_ms = self.cluster.session_timeout().map_or(0, as_millis);
+        let sessions_ms = session_ms.saturating_mul(SESSIONS_PER_RECOVERY);
+        self.recovery_limit_ms = self.recovery_limit_ms.saturating_add(sessions_ms);
     }
 
     /// Makes the faults of a Compose project episodes, as in a default run, unless `patch` chooses
     /// them. Its own timeouts stay, so the limit for a recovery follows them.
     pub fn steer_project(&mut self, patch: &PlanPatch) {
-        let Some(project) = self.cluster.project() else { return };
+        if self.cluster.project().is_none() {
+            return;
+        }
         if patch.nemesis.recovery_limit.is_none() {
-            let sessions_ms = project.session_timeout_ms.saturating_mul(SESSIONS_PER_RECOVERY);
-            self.recovery_limit_ms = self.recovery_limit_ms.saturating_add(sessions_ms);
+            self.allow_for_sessions();
         }
         if !patch.nemesis.chooses_faults() && self.supports_black_box_steering() {
             (self.steered, self.nemesis.rhythm) = (true, Rhythm::Incidents);
@@ -128,13 +145,10 @@ impl Plan {
             brokers,
             services,
             partitions: self.queue.keys(),
-            has_broker_listener: definition.lacks(Needs::Relays).is_none()
-                && cluster.existing.is_none(),
+            has_broker_listener: definition.has_broker_listener() && cluster.existing.is_none(),
             targets_brokers: first.is_none(),
             failover_time: definition.failover_time(),
-            session_timeout: cluster
-                .project()
-                .map(|it| Duration::from_millis(it.session_timeout_ms)),
+            session_timeout: cluster.session_timeout(),
             recovery_limit: Duration::from_millis(self.recovery_limit_ms),
             left_out: if cluster.existing.is_some() {
                 FaultKind::all().filter(|fault| !self.nemesis.faults.contains(fault)).collect()
@@ -142,8 +156,11 @@ impl Plan {
                 self.nemesis.left_out.keys().copied().collect()
             },
         };
-        let min_ms =
-            if cluster.project().is_some() { MIN_PROJECT_EPISODE_MS } else { MIN_EPISODE_MS };
+        let min_ms = if cluster.session_timeout().is_some() {
+            MIN_PROJECT_EPISODE_MS
+        } else {
+            MIN_EPISODE_MS
+        };
         let count = usize::try_from(self.time_limit_ms.div_ceil(min_ms)).unwrap_or(1);
         let count =
             if first.is_some() { count.min(MAX_EPISODES_BESIDE_REPLICATION) } else { count };

@@ -213,6 +213,9 @@ impl ClusterPlan {
         if self.existing.is_some() {
             return None;
         }
+        if let Some(lacking) = self.system.definition().lacks_for(fault) {
+            return Some(lacking);
+        }
         if fault.is_failpoint() && !self.supports(Capability::Failpoints) {
             return Some("the capability failpoints");
         }

@@ -259,6 +259,9 @@ impl ClusterPlan {
         if let Some(existing) = &self.existing {
             return existing.brokers.keys().map(|name| (*name, Role::Broker)).collect();
         }
+        if let Some(roles) = self.system.definition().topology().fixed_roles {
+            return (1..).map(NodeName::new).zip(roles.iter().copied()).collect();
+        }
         let broker = if self.controllers == 0 { Role::Combined } else { Role::Broker };
         let first_id = self.system.definition().topology().first_id;
         let role = |index| if index < self.brokers { broker } else { Role::Controller };
@@ -301,6 +304,16 @@ impl ClusterPlan {
         let upgrade =
             self.upgraded().map(|it| it.system.definition().check_download(it.software()));
         Ok(upgrade.transpose()?.unwrap_or(false) || own)
+    }
+
+    /// Returns the reason why this cluster cannot get `fault` on this host.
+    pub(crate) fn unavailable(&self, fault: FaultKind) -> Option<String> {
+        self.lacks_for(fault).map(|lacking| format!("it needs {lacking}")).or_else(|| {
+            let (needs, image) = (fault.spec().needs, self.kafka_image.as_deref());
+            preflight::fault_prerequisite(needs, self.system, self.backend, image)
+                .err()
+                .map(|it| it.message)
+        })
     }
 
     pub(crate) fn software(&self) -> Software<'_> {
@@ -491,20 +504,10 @@ pub(crate) fn all_faults(cluster: &ClusterPlan) -> (Vec<FaultKind>, BTreeMap<Fau
     let mut faults = Vec::new();
     let mut left_out = BTreeMap::new();
     for kind in FaultKind::scheduled() {
-        let availability = match cluster.lacks_for(kind) {
-            _ if kind.changes_topics() => Err("it changes the topics for good".to_owned()),
-            Some(lacking) => Err(format!("it needs {lacking}")),
-            None => preflight::fault_prerequisite(
-                kind.spec().needs,
-                cluster.system,
-                cluster.backend,
-                cluster.kafka_image.as_deref(),
-            )
-            .map_err(|failure| failure.message),
-        };
-        match availability {
-            Ok(()) => faults.push(kind),
-            Err(why) => drop(left_out.insert(kind, why)),
+        let lasting = kind.changes_topics().then(|| "it changes the topics for good".to_owned());
+        match lasting.or_else(|| cluster.unavailable(kind)) {
+            None => faults.push(kind),
+            Some(why) => drop(left_out.insert(kind, why)),
         }
     }
     (faults, left_out)

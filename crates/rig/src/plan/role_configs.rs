@@ -74,6 +74,7 @@ impl ClusterPlan {
     pub(crate) fn add_configs(&mut self, later: Configs) {
         let mut all = self.configs();
         override_with(&mut all, later);
+        all.retain(|name, value| self.system.definition().fixed_config(name) != Some(value));
         let names: BTreeSet<&str> = all.keys().map(|key| split_key(key).1).collect();
         let mut names = Vec::from_iter(names);
         // Other configs decide whether there is an ELR.

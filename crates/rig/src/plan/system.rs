@@ -1,10 +1,11 @@
 //! Selects the system under test, its build, and the backend that runs its nodes.
 //!
-//! A system is named `NAME[:VERSION][@BUILD]` or `./DIR`. BUILD is the path of an executable or of
+//! A system is named `NAME[:VERSION][@BUILD]`, `./DIR` or `FILE.yml`. BUILD is the path of an executable or of
 //! a build of Kafka, whichever the system runs, or `docker://IMAGE`.
 
 use std::path::{Path, PathBuf};
 
+use cluster::compose::is_compose_file;
 use cluster::kafka::KafkaBuild;
 use cluster::kafka::{Distribution, apache_release};
 use cluster::no_such;
@@ -67,6 +68,7 @@ fn parse_release(text: &str) -> Result<(SystemKind, String), Failure> {
     if let Some((release, _)) = text.split_once('@')
         && !release.contains('/')
         && !SystemDir::exists(text)
+        && !is_compose_file(text.as_ref())
     {
         parse_release(release)?;
     }
@@ -94,7 +96,7 @@ fn parse_release(text: &str) -> Result<(SystemKind, String), Failure> {
             "`{text}` is a build of Kafka; did you mean `kafka@{text}`?"
         )));
     }
-    if text.contains('/') || matches!(text, "." | ".." | "system.toml") {
+    if text.contains('/') || matches!(text, "." | ".." | "system.toml") || is_compose_file(path) {
         let system = SystemKind::from_directory(text)?;
         return Ok((system, system.definition().default_version().to_owned()));
     }

@@ -38,13 +38,18 @@ impl ClusterPlan {
             }
         }
         let (system, topology) = (self.system, self.system.definition().topology());
-        if self.brokers > topology.max_brokers {
+        if let Some((brokers, controllers)) = topology.fixed_size() {
+            if (self.brokers, self.controllers) != (brokers, controllers) {
+                return Err(Failure::usage(format!(
+                    "{system} has --brokers {brokers} and --controllers {controllers}; change the file instead"
+                )));
+            }
+        } else if self.brokers > topology.max_brokers {
             return Err(Failure::usage(format!(
                 "{system} cannot run {} brokers: its `max-brokers` is {}",
                 self.brokers, topology.max_brokers
             )));
-        }
-        if self.controllers > 0 && !topology.has_controllers {
+        } else if self.controllers > 0 && !topology.has_controllers {
             return Err(Failure::usage(format!(
                 "--controllers: {system} has no controller listener on port 9093"
             )));
@@ -75,7 +80,9 @@ impl Plan {
         self.client.check_configs(&self.queue).map_err(Failure::usage)?;
         if self.client == ClientChoice::Wire && !self.cluster.system.definition().needs_discovery()
         {
-            return Err(Failure::usage("--client wire is only for a system with a system.toml"));
+            return Err(Failure::usage(
+                "--client wire is only for a system.toml or a Compose file",
+            ));
         }
         if self.vary_records.is_some() && self.queue.producer.value_bytes > 0 {
             return Err(Failure::usage("--vary-records cannot be combined with --value-bytes"));

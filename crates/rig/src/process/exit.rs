@@ -44,7 +44,7 @@ impl From<Exit> for ExitCode {
 }
 
 /// A user-facing error message and its exit code.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Failure {
     pub exit: Exit,
     pub message: String,

@@ -346,8 +346,8 @@ async fn containers(
     let engine = Engine::connect().await?;
     let removed = remove_leftovers(&engine, Sweep::OwnerGone).await?;
     if !removed.is_empty() {
-        let names = [removed.containers, removed.networks].concat();
-        info!("removed orphaned containers and networks: {}", names.join(", "));
+        let names = [removed.containers, removed.networks, removed.volumes].concat();
+        info!("removed orphaned containers, networks and volumes: {}", names.join(", "));
     }
     let progress = |text: &str| info!("{text}");
     let image = ensure_image(&engine, choice, &progress).await?;
@@ -365,6 +365,9 @@ async fn containers(
     }
     if let Some(dir) = prepared.installation.shared_dir() {
         docker = docker.sharing(params.dir.join(dir))?;
+    }
+    if let Some(original) = prepared.installation.original() {
+        docker = docker.copying(original, params.dir.to_owned());
     }
     if params.plan.node_needs.contains(&Needs::FileCalls) {
         docker = docker.watching_file_calls()?;

@@ -217,11 +217,13 @@ mod tests {
     #[test]
     fn missing_and_unreadable_replicas_are_recorded() {
         let dir = tempfile::tempdir().unwrap();
-        let node = |id: u32| NodeSpec {
-            name: NodeName::new(id),
-            role: Role::Combined,
-            address: Ipv4Addr::LOCALHOST,
-            dir: dir.path().join(id.to_string()),
+        let node = |id: u32| {
+            NodeSpec::new(
+                NodeName::new(id),
+                Role::Combined,
+                Ipv4Addr::LOCALHOST,
+                dir.path().join(id.to_string()),
+            )
         };
         let nodes = [node(1), node(2)];
         let recorded = |keys: &[Key]| {

@@ -23,7 +23,11 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
     }
     let definition = system.definition();
     let max_brokers = definition.topology().max_brokers;
-    if scenario.cluster.brokers > max_brokers && scenario.reduced_to(max_brokers).is_none() {
+    let is_too_few =
+        definition.topology().fixed_size().is_some_and(|it| scenario.cluster.brokers < it.0);
+    if is_too_few
+        || (scenario.cluster.brokers > max_brokers && scenario.reduced_to(max_brokers).is_none())
+    {
         return Some(format!("it needs {} brokers", scenario.cluster.brokers));
     }
     if !scenario.load.workloads.is_empty() && !cluster.supports(Capability::Transactions) {
@@ -52,7 +56,10 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
     if lane_steps.any(|it| matches!(it, lane::Step::Share(_))) && !cluster.has_share_groups() {
         return Some(format!("it needs the capability {}", Capability::ShareGroups));
     }
-    if let Some(name) = configs.keys().find(|name| !definition.receives_config(name)) {
+    let lacks = |(name, value): &(&String, &String)| {
+        !definition.receives_config(name) && definition.fixed_config(name) != Some(value)
+    };
+    if let Some((name, _)) = configs.iter().find(lacks) {
         return Some(format!("it needs the broker config {name}"));
     }
     let first_id = scenario.cluster.first_id;
@@ -72,6 +79,7 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
         let lacking = lacking.map(|needed| format!("the capability {needed}"));
         let lacking = lacking
             .or_else(|| step.needs().find_map(|needs| definition.lacks(needs)).map(str::to_owned));
+        let lacking = lacking.or_else(|| definition.lacks_for(step.fault()?).map(str::to_owned));
         let optional = step.fault().filter(|it| {
             it.has_effect(Effect::VoterChange) || it.has_effect(Effect::RemoteStoreFailure)
         });

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::AuxiliaryPlan;
+use cluster::compose::Original;
 use cluster::docker::{ImageChoice, ImageInfo};
 use cluster::{NodeName, Role, System, SystemOptions};
 use history::Capability;
-use nemesis::Needs;
+use nemesis::{FaultKind, Needs};
 use tokio::runtime::Runtime;
 use tracing_subscriber::filter::Targets;
 
@@ -57,6 +58,16 @@ pub trait Definition: Sync {
         None
     }
 
+    /// Returns the time after which the controller fences a silent broker, if the rig cannot set it.
+    fn session_timeout(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Returns the only backend that can run the system, if it has no choice.
+    fn required_backend(&self) -> Option<BackendKind> {
+        None
+    }
+
     /// Returns the system-specific flags that apply.
     fn flags(&self) -> &'static [SystemFlag] {
         &[]
@@ -75,6 +86,11 @@ pub trait Definition: Sync {
         true
     }
 
+    /// Returns the value that the nodes have for a config which the rig cannot set.
+    fn fixed_config(&self, _name: &str) -> Option<&'static String> {
+        None
+    }
+
     /// Returns true if the nodes implement only the broker configs of the rig's tables.
     fn rejects_unknown_configs(&self) -> bool {
         false
@@ -83,6 +99,16 @@ pub trait Definition: Sync {
     /// Names the missing feature, if the system cannot provide `needs` on any host.
     fn lacks(&self, _needs: Needs) -> Option<&'static str> {
         None
+    }
+
+    /// Names what the system lacks for `fault`, beyond its needs and the capabilities.
+    fn lacks_for(&self, _fault: FaultKind) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns true if a fault can block replication without the controllers' traffic.
+    fn has_broker_listener(&self) -> bool {
+        self.lacks(Needs::Relays).is_none()
     }
 
     /// Validates a topic config override.
@@ -144,11 +170,27 @@ pub struct Topology {
     pub(crate) has_controllers: bool,
     /// True if only one node serves clients at a time.
     pub(crate) has_standbys: bool,
+    /// The role of each node, if the rig cannot choose them. The brokers come first.
+    pub(crate) fixed_roles: Option<&'static [Role]>,
 }
 
 impl Topology {
-    pub(super) const KRAFT: Self =
-        Self { first_id: 1, max_brokers: u32::MAX, has_controllers: true, has_standbys: false };
+    pub(super) const KRAFT: Self = Self {
+        first_id: 1,
+        max_brokers: u32::MAX,
+        has_controllers: true,
+        has_standbys: false,
+        fixed_roles: None,
+    };
+
+    /// Returns the numbers of brokers and of dedicated controllers, if the rig cannot choose them.
+    pub(crate) fn fixed_size(self) -> Option<(u32, u32)> {
+        let roles = self.fixed_roles?;
+        let count = |is_broker| {
+            roles.iter().filter(|it| it.is_broker() == is_broker).count().try_into().ok()
+        };
+        count(true).zip(count(false))
+    }
 }
 
 /// A system's software, ready to run.
@@ -158,6 +200,11 @@ pub trait Installation: Debug + Send + Sync {
 
     /// Returns the image that the Docker backend runs, if there is one.
     fn image(&self) -> Option<ImageChoice> {
+        None
+    }
+
+    /// Returns the Compose file whose services the Docker backend runs as the nodes, if there is one.
+    fn original(&self) -> Option<Arc<Original>> {
         None
     }
 

@@ -106,11 +106,8 @@ impl Definition for InRepoBroker {
             .iter()
             .copied()
             .zip(1..)
-            .map(|((name, role), host)| NodeSpec {
-                name,
-                role,
-                address: [127, 0, 0, host].into(),
-                dir: "/node".into(),
+            .map(|((name, role), host)| {
+                NodeSpec::new(name, role, [127, 0, 0, host].into(), "/node".into())
             })
             .collect();
         nodes.iter().try_for_each(|node| self.check_node_config(system.settings(node, &nodes)))

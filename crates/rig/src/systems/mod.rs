@@ -4,6 +4,7 @@
 //! capabilities and [`Tuning`], and never compares names.
 
 pub(crate) mod auxiliary;
+mod compose;
 mod definition;
 mod directory;
 mod highwater;
@@ -41,7 +42,7 @@ macro_rules! systems {
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub enum SystemKind {
             $($(#[$attribute])* $variant,)*
-            /// A system that a `system.toml` describes.
+            /// A system that a directory's `system.toml` or a Compose file describes.
             Directory(&'static SystemDir),
         }
 
@@ -60,7 +61,7 @@ macro_rules! systems {
             pub fn definition(self) -> &'static dyn Definition {
                 match self {
                     $(Self::$variant => &$definition,)*
-                    Self::Directory(dir) => dir,
+                    Self::Directory(dir) => dir.definition(),
                 }
             }
         }
@@ -81,7 +82,7 @@ impl SystemKind {
         self.definition().capabilities().contains(&capability)
     }
 
-    /// Loads the system that `dir/system.toml` describes.
+    /// Loads the system that `dir/system.toml` describes, or the Compose file `dir`.
     ///
     /// # Errors
     /// Names the file and line if the manifest or a template is invalid.

@@ -89,7 +89,7 @@ fn down() -> Result<Exit, Failure> {
         remove_leftovers(&engine, Sweep::KeptToo).await.map(Some)
     })?;
     if let Some(removed) = swept.filter(|removed| !removed.is_empty()) {
-        let names = [removed.containers, removed.networks].concat();
+        let names = [removed.containers, removed.networks, removed.volumes].concat();
         summary.push(format!("removed {}", names.join(", ")));
     }
     cluster::remove_private_files();

@@ -172,12 +172,12 @@ mod tests {
     use crate::nodes::node::Role;
 
     fn node() -> NodeSpec {
-        NodeSpec {
-            name: NodeName::new(2),
-            role: Role::Combined,
-            address: Ipv4Addr::new(10, 118, 0, 12),
-            dir: PathBuf::from("/run/x/n2"),
-        }
+        NodeSpec::new(
+            NodeName::new(2),
+            Role::Combined,
+            Ipv4Addr::new(10, 118, 0, 12),
+            PathBuf::from("/run/x/n2"),
+        )
     }
 
     fn template() -> ContainerTemplate {

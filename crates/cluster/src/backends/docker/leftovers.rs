@@ -1,4 +1,4 @@
-//! Removes containers and networks orphaned by killed runs.
+//! Removes containers, networks and volumes orphaned by killed runs.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,8 +14,8 @@ use super::engine_error::EngineError;
 use super::labels::{self, Owner};
 use crate::backend::BackendError;
 
-/// Timeout for removing a network. Removed containers detach from it with a delay.
-const NETWORK_TIMEOUT: Duration = Duration::from_secs(20);
+/// Timeout for removing a network or a volume.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 /// Delay between sweeps. Docker completes a killed rig's last request, so a container may appear
 /// shortly after the others were removed.
 pub(super) const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
@@ -36,18 +36,22 @@ pub enum Sweep {
 pub struct Removed {
     pub containers: Vec<String>,
     pub networks: Vec<String>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<String>,
 }
 
 impl Removed {
     pub const fn is_empty(&self) -> bool {
-        self.containers.is_empty() && self.networks.is_empty()
+        self.containers.is_empty() && self.networks.is_empty() && self.volumes.is_empty()
     }
 
     /// Merges a later sweep without duplicates. Docker keeps listing a resource while removing it.
     fn add(&mut self, later: Self) {
-        for (all, more) in
-            [(&mut self.containers, later.containers), (&mut self.networks, later.networks)]
-        {
+        for (all, more) in [
+            (&mut self.containers, later.containers),
+            (&mut self.networks, later.networks),
+            (&mut self.volumes, later.volumes),
+        ] {
             for name in more {
                 if !all.contains(&name) {
                     all.push(name);
@@ -84,7 +88,7 @@ pub async fn remove_leftovers(engine: &Engine, sweep: Sweep) -> Result<Removed, 
     }
 }
 
-/// Removes all containers and networks of one run.
+/// Removes all containers, networks and volumes of one run.
 pub(super) async fn remove_run(engine: &Engine, run: &str) -> Result<Removed, EngineError> {
     remove_labelled(engine, &format!("{}={run}", labels::RUN), |_| true).await
 }
@@ -104,10 +108,16 @@ async fn remove_labelled(
     }
     #[derive(Deserialize)]
     #[serde(rename_all = "PascalCase")]
-    struct Network {
-        id: String,
+    struct Named {
+        /// A volume has only its name.
+        id: Option<String>,
         name: String,
         labels: Option<BTreeMap<String, String>>,
+    }
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Volumes {
+        volumes: Option<Vec<Named>>,
     }
     let filters = json!({ "label": [label] }).to_string();
     let mut removed = Removed::default();
@@ -127,25 +137,32 @@ async fn remove_labelled(
             }
         }
     }
-    let networks: Vec<Network> = engine.get("/networks", &[("filters", &filters)]).await?;
-    for found in networks.iter().filter(|it| it.labels.as_ref().is_some_and(&is_selected)) {
-        match remove_network(engine, &found.id).await {
-            Ok(()) => removed.networks.push(found.name.clone()),
-            Err(error) => {
-                first_error.get_or_insert(error);
+    let networks: Vec<Named> = engine.get("/networks", &[("filters", &filters)]).await?;
+    let volumes: Volumes = engine.get("/volumes", &[("filters", &filters)]).await?;
+    for (kind, all, names) in [
+        ("networks", networks, &mut removed.networks),
+        ("volumes", volumes.volumes.unwrap_or_default(), &mut removed.volumes),
+    ] {
+        for found in all.into_iter().filter(|it| it.labels.as_ref().is_some_and(&is_selected)) {
+            let path = format!("/{kind}/{}", found.id.as_ref().unwrap_or(&found.name));
+            match remove_once_unused(engine, &path).await {
+                Ok(()) => names.push(found.name),
+                Err(error) => {
+                    first_error.get_or_insert(error);
+                }
             }
         }
     }
     first_error.map_or(Ok(removed), Err)
 }
 
-async fn remove_network(engine: &Engine, id: &str) -> Result<(), EngineError> {
+async fn remove_once_unused(engine: &Engine, path: &str) -> Result<(), EngineError> {
     let started_at = Instant::now();
     loop {
-        match engine.remove(&format!("/networks/{id}"), &[]).await {
-            // Retry on 403 ("has active endpoints"): removed containers detach with a delay.
-            Err(EngineError::Refused { status: 403, .. })
-                if started_at.elapsed() < NETWORK_TIMEOUT =>
+        match engine.remove(path, &[]).await {
+            // Removed containers release their networks (403) and volumes (409) with a delay.
+            Err(EngineError::Refused { status: 403 | 409, .. })
+                if started_at.elapsed() < RELEASE_TIMEOUT =>
             {
                 sleep(Duration::from_millis(50)).await;
             }

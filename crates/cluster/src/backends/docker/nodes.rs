@@ -17,6 +17,7 @@ use nix::unistd::{Pid, getegid, geteuid};
 use serde_json::{Value, json};
 
 use super::container::{self, ContainerTemplate};
+use super::copy::{Copy, Original};
 use super::engine::Engine;
 use super::engine_error::EngineError;
 use super::labels::{self, Lifetime, Owner};
@@ -60,6 +61,10 @@ pub struct Docker {
     shared_dirs: Vec<PathBuf>,
     /// Counter for the names of one-off containers.
     one_offs: AtomicU64,
+    /// Set if the nodes are the services of a Compose file.
+    copy: Option<Copy>,
+    /// The containers that Compose has started, until the cluster asks for their first start.
+    unclaimed: tokio::sync::Mutex<Option<BTreeMap<NodeName, String>>>,
 }
 
 struct NodeSlot {
@@ -114,6 +119,8 @@ impl Docker {
             upgraded: Mutex::default(),
             shared_dirs: Vec::new(),
             one_offs: AtomicU64::new(0),
+            copy: None,
+            unclaimed: tokio::sync::Mutex::default(),
         })
     }
 
@@ -124,6 +131,13 @@ impl Docker {
             .map_err(|error| BackendError::cannot("locate the current executable", &error))?;
         (self.launcher, self.local.watches_file_calls) = (Some(launcher), true);
         Ok(self)
+    }
+
+    /// Makes the nodes a copy of `original`, whose node directories are in `dir`.
+    #[must_use]
+    pub fn copying(mut self, original: Arc<Original>, dir: PathBuf) -> Self {
+        self.copy = Some(Copy::new(original, dir));
+        self
     }
 
     /// Sets the image that upgraded nodes run.
@@ -198,7 +212,8 @@ impl Docker {
         address: Ipv4Addr,
         driver: Ipv4Addr,
     ) -> Result<(), BackendError> {
-        let body = self.template.holder(node, address, &self.network());
+        let mut body = self.template.holder(node, address, &self.network());
+        self.copy.iter().for_each(|copy| copy.name_holder(node, &self.network(), &mut body));
         let name = format!("{}-{node}{HOLDER_SUFFIX}", self.network());
         let holder = container::create(&self.engine, &name, &body).await?;
         self.engine.act(&format!("/containers/{holder}/start"), &[]).await?;
@@ -233,7 +248,12 @@ impl Backend for Docker {
     }
 
     async fn failure(&self) -> String {
-        self.monitor.failure().await
+        let Some(copy) = &self.copy else { return self.monitor.failure().await };
+        tokio::select! {
+            biased;
+            reason = self.monitor.failure() => reason,
+            reason = copy.service_failure(&self.engine) => reason,
+        }
     }
 
     fn select_release(&self, node: NodeName, is_upgraded: bool) {
@@ -263,6 +283,7 @@ impl Backend for Docker {
         self.monitor.start(&self.engine, own).await?;
         let name = self.network();
         let block = subnet::create(&self.engine, &name, &self.template.labels).await?;
+        self.copy.iter().try_for_each(|copy| copy.resolve_names(block))?;
         let mut addresses = Vec::new();
         for (node, member) in nodes.iter().zip(as_members(nodes)) {
             let address = block.node(member).ok_or_else(|| {
@@ -289,6 +310,9 @@ impl Backend for Docker {
             return Err(BackendError::state(node.name, "start", "it is already running"));
         }
         self.drop_packets(node.name, dropped).await?;
+        if let Some(copy) = &self.copy {
+            return self.start_service(copy, node.name, &slot).await;
+        }
         let (gate, log) = (node.dir.join("gate"), node.stdout_log());
         let wrapped = self.launcher.as_ref().map(|it| it.wrap(launch, LAUNCHER_SOCKET));
         let launch = wrapped.as_ref().unwrap_or(launch);
@@ -406,6 +430,9 @@ impl Backend for Docker {
             return kill(Pid::from_raw(pid), signal::Signal::SIGTERM)
                 .map_err(|error| failed(node, action, &error.to_string()));
         }
+        if let Some(copy) = self.copy.as_ref().filter(|_| signal == Signal::Kill) {
+            copy.note_kill(node);
+        }
         match self.monitor.act_on(&self.engine, &id, "kill", &[("signal", name)]).await {
             Err(EngineError::Refused { status: 404 | 409, .. }) => {
                 Err(BackendError::state(node, action, "its process has exited"))
@@ -472,7 +499,9 @@ impl Backend for Docker {
     }
 
     async fn collect(&self, node: &NodeSpec) -> Result<Vec<PathBuf>, BackendError> {
-        let Some(container) = self.slot(node.name, "collect diagnostics")?.container() else {
+        let container = self.slot(node.name, "collect diagnostics")?.container();
+        // The variables of a team's service may have its credentials.
+        let Some(container) = container.filter(|_| self.copy.is_none()) else {
             return Ok(Vec::new());
         };
         let path = format!("/containers/{}/json", container.id);
@@ -489,13 +518,15 @@ impl Backend for Docker {
         let killed = self.processes.kill_all().await;
         self.processes.clear();
         self.monitor.stop().await;
+        let released = self.copy.iter().try_for_each(Copy::release);
+        // After an interrupted start, Compose may still be creating containers. The reaper ends it.
+        let is_starting = self.copy.is_some() && self.unclaimed.lock().await.is_none();
+        let reaper = lock(&self.reaper).take().filter(|_| !is_starting);
         remove_run(&self.engine, &self.run).await?;
-        if let Some(reaper) = lock(&self.reaper).take() {
-            reaper.dismiss();
-        }
+        reaper.into_iter().for_each(Reaper::dismiss);
         lock(&self.slots).clear();
         self.local.clear();
-        killed
+        killed.and(released)
     }
 }
 

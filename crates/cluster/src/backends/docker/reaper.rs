@@ -2,7 +2,8 @@
 //!
 //! The reaper is another process of this program, in its own process group. It reads a pipe that only
 //! the driver can write to, so the read ends when the driver does. A driver that has removed its
-//! containers kills the reaper first.
+//! containers kills the reaper first. Programs that create containers for the driver join the reaper's
+//! process group, which it terminates before it removes anything.
 
 use std::io::{self, Read as _};
 use std::os::unix::process::CommandExt as _;
@@ -11,6 +12,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 use std::{env, process};
 
+use nix::sys::signal::{SigSet, Signal, killpg};
+use nix::unistd::getpid;
 use tokio::time::sleep;
 
 use super::engine::Engine;
@@ -41,6 +44,11 @@ impl Reaper {
         command.spawn().map(|child| Some(Self(child)))
     }
 
+    /// Returns the process group for a program that creates containers.
+    pub(super) fn group(&self) -> i32 {
+        self.0.id().cast_signed()
+    }
+
     /// Ends the reaper, because nothing is left to remove.
     pub(super) fn dismiss(mut self) {
         // If this fails, the reaper only finds nothing.
@@ -53,6 +61,9 @@ impl Reaper {
 pub fn run_reaper_if_requested() {
     let Ok(run) = env::var(RUN) else { return IS_SUPPORTED.store(true, Ordering::Relaxed) };
     let _ = io::stdin().read_to_end(&mut Vec::new());
+    let _ = SigSet::from(Signal::SIGTERM)
+        .thread_block()
+        .and_then(|()| killpg(getpid(), Signal::SIGTERM));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     process::exit(i32::from(!runtime.is_ok_and(|it| it.block_on(reap(&run)))));
 }

@@ -13,10 +13,11 @@ use tokio::sync::Mutex;
 use super::cut::{Cut, Endpoint, dropped_at};
 use super::impair::{self, Measured};
 use super::link_probe::{Seen, measure};
+use super::port_map::PortMap;
 use super::speed;
 use crate::backend::{Backend, BackendError};
 use crate::mechanisms::impairer::{Done, Impairer, Impairment};
-use crate::nodes::node::NodeName;
+use crate::nodes::node::{NodeName, NodeSpec};
 use crate::shared::host::packets::Dropped;
 
 /// Timeout for an open link to pass verification on a busy host.
@@ -89,6 +90,7 @@ pub struct Network {
     backend: Arc<dyn Backend>,
     addresses: BTreeMap<NodeName, Ipv4Addr>,
     driver: Ipv4Addr,
+    ports: PortMap,
     cuts: Mutex<BTreeMap<u64, BTreeSet<Cut>>>,
     /// Active impairments by fault id.
     impaired: Mutex<BTreeMap<u64, ImpairedLinks>>,
@@ -109,10 +111,27 @@ impl Network {
             backend,
             addresses,
             driver,
+            ports: PortMap::default(),
             cuts: Mutex::default(),
             impaired: Mutex::default(),
             limits: Mutex::default(),
             next_queue: AtomicU16::new(1),
+        }
+    }
+
+    /// Makes all faults apply to the ports that `nodes` have.
+    #[must_use]
+    pub(crate) fn with_ports(mut self, nodes: &[NodeSpec]) -> Self {
+        self.ports = PortMap::new(nodes, &self.addresses, self.driver);
+        self
+    }
+
+    fn dropped_at(&self, node: NodeName, cuts: &BTreeSet<Cut>) -> Dropped {
+        let Dropped { arriving, leaving } = dropped_at(node, cuts, &self.addresses);
+        let here = self.addresses.get(&node).copied();
+        Dropped {
+            arriving: self.ports.translate(arriving, (None, here)),
+            leaving: self.ports.translate(leaving, (here, None)),
         }
     }
 
@@ -198,6 +217,11 @@ impl Network {
         for (from, to) in by_sender {
             let number = self.next_queue.fetch_add(1, Ordering::Relaxed);
             let matches = impair::matches(from, &to, &self.addresses, self.driver);
+            let sender = match from {
+                Endpoint::Node(node) => self.addresses.get(&node).copied(),
+                Endpoint::Clients => None,
+            };
+            let matches = self.ports.translate(matches, (sender, None));
             // On error, dropping `started` stops the workers that were already started.
             let stream = seed.wrapping_add(u64::from(number));
             let impairer = self.backend.impair(from, number, matches, impairment, stream).await?;
@@ -286,7 +310,7 @@ impl Network {
 
     /// Returns the drop rules to install before `node` starts.
     pub async fn dropped(&self, node: NodeName) -> Dropped {
-        dropped_at(node, &union(&*self.cuts.lock().await), &self.addresses)
+        self.dropped_at(node, &union(&*self.cuts.lock().await))
     }
 
     /// Probes the blocked links of `node`, typically after a restart.
@@ -309,7 +333,7 @@ impl Network {
     ) -> Result<(), BackendError> {
         let mut first_error = None;
         for node in nodes {
-            let dropped = dropped_at(*node, all, &self.addresses);
+            let dropped = self.dropped_at(*node, all);
             if let Err(error) = self.backend.drop_packets(*node, &dropped).await {
                 first_error.get_or_insert(error);
             }

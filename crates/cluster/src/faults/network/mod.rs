@@ -5,6 +5,7 @@ mod cut;
 mod impair;
 mod link_probe;
 mod links;
+mod port_map;
 mod speed;
 
 pub use crate::mechanisms::impairer::{Done, Impairment};

@@ -86,6 +86,10 @@ pub fn isolate_mounts() -> Result<(), BackendError> {
     Ok(())
 }
 
+pub(crate) fn are_mounts_isolated() -> bool {
+    MOUNTS_ARE_ISOLATED.load(Ordering::Relaxed)
+}
+
 /// Checks that this host supports dedicated disks and, if `slowed` is set, latency injection.
 pub fn check_disk_support(slowed: bool) -> Result<(), BackendError> {
     if !geteuid().is_root() || !is_real_root() {

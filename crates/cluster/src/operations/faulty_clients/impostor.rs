@@ -15,6 +15,7 @@ use wire::{error_name, requests, versions};
 
 use crate::nodes::node::{NodeName, NodeSpec};
 use crate::probe::client::{fetched_partitions, send, target};
+use crate::probe::identities::id_of;
 use crate::probe::{LogOffset, offsets};
 
 /// Fetches partition `key` at the leader's end offset as each of `followers`, so that the leader
@@ -34,7 +35,7 @@ pub async fn pretend_caught_up(
     let end = ends.get(key).cloned().ok_or_else(|| missing("ListOffsets"))??;
     let position = target(key, NO_EPOCH).map(|target| target.at(end));
     for follower in followers {
-        let id = BrokerId(i32::try_from(follower.id()).unwrap_or(i32::MAX));
+        let id = BrokerId(id_of(*follower));
         let request = requests::fetch(position.as_slice(), 1).with_replica_id(id);
         let response = send(leader, versions::FETCH, &request, timeout).await;
         let response = response.map_err(|error| error.to_string())?;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use kafka_protocol::messages::{ApiKey, MetadataResponse};
+use tokio::net::lookup_host;
 use wire::tolerate_trailing_bytes;
 use wire::versions::Versions;
 use wire::{Connection, WireError, requests};
@@ -16,6 +17,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(10);
 /// One broker's description of itself.
 pub(super) struct Description {
     pub(super) apis: Vec<(i16, Versions)>,
+    /// It has the addresses of the hosts whose names resolve.
     pub(super) metadata: MetadataResponse,
 }
 
@@ -26,7 +28,10 @@ impl Description {
         let (address, request) = (node.client_endpoint(), requests::metadata(&[]));
         let exchange = async {
             let mut connection = Connection::open(&address).await?;
-            let metadata = connection.send(versions::METADATA, &request).await?;
+            let mut metadata = connection.send(versions::METADATA, &request).await?;
+            for broker in &mut metadata.brokers {
+                broker.host = resolved(&broker.host).await.map_or(broker.host.clone(), Into::into);
+            }
             let keys = ApiKey::iter().map(|api| api as i16);
             let apis = keys.filter_map(|key| Some((key, connection.supported_versions(key)?)));
             Ok(Self { apis: apis.collect(), metadata })
@@ -40,6 +45,12 @@ impl Description {
         let found = self.metadata.brokers.iter().find(|broker| broker.host.as_str() == host);
         found.map(|broker| (broker.node_id.0, broker.port))
     }
+}
+
+/// Returns the address at which clients would look for `host`, unless that is on this host.
+async fn resolved(host: &str) -> Option<String> {
+    let mut addresses = lookup_host((host, 0)).await.ok()?.map(|it| it.ip());
+    addresses.next().filter(|it| !it.is_loopback()).map(|it| it.to_string())
 }
 
 /// Returns the prefix of all endpoints of `node`.

@@ -11,7 +11,7 @@ use super::readiness::check_hosts;
 use crate::backend::BackendError;
 use crate::cluster::Cluster;
 use crate::external::features::Discovery;
-use crate::nodes::node::{CLIENT_PORT, NodeSpec};
+use crate::nodes::node::NodeSpec;
 use crate::probe::identities::{self, Identity};
 use crate::probe::log_tail;
 use crate::shared::deadline::Deadline;
@@ -40,6 +40,19 @@ impl Cluster {
             let Some(&Serving { id, port, .. }) = own.or(serving.first()) else { continue };
             self.serve_clients_at(node, port).await?;
             brokers.push(Identity { name: node.name, host: node.address.to_string(), id });
+        }
+        // No response lists a dedicated controller.
+        for node in self.nodes().iter().filter(|node| !node.role.is_broker()) {
+            let id = self
+                .system()
+                .settings(node, self.nodes())
+                .get("node.id")
+                .and_then(|it| it.parse().ok());
+            brokers.extend(id.map(|id| Identity {
+                name: node.name,
+                host: node.address.to_string(),
+                id,
+            }));
         }
         identities::register(brokers, self.system().has_standbys());
         let ids = serving.iter().map(|it| (it.node.name, it.id)).collect();
@@ -91,14 +104,18 @@ impl Cluster {
     /// Leads the connections for an advertised `port` to the client listener, where faults apply.
     async fn serve_clients_at(&self, node: &NodeSpec, port: i32) -> Result<(), BackendError> {
         match u16::try_from(port) {
-            Ok(CLIENT_PORT) => Ok(()),
+            Ok(port) if port == node.ports.client => Ok(()),
             Ok(port @ 1..) if TcpStream::connect((node.address, port)).await.is_err() => {
-                self.backend().redirect(node.name, port, self.client_entry_port()).await
+                let entry = self.client_entry_port();
+                self.backend()
+                    .redirect(node.name, port, node.ports.instead_of(entry).unwrap_or(entry))
+                    .await
             }
             _ => Err(BackendError::Failed {
                 context: format!("{} advertises port {port}", node.name),
                 reason: format!(
-                    "clients would bypass the faults; make it advertise port {CLIENT_PORT}"
+                    "clients would bypass the faults; make it advertise port {}",
+                    node.ports.client
                 ),
             }),
         }

@@ -15,6 +15,7 @@ use crate::backend::Signal;
 use crate::nodes::node::{NodeName, Role};
 use crate::operations::admin::{reassign_all, unregister_broker};
 use crate::probe::client::send;
+use crate::probe::identities::id_of;
 use crate::probe::{BrokerMetadata, all_partitions};
 use crate::shared::deadline::Deadline;
 
@@ -91,7 +92,7 @@ impl Operator<'_> {
         ensure!(!self.cluster.backend().status(node).await?.is_alive(), "it is running");
         let brokers = self.metadata().await?.brokers;
         let other = brokers.into_iter().find(|it| *it != node).context("no broker is alive")?;
-        let replicas = [other, node].map(|it| it.id().cast_signed()).to_vec();
+        let replicas = [other, node].map(id_of).to_vec();
         let topic = requests::new_assigned_topic("highwater-registration", &[replicas]);
         let request = requests::create_topics(vec![topic], TIMEOUT_MS).with_validate_only(true);
         let response =

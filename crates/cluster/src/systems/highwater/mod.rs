@@ -158,12 +158,12 @@ mod tests {
 
     #[test]
     fn node_launches_broker_subcommand_with_its_config() {
-        let node = NodeSpec {
-            name: NodeName::new(1),
-            role: Role::Combined,
-            address: Ipv4Addr::new(10, 0, 0, 11),
-            dir: "/run/n1".into(),
-        };
+        let node = NodeSpec::new(
+            NodeName::new(1),
+            Role::Combined,
+            Ipv4Addr::new(10, 0, 0, 11),
+            "/run/n1".into(),
+        );
         let options = SystemOptions::default();
         let system = Highwater::new(Program::OnHost("/x/highwater".into()), "0.1.0", options, 7);
         let all = [node.clone()];

@@ -45,11 +45,13 @@ mod tests {
         roles
             .iter()
             .zip(1..)
-            .map(|(role, id)| NodeSpec {
-                name: NodeName::new(id),
-                role: *role,
-                address: Ipv4Addr::new(10, 0, 0, 10 + u8::try_from(id).unwrap()),
-                dir: format!("/run/n{id}").into(),
+            .map(|(role, id)| {
+                NodeSpec::new(
+                    NodeName::new(id),
+                    *role,
+                    Ipv4Addr::new(10, 0, 0, 10 + u8::try_from(id).unwrap()),
+                    format!("/run/n{id}").into(),
+                )
             })
             .collect()
     }

@@ -63,6 +63,9 @@ impl PlanPatch {
         let topics = u32::try_from(queue.topics.len()).unwrap_or(1);
         let needed = (queue.partitions_per_topic.saturating_mul(topics) / 200).clamp(2, 8);
         queue.producers = self.workload.producers.unwrap_or(needed);
+        if self.nemesis.recovery_limit.is_none() {
+            plan.allow_for_sessions();
+        }
         if self.workload.time_limit.is_none() {
             plan.extend_to_cycle();
         }
@@ -123,7 +126,7 @@ impl ClusterOptions {
         let topology = plan.system.definition().topology();
         plan.brokers = self.brokers.unwrap_or(plan.brokers.min(topology.max_brokers));
         if !topology.has_controllers {
-            plan.controllers = 0;
+            plan.controllers = topology.fixed_size().map_or(0, |(_, controllers)| controllers);
         }
         set(&mut plan.controllers, self.controllers.as_ref());
         set(&mut plan.stock_timeouts, self.stock_timeouts.as_ref());

@@ -12,7 +12,6 @@ use workloads::registry::QUEUE;
 use super::PlanPatch;
 use super::options::{Config, NemesisOptions};
 use crate::plan::Plan;
-use crate::plan::preflight::fault_prerequisite;
 use crate::process::exit::Failure;
 
 /// A producer has one request in flight per broker, so a stalled leader gets records for only as many
@@ -68,9 +67,11 @@ impl PlanPatch {
         let is_default = !self.nemesis.chooses_faults()
             && self.run.swarm != Some(true)
             && self.nemesis.steered.is_none();
-        // Without replica probes, another broker has episodes with other prerequisites.
-        let has_own = plan.cluster.system.definition().needs_discovery()
-            && !plan.cluster.supports(Capability::ReplicaProbes);
+        // Without replica probes, or with nodes of its own choice, another broker has episodes with other prerequisites.
+        let definition = plan.cluster.system.definition();
+        let has_own = definition.needs_discovery()
+            && (!plan.cluster.supports(Capability::ReplicaProbes)
+                || definition.topology().fixed_roles.is_some());
         if !is_default || plan.is_steered_by_replicas() || has_own {
             return None;
         }
@@ -91,16 +92,16 @@ impl PlanPatch {
 
     fn draft_black_box(&self, unsteered: &Plan) -> Result<Option<Plan>, Failure> {
         let cluster = &unsteered.cluster;
-        let (mut faults, mut left_out) = (cluster.black_box_faults().to_vec(), None);
-        if cluster.is_lone_broker() {
-            let (fault, image) = (FaultKind::POWER_OFF, cluster.kafka_image.as_deref());
-            match fault_prerequisite(fault.spec().needs, cluster.system, cluster.backend, image) {
-                Ok(()) => faults.push(fault),
-                Err(failure) => left_out = Some(vec![Config(format!("{fault}={failure}"))]),
-            }
-        }
+        let mut faults = cluster.black_box_faults().to_vec();
+        faults.extend(cluster.is_lone_broker().then_some(FaultKind::POWER_OFF));
+        let mut left_out = Vec::new();
+        faults.retain(|fault| {
+            let reason = cluster.unavailable(*fault);
+            left_out.extend(reason.iter().map(|reason| Config(format!("{fault}={reason}"))));
+            reason.is_none()
+        });
         let mut defaults = Self::steering(&faults);
-        defaults.nemesis.left_out = left_out;
+        defaults.nemesis.left_out = Some(left_out).filter(|it| !it.is_empty());
         // Discovery removes what the brokers turn out not to support.
         defaults.workload.workload = unsteered.workloads().is_empty().then(with_mix);
         // A broker that is cut off from the others must still reach a controller.

@@ -12,6 +12,7 @@ use crate::plan::client::ClientChoice;
 use crate::plan::config_file::{ConfigFile, Recipient, expand};
 use crate::plan::flag::GivenFlag;
 use crate::plan::scope::Scope;
+use crate::plan::system::parse_system;
 use crate::process::exit::Failure;
 
 impl PlanPatch {
@@ -52,7 +53,12 @@ impl PlanPatch {
 
     /// Gives the test topics no more replicas than the user's have, because those would hide a loss.
     pub(crate) fn limit_replicas(&mut self) {
-        let of_brokers = || self.config(Scope::System, "default.replication.factor")?.parse().ok();
+        const DEFAULT: &str = "default.replication.factor";
+        let fixed = || {
+            parse_system(self.cluster.system.as_ref()?).ok()?.0.definition().fixed_config(DEFAULT)
+        };
+        let of_brokers =
+            || self.config(Scope::System, DEFAULT).or_else(|| Some(fixed()?))?.parse().ok();
         let stated = self.replicas_of_file().or_else(of_brokers);
         let fewer = stated.filter(|count| (1..Plan::default().replication_factor).contains(count));
         let possible = fewer.filter(|count| self.cluster.brokers.is_none_or(|it| it >= *count));

@@ -32,11 +32,19 @@ impl ClusterOptions {
             {
                 return Err(conflict(name, flag));
             }
-            if choice.image.is_some() {
+            let definition = choice.system.definition();
+            if choice.image.is_some() || definition.required_backend() == Some(BackendKind::Docker)
+            {
                 if self.backend == Some(BackendKind::Namespaces) {
                     return Err(Failure::usage(format!("{name} needs --backend docker")));
                 }
                 plan.backend = BackendKind::Docker;
+            }
+            if let Some(size) = definition.topology().fixed_size() {
+                // These were the choices for another system.
+                (plan.brokers, plan.controllers) = size;
+                (plan.system_config, plan.role_configs) = Default::default();
+                plan.stock_timeouts = true;
             }
             (plan.system, plan.version) = (choice.system, choice.version);
             (plan.kafka_home, plan.kafka_image) = (choice.kafka_home, choice.image);

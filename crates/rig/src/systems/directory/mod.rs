@@ -1,4 +1,5 @@
-//! A system that a directory's `system.toml` describes (`--system ./DIR`).
+//! A system at a path: a directory that its `system.toml` describes (`--system ./DIR`), or a
+//! [Compose file](super::compose).
 
 mod manifest;
 mod nodes;
@@ -13,12 +14,14 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use cluster::AuxiliaryPlan;
+use cluster::compose::is_compose_file;
 use cluster::node::{BROKER_PORT, CONTROLLER_PORT};
 use history::Capability;
 use nemesis::Needs;
 
 use self::manifest::{FILE, Manifest, unused_config};
 use self::nodes::Located;
+use super::compose::ComposeSystem;
 use super::definition::{Definition, Installation, Topology};
 use super::kafka_configs::ConfigError;
 use super::source::SourceError;
@@ -31,6 +34,7 @@ pub struct SystemDir {
     path: String,
     name: &'static str,
     manifest: OnceLock<Result<&'static Manifest, SourceError>>,
+    compose: Option<ComposeSystem>,
 }
 
 impl SystemDir {
@@ -40,20 +44,32 @@ impl SystemDir {
         static KNOWN: Mutex<BTreeMap<String, &SystemDir>> = Mutex::new(BTreeMap::new());
         let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
         known.entry(path.to_owned()).or_insert_with(|| {
-            let (path, name) = (path.to_owned(), name_of(path).leak());
-            Box::leak(Box::new(Self { path, name, manifest: OnceLock::new() }))
+            let (path, name) = (path.to_owned(), &*name_of(path).leak());
+            let is_file = is_compose_file(path.as_ref()) && !Self::exists(&path);
+            let compose = is_file.then(|| ComposeSystem::new(&path, name));
+            Box::leak(Box::new(Self { path, name, manifest: OnceLock::new(), compose }))
         })
     }
 
-    /// Opens the directory, or its `system.toml`, that the user named.
+    /// Opens the directory, its `system.toml` or the Compose file that the user named.
     pub(crate) fn open(text: &str) -> Result<&'static Self, Failure> {
         let path = Path::new(text);
         let dir = if path.ends_with(FILE) { path.with_file_name(".") } else { path.to_owned() };
-        let dir = dir
-            .canonicalize()
-            .map_err(|error| Failure::usage(format!("--system {text}: {error}")))?;
+        let located = match path.file_name().filter(|_| is_compose_file(path) && path.is_file()) {
+            // Compose resolves a file's paths beside a link to it.
+            Some(name) => path.with_file_name(".").canonicalize().map(|it| it.join(name)),
+            None => dir.canonicalize(),
+        };
+        let dir = located.map_err(|error| Failure::usage(format!("--system {text}: {error}")))?;
         let system = Self::stored(&dir.to_string_lossy());
-        system.manifest().map(|_| system)
+        match &system.compose {
+            Some(compose) => compose.load().map(|_| system),
+            None => system.manifest().map(|_| system),
+        }
+    }
+
+    pub(super) fn definition(&'static self) -> &'static dyn Definition {
+        self.compose.as_ref().map_or(self, |compose| compose)
     }
 
     /// Returns true if `dir` describes a system.
@@ -123,6 +139,7 @@ impl Definition for SystemDir {
             max_brokers: manifest.max_brokers.map_or(u32::MAX, NonZeroU32::get),
             has_controllers: manifest.listens_on(CONTROLLER_PORT),
             has_standbys: manifest.standby,
+            fixed_roles: None,
         })
     }
 

@@ -62,7 +62,7 @@ fn every_placeholder_is_rendered_and_overrides_take_precedence() {
     plan.system_config.insert("a.b".into(), "{{id}}".into());
     let system = plan.install().unwrap().configure(plan.setup(dir.path(), 0)).unwrap();
     let (name, address) = (NodeName::new(2), [10, 0, 0, 12].into());
-    let nodes = [NodeSpec { name, role: Role::Combined, address, dir: dir.path().join("n2") }];
+    let nodes = [NodeSpec::new(name, Role::Combined, address, dir.path().join("n2"))];
     let command = system.launch(&nodes[0], &nodes).argv;
     assert_eq!(command[1..3], ["2", "10.0.0.12"]);
     assert!(command.iter().all(|value| !value.is_empty() && !value.contains("{{")), "{command:?}");

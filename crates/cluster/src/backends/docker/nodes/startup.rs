@@ -11,6 +11,8 @@ use tokio::time::sleep;
 
 use super::{Container, Docker, NodeSlot, create_dirs, failed, lock};
 use crate::backend::BackendError;
+use crate::backends::docker::copy::{Copy, Site};
+use crate::backends::docker::reaper::Reaper;
 use crate::backends::docker::{container, gate, launcher, namespaces};
 use crate::mechanisms::file_calls::Watched;
 use crate::mechanisms::local_nodes::blocking;
@@ -136,6 +138,41 @@ impl Docker {
             let inspection = container::inspect(&self.engine, id).await?;
             is_alive = inspection.is_some_and(|inspection| inspection.state.status().is_alive());
         }
+    }
+
+    /// Starts the service of `node`. The first call starts all services, in the order of their
+    /// dependencies.
+    pub(super) async fn start_service(
+        &self,
+        copy: &Copy,
+        node: NodeName,
+        slot: &NodeSlot,
+    ) -> Result<(), BackendError> {
+        if let Some(container) = slot.container() {
+            copy.await_old_session(node).await;
+            return Ok(self
+                .engine
+                .act(&format!("/containers/{}/start", container.id), &[])
+                .await?);
+        }
+        let mut unclaimed = self.unclaimed.lock().await;
+        if unclaimed.is_none() {
+            let holders =
+                lock(&self.slots).iter().map(|(node, it)| (*node, it.holder.clone())).collect();
+            let (network, group) = (self.network(), lock(&self.reaper).as_ref().map(Reaper::group));
+            let site = Site {
+                engine: &self.engine,
+                network: &network,
+                labels: &self.template.labels,
+                group,
+            };
+            *unclaimed = Some(copy.up(&site, &holders).await?);
+        }
+        let id = unclaimed.as_mut().and_then(|all| all.remove(&node));
+        let id =
+            id.ok_or_else(|| failed(node, "start", "Compose has not created its container"))?;
+        *lock(&slot.container) = Some(Container { id, digest: String::new() });
+        Ok(())
     }
 
     /// Starts the container of an auxiliary node.

@@ -4,7 +4,6 @@
 //! |---|---|
 //! | `member.rs` | a node's container, and the config file of its process |
 //! | `routes.rs` | chooses the listener at which this host reaches the brokers |
-//! | `hosts.rs` | resolves the containers' names, for this process only |
 //! | `faults.rs` | kills, pauses and partitions containers, and restores them |
 //!
 //! Invariants:
@@ -14,7 +13,6 @@
 //! - Packet filters belong to a socket of the rig, and end with it.
 
 mod faults;
-mod hosts;
 mod member;
 mod routes;
 
@@ -29,12 +27,12 @@ use tokio::sync::OnceCell;
 use wire::security;
 
 pub use self::faults::{BlockedLink, ContainerSite};
-use self::hosts::HostsFile;
 pub(crate) use self::member::ParseProperties;
 use self::member::{Container, Member};
 use self::routes::{Address, Route};
 use super::engine::Engine;
 use super::engine_error::EngineError;
+use super::hosts::HostsFile;
 use super::monitor::Monitor;
 use super::stream::split_outputs;
 use crate::backend::BackendError;

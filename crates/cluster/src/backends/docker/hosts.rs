@@ -13,7 +13,7 @@ use std::os::unix::fs::{FileExt as _, PermissionsExt as _};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 use crate::backend::BackendError;
-use crate::faults::storage::disk::isolate_mounts;
+use crate::faults::storage::disk::{are_mounts_isolated, isolate_mounts};
 use crate::nodes::node::NodeName;
 
 const HOSTS: &str = "/etc/hosts";
@@ -33,7 +33,15 @@ impl HostsFile {
             return Ok(Self::default());
         }
         isolate_mounts()?;
+        Self::mount_isolated(entries)
+    }
+
+    /// Like [`Self::mount`], for all threads of a process that has isolated its mounts at its start.
+    pub(super) fn mount_isolated(entries: Vec<Entry>) -> Result<Self, BackendError> {
         let replace = || {
+            if !are_mounts_isolated() {
+                return Err(io::Error::other("this command shares the host's /etc/hosts"));
+            }
             let copy = tempfile::NamedTempFile::new()?;
             let others = without_names(&String::from_utf8_lossy(&fs::read(HOSTS)?), &entries);
             fs::write(&copy, lines(&entries) + &others)?;
