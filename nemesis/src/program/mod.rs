@@ -23,6 +23,7 @@
 //! - Parsing a program's `Display` gives the same program. `parse.rs` and `display.rs` hold all of
 //!   the syntax, except the patterns that each fault declares.
 
+mod adapt;
 pub(crate) mod condition;
 mod display;
 pub(crate) mod parse;

@@ -45,7 +45,7 @@ pub struct TestCaseInfo {
     pub release: Release,
     /// True if a night can pass without a verdict for this test case.
     pub optional: bool,
-    /// The reason why the scenario does not support the system.
+    /// The reason why the system cannot run the scenario or the faults.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unsupported: Option<String>,
 }

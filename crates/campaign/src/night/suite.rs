@@ -374,6 +374,12 @@ fn matrix_cases(
             }
             let names = labels.iter().map(|it| it.1.as_str()).filter(|name| *name != UNNAMED);
             let name = std::iter::once(system.as_str()).chain(names).collect::<Vec<_>>().join(" ");
+            if let Some(reason) = unsupported_fault(system, &flags)? {
+                let (mut case, _) = matrix_case(&name, system, &short, &[], system_config)?;
+                (case.info.optional, case.info.unsupported) = (true, Some(reason));
+                choices.push((Ok(case), None, labels));
+                continue;
+            }
             let with = |defaults: &[GivenFlag]| {
                 matrix_case(&name, system, defaults, &flags, system_config)
                     .map_err(|failure| Failure { message: format!("{name}: {failure}"), ..failure })
@@ -388,6 +394,14 @@ fn matrix_cases(
         Ok(Labelled { case: cycle.filter(|_| has_time).map_or(short, Ok)?, labels })
     };
     choices.into_iter().map(choose).collect()
+}
+
+/// Returns the reason why `system` cannot get one of the faults that `flags` list, on any host.
+fn unsupported_fault(system: &str, flags: &[String]) -> Result<Option<String>, Failure> {
+    let definition = parse_system(system)?.0.definition();
+    let listed = JobTemplate::read(flags).ok().and_then(|it| it.patch.nemesis.nemesis);
+    let mut faults = listed.iter().flatten().filter_map(|name| name.trim().parse().ok());
+    Ok(faults.find_map(|fault| Some(format!("{fault} needs {}", definition.lacks_for(fault)?))))
 }
 
 /// Returns the test case that runs `flags` over `defaults`, and whether its runs complete their cycle.

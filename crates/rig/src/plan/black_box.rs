@@ -44,9 +44,15 @@ impl ClusterPlan {
     }
 
     /// Returns the time after which the controller fences a silent broker, if the rig cannot set it.
-    fn session_timeout(&self) -> Option<Duration> {
+    pub(crate) fn session_timeout(&self) -> Option<Duration> {
         let of_project = self.project().map(|it| Duration::from_millis(it.session_timeout_ms));
         of_project.or_else(|| self.system.definition().session_timeout())
+    }
+
+    /// Returns true if the system itself has chosen some nodes as controllers.
+    pub(crate) fn has_own_controllers(&self) -> bool {
+        let roles = self.system.definition().topology().fixed_roles;
+        roles.unwrap_or_default().iter().any(|role| role.is_controller())
     }
 
     pub(crate) fn has_standbys(&self) -> bool {
@@ -111,8 +117,8 @@ impl Plan {
 
     /// Extends the limit for a recovery by the sessions that the rig cannot shorten.
     pub(super) fn allow_for_sessions(&mut self) {
-        let session_ms = self.cluster.session_timeout().map_or(0, as_millis);
-        let sessions_ms = session_ms.saturating_mul(SESSIONS_PER_RECOVERY);
+        let timeout_ms = self.cluster.session_timeout().map_or(0, as_millis);
+        let sessions_ms = timeout_ms.saturating_mul(SESSIONS_PER_RECOVERY);
         self.recovery_limit_ms = self.recovery_limit_ms.saturating_add(sessions_ms);
     }
 

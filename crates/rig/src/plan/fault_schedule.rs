@@ -219,7 +219,7 @@ impl Plan {
         keys
     }
 
-    pub(super) fn episode_config(&self) -> EpisodeConfig {
+    pub(crate) fn episode_config(&self) -> EpisodeConfig {
         let timeout = |name, shortened_ms| {
             self.setting(
                 name,
@@ -271,10 +271,7 @@ impl Plan {
     /// Returns the topic override of a config, or else its broker override.
     pub(super) fn config_override(&self, name: &str) -> Option<&String> {
         let broker_name = find(name).map_or(name, |setting| setting.broker_name);
-        let of_brokers = self.cluster.system_config.get(broker_name);
-        let of_brokers =
-            of_brokers.or_else(|| self.cluster.system.definition().fixed_config(broker_name));
-        self.topic_config.get(name).or(of_brokers)
+        self.topic_config.get(name).or_else(|| self.cluster.system_config.get(broker_name))
     }
 
     /// Returns a numeric config override, or the rig's default `default`.

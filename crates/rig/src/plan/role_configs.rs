@@ -70,11 +70,17 @@ impl ClusterPlan {
         configs
     }
 
+    /// Like [`Self::configs`], without those that the system has anyway.
+    pub fn chosen_configs(&self) -> Configs {
+        let (mut configs, fixed) = (self.configs(), self.system.definition().fixed_configs());
+        configs.retain(|name, value| fixed.get(name) != Some(value));
+        configs
+    }
+
     /// Overrides configs by the keys that `--system-config` takes.
     pub(crate) fn add_configs(&mut self, later: Configs) {
         let mut all = self.configs();
         override_with(&mut all, later);
-        all.retain(|name, value| self.system.definition().fixed_config(name) != Some(value));
         let names: BTreeSet<&str> = all.keys().map(|key| split_key(key).1).collect();
         let mut names = Vec::from_iter(names);
         // Other configs decide whether there is an ELR.

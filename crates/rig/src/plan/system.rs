@@ -1,7 +1,7 @@
 //! Selects the system under test, its build, and the backend that runs its nodes.
 //!
-//! A system is named `NAME[:VERSION][@BUILD]`, `./DIR` or `FILE.yml`. BUILD is the path of an executable or of
-//! a build of Kafka, whichever the system runs, or `docker://IMAGE`.
+//! A system is named `NAME[:VERSION][@BUILD]`, `./DIR` or `FILE.yml`. BUILD is the path of an
+//! executable or of a build of Kafka, whichever the system runs, or `docker://IMAGE`.
 
 use std::path::{Path, PathBuf};
 

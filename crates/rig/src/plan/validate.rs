@@ -61,7 +61,7 @@ impl ClusterPlan {
             return Err(Failure::usage("--kafka-image needs --backend docker"));
         }
         self.check_features().map_err(Failure::usage)?;
-        check_system_settings(self.system, &self.configs())
+        check_system_settings(self.system, &self.chosen_configs())
             .map_err(|reason| Failure::usage(format!("--system-config: {reason}")))
     }
 }

@@ -36,7 +36,7 @@ pub(super) fn plain_reason(plan: &Plan, apis: &SupportedApis) -> Result<Option<S
         "the scenario has plain lanes".to_owned()
     } else if !plan.has_default_mix() {
         return missing.map_or(Ok(None), Err);
-    } else if plan.is_steered_by_replicas() {
+    } else if plan.is_steered_by_replicas() || plan.cluster.has_own_controllers() {
         return Ok(missing);
     } else {
         // With ZooKeeper, for example, a new config does not show that a broker has the new leaders.

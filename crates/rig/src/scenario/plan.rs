@@ -7,6 +7,7 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
+use cluster::Role;
 use nemesis::Known;
 use nemesis::{Action, Program, Step};
 use serde::{Deserialize, Serialize};
@@ -149,7 +150,7 @@ impl Scenario {
         let expected = self.expectation(&cluster, &plan.client);
         let is_supported = !matches!(expected, Expectation::Unsupported(_));
         if !self.is_generated() {
-            let (name, steps) = (self.name.clone(), self.steps.clone());
+            let (name, steps) = (self.name.clone(), self.steps_for(&plan)?);
             plan = plan.with_scenario(ScenarioPlan { name, steps, expected })?;
             plan.lanes = super::lanes::copied(&self.lane, self.lane_copies);
         }
@@ -174,6 +175,30 @@ impl Scenario {
             plan.name = self.run_name();
         }
         Ok(plan)
+    }
+
+    /// Returns the steps, fitted to a system with its own timeouts and roles. Their limits assume the
+    /// rig's short timeouts, unless the scenario says otherwise.
+    fn steps_for(&self, plan: &Plan) -> Result<String, Failure> {
+        let Some(session) = plan.cluster.session_timeout() else { return Ok(self.steps.clone()) };
+        let mut program: Program = self.steps.parse().map_err(Failure::bad_data)?;
+        if self.spare_voters(&plan.cluster).is_some() {
+            program = program.sparing_quorum();
+        }
+        if self.options.cluster.stock_timeouts != Some(true) {
+            // A leader looks for lagging followers twice in each such period.
+            let lag = Duration::from_millis(plan.episode_config().lag_ms);
+            program = program.with_longer_limits(session.saturating_add(lag.saturating_mul(3) / 2));
+        }
+        Ok(program.to_string())
+    }
+
+    /// Returns the number of nodes that the quorum can spare, if the scenario has dedicated controllers
+    /// but those of the system are among its brokers.
+    pub(super) fn spare_voters(&self, cluster: &ClusterPlan) -> Option<usize> {
+        let roles = cluster.system.definition().topology().fixed_roles?;
+        let voters = roles.iter().filter(|role| role.is_controller()).count();
+        (self.cluster.controllers > 0 && roles.contains(&Role::Combined)).then(|| (voters - 1) / 2)
     }
 
     pub(super) fn run_name(&self) -> String {

@@ -1,9 +1,10 @@
 //! Decides whether a system has the nodes, configs and capabilities that a scenario uses.
 
+use checkers::counted;
 use history::lane;
 use history::{Capability, Effect};
 use nemesis::Selector;
-use nemesis::{Action, Condition, Step, parse_steps};
+use nemesis::{Action, Condition, Program, Step, parse_steps};
 
 use super::file::Scenario;
 use super::validate::selectors_of;
@@ -23,12 +24,13 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
     }
     let definition = system.definition();
     let max_brokers = definition.topology().max_brokers;
+    let is_fixed = definition.topology().fixed_roles.is_some();
     let is_too_few =
         definition.topology().fixed_size().is_some_and(|it| scenario.cluster.brokers < it.0);
     if is_too_few
         || (scenario.cluster.brokers > max_brokers && scenario.reduced_to(max_brokers).is_none())
     {
-        return Some(format!("it needs {} brokers", scenario.cluster.brokers));
+        return Some(format!("it needs {}", counted(scenario.cluster.brokers.into(), "broker")));
     }
     if !scenario.load.workloads.is_empty() && !cluster.supports(Capability::Transactions) {
         return Some(format!("its load needs the capability {}", Capability::Transactions));
@@ -46,9 +48,9 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
         return Some("its lanes need brokers that all serve clients".to_owned());
     }
     let name = system.portable_name();
-    if provokes_anomaly(scenario)
+    if provokes_anomaly(scenario, is_fixed)
         && !scenario.expect.contains_key(&name)
-        && !cluster.supports(Capability::ReplicaProbes)
+        && (is_fixed || !cluster.supports(Capability::ReplicaProbes))
     {
         return Some(format!("it provokes an anomaly by design, and has no `expect.\"{name}\"`"));
     }
@@ -56,14 +58,17 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
     if lane_steps.any(|it| matches!(it, lane::Step::Share(_))) && !cluster.has_share_groups() {
         return Some(format!("it needs the capability {}", Capability::ShareGroups));
     }
+    let fixed = definition.fixed_configs();
     let lacks = |(name, value): &(&String, &String)| {
-        !definition.receives_config(name) && definition.fixed_config(name) != Some(value)
+        !definition.receives_config(name) && fixed.get(*name) != Some(value)
     };
-    if let Some((name, _)) = configs.iter().find(lacks) {
-        return Some(format!("it needs the broker config {name}"));
+    if let Some((name, value)) = configs.iter().find(lacks) {
+        let value = if fixed.is_empty() { String::new() } else { format!("={value}") };
+        return Some(format!("it needs the broker config {name}{value}"));
     }
     let first_id = scenario.cluster.first_id;
-    parse_steps(&scenario.steps).ok()?.iter().find_map(|step| {
+    let program = Program { steps: parse_steps(&scenario.steps).ok()? };
+    let lacking = program.steps.iter().find_map(|step| {
         let names_id = selectors_of(step).any(|selector| matches!(selector, Selector::Node(_)));
         if first_id != definition.topology().first_id && names_id {
             return Some(format!("`{step}` needs node IDs that start at {first_id}"));
@@ -85,13 +90,19 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
         });
         let lacking = lacking.or_else(|| cluster.lacks_for(optional?).map(str::to_owned));
         Some(format!("`{step}` needs {}", lacking?))
+    });
+    lacking.or_else(|| {
+        let spare = scenario.spare_voters(&cluster)?;
+        let reason = "it needs a dedicated controller, unless its [cluster] has controllers = 0";
+        program.sparing_quorum().strains_quorum(spare).then(|| reason.to_owned())
     })
 }
 
-/// The default expectation, a valid verdict, would blame another system for Kafka's semantics.
-fn provokes_anomaly(scenario: &Scenario) -> bool {
+/// The default expectation, a valid verdict, would blame another system for Kafka's semantics. A system
+/// with nodes of its own `may_be_kafka`, and so have its known defects too.
+fn provokes_anomaly(scenario: &Scenario, may_be_kafka: bool) -> bool {
     let is_invalid = |system| matches!(scenario.expected(system), Expectation::Invalid { .. });
-    is_invalid(SystemKind::Kafka) && is_invalid(SystemKind::Highwater)
+    is_invalid(SystemKind::Kafka) && (may_be_kafka || is_invalid(SystemKind::Highwater))
 }
 
 /// Any leader can report its high watermark, which its log has reached too.

@@ -160,10 +160,13 @@ impl Definition for ComposeSystem {
         false
     }
 
-    fn fixed_config(&self, name: &str) -> Option<&'static String> {
-        let mut values =
-            self.loaded()?.original.layout.nodes.iter().filter_map(|it| it.configs.get(name));
-        values.next().filter(|first| values.all(|it| it == *first))
+    fn fixed_configs(&self) -> BTreeMap<String, String> {
+        let nodes = self.loaded().map_or(&[][..], |it| &it.original.layout.nodes);
+        let is_agreed = |(name, value): &(&String, &String)| {
+            nodes.iter().all(|node| node.configs.get(*name).is_none_or(|it| it == *value))
+        };
+        let agreed = nodes.iter().flat_map(|node| &node.configs).filter(is_agreed);
+        agreed.map(|(name, value)| (name.clone(), value.clone())).collect()
     }
 
     fn lacks(&self, needs: Needs) -> Option<&'static str> {

@@ -86,9 +86,9 @@ pub trait Definition: Sync {
         true
     }
 
-    /// Returns the value that the nodes have for a config which the rig cannot set.
-    fn fixed_config(&self, _name: &str) -> Option<&'static String> {
-        None
+    /// Returns the configs that the nodes agree on, if the rig cannot set them.
+    fn fixed_configs(&self) -> BTreeMap<String, String> {
+        BTreeMap::new()
     }
 
     /// Returns true if the nodes implement only the broker configs of the rig's tables.

@@ -78,6 +78,12 @@ pub(super) fn keep_in_docker(
 /// default, as interactive users expect.
 pub(super) fn manual_plan(args: &ClusterUpArgs) -> Result<ClusterPlan, Failure> {
     let mut plan = ClusterPlan::from_args(&args.cluster)?;
+    if plan.system.definition().required_backend().is_some() {
+        return Err(Failure::usage(format!(
+            "only a run can resolve the names in a copy of {}; start it with `docker compose up`",
+            plan.system
+        )));
+    }
     topics(&args.topic, plan.brokers)?;
     if args.intercept {
         if plan.backend != BackendKind::Namespaces {

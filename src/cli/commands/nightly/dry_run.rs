@@ -112,7 +112,7 @@ fn text(preview: &Preview<'_>, is_verbose: bool) -> String {
     if !hidden.is_empty() {
         let _ = writeln!(
             text,
-            "\nscenarios that their system does not support: {} (-v lists them)",
+            "\ntest cases that their system does not support: {} (-v lists them)",
             hidden.len()
         );
     }

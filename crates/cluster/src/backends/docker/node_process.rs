@@ -26,7 +26,7 @@ const DEFAULT_SESSION_MS: u64 = 9_000;
 const DEFAULT_ZOOKEEPER_SESSION_MS: u64 = 18_000;
 
 /// A parser of Java properties.
-pub type ParseProperties = fn(&[u8]) -> Result<BTreeMap<String, String>, String>;
+pub(crate) type ParseProperties = fn(&[u8]) -> Result<BTreeMap<String, String>, String>;
 
 /// The host and port of each listener, by its name in upper case.
 pub(super) type Listeners<'a> = BTreeMap<String, (&'a str, u16)>;

@@ -38,4 +38,4 @@ mod tests;
 pub(crate) use self::read::{expand, print_once};
 pub use self::record::Applied;
 pub(crate) use self::record::ConfigFile;
-pub(crate) use self::rules::Recipient;
+pub(crate) use self::rules::{Recipient, is_planned};

@@ -137,6 +137,12 @@ pub(super) fn decide(recipient: Recipient, name: &str, value: &Value) -> Result<
     }
 }
 
+/// Returns true for a broker config that plans and checkers know, and that any cluster can get.
+pub(crate) fn is_planned(name: &str) -> bool {
+    let is_known = DEFAULTS.contains_key(name) || SYNONYMS.contains(&name);
+    (is_known || find_by_broker_name(name).is_some()) && owner(name).is_none()
+}
+
 /// Returns why the rig sets the config `name` itself, or never sets it.
 pub(super) fn owner(name: &str) -> Option<&'static str> {
     let (anywhere, at_end) = (format!(".{name}."), format!(".{name}$."));

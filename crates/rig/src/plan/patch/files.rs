@@ -55,10 +55,11 @@ impl PlanPatch {
     pub(crate) fn limit_replicas(&mut self) {
         const DEFAULT: &str = "default.replication.factor";
         let fixed = || {
-            parse_system(self.cluster.system.as_ref()?).ok()?.0.definition().fixed_config(DEFAULT)
+            let (system, _) = parse_system(self.cluster.system.as_ref()?).ok()?;
+            system.definition().fixed_configs().remove(DEFAULT)
         };
-        let of_brokers =
-            || self.config(Scope::System, DEFAULT).or_else(|| Some(fixed()?))?.parse().ok();
+        let given = self.config(Scope::System, DEFAULT).map(str::to_owned);
+        let of_brokers = || given.or_else(fixed)?.parse().ok();
         let stated = self.replicas_of_file().or_else(of_brokers);
         let fewer = stated.filter(|count| (1..Plan::default().replication_factor).contains(count));
         let possible = fewer.filter(|count| self.cluster.brokers.is_none_or(|it| it >= *count));

@@ -28,9 +28,10 @@ options! {
     /// Options for the system under test and its backend.
     #[command(next_help_heading = "Plan (cluster)")]
     struct ClusterOptions {
-        /// System under test: highwater, kafka, kafka:VERSION or ./DIR.
+        /// System under test: highwater, kafka, kafka:VERSION, ./DIR or a Compose file.
         ///
         /// The highwater system is the in-repo broker. DIR describes any other in a system.toml.
+        /// Of a Compose file (.yml or .yaml), each run starts its own copy.
         /// Append a build to test that one: `highwater@EXECUTABLE`, `kafka@PATH` or
         /// `kafka@docker://IMAGE`. PATH is a distribution, its .tgz, or a built checkout.
         #[arg(long, value_name = "NAME[:VERSION]")]

@@ -1,11 +1,13 @@
 //! Applies the options that select a system, its build and its backend.
 
+use cluster::RoleConfigs;
 use cluster::kafka::JvmOptions;
 use cluster::security::is_secret;
 
 use super::PlanPatch;
 use super::options::ClusterOptions;
 use crate::plan::ClusterPlan;
+use crate::plan::config_file::is_planned;
 use crate::plan::system::{
     BackendKind, IMAGE_SCHEME, KafkaHome, SystemChoice, SystemKind, conflict, executable,
     image_version, parse_system, split_build, system_text,
@@ -41,9 +43,11 @@ impl ClusterOptions {
                 plan.backend = BackendKind::Docker;
             }
             if let Some(size) = definition.topology().fixed_size() {
-                // These were the choices for another system.
+                // The plan describes the system's own nodes, in place of the choices for another.
                 (plan.brokers, plan.controllers) = size;
-                (plan.system_config, plan.role_configs) = Default::default();
+                (plan.system_config, plan.role_configs) =
+                    (definition.fixed_configs(), RoleConfigs::default());
+                plan.system_config.retain(|name, _| is_planned(name));
                 plan.stock_timeouts = true;
             }
             (plan.system, plan.version) = (choice.system, choice.version);

@@ -81,9 +81,6 @@ const OLDEST_METADATA: (u32, u32) = (3, 3);
 
 /// Returns the reason why the system of `cluster` cannot run rounds on any host.
 pub fn unsupported(cluster: &ClusterPlan) -> Option<String> {
-    if let Some(lacking) = cluster.system.definition().lacks(Needs::FileCalls) {
-        return Some(format!("rounds need {lacking}"));
-    }
     if cluster.has_standbys() {
         return Some("rounds need brokers that all serve clients".to_owned());
     }
@@ -104,7 +101,8 @@ pub fn draw_cluster(flags: &PlanPatch, seed: u64, has_disks: bool) -> Result<Pla
     let topology = given.system.definition().topology();
     let (brokers, controllers) = draw.value("shape", 1.0, &SHAPES).unwrap_or(SHAPES[0]);
     let mut shape = PlanPatch::default();
-    shape.cluster.brokers = Some(brokers.min(topology.max_brokers));
+    shape.cluster.brokers =
+        topology.fixed_roles.is_none().then_some(brokers.min(topology.max_brokers));
     shape.cluster.controllers = topology.has_controllers.then_some(controllers);
     // Dynamic quorums and tiered storage were completed in Kafka 3.9, and need its metadata version.
     let is_recent = given.supports(Capability::DynamicQuorum)
@@ -145,7 +143,9 @@ pub fn draw_cluster(flags: &PlanPatch, seed: u64, has_disks: bool) -> Result<Pla
     let needs = [Needs::Relays, Needs::FileCalls];
     cluster.node_needs.extend(needs.into_iter().filter(|it| definition.lacks(*it).is_none()));
     // Proxies slow down every request of a lane, and only some precise faults need them.
-    cluster.client_proxies = draw.happens("client proxies", CONFIG_PROBABILITY);
+    cluster.client_proxies = definition.lacks_for(FaultKind::INTERCEPT_CLIENTS).is_none()
+        && draw.happens("client proxies", CONFIG_PROBABILITY);
+    let has_disks = has_disks && definition.lacks(Needs::Disks).is_none();
     if has_disks && cluster.supports(Capability::ReplicaProbes) && draw.happens("disks", 0.5) {
         cluster.node_needs.insert(Needs::Disks);
         let (name, value) = cluster.system.tuning().fsync_config;
@@ -163,7 +163,10 @@ pub fn draw_cluster(flags: &PlanPatch, seed: u64, has_disks: bool) -> Result<Pla
 /// Fails if `flags` are invalid.
 pub fn draw_aimed_cluster(flags: &PlanPatch, seed: u64) -> Result<Plan, Failure> {
     let mut steerable = PlanPatch::default();
-    (steerable.cluster.brokers, steerable.cluster.controllers) = (Some(3), Some(1));
+    if ClusterPlan::from_args(&flags.cluster)?.system.definition().topology().fixed_roles.is_none()
+    {
+        (steerable.cluster.brokers, steerable.cluster.controllers) = (Some(3), Some(1));
+    }
     let mut plan = draw_cluster(&steerable.then(flags), seed, false)?;
     plan.cluster.node_needs.remove(&Needs::FileCalls);
     // Otherwise neither retention nor compaction would run within an episode.

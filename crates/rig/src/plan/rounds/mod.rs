@@ -109,6 +109,7 @@ fn round_config(plan: &Plan) -> RoundConfig {
     let has_disks = cluster.node_needs.contains(&Needs::Disks);
     let has_copies = cluster.brokers >= 3 && episodes.min_isr >= 2;
     let is_usable = |fault: &FaultKind| match *fault {
+        _ if cluster.system.definition().lacks_for(*fault).is_some() => false,
         K::KILL | K::STOP | K::PAUSE | K::PARTITION => true,
         K::INTERCEPT => cluster.system.definition().lacks(Needs::Relays).is_none(),
         // The other faults rely on what Kafka's replicas promise.

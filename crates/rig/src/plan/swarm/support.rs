@@ -41,7 +41,7 @@ fn is_supported(choice: &Choice, system: SystemKind) -> bool {
     let definition = system.definition();
     let topology = definition.topology();
     match choice {
-        Choice::Brokers(count) => *count <= topology.max_brokers,
+        Choice::Brokers(count) => *count <= topology.max_brokers && topology.fixed_roles.is_none(),
         Choice::Controllers(_) => topology.has_controllers,
         Choice::Targets(targets) => targets.iter().all(|target| match target {
             NodeTarget::Controller => topology.has_controllers,

@@ -1,10 +1,10 @@
 //! Runs `docker compose`.
 
+use std::env;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
-use std::{env, io};
 
 use serde_json::Value;
 use tokio::io::AsyncWriteExt as _;
@@ -98,7 +98,7 @@ async fn run(
             // Compose says why it has stopped reading.
             let _ = stdin.write_all(input.to_string().as_bytes()).await;
         }
-        io::Result::Ok(child.wait_with_output().await?)
+        child.wait_with_output().await
     };
     let output = timeout(hard_limit(limit), running)
         .await

@@ -134,7 +134,7 @@ impl Copy {
         let layout = &self.original.layout;
         let subnet = self.state().subnet;
         let subnet = subnet.ok_or_else(|| BackendError::cannot("start the copy", &"no network"))?;
-        let mut placements = service_placements(subnet, &layout.services);
+        let mut placements = service_placements(subnet, layout.services.iter());
         for (node, found) in layout.named_nodes() {
             let data = self.dir.join(node.to_string()).join("data");
             let (user, group) = found.owner;
@@ -223,8 +223,11 @@ impl Copy {
 }
 
 /// Gives each of `services` an address, and a network namespace of its own.
-fn service_placements(subnet: Subnet, services: &[String]) -> BTreeMap<String, Placement> {
-    let placed = services.iter().zip(FIRST_SERVICE..).filter_map(|(name, number)| {
+fn service_placements<'a>(
+    subnet: Subnet,
+    services: impl Iterator<Item = &'a String>,
+) -> BTreeMap<String, Placement> {
+    let placed = services.zip(FIRST_SERVICE..).filter_map(|(name, number)| {
         let address = subnet.node(NodeName::new(number))?;
         Some((name.clone(), Placement { address, holder: None, data: None }))
     });

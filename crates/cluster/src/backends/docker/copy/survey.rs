@@ -165,7 +165,7 @@ impl Original {
         parse: ParseProperties,
     ) -> Result<BTreeMap<String, Seen>, CopyError> {
         let subnet = subnet::create(site.engine, site.network, site.labels).await?;
-        let placements = service_placements(subnet, &Vec::from_iter(self.images.keys().cloned()));
+        let placements = service_placements(subnet, self.images.keys());
         // A service that is no node may fail to start.
         let failure = start(self, site, &placements).await.err();
         let containers = containers(site).await?;
