@@ -17,6 +17,7 @@ mod client_drivers;
 mod clients;
 mod comparison;
 mod compose;
+mod compose_file;
 mod containers;
 #[path = "../../crates/cluster/tests/contract/mod.rs"]
 mod contract;
@@ -104,6 +105,7 @@ fn main() {
     .chain(applications::trials())
     .chain(client_drivers::trials())
     .chain(compose::trials())
+    .chain(compose_file::trials())
     .chain(controller_model::trials())
     .chain(coverage::trials())
     .chain(existing_cluster::trials())

@@ -75,6 +75,7 @@ pub(crate) const SUBJECTS: &[(&str, &[&str])] = &[
     ("clients", &["crates/broker/src", "tests/e2e/every_version.rs"]),
     ("comparison", &["crates/campaign/src/comparison"]),
     ("compose", &["crates/cluster/src/backends/docker", "nemesis/src/hooks", "src/cli"]),
+    ("compose_file", &["crates/cluster/src/backends/docker", "crates/rig/src/systems"]),
     ("existing_cluster", EXISTING_CLUSTERS),
     ("features", &["crates/campaign/src/replay", "crates/rig/src/plan"]),
     ("findings", NIGHTS),

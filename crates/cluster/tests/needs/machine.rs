@@ -33,6 +33,8 @@ pub(crate) enum Need {
     Docker,
     /// The Docker image of Apache Kafka.
     KafkaImage,
+    /// Docker's command line with Compose 2 or later.
+    Compose,
     /// Java and Kafka's jars.
     Kafka,
     /// libfaketime, for clock skew on Kafka nodes.
@@ -63,13 +65,14 @@ pub(crate) enum Need {
 }
 
 impl Need {
-    const ALL: [Self; 20] = [
+    const ALL: [Self; 21] = [
         Self::Namespaces,
         Self::Root,
         Self::Disks,
         Self::SlowDisks,
         Self::Docker,
         Self::KafkaImage,
+        Self::Compose,
         Self::Kafka,
         Self::Faketime,
         Self::Maven,
@@ -93,6 +96,7 @@ impl Need {
             Self::Root => "root",
             Self::Disks | Self::SlowDisks => "disks",
             Self::Docker | Self::KafkaImage => "docker",
+            Self::Compose => "compose",
             Self::Kafka | Self::Maven => "kafka",
             Self::Faketime => "faketime",
             Self::Kcat => "kcat",
@@ -159,6 +163,7 @@ impl Need {
             Self::KafkaImage => on_engine(Some(&ImageChoice::Kafka(DEFAULT_VERSION.to_owned()))),
             Self::Kafka => distribution().as_ref().map(drop).map_err(Clone::clone),
             Self::Faketime => describe(check_clock_support()),
+            Self::Compose => works("docker", "compose version", "docker-compose-plugin"),
             Self::Maven => works("mvn", "--version", "maven"),
             Self::Kcat => works("kcat", "-V", "kcat"),
             Self::Git => works("git", "--version", "git"),
@@ -250,8 +255,8 @@ fn seaweedfs_programs() -> Result<(), String> {
     })
 }
 
-fn works(program: &str, flag: &str, package: &str) -> Result<(), String> {
-    let output = Command::new(program).arg(flag).stdin(Stdio::null()).output();
+fn works(program: &str, flags: &str, package: &str) -> Result<(), String> {
+    let output = Command::new(program).args(flags.split(' ')).stdin(Stdio::null()).output();
     let works = output.is_ok_and(|output| output.status.success());
     works.then_some(()).ok_or_else(|| format!("cannot run `{program}`; apt-get install {package}"))
 }
