@@ -26,7 +26,7 @@ use crate::fault::{Context, Fault};
 use crate::fault_step::{FaultStep, HealStep, HealTarget};
 use crate::hooks::{Hooked, Hooks};
 use crate::outcome::{Outcome, Status};
-use crate::program::step::Injection;
+use crate::program::step::{Action, Injection};
 use crate::progress::{progress, summary};
 use crate::selector::Names;
 use crate::situation::Situation;
@@ -391,7 +391,10 @@ impl NemesisRunner {
         let has_transactions = ids.is_some_and(|ids| !ids.is_empty());
         let sampler = Sampler { target: located, shape, situation, has_transactions, rng };
         let fault = sampler.build(kind.spec(), id);
+        // A replay needs the seed of a fault whose events lack its parameters.
+        let resolved = Injection { target: target.clone(), prefers_logger: false, ..*injection };
         let origin = FaultValue {
+            step: Some(Action::Inject(resolved).to_string()),
             target: target.as_ref().map(ToString::to_string),
             partition: shape.as_ref().map(ToString::to_string),
             trigger: trigger.map(|(node, event)| format!("{event} on {node}")),

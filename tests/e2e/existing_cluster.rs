@@ -98,8 +98,11 @@ fn secured_run_leaves_no_topics_or_secrets() {
         let content = fs::read_to_string(entry.path()).unwrap();
         assert!(!content.contains(PASSWORD) && !content.contains("PRIVATE KEY"), "{entry:?}");
     }
-    let replay = expect(&dir, "replay latest --by time --print-plan --format json", 0, "kafka");
+    let print = "replay latest --by time --print-plan --format json";
+    let replay = expect(&dir, print, 0, "replaced by --system highwater, because its brokers");
     assert!(!replay.contains(&address), "{replay}");
+    let replay = expect(&dir, &format!("{print} --system kafka"), 0, "replica.lag.time.max.ms");
+    assert!(!replay.contains("log.durability"), "{replay}");
     expect(&dir, &format!("test --plan {}/test.json", run.display()), 64, "existing cluster");
 }
 

@@ -5,15 +5,17 @@ use std::path::Path;
 
 use campaign::Target;
 use campaign::known::defect_of;
-use campaign::replay::{Attempts, Tally, headline};
+use campaign::replay::{Attempts, Pace, Recorded, Tally, headline, recorded_steps};
 use campaign::write_file;
+use history::Key;
 use report::bundle::Bundle;
-use rig::plan::Plan;
 use rig::plan::patch::PlanPatch;
 use rig::plan::system::system_text;
+use rig::plan::{Expectation, Plan, ScenarioPlan};
 use rig::process::console::{print, print_notice};
 use rig::process::exit::{Exit, Failure};
 use rig::process::interrupt::Interrupts;
+use rig::process::quoting::sanitized;
 use rig::process::text_file::written_text;
 use rig::run::input::Input;
 use rig::run::store::{RunDir, can_store_in};
@@ -39,6 +41,8 @@ pub(super) fn write(args: &ReportArgs, input: &Input, dir: &Path) -> Result<Exit
             ..failure
         })?;
         bundle.set_reproducer(plan);
+    } else if let Some(plan) = with_recorded_steps(&bundle, input)? {
+        bundle.set_reproducer(plan);
     }
     fs::create_dir_all(dir).map_err(|error| unusable(error.to_string()))?;
     let rate = if args.attempts == 0 || bundle.needs_program() {
@@ -52,6 +56,32 @@ pub(super) fn write(args: &ReportArgs, input: &Input, dir: &Path) -> Result<Exit
     print_notice(&rate);
     print(&dir.join("README.md").display().to_string())?;
     Ok(Exit::Valid)
+}
+
+/// Returns the plan with the steps that the run executed, or `None` if its own has no others. A seed
+/// would not do, because the reader's release may generate other faults from it.
+fn with_recorded_steps(bundle: &Bundle<'_>, input: &Input) -> Result<Option<Plan>, Failure> {
+    let (plan, history) = (bundle.plan(), &input.history);
+    let keys = plan.queue.keys();
+    let diagnosed = bundle.diagnosis().partition.as_deref().map(Key::from);
+    let partition = diagnosed.filter(|it| keys.contains(it)).or_else(|| keys.first().cloned());
+    let has_steps = plan.scenario.is_some() || plan.has_episodes();
+    let pace = if has_steps { Pace::Condition } else { Pace::Time { limit: None } };
+    let Recorded { program, unsupported } =
+        recorded_steps(plan, history, &partition.unwrap_or_else(|| Key::from("")), pace);
+    for fault in unsupported {
+        print_notice(&format!(
+            "the scenario omits `{}` events, which no step can repeat",
+            sanitized(&fault)
+        ));
+    }
+    let is_calm = plan.nemesis.faults.is_empty() && history.nemesis.is_empty();
+    if is_calm || plan.scenario.is_some() && plan.program()? == program {
+        return Ok(None);
+    }
+    let name = plan.scenario.as_ref().map_or("scenario", |it| &it.name).to_owned();
+    let steps = ScenarioPlan { name, steps: program.to_string(), expected: Expectation::Valid };
+    plan.clone().with_scenario(steps).map(Some)
 }
 
 /// Plans the scenario file `text` for the system of the bundled run.

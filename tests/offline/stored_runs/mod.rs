@@ -8,4 +8,5 @@ mod follow_ups;
 mod formats;
 mod incidents;
 mod program;
+mod replays;
 mod runs;

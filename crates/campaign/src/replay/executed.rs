@@ -1,19 +1,15 @@
 //! Lists the steps that a run executed, with nodes in place of names, and groups them into episodes.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use history::History;
-use history::fault::FaultPhase;
+use history::fault::Moment;
 use nemesis::{Action, Step};
-use rig::migrate::upgrade_steps;
 
-use super::aliases::Aliases;
+use super::aliases::{Aliases, Names, renamed};
 use super::faults::timeline;
 use super::removal::is_fault;
-
-/// Replacements for the names of nodes and partitions.
-pub(super) type Names = BTreeMap<String, String>;
+use super::started::{Started, started_steps};
 
 #[derive(Clone, Debug)]
 pub(super) struct Executed {
@@ -27,17 +23,8 @@ pub(super) struct Executed {
 /// The steps from one fault on a healthy cluster up to the next such fault.
 pub(super) type Episode = Vec<Executed>;
 
-/// Parses `step` with other `names`.
-pub(super) fn renamed(step: &str, names: &Names) -> Option<Step> {
-    let rename = |list: &str| {
-        let items = list.split(',').map(|it| names.get(it).map_or(it, String::as_str));
-        items.collect::<Vec<_>>().join(",")
-    };
-    step.split(' ').map(rename).collect::<Vec<_>>().join(" ").parse().ok()
-}
-
 pub(super) fn episodes(history: &History) -> Vec<Episode> {
-    let steps = recorded_steps(history);
+    let steps = completed_steps(history);
     let has_aims = steps.iter().any(|it| it.step.aims().is_some());
     let is_calm = |time_ns: u64| {
         let mut faults = history.faults().possible();
@@ -58,20 +45,18 @@ pub(super) fn episodes(history: &History) -> Vec<Episode> {
     episodes
 }
 
-fn recorded_steps(history: &History) -> Vec<Executed> {
-    let (mut names, mut starts, mut steps) = (Names::new(), BTreeMap::new(), Vec::new());
-    for event in &history.faults().steps {
-        let (value, end_ns) = (&event.value, event.time_ns);
-        if value.phase == Some(FaultPhase::Started) {
-            starts.insert(value.number, end_ns);
-        } else if let Ok(Step { action: Action::Let(bound, _), .. }) = value.step.parse() {
-            let nodes = value.found.as_array().into_iter().flatten().filter_map(|it| it.as_str());
-            let nodes: Vec<_> = nodes.map(str::to_owned).collect();
+fn completed_steps(history: &History) -> Vec<Executed> {
+    let (mut names, mut steps) = (Names::new(), Vec::new());
+    let mut started = started_steps(history).steps;
+    started.retain(|it| it.end != Moment::NEVER);
+    started.sort_by_key(|it| it.end);
+    for Started { step, start, end, is_satisfied, nodes, .. } in started {
+        if let Action::Let(bound, _) = step.action {
             let values = if bound.len() == 1 { vec![nodes.join(",")] } else { nodes };
             names.extend(bound.into_iter().zip(values));
-        } else if let Some(step) = renamed(&upgrade_steps(&value.step), &names) {
-            let start_ns = starts.remove(&value.number).unwrap_or(end_ns);
-            steps.push(Executed { step, start_ns, end_ns, is_satisfied: value.is_satisfied() });
+        } else if let Some(step) = renamed(&step.command(), &names) {
+            let (start_ns, end_ns) = (start.time_ns, end.time_ns);
+            steps.push(Executed { step, start_ns, end_ns, is_satisfied });
         }
     }
     steps

@@ -67,7 +67,7 @@ pub(super) fn timeline(history: &History, aliases: &Aliases) -> Timeline {
 }
 
 /// Returns the steps that inject a recorded fault, or `None` if no step can repeat a part of it.
-fn convert(fault: &Fault, aliases: &Aliases) -> Option<Vec<FaultStep>> {
+pub(super) fn convert(fault: &Fault, aliases: &Aliases) -> Option<Vec<FaultStep>> {
     let targets = &fault.targets;
     let nodes = || aliases.all(fault.nodes());
     let steps = match FaultKind::try_from(fault.name.clone()).ok()? {

@@ -7,7 +7,7 @@ use rig::plan::patch::PlanPatch;
 use rig::scenario::Scenario;
 use serde_json::{Value, json};
 
-fn event(time_ms: u64, process: &str, function: &str, value: &Value) -> Value {
+pub(super) fn event(time_ms: u64, process: &str, function: &str, value: &Value) -> Value {
     json!({ "time": time_ms * 1_000_000, "process": process, "type": "info", "f": function, "value": value })
 }
 

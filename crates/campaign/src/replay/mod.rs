@@ -5,7 +5,10 @@
 //! | `infer.rs` | infers a plan from a history that has none | yes |
 //! | `aliases.rs` | names replicas by role | yes |
 //! | `faults.rs` | converts fault events to timed steps | yes |
-//! | `recorded.rs` | adds roles and state conditions to those steps | yes |
+//! | `scheduled.rs` | adds roles, and times or state conditions, to those steps | yes |
+//! | `started.rs` | reads the steps that a run started | yes |
+//! | `recorded.rs` | builds the program of a replay from one of the two | yes |
+//! | `existing.rs` | chooses the cluster that stands in for an existing one | yes |
 //! | `hypothesis.rs`, `unhealthy.rs`, `steps.rs` | derive steps from the diagnosis | yes |
 //! | `outages.rs` | derives steps from broker logs | yes |
 //! | `convert.rs` | converts a plan to a scenario | yes |
@@ -25,6 +28,7 @@ mod attempts;
 mod comments;
 mod convert;
 mod executed;
+mod existing;
 mod faults;
 #[cfg(test)]
 mod fixtures;
@@ -37,18 +41,26 @@ mod recorded;
 mod reduce;
 mod regression;
 mod removal;
+mod scheduled;
 mod search;
 mod shrink;
 mod slice;
+mod started;
 mod starts;
 mod steps;
 mod summary;
 mod trial;
 mod unhealthy;
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use nemesis::{Program, Step};
+
 pub use attempts::{Attempts, Tally};
 pub use comments::commented;
 pub use convert::{override_acks, to_scenario};
+pub use existing::ExistingCluster;
 pub use hypothesis::Hypothesis;
 pub use infer::{Parameter, infer};
 pub use recorded::{recorded_steps, suspected_episodes};
@@ -58,3 +70,26 @@ pub use shrink::ClusterTrials;
 pub use starts::Recording;
 pub use summary::{Summary, headline};
 pub use trial::Trials;
+
+/// What starts the recorded steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pace {
+    /// The end of the previous step, and the state of the cluster.
+    Condition,
+    /// Their original times. The workload ends at `limit`, or else when it did.
+    Time { limit: Option<Duration> },
+}
+
+impl Pace {
+    fn includes(self, step: &Step) -> bool {
+        !matches!(self, Self::Time { limit: Some(limit) } if step.time() > Some(limit))
+    }
+}
+
+/// The steps that repeat a run.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Recorded {
+    pub program: Program,
+    /// The names of the faults that no step can repeat.
+    pub unsupported: BTreeSet<String>,
+}

@@ -22,9 +22,10 @@ use rig::plan::Plan;
 use rig::scenario::{partitions_of, selectors_of};
 
 use super::aliases::Aliases;
-use super::executed::{Executed, Names, renamed};
-use super::recorded::{State, changes, latest_change};
+use super::aliases::{Names, renamed};
+use super::executed::Executed;
 use super::removal::{is_fault, refers_to};
+use super::scheduled::{State, changes, latest_change};
 
 pub(super) const TOPIC: &str = "t";
 pub(super) const PROBE_INTERVAL_MS: u64 = 200;

@@ -142,7 +142,7 @@ impl Bundle<'_> {
         let program = self.reproducer.scenario.as_ref().and_then(|it| it.steps.parse().ok());
         page.section("steps");
         let Some(Program { steps }) = program else {
-            return page.line("The faults were generated from a seed. The timeline lists them.");
+            return page.line("The run has no faults.");
         };
         for sentence in steps.iter().filter_map(describe) {
             page.bullet(Text::Prose(self.redactor.clean(&sentence)));

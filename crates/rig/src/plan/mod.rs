@@ -166,7 +166,7 @@ pub struct Plan {
     pub(crate) triggers: Vec<NodeEvent>,
     /// Pause the workload's writes across every second scheduled fault.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) pause_writes: bool,
+    pub pause_writes: bool,
     /// Aim the episodes at the risky states that the run has not reached.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) steered: bool,

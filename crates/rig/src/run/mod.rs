@@ -50,3 +50,4 @@ mod trials;
 pub use attachment::{Attachment, TopicSource};
 pub use bring_up::{BringUp, Prepared, bring_up, download, prepare, run_id};
 pub use phases::{Ended, run_test};
+pub use reported_configs::REPLAYED_BROKER_CONFIGS;

@@ -1,10 +1,11 @@
 //! Requests the durability configs that the brokers report, because a build can have other defaults
-//! than the plan assumes, or ignore a config.
+//! than the plan assumes, or ignore a config. Of an existing cluster, it requests the broker configs that
+//! a replay needs.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cluster::probe::topic_configs;
+use cluster::probe::{effective_configs, topic_configs};
 use cluster::{Cluster, ConfigTarget};
 use futures_util::future::join_all;
 use history::decision::MIN_ISR;
@@ -28,11 +29,30 @@ const DURABILITY: [(&str, &str, Option<&str>); 7] = [
     ("unclean.leader.election.enable", "unclean.leader.election.enable", Some("false")),
 ];
 
-/// Returns nothing for a broker without `DescribeConfigs`. The plan of an existing cluster has its
-/// configs already.
+/// The broker configs that decide how a cluster reacts to a fault, and that no topic config of a plan
+/// overrides. Apache Kafka lacks only `log.durability`, which identifies the in-repo broker.
+pub const REPLAYED_BROKER_CONFIGS: [&str; 14] = [
+    "auto.leader.rebalance.enable",
+    "broker.heartbeat.interval.ms",
+    "broker.session.timeout.ms",
+    "controller.socket.timeout.ms",
+    "leader.imbalance.check.interval.seconds",
+    "log.durability",
+    "log.flush.interval.messages",
+    "log.flush.interval.ms",
+    "offsets.topic.replication.factor",
+    "replica.fetch.backoff.ms",
+    "replica.fetch.max.bytes",
+    "replica.fetch.wait.max.ms",
+    "replica.lag.time.max.ms",
+    "replica.socket.timeout.ms",
+];
+
+/// Returns nothing for a broker without `DescribeConfigs`.
 pub(super) async fn request(plan: &Plan, cluster: &Cluster) -> Vec<ReportedConfig> {
     if cluster.is_external() {
-        return Vec::new();
+        // The plan has the configs of its topics already.
+        return of_brokers(cluster).await;
     }
     let brokers = cluster.nodes().iter().filter(|node| node.role.is_broker());
     let requests = brokers.map(|node| async move {
@@ -58,6 +78,26 @@ pub(super) async fn request(plan: &Plan, cluster: &Cluster) -> Vec<ReportedConfi
         configs.extend(of_node(&node.to_string(), &topics, given));
     }
     merged(configs)
+}
+
+/// Returns the brokers' own configs, each without topics.
+async fn of_brokers(cluster: &Cluster) -> Vec<ReportedConfig> {
+    let brokers = cluster.nodes().iter().filter(|node| node.role.is_broker());
+    let requests = brokers.map(|node| async move {
+        let configs = effective_configs(node, REQUEST_TIMEOUT).await;
+        let configs = configs.inspect_err(|error| {
+            debug!("{} does not describe its configs: {error}", node.name);
+        });
+        let configs = configs.unwrap_or_default();
+        let replayed = REPLAYED_BROKER_CONFIGS.into_iter().filter_map(|name| {
+            // This value means "never", as the absence of a flush config does.
+            let value = configs.get(name)?.value.clone().filter(|it| it.parse() != Ok(i64::MAX))?;
+            let (nodes, topics) = ([node.name.to_string()].into(), BTreeSet::new());
+            Some(ReportedConfig { name: name.to_owned(), value, planned: None, nodes, topics })
+        });
+        replayed.collect::<Vec<_>>()
+    });
+    merged(join_all(requests).await.concat())
 }
 
 /// Gives `cluster` the flush configs of the test topics: those of the plan, and those that brokers

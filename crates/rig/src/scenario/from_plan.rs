@@ -75,7 +75,13 @@ impl Scenario {
 /// set.
 pub fn scenario_file(plan: &Plan) -> Result<String, Failure> {
     // A scenario has the configs themselves, without their origins.
-    let mut stored = json!(Plan { config_files: Vec::new(), ..plan.clone() });
+    let mut stored = json!(Plan {
+        config_files: Vec::new(),
+        // A recorded plan keeps these when its faults or its cluster are replaced.
+        steered: plan.is_steered(),
+        whole_cycle: plan.completes_cycle(),
+        ..plan.clone()
+    });
     if let Some(steps) = &plan.scenario {
         // A round's cluster also has the proxies and disks that the other rounds needed.
         stored["cluster"] = json!(plan.clone().with_scenario(steps.clone())?.cluster);

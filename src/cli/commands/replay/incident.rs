@@ -1,11 +1,13 @@
 //! Combines the input of `replay` or `shrink` with the flags that override its plan.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use campaign::Target;
 use campaign::findings::Located;
 use campaign::replay::{
-    Hypothesis, Parameter, infer, override_acks, recorded_steps, suspected_episodes, to_scenario,
+    ExistingCluster, Hypothesis, Pace, Parameter, infer, override_acks, recorded_steps,
+    suspected_episodes, to_scenario,
 };
 use campaign::{cpus, default_jobs};
 use history::Key;
@@ -25,7 +27,7 @@ use super::selection::{no_hypothesis, select};
 use crate::cli::{By, GivenFlag, IncidentArgs, given_flags};
 use checkers::diagnosis::DefectId;
 
-/// The flags that apply only to a timed fault schedule.
+/// The flags that apply only to a timed fault schedule. All but the last replace the recorded faults.
 const SCHEDULE_FLAGS: [&str; 7] = [
     "nemesis",
     "nemesis-script",
@@ -55,7 +57,9 @@ pub(super) struct Incident<'a> {
     parameters: Vec<Parameter>,
     /// The faults that an inferred plan omits.
     unsupported: BTreeSet<String>,
-    /// How the inferred plan differs from the input.
+    /// Set if the rig did not start the recorded cluster.
+    existing: Option<ExistingCluster>,
+    /// How the plan differs from the input.
     pub(super) notes: Vec<String>,
 }
 
@@ -163,6 +167,11 @@ impl<'a> Incident<'a> {
         if args.test.patch.cluster.system.is_some() {
             notes.clear();
         }
+        let existing = ExistingCluster::of(&input.history);
+        if let Some(existing) = &existing {
+            let chosen = args.test.patch.cluster.system.as_deref().map(parse_system).transpose()?;
+            notes.extend(existing.adapt(&mut original, chosen.map(|it| it.0)));
+        }
         // The name of a scenario's run comes from its file, and may not be valid for `--name`.
         "replay".clone_into(&mut original.name);
         let cluster = &mut original.cluster;
@@ -201,6 +210,7 @@ impl<'a> Incident<'a> {
             original,
             parameters,
             unsupported,
+            existing,
             notes,
         })
     }
@@ -279,18 +289,22 @@ impl<'a> Incident<'a> {
             }
         }
         match (by, self.schedule_flag()) {
-            (By::Time, None) if self.original.scenario.is_some() => self.by_condition(),
+            (By::Time, None) if self.original.scenario.is_some() => self.recorded(Pace::Condition),
             (By::Time, _) => self.by_time(),
             (_, Some(flag)) => {
                 Err(Failure::usage(format!("--{flag} applies only to `replay --by time`")))
             }
-            (By::Condition, None) => self.by_condition(),
+            (By::Condition, None) => self.recorded(Pace::Condition),
             (By::Diagnosis, None) => self.by_diagnosis(),
         }
     }
 
     fn by_time(&self) -> Result<Replay, Failure> {
         let mut plan = self.original.clone();
+        let limit = self.args.test.patch.workload.time_limit;
+        let has_faults = !plan.nemesis.faults.is_empty()
+            || !plan.nemesis.script.is_empty()
+            || plan.cluster.upgrade.is_some();
         if self.is_given("nemesis") || self.is_given("nemesis-script") {
             if plan.scenario.take().is_some() {
                 plan.time_limit_ms = Plan::default().time_limit_ms;
@@ -301,8 +315,15 @@ impl<'a> Incident<'a> {
             return Err(Failure::usage(format!(
                 "--{flag} does not apply to recorded steps; add --nemesis to replace them"
             )));
+        } else if has_faults && !self.is_inferred() && self.fault_flag().is_none() {
+            let warm_up = Duration::from_millis(plan.warm_up_ms);
+            return self.recorded(Pace::Time { limit: limit.map(|it| it.saturating_add(warm_up)) });
         }
-        if let Some(limit) = self.args.test.patch.workload.time_limit {
+        if self.existing.is_some() {
+            // No option sets the group, whose prefix only kept it apart from the cluster's others.
+            plan.queue.consumer.group = Plan::default().queue.consumer.group;
+        }
+        if let Some(limit) = limit {
             plan.nemesis.script.retain(|step| step.time() <= Some(limit));
         }
         Ok(Replay {
@@ -314,14 +335,23 @@ impl<'a> Incident<'a> {
         })
     }
 
-    /// Returns the recorded or inferred plan with the user's flags.
+    /// Returns the recorded or inferred plan with the user's flags, and without its fault schedule.
+    /// Steps replace that, so the replay's system need not support it.
     pub(super) fn own_plan(&self) -> Result<Plan, Failure> {
-        self.overridden(self.original.clone())
+        self.overridden(self.without_schedule())
     }
 
-    fn by_condition(&self) -> Result<Replay, Failure> {
+    fn without_schedule(&self) -> Plan {
+        let mut plan = self.original.clone();
+        plan.nemesis = Plan::default().nemesis;
+        plan.nemesis.faults.clear();
+        plan
+    }
+
+    fn recorded(&self, pace: Pace) -> Result<Replay, Failure> {
         let plan = self.own_plan()?;
-        let recorded = recorded_steps(&self.original, &self.input.history, &self.partition(&plan));
+        let recorded =
+            recorded_steps(&self.original, &self.input.history, &self.partition(&plan), pace);
         let replay = self.with_recorded(plan, recorded.program, "Recorded faults".to_owned())?;
         Ok(Replay { unsupported: recorded.unsupported, ..replay })
     }
@@ -332,9 +362,12 @@ impl<'a> Incident<'a> {
         let first = found.flat_map(|it| &it.examples).min_by_key(|example| example.ops.first());
         let events = self.diagnosis.as_ref().map(|it| &it.events).filter(|it| !it.is_empty());
         let evidence = events.or(first.map(|it| &it.ops)).map_or(&[][..], Vec::as_slice);
-        let plan = self.own_plan()?;
-        let mut scenarios = Vec::new();
-        for program in suspected_episodes(&self.original, &self.input.history, evidence) {
+        let (plan, mut scenarios) = (self.own_plan()?, Vec::new());
+        // Its own steps are a scenario's only start.
+        if self.is_of_scenario() {
+            return Ok(scenarios);
+        }
+        for program in suspected_episodes(&self.input.history, evidence) {
             let (title, mut plan) = ("Recorded episode with the evidence".to_owned(), plan.clone());
             if scenarios.is_empty() && !self.is_given("delivery-timeout") {
                 // Each attempt ends by waiting for its sends. The Java client accepts no less.
@@ -356,6 +389,9 @@ impl<'a> Incident<'a> {
         if self.is_given("acks") || self.overrides_config(Scope::Producer, "acks") {
             override_acks(&mut program, &plan);
         }
+        if let Some(existing) = &self.existing {
+            program = existing.on_nodes_of(&plan, program);
+        }
         self.with_program(plan, &program, title)
     }
 
@@ -366,9 +402,7 @@ impl<'a> Incident<'a> {
                  brokers' server.log files, or choose faults with --nemesis",
             )
         })?;
-        let mut plan = self.original.clone();
-        plan.nemesis = Plan::default().nemesis;
-        plan.nemesis.faults.clear();
+        let mut plan = self.without_schedule();
         hypothesis.prepare(&mut plan, &self.partition(&self.original));
         let chosen = self.overridden(plan.clone())?;
         hypothesis.adapt(&mut plan, &chosen);
@@ -460,6 +494,11 @@ impl<'a> Incident<'a> {
 
     fn overrides_config(&self, scope: Scope, name: &str) -> bool {
         self.patch.config(scope, name).is_some()
+    }
+
+    /// Returns a given flag that replaces the recorded faults.
+    pub(super) fn fault_flag(&self) -> Option<&'static str> {
+        self.schedule_flag().filter(|flag| *flag != "time-limit")
     }
 
     fn schedule_flag(&self) -> Option<&'static str> {

@@ -106,8 +106,9 @@ fn preview(incident: &Incident<'_>, replay: &Replay) -> Result<bool, Failure> {
     if !flags.output.quiet {
         print_notice(&origin_text(incident, replay));
     }
-    // Here `--acks` also applies to send steps.
-    flags.patch.clone().filtered(|name, _| name != "acks").warn_of_unused(&replay.plan);
+    // Here `--acks` also applies to send steps, and `--time-limit` to recorded ones.
+    let patch = flags.patch.clone().filtered(|name, _| !matches!(name, "acks" | "time-limit"));
+    patch.warn_of_unused(&replay.plan);
     match scenario_text(incident, replay)? {
         Some(text) if flags.print_scenario => print(&text).map(|()| true),
         _ => flags.preview(&replay.plan),
@@ -139,6 +140,13 @@ fn origin_text(incident: &Incident<'_>, replay: &Replay) -> String {
     }
     for fault in &replay.unsupported {
         row("omitted", &format!("`{fault}` events, which no step can repeat"));
+    }
+    if let Some(flag) = incident.fault_flag().filter(|_| !incident.input.history.nemesis.is_empty())
+    {
+        row(
+            "warning",
+            &format!("with --{flag}, the faults are new ones, and not those of the input"),
+        );
     }
     let overview = overview(&incident.input.history, &incident.findings);
     let examined = overview.map(|it| it.examined).filter(|it| it.has_logs);

@@ -1,4 +1,8 @@
 //! Reads the configs of the brokers and controllers of a compose file.
+//!
+//! `docker compose config` cannot replace this reader. Its output has no lines for a diagnosis to cite,
+//! and has an empty string for an unset variable, which must make a config unknown. It also fails if any
+//! other service lacks a required variable or its `env_file`, as on a host without a team's secrets.
 
 use std::rc::Rc;
 
