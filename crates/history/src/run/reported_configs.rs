@@ -5,7 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// One value of a topic config, which each of `nodes` reported for each of `topics`.
+/// One value of a topic config, which each of `nodes` reported for each of `topics`. Without
+/// topics, it is a broker config of an existing cluster, which only a replay uses.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportedConfig {
     pub name: String,
