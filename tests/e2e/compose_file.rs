@@ -130,7 +130,8 @@ impl Team {
         let ids = self.compose(&["ps", "--all", "--quiet"]);
         let format = ["inspect", "--format", "{{.Name}} {{.State.Status}} {{.State.StartedAt}}"];
         let starts = docker(&format.into_iter().chain(ids.lines()).collect::<Vec<_>>());
-        let topics = ["a", "b"].map(|it| self.compose(&["exec", "-T", it, "sh", "-c", "echo /data/*-[0-9]"]));
+        let topics = ["a", "b"]
+            .map(|it| self.compose(&["exec", "-T", it, "sh", "-c", "echo /data/*-[0-9]"]));
         [starts, topics.concat(), self.read("marks/started")].join("\n")
     }
 }
@@ -157,7 +158,8 @@ fn isolation() {
     for check in ["followers.serve-committed", "logs.scanned"] {
         assert_eq!(verdict["checks"][check]["status"], "passed", "{}", verdict["checks"]);
     }
-    let stored = |name: &str| fs::read_to_string(results.path().join("latest").join(name)).expect(name);
+    let stored =
+        |name: &str| fs::read_to_string(results.path().join("latest").join(name)).expect(name);
     assert!(stored("n3/logs/stdout.log").contains("connecting with [hidden]"));
     assert!(!stored("test.json").contains("hunter2222"));
     assert!(!stored("history.jsonl").contains(&team.file()));
@@ -176,7 +178,8 @@ fn refusals() {
     let team = Team::new();
     let fails = |flags: &str, code, expected: &str| {
         let file = team.file();
-        let words = ["test", "--print-plan", "--system", &file].into_iter().chain(flags.split_whitespace());
+        let words =
+            ["test", "--print-plan", "--system", &file].into_iter().chain(flags.split_whitespace());
         let output = highwater(&words.collect::<Vec<_>>());
         let text = output_text(&output);
         assert!(output.status.code() == Some(code) && text.contains(expected), "{flags}: {text}");
@@ -186,7 +189,10 @@ fn refusals() {
     fails("--brokers 5", 64, "has --brokers 3 and --controllers 1");
     fails("--nemesis power-off", 64, "which a copy of a Compose file lacks");
     let file = team.read("compose.yml");
-    team.write("compose.yml", &file.replace("  b:\n", "  b:\n    tmpfs: /data\n").replace("named:/data", "named:/other"));
+    team.write(
+        "compose.yml",
+        &file.replace("  b:\n", "  b:\n    tmpfs: /data\n").replace("named:/data", "named:/other"),
+    );
     fails("--nemesis kill", 64, "b keeps /data in memory");
     team.write("compose.yml", &file.replace("  b:\n", "  b:\n    privileged: true\n"));
     fails("", 64, "the service b has `privileged`");

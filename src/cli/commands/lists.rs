@@ -19,10 +19,11 @@ const INDENT: &str = "    ";
 pub(crate) fn nemeses(args: &NemesesArgs) -> Result<Exit, Failure> {
     let chosen = args.system.as_deref().map(parse_system).transpose()?.map(|(system, _)| system);
     let namespaces = availability(preflight::namespaces());
-    let backend = match args.backend {
-        BackendKind::Namespaces => namespaces.clone(),
-        BackendKind::Docker => availability(preflight::docker()),
-    };
+    let backend =
+        match chosen.and_then(|it| it.definition().required_backend()).unwrap_or(args.backend) {
+            BackendKind::Namespaces => namespaces.clone(),
+            BackendKind::Docker => availability(preflight::docker()),
+        };
     let mut text = String::new();
     for kind in FaultKind::all() {
         let fault = kind.spec();
@@ -33,7 +34,10 @@ pub(crate) fn nemeses(args: &NemesesArgs) -> Result<Exit, Failure> {
         for syntax in step_syntax(kind) {
             let _ = writeln!(text, "{INDENT}step: {syntax}");
         }
-        let can_be_had = |system| {
+        let can_be_had = |system: SystemKind| {
+            if let Some(lacking) = system.definition().lacks_for(kind) {
+                return Err(format!("it needs {lacking}"));
+            }
             let prerequisite =
                 preflight::fault_prerequisite(fault.needs, system, args.backend, None);
             backend.clone().and(availability(prerequisite))

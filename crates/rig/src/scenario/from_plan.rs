@@ -8,6 +8,7 @@ use super::plan::defaults;
 use crate::plan::patch::{PlanPatch, is_replaced_by_steps};
 use crate::plan::{Expectation, Plan};
 use crate::process::exit::Failure;
+use crate::systems::SystemKind;
 
 impl Scenario {
     /// Returns the scenario that runs `plan`, with only the options that differ from the defaults.
@@ -61,6 +62,12 @@ impl Scenario {
             options,
             ..Self::default()
         };
+        if cluster.system.definition().required_backend().is_some() {
+            // The scenario must still run once the system's own file has been corrected.
+            let configs = std::mem::take(&mut scenario.cluster.config);
+            let built_in = SystemKind::ALL.map(|it| (it.portable_name(), configs.clone()));
+            scenario.cluster.system_config = built_in.into();
+        }
         if plan.name == scenario.run_name() {
             scenario.options.run.name = None;
         }

@@ -12,7 +12,7 @@ use campaign::replay::{
 use campaign::{cpus, default_jobs};
 use history::Key;
 use history::source::printable;
-use nemesis::Program;
+use nemesis::{Program, Step};
 use report::explain::{Diagnosis, diagnose};
 use rig::plan::client::ClientChoice;
 use rig::plan::patch::PlanPatch;
@@ -179,8 +179,7 @@ impl<'a> Incident<'a> {
             // The input may come from anyone, so it must not choose the program to execute.
             let Some(system) = &args.test.patch.cluster.system else {
                 return Err(Failure::usage(format!(
-                    "{} ran {} from a system.toml; to execute it again, name its directory with \
-                     --system ./DIR",
+                    "{} ran {}, and stored paths are never started; name it with --system",
                     input.name, cluster.system
                 )));
             };
@@ -197,6 +196,7 @@ impl<'a> Incident<'a> {
         (cluster.version, cluster.kafka_home) = (choice.version, choice.kafka_home);
         reject_stored_commands(&original, args, &given, &input.name)?;
         let patch = args.test.patch.with_files_read_for(&original)?;
+        notes.extend(changed_configs(&original, &patch)?);
         let causes = known_causes(&target, diagnosis.as_ref(), &findings);
         Ok(Self {
             args,
@@ -429,6 +429,14 @@ impl<'a> Incident<'a> {
                 "the steps do not fit the plan: {error}; try `replay --by time`"
             ))
         })?;
+        let definition = plan.cluster.system.definition();
+        let lacks =
+            |step: &Step| Some(format!("`{step}` needs {}", definition.lacks_for(step.fault()?)?));
+        program
+            .steps
+            .iter()
+            .find_map(lacks)
+            .map_or(Ok(()), |reason| Err(Failure::usage(reason)))?;
         let (name, steps) = (scenario.name.clone(), scenario.steps.clone());
         Ok(Replay {
             plan: plan.with_scenario(ScenarioPlan { name, steps, expected: Expectation::Valid })?,
@@ -504,6 +512,19 @@ impl<'a> Incident<'a> {
     fn schedule_flag(&self) -> Option<&'static str> {
         SCHEDULE_FLAGS.into_iter().find(|flag| self.is_given(flag))
     }
+}
+
+/// Names the recorded broker configs that a system with its own configs does not have.
+fn changed_configs(recorded: &Plan, patch: &PlanPatch) -> Result<Option<String>, Failure> {
+    let chosen = patch.cluster.system.as_deref().map(parse_system).transpose()?;
+    let Some((system, _)) = chosen else { return Ok(None) };
+    let fixed = system.definition().fixed_configs();
+    let configs = recorded.cluster.system_config.iter();
+    let changed =
+        configs.filter(|(name, value)| !fixed.is_empty() && fixed.get(*name) != Some(value));
+    let changed: Vec<_> = changed.map(|(name, value)| format!("{name}={value}")).collect();
+    Ok((!changed.is_empty())
+        .then(|| format!("{system} does not have the recorded {}", changed.join(", "))))
 }
 
 /// Returns the cause of `diagnosis` and, unless the user selected that one, the target's others.
