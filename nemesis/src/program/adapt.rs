@@ -55,15 +55,14 @@ impl Program {
         self
     }
 
-    /// Returns true if the steps name a controller, or take more than `spare` nodes out between two
-    /// heals, unless they take all.
+    /// Returns true if, on brokers that are also the controllers, the steps would disturb the quorum or
+    /// take more than `spare` nodes out between two heals, unless they take all.
     pub fn strains_quorum(&self, spare: usize) -> bool {
         let (mut groups, mut down) = (BTreeSet::new(), 0);
         let size = |who: &[Selector], groups: &BTreeSet<String>| -> usize {
             let of_one = |selector: &Selector| match selector {
                 Selector::All | Selector::Clients => 0,
                 Selector::Node(node) if node.is_auxiliary() => 0,
-                Selector::Controller | Selector::Controllers => spare + 1,
                 Selector::Followers(_) => 2,
                 Selector::Named(name) if groups.contains(name) => 2,
                 _ => 1,
@@ -75,6 +74,7 @@ impl Program {
                 Action::Let(names, who) if names.len() == 1 && size(who, &groups) > 1 => {
                     groups.extend(names.iter().cloned());
                 }
+                Action::FaultStep(fault) if disturbs_controllers(fault) => return true,
                 Action::FaultStep(fault) if takes_out(fault) => {
                     let ends = fault.who().filter(|it| **it != [Selector::All]);
                     down += ends.map(|who| size(who, &groups)).min().unwrap_or(0);
@@ -88,6 +88,13 @@ impl Program {
         }
         false
     }
+}
+
+/// A degraded link cannot spare the controllers' traffic, and so can depose a leader.
+fn disturbs_controllers(fault: &FaultStep) -> bool {
+    let has = |wanted: &[Selector]| fault.who().flatten().any(|it| wanted.contains(it));
+    has(&[Selector::Controller, Selector::Controllers])
+        || (fault.kind().has_effect(Effect::DegradedNetwork) && !has(&[Selector::Clients]))
 }
 
 /// Returns true if the fault's nodes cannot vote.
@@ -153,7 +160,8 @@ mod tests {
             ("kill n1; pause n2", true),
             ("partition n1 from all; kill n2", true),
             ("let F = followers of t-0; pause F", true),
-            ("kill controller", true),
+            ("partition n1 from controllers", true),
+            ("impair n1 from n2 by delay=300ms", true),
         ] {
             assert_eq!(program(steps).strains_quorum(1), expected, "{steps}");
         }

@@ -73,6 +73,13 @@ pub(super) fn unsupported(scenario: &Scenario, cluster: &ClusterPlan) -> Option<
         if first_id != definition.topology().first_id && names_id {
             return Some(format!("`{step}` needs node IDs that start at {first_id}"));
         }
+        let names_controller = selectors_of(step).any(|selector| {
+            matches!(selector, Selector::Node(it) if !it.is_auxiliary() && it.id() > scenario.cluster.brokers)
+        });
+        let controllers = scenario.cluster.controllers;
+        if names_controller && definition.topology().fixed_size().is_some_and(|it| it.1 != controllers) {
+            return Some(format!("`{step}` needs {}", counted(controllers.into(), "dedicated controller")));
+        }
         let changes_release = step.fault().is_some_and(|it| it.has_effect(Effect::ReleaseChange));
         if changes_release && cluster.upgrade.is_none() {
             return Some("it needs --upgrade-to".to_owned());
