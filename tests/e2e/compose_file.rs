@@ -18,7 +18,7 @@ cat >/tmp/node.properties <<END
 node.id=$ID
 process.roles=$ROLES
 listeners=$LISTENERS
-controller.quorum.voters=1@team-controller:9092
+controller.quorum.voters=1@hw-team-controller:9092
 controller.listener.names=CONTROLLER
 listener.security.protocol.map=IN:PLAINTEXT,CONTROLLER:PLAINTEXT
 inter.broker.listener.name=IN
@@ -41,8 +41,8 @@ x-node: &node
 services:
   controller:
     <<: *node
-    container_name: team-controller
-    environment: { ID: "1", ROLES: controller, LISTENERS: "CONTROLLER://team-controller:9092" }
+    container_name: hw-team-controller
+    environment: { ID: "1", ROLES: controller, LISTENERS: "CONTROLLER://hw-team-controller:9092" }
     volumes: [MOUNTS]
   a:
     <<: *node
@@ -184,7 +184,7 @@ fn refusals() {
         let text = output_text(&output);
         assert!(output.status.code() == Some(code) && text.contains(expected), "{flags}: {text}");
     };
-    fails("--system-config min.insync.replicas=2", 0, "min.insync.replicas");
+    fails("--system-config min.insync.replicas=2", 0, "3 brokers");
     fails("--system-config min.insync.replicas=1", 64, "set min.insync.replicas in compose.yml");
     fails("--brokers 5", 64, "has --brokers 3 and --controllers 1");
     fails("--nemesis power-off", 64, "which a copy of a Compose file lacks");
@@ -205,7 +205,11 @@ fn unsafe_config() {
     let (team, results) = (Team::new(), TestDir::new());
     team.write("safety.properties", UNSAFE);
     let (code, text) = team.spawn(&results, &["test", "--rate=100", "--workload=queue"]).wait();
-    assert!(code == Some(1) && text.contains("unclean-election"), "{text}");
+    assert_eq!(code, Some(1), "{text}");
+    assert!(
+        json(results.path(), "verdict.json")["anomalies"].get("lost-write").is_some(),
+        "{text}"
+    );
     let history = results.path().join("latest/history.jsonl").display().to_string();
     let unnamed = output_text(&highwater(&["replay", &history]));
     assert!(unnamed.contains("name it with --system"), "{unnamed}");

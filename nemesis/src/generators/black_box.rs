@@ -68,6 +68,8 @@ pub struct BlackBoxConfig {
     pub failover_time: Option<Duration>,
     /// The time after which the controller fences a silent broker, if that is known.
     pub session_timeout: Option<Duration>,
+    /// The time after which a leader drops a follower that is cut off, if that is known.
+    pub shrink_time: Option<Duration>,
     pub recovery_limit: Duration,
     /// An episode with one of these faults is omitted.
     pub left_out: Vec<FaultKind>,
@@ -139,7 +141,8 @@ fn fail_while_cut_off(it: &mut Builder<'_>, fault: NodeFault) {
         let cut = steps::partition(target.clone(), it.brokers(), args);
         let cut = it.inject(Action::FaultStep(cut));
         if !it.is_proxied() {
-            let limit = REACTION.max(it.config.failover_time.unwrap_or_default());
+            let limit = REACTION.max(it.config.failover_time.unwrap_or_default())
+                + it.config.shrink_time.unwrap_or_default();
             let is_alone = Condition::IsrIs(it.partition.clone(), target.clone());
             it.attempt(Action::Await(is_alone, limit));
         }
@@ -408,6 +411,7 @@ mod tests {
             targets_brokers: true,
             failover_time: Some(Duration::from_secs(12)),
             session_timeout: None,
+            shrink_time: None,
             recovery_limit: Duration::from_secs(60),
             left_out: Vec::new(),
         };
@@ -427,6 +431,12 @@ mod tests {
         assert!(aims.iter().eq(RiskyState::ALL.iter().filter(|it| it.is_black_box())));
         assert_eq!(program.to_string().parse::<Program>().unwrap(), program);
         assert_eq!(program.steps.iter().flat_map(Step::needs).count(), 0);
+    }
+
+    #[test]
+    fn leader_that_is_cut_off_gets_the_time_to_drop_its_followers() {
+        let steps = cycle(|it| it.shrink_time = Some(Duration::from_secs(45))).to_string();
+        assert!(steps.contains("await isr of t-0 is L within 57s"), "{steps}");
     }
 
     #[test]

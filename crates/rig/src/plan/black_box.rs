@@ -115,6 +115,12 @@ impl Plan {
         (has_faults || cluster.project().is_some()) && cluster.app.is_none() && self.slos.is_empty()
     }
 
+    /// Returns the time after which a leader has dropped a follower. It looks for one twice in each period
+    /// of `replica.lag.time.max.ms`.
+    pub(crate) fn shrink_time(&self) -> Duration {
+        Duration::from_millis(self.episode_config().lag_ms).saturating_mul(3) / 2
+    }
+
     /// Extends the limit for a recovery by the sessions that the rig cannot shorten.
     pub(super) fn allow_for_sessions(&mut self) {
         let timeout_ms = self.cluster.session_timeout().map_or(0, as_millis);
@@ -155,6 +161,7 @@ impl Plan {
             targets_brokers: first.is_none(),
             failover_time: definition.failover_time(),
             session_timeout: cluster.session_timeout(),
+            shrink_time: definition.session_timeout().map(|_| self.shrink_time()),
             recovery_limit: Duration::from_millis(self.recovery_limit_ms),
             left_out: if cluster.existing.is_some() {
                 FaultKind::all().filter(|fault| !self.nemesis.faults.contains(fault)).collect()

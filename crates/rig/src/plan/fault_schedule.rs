@@ -219,7 +219,7 @@ impl Plan {
         keys
     }
 
-    pub(crate) fn episode_config(&self) -> EpisodeConfig {
+    pub(super) fn episode_config(&self) -> EpisodeConfig {
         let timeout = |name, shortened_ms| {
             self.setting(
                 name,

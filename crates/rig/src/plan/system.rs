@@ -227,6 +227,9 @@ impl SystemChoice {
                 }
                 self.image = Some(image.to_owned());
             }
+            None if is_compose_file(build.as_ref()) => {
+                return Err(format!("a Compose file is a system; did you mean `{build}`?"));
+            }
             None if system.accepts(SystemFlag::Program) => {
                 self.program = Some(executable(&expand_home(build))?);
             }

@@ -59,7 +59,9 @@ impl Build {
         if plan.system.accepts(SystemFlag::Program) {
             exact.program = files.first().cloned();
         }
-        let system = plan.upgrade.is_none().then(|| exact.system_value());
+        // The path of a Compose file does not select its variables and images.
+        let is_selectable = plan.upgrade.is_none() && prepared.installation.original().is_none();
+        let system = is_selectable.then(|| exact.system_value());
         files.extend(prepared.upgrade.iter().flat_map(|target| target.files()));
         let sha256 = match BuildHashes::of_user() {
             Some(cache) => cache.hash(&files, system)?,

@@ -186,9 +186,7 @@ impl Scenario {
             program = program.sparing_quorum();
         }
         if self.options.cluster.stock_timeouts != Some(true) {
-            // A leader looks for lagging followers twice in each such period.
-            let lag = Duration::from_millis(plan.episode_config().lag_ms);
-            program = program.with_longer_limits(session.saturating_add(lag.saturating_mul(3) / 2));
+            program = program.with_longer_limits(session.saturating_add(plan.shrink_time()));
         }
         Ok(program.to_string())
     }

@@ -55,6 +55,15 @@ impl SystemDir {
     pub(crate) fn open(text: &str) -> Result<&'static Self, Failure> {
         let path = Path::new(text);
         let dir = if path.ends_with(FILE) { path.with_file_name(".") } else { path.to_owned() };
+        let files = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
+        if let Some(file) =
+            files.map(|it| path.join(it)).iter().find(|it| it.is_file() && !Self::exists(text))
+        {
+            let file = file.display();
+            return Err(Failure::usage(format!(
+                "--system {text} has no {FILE}; did you mean `{file}`?"
+            )));
+        }
         let located = match path.file_name().filter(|_| is_compose_file(path) && path.is_file()) {
             // Compose resolves a file's paths beside a link to it.
             Some(name) => path.with_file_name(".").canonicalize().map(|it| it.join(name)),
