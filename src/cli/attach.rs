@@ -4,7 +4,7 @@ use std::net::Ipv6Addr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use cluster::security::{is_secret, is_security_property};
 use history::Key;
 use nemesis::{Action, NodeTarget};
@@ -33,28 +33,29 @@ const NEW_TOPIC_FLAGS: &str = "topics partitions replication-factor";
 /// Options for testing a cluster that is already running.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Plan (existing cluster)")]
+#[command(group(ArgGroup::new("existing").multiple(true)))]
 pub(crate) struct AttachArgs {
     /// Test an existing cluster instead of starting one.
     ///
     /// Takes comma-separated brokers. The defaults change to no faults and 100 operations per
     /// second, on topics and groups that are deleted afterwards.
-    #[arg(long, alias = "bootstrap-servers", value_name = "HOST:PORT")]
+    #[arg(long, alias = "bootstrap-servers", value_name = "HOST:PORT", group = "existing")]
     pub(crate) bootstrap_server: Option<String>,
     /// Java or librdkafka properties file with the TLS and SASL settings.
-    #[arg(long, value_name = "FILE", requires = "bootstrap_server")]
+    #[arg(long, value_name = "FILE", requires = "existing")]
     pub(crate) command_config: Option<PathBuf>,
     /// Start of the names of the run's topics and groups.
     ///
     /// A random run ID follows it.
-    #[arg(long, default_value = "highwater-", value_name = "TEXT", requires = "bootstrap_server")]
+    #[arg(long, default_value = "highwater-", value_name = "TEXT", requires = "existing")]
     pub(crate) prefix: String,
     /// Comma-separated empty topics to use instead of creating any.
     ///
     /// They are neither altered nor deleted, and keep the run's records.
-    #[arg(long, value_delimiter = ',', value_name = "NAMES", requires = "bootstrap_server")]
+    #[arg(long, value_delimiter = ',', value_name = "NAMES", requires = "existing")]
     pub(crate) existing_topics: Vec<String>,
     /// Do not delete the run's topics and groups.
-    #[arg(long, requires = "bootstrap_server")]
+    #[arg(long, requires = "existing")]
     pub(crate) keep_topics: bool,
 }
 

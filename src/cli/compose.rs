@@ -18,18 +18,28 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Waits until the brokers of project `name` form a cluster, which must be healthy if `needs_health`.
-/// Runtimes that the calling thread starts afterwards can reach them. Call it outside a runtime.
-pub(super) fn find(name: &str, needs_health: bool, limit: Duration) -> Result<Project, Failure> {
+/// `bootstrap` selects one of several clusters. Runtimes that the calling thread starts afterwards can
+/// reach its brokers. Call it outside a runtime.
+pub(super) fn find(
+    name: &str,
+    bootstrap: Option<&str>,
+    needs_health: bool,
+    limit: Duration,
+) -> Result<Project, Failure> {
     let (started_at, mut has_waited) = (Instant::now(), false);
     loop {
-        let reason = match attempt(name, needs_health)? {
+        let is_last = started_at.elapsed() >= limit;
+        // A container that has not become a node within the limit is no reason to fail.
+        let waited = if is_last { Duration::MAX } else { started_at.elapsed() };
+        let finding = Project::find(name, bootstrap, waited, broker::config::properties::parse);
+        let reason = match attempt(block_on(finding)?, needs_health)? {
             Ok(project) => {
                 project.to_string().lines().for_each(|line| print_notice(&sanitized(line)));
                 return Ok(project);
             }
             Err(reason) => sanitized(&reason.split_whitespace().collect::<Vec<_>>().join(" ")),
         };
-        if started_at.elapsed() >= limit {
+        if is_last {
             let waited = limit.as_secs();
             return Err(Failure::unavailable(format!(
                 "{name} is not ready after {waited} s: {reason}"
@@ -43,8 +53,11 @@ pub(super) fn find(name: &str, needs_health: bool, limit: Duration) -> Result<Pr
 }
 
 /// The inner error may pass with time.
-fn attempt(name: &str, needs_health: bool) -> Result<Result<Project, String>, Failure> {
-    let project = match block_on(Project::find(name, broker::config::properties::parse))? {
+fn attempt(
+    found: Result<Project, ProjectError>,
+    needs_health: bool,
+) -> Result<Result<Project, String>, Failure> {
+    let project = match found {
         Ok(project) => project,
         Err(ProjectError::Starting(reason)) => return Ok(Err(reason)),
         Err(ProjectError::Engine(error)) => return Err(error.into()),

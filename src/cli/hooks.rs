@@ -23,7 +23,7 @@ use rig::run::Attachment;
 use rig::run::hooks::{Faults, HookSource};
 use tracing::info;
 
-use super::attach::AttachArgs;
+use super::attach::{AttachArgs, parse_bootstrap};
 use super::compose;
 use super::pods::PodArgs;
 
@@ -33,9 +33,7 @@ const POD_FAULT_INTERVAL: Duration = Duration::from_secs(60);
 /// The reason why an existing cluster does not get a fault by default.
 const NOT_NAMED: &str = "a restart can erase data, so it must be named in --nemesis";
 
-/// A flag that requires `--bootstrap-server` also accepts `--compose`, because those two conflict.
-const NOT_WITH_COMPOSE: [&str; 9] = [
-    "bootstrap_server",
+const NOT_WITH_COMPOSE: [&str; 8] = [
     "hooks",
     "show_hook_output",
     "selector",
@@ -62,8 +60,9 @@ pub(crate) struct HookArgs {
     /// Test the running Docker Compose project of this name.
     ///
     /// Finds its brokers and controllers, and pauses and partitions their containers. It kills
-    /// them only if you name that fault. Needs root. See docs/compose.md.
-    #[arg(long, value_name = "PROJECT", conflicts_with_all = NOT_WITH_COMPOSE)]
+    /// them only if you name that fault. Of several clusters, it tests the largest, or the one
+    /// with a broker in --bootstrap-server. Needs root. See docs/compose.md.
+    #[arg(long, value_name = "PROJECT", group = "existing", conflicts_with_all = NOT_WITH_COMPOSE)]
     pub(crate) compose: Option<String>,
     /// TOML file with the commands or HTTP requests that inject faults into an existing cluster.
     ///
@@ -161,7 +160,8 @@ impl HookArgs {
         let (plan, mut limits) = (patch.draft()?, self.limits(given));
         attach.prepare(&plan, given)?;
         let limit = patch.cluster.ready_limit.unwrap_or(compose::READY_TIMEOUT);
-        let project = compose::find(name, limits.needs_health, limit)?;
+        let bootstrap = attach.bootstrap_server.as_deref().map(parse_bootstrap).transpose()?;
+        let project = compose::find(name, bootstrap.as_deref(), limits.needs_health, limit)?;
         let (mut plan, attachment) = attach.connect_to(&project.bootstrap(), plan, given)?;
         plan.cluster.existing.iter_mut().for_each(|it| it.project = Some((&project).into()));
         let defaults = choose_faults(&mut plan, PROJECT_FAULTS, given);

@@ -22,6 +22,7 @@ use crate::checks::{
 };
 use crate::lanes::{self, Recognize};
 use crate::legacy;
+use crate::model::capabilities::watches_exits;
 use crate::model::order::{Orders, PartitionOrder};
 use crate::verdict::RIG_FAILED;
 use crate::verdict::class::Class;
@@ -188,7 +189,10 @@ impl Suite<'_> {
             coverage::client_driver::has_failed(history).then_some("the client driver failed")
         };
         let mut report = |name: &str, mut findings: Findings| {
-            if let Some(problem) = problem {
+            // The rig saw those exits while it worked, and one of them may be what ended the run.
+            let stands =
+                name == liveness::node_exits::CHECKER.name && watches_exits(history) && !exhausted;
+            if let Some(problem) = problem.filter(|_| !stands) {
                 findings.excuse(problem);
             }
             findings.allow(&verdict.allowed);
@@ -200,6 +204,7 @@ impl Suite<'_> {
             findings
         };
         let mut all = Findings::default();
+        let unobserved = |id: &str| history.system.as_ref()?.unobserved.get(id).cloned();
         let is_finished_run = history.plan.is_some() && !history.closing.is_empty();
         for (checker, mut findings) in self.0.iter().zip(sums) {
             if let Scope::Ledger(check) = checker.scope {
@@ -213,13 +218,19 @@ impl Suite<'_> {
                     findings.skipped(checker.name, Class::Safety, reason);
                 }
             } else if let Some(reason) = checker.missing_input(history) {
-                let mut recorded = history.system.iter().flat_map(|system| &system.unobserved);
-                let cause = recorded.find(|it| it.0 == checker.name).map(|it| it.1.clone());
-                findings.skipped(checker.name, Class::Safety, cause.unwrap_or(reason));
+                findings.skipped(
+                    checker.name,
+                    Class::Safety,
+                    unobserved(checker.name).unwrap_or(reason),
+                );
             }
             for (id, class, reason) in checker.listed.iter().filter(|_| is_finished_run) {
                 // Any other result of the check takes precedence.
-                findings.skipped(id, *class, *reason);
+                findings.skipped(
+                    id,
+                    *class,
+                    unobserved(id).unwrap_or_else(|| (*reason).to_owned()),
+                );
             }
             all.append(report(checker.name, findings));
         }

@@ -105,7 +105,9 @@ pub mod compose {
     pub use crate::backends::docker::copy::{
         CopyError, Layout, Original, SurveyedNode, is_compose_file,
     };
-    pub use crate::backends::docker::project::{BlockedLink, ContainerSite, Project, ProjectError};
+    pub use crate::backends::docker::project::{
+        ContainerSite, ParseProperties, Project, ProjectError, ProjectLogs,
+    };
 }
 
 /// The pods of an existing cluster.

@@ -126,7 +126,7 @@ fn poll_events(history: &History, log: &KeyLog, offset: i64, kind: &str) -> Vec<
 pub(crate) fn fault_event(history: &History, event: &Note) -> Option<OffsetEvent> {
     let text = match FaultEvent::parse(&event.function, &event.value) {
         Some(FaultEvent::Step(_)) => return None,
-        Some(FaultEvent::Crashed(crash)) => format!("restarted {}: {}", crash.node, crash.found),
+        Some(FaultEvent::Crashed(crash)) => format!("{} was down: {}", crash.node, crash.found),
         Some(FaultEvent::Fault { name, value }) => {
             let mut faults = history.all_faults().attempts.iter();
             if value.phase == Some(FaultPhase::Requested) {

@@ -122,7 +122,8 @@ fn run_header(test: &TestFile, verdict: &Verdict, is_brief: bool, all: bool) -> 
         let _ = writeln!(report, "application {}", sanitized(&near(&app.file).to_string_lossy()));
     }
     if cluster.existing.as_ref().is_some_and(|it| !it.pods.is_empty() || it.project.is_some()) {
-        report.push_str("not observed: broker exits and disks, and traffic between brokers\n");
+        let exits = if verdict.checks.contains_key("node-crash") { "exits and " } else { "" };
+        let _ = writeln!(report, "not observed: broker {exits}disks, and traffic between brokers");
     } else if cluster.existing.is_some() {
         report
             .push_str("not observed: broker exits, logs and disks, and traffic between brokers\n");

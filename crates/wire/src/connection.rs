@@ -80,7 +80,18 @@ impl Connection {
 
     /// Like [`Self::open`], but also returns the step that failed.
     pub fn open_in_stages(address: &str) -> BoxFuture<'_, Result<Self, OpenError>> {
-        Box::pin(Self::handshake(address, None, security::current()))
+        Box::pin(Self::handshake((address, address), None, security::current()))
+    }
+
+    /// Like [`Self::open`], but connects to `target`. The certificate must still be that of `address`.
+    pub fn open_via<'a>(
+        address: &'a str,
+        target: &'a str,
+    ) -> BoxFuture<'a, Result<Self, WireError>> {
+        Box::pin(async move {
+            let opened = Self::handshake((address, target), None, security::current()).await;
+            opened.map_err(|it| it.error)
+        })
     }
 
     pub(crate) fn open_with<'a>(
@@ -89,12 +100,14 @@ impl Connection {
         security: &'a Security,
     ) -> BoxFuture<'a, Result<Self, WireError>> {
         Box::pin(async move {
-            Self::handshake(address, receive_buffer, security).await.map_err(|it| it.error)
+            Self::handshake((address, address), receive_buffer, security)
+                .await
+                .map_err(|it| it.error)
         })
     }
 
     async fn handshake(
-        address: &str,
+        (address, target): (&str, &str),
         receive_buffer: Option<u32>,
         security: &Security,
     ) -> Result<Self, OpenError> {
@@ -102,7 +115,8 @@ impl Connection {
         if let Some(error) = security.sasl.as_ref().and_then(|sasl| sasl.rejection(address)) {
             return Err(in_authentication(error));
         }
-        let stream = transport::connect(address, receive_buffer, security.tls.as_ref()).await;
+        let stream =
+            transport::connect(address, target, receive_buffer, security.tls.as_ref()).await;
         let stream = stream.map_err(|error| {
             let is_certificate = error.kind() == BAD_CERTIFICATE;
             let stage = if is_certificate { OpenStage::Certificate } else { OpenStage::Transport };

@@ -40,13 +40,15 @@ pub fn endpoint(host: &str, port: i32) -> String {
     }
 }
 
-/// Connects to the first reachable address of `host:port`. `receive_buffer` sets `SO_RCVBUF`.
+/// Connects to the first reachable address of `target`, as the server `address`. Both are `host:port`.
+/// `receive_buffer` sets `SO_RCVBUF`.
 pub(crate) async fn connect(
     address: &str,
+    target: &str,
     receive_buffer: Option<u32>,
     tls: Option<&Tls>,
 ) -> io::Result<Stream> {
-    let tcp = connect_tcp(address, receive_buffer).await?;
+    let tcp = connect_tcp(target, receive_buffer).await?;
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host).trim_matches(['[', ']']);
     Ok(BufReader::new(match tls {
         Some(tls) => Box::new(tls.connect(host, tcp).await?),

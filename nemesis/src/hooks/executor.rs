@@ -111,7 +111,7 @@ impl Hooks {
     }
 
     pub fn for_project(project: Arc<Project>, journal: Journal) -> Self {
-        Self::with(Injector::Project(ProjectFaults::new(project)), journal)
+        Self::with(Injector::Project(ProjectFaults { project }), journal)
     }
 
     /// Returns the roles that are known without Metadata, which lists no dedicated controller.

@@ -128,6 +128,10 @@ impl Hooks {
             return Ok(());
         };
         let direct = match &self.injector {
+            // The rig starts no node that it has not stopped, so waiting cannot help.
+            Injector::Project(faults) if Box::pin(faults.project.has_lost(node.name)).await => {
+                return Ok(());
+            }
             Injector::Project(faults) => Box::pin(faults.project.direct_addresses(endpoint)).await,
             Injector::File { .. } | Injector::Pods(_) => Ok(Vec::new()),
         };
@@ -188,6 +192,9 @@ impl Hooks {
     pub(super) fn complete(&self, pending: &Pending) -> Result<(), HookError> {
         self.excuse_targets();
         self.journal().healed(pending.number)?;
+        if let (Injector::Project(faults), None) = (&self.injector, &pending.injection.peer) {
+            faults.project.release(pending.injection.node.name);
+        }
         self.awaited.faults().remove(&pending.number);
         self.failed_heals().remove(&pending.number);
         Ok(())

@@ -123,8 +123,10 @@ fn report(line: &str) {
 fn reach_project(run: &RunDir) -> Result<Option<Project>, Failure> {
     let name = Journal::open(run.path()).ok().and_then(|it| it.project().map(sanitized));
     let name = name.filter(|_| nix::unistd::geteuid().is_root());
-    let found = name.map(|name| compose::find(&name, false, compose::READY_TIMEOUT)).transpose();
-    found.map_err(|failure| Failure::unavailable(failure.message))
+    let Some(name) = name else { return Ok(None) };
+    let bootstrap = Leftovers::open(run)?.0.bootstrap;
+    let found = compose::find(&name, Some(&bootstrap), false, compose::READY_TIMEOUT);
+    found.map(Some).map_err(|failure| Failure::unavailable(failure.message))
 }
 
 /// Returns the number of topics and groups that the run had left.

@@ -46,8 +46,8 @@ use crate::known_issues::known_of;
 pub(crate) fn test(args: &TestArgs) -> Result<Exit, Failure> {
     let mut extensions = Extensions::default();
     let plan = match (&args.plan, &args.hooks.compose) {
-        _ if args.attach.bootstrap_server.is_some() => attach(args, &mut extensions)?,
         (_, Some(project)) => attach_project(args, project, &mut extensions)?,
+        _ if args.attach.bootstrap_server.is_some() => attach(args, &mut extensions)?,
         (Some(path), None) => stored_plan(path, &given_flags(std::env::args_os()))?,
         (None, None) => {
             let plan = resolve(&[&args.patch])?;
@@ -262,6 +262,7 @@ async fn run_in(
     let hooks = options.extensions.hooks.as_ref();
     let logs = options.extensions.pods.as_ref().map(|map| PodLogs::follow(map, run_dir.path()));
     let logs = logs.transpose().context("cannot store the pods' logs")?;
+    let project_logs = hooks.and_then(HookSource::project).map(|it| it.follow_logs(run_dir.path()));
     let supervised = attachment.map(|it| Supervised::start(run_dir, &test.plan, it, hooks));
     let supervised = supervised.transpose()?;
     let ended = async {
@@ -288,8 +289,8 @@ async fn run_in(
     if let Some(logs) = logs {
         logs.finish().await;
     }
-    if let Some(project) = hooks.and_then(HookSource::project) {
-        project.store_logs(run_dir.path()).await.iter().for_each(|problem| warn!("{problem}"));
+    if let Some(logs) = project_logs {
+        logs.finish().await;
     }
     let Ended::Judged(verdict) = ended? else {
         warn!(

@@ -4,13 +4,16 @@
 //! when it repairs the node's disk, or when a fault that should kill the node finds another exit
 //! code. The exit happened between the node's last response to a probe and that event. It is allowed
 //! if a permission to exit overlaps that interval.
+//!
+//! In a Compose project, the rig records each exit as it happens. Other programs can signal those nodes,
+//! so an exit code that a request to stop causes decides nothing there.
 
 use history::fault::{Fault, Moment};
 use history::{At, Effect, History};
 
 use crate::checks::checker::{Checker, gray_box};
 use crate::checks::findings::Findings;
-use crate::model::capabilities::is_unmanaged;
+use crate::model::capabilities::{lacks_exits, watches_exits};
 use crate::model::downtime::STOPPING;
 use crate::model::order::Orders;
 use crate::model::permissions::{Act, Subject};
@@ -27,6 +30,8 @@ const CHECK: &str = "nodes.keep-running";
 const KILLED: i32 = 137;
 /// The exit codes of a process that shut down on SIGTERM.
 const TERMINATED: [i32; 2] = [0, 143];
+/// The exit codes after SIGHUP and SIGINT.
+const INTERRUPTED: [i32; 2] = [129, 130];
 
 pub(crate) const CHECKER: Checker = gray_box("node-exits", &[AnomalyKind::NodeCrash], check)
     .listing(&[(CHECK, Class::Liveness, "the rig does not observe the nodes' processes")]);
@@ -46,7 +51,7 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
         let (node, noticed) = (&value.node, Moment { index: *index, time_ns: *time_ns });
         if let Some(code) = value.exit_code {
             check_exit(orders, history, &Exit { node, noticed, code: Some(code) }, findings);
-        } else if !is_unhealed(history, node, noticed, &[Effect::Pause]) {
+        } else if watches_exits(history) || !is_unhealed(history, node, noticed, &[Effect::Pause]) {
             let reason = Sentence::new(format!("{node} was not running"))
                 .at(*index)
                 .then(format!(": {}", value.found));
@@ -58,10 +63,10 @@ fn check(orders: &Orders<'_>, history: &History, findings: &mut Findings) {
     }
 }
 
-/// Returns true if the rig started the nodes, and the run reached the heal that examines them.
+/// Returns true if the rig saw the nodes' processes, and the run reached the heal that examines them.
 fn is_supervised(history: &History) -> bool {
     let is_run = history.plan.is_some() && history.system.is_some();
-    is_run && !history.closing.is_empty() && !is_unmanaged(history)
+    is_run && !history.closing.is_empty() && !lacks_exits(history)
 }
 
 /// Returns the exits that the events of `fault` reveal.
@@ -93,8 +98,9 @@ fn is_unhealed(history: &History, node: &str, moment: Moment, effects: &[Effect]
 fn check_exit(orders: &Orders<'_>, history: &History, exit: &Exit<'_>, findings: &mut Findings) {
     let Exit { node, noticed: Moment { index, time_ns }, code } = *exit;
     let is_signaled = code.is_some_and(|code| code == KILLED || TERMINATED.contains(&code));
+    let is_watched = watches_exits(history);
     // The node is still down because a heal failed to start it, which the report warns about.
-    if is_signaled && is_unhealed(history, node, exit.noticed, STOPPING) {
+    if is_signaled && !is_watched && is_unhealed(history, node, exit.noticed, STOPPING) {
         return;
     }
     let id = history.probed.find(node);
@@ -103,7 +109,8 @@ fn check_exit(orders: &Orders<'_>, history: &History, exit: &Exit<'_>, findings:
     let how = code.map(|code| format!(" with code {code}")).unwrap_or_default();
     let text =
         Sentence::new(format!("{node} had exited{how} although no fault had stopped it")).at(index);
-    if let Some(fault) = orders.permissions.find(Act::Exit, Subject::Node(node), alive_ns..=time_ns)
+    let from_ns = if is_watched { time_ns } else { alive_ns };
+    if let Some(fault) = orders.permissions.find(Act::Exit, Subject::Node(node), from_ns..=time_ns)
     {
         findings.waive(fault, AnomalyKind::NodeCrash);
     } else if code == Some(KILLED) {
@@ -113,6 +120,8 @@ fn check_exit(orders: &Orders<'_>, history: &History, exit: &Exit<'_>, findings:
             Class::Liveness,
             text.then("; something sent SIGKILL"),
         );
+    } else if is_watched && (is_signaled || code.is_some_and(|it| INTERRUPTED.contains(&it))) {
+        findings.inconclusive(CHECK, Class::Liveness, text.then("; something may have stopped it"));
     } else if code == Some(1) && starvation::stalled(history, &(alive_ns..time_ns)) {
         // Kafka exits with this code when it cannot register in time.
         findings.inconclusive(CHECK, Class::Liveness, text.then("; the host had stalled"));

@@ -15,6 +15,7 @@ use history::{History, LogMeaning, NodeEvent, Probe};
 
 use super::Partition;
 use crate::checks::findings::Findings;
+use crate::model::capabilities::is_unmanaged;
 use crate::model::timeline::{Claim, Source};
 use crate::verdict::Validity;
 use crate::verdict::anomaly::AnomalyKind::IsrInvalid;
@@ -31,8 +32,9 @@ pub(super) struct Shrinks<'a>(BTreeMap<(&'a str, &'a str), Vec<Shrink>>);
 impl<'a> Shrinks<'a> {
     pub(super) fn new(history: &'a History) -> Self {
         let mut patterns = history.system.iter().flat_map(|system| &system.log_patterns);
-        let are_logged =
-            patterns.any(|it| it.meaning == LogMeaning::Event { event: NodeEvent::IsrShrink });
+        // A user's config may log elections, but no shrinks.
+        let are_logged = !is_unmanaged(history)
+            && patterns.any(|it| it.meaning == LogMeaning::Event { event: NodeEvent::IsrShrink });
         let mut shrinks: BTreeMap<_, Vec<_>> = BTreeMap::new();
         // An interrupted run may not have read the last messages.
         for logged in history.node_logs.iter().filter(|_| are_logged && !history.closing.is_empty())

@@ -12,6 +12,7 @@
 //!   during 55 s of other faults excuse `node-crash`, `dead-thread` and `fatal-fault` of that node,
 //!   but no panic. It ends when a process that started after the heal responds to a probe, and 60 s
 //!   after the heal at the latest. A corruption remains, and so permits an exit after each restart.
+//!   A broker may also exit while `ZooKeeper` has its old session (`old_sessions.rs`).
 //! - `fill-disk`: under `disk-full` or `io-error-at`, a node's lack of disk space is not the
 //!   host's. It ends 60 s after the heal.
 //! - `corrupt` and `damage-response`: a corrupted replica, or an `impair` that corrupts packets
@@ -24,14 +25,16 @@
 //! - `reorder`: an epoch bump allows one producer's concurrent sends to be reordered. Without
 //!   idempotence, so do retries and any fault, until 10 s after its heal.
 
-use history::fault::{Fault, FaultOutcome, StartEvent};
+use history::fault::{Fault, FaultOutcome, Moment, StartEvent};
 use history::{Effect, History};
 
 use super::damages::Damage;
 use super::fault_index::{EXIT_DELAY_NS, FAILING_DISK, FaultIndex, targets};
 use super::permission::{Act, Draft, Loss, Permission, Scope, Size};
-use super::{EXIT_GRACE_NS, SETTLE_NS, lanes, open_commits, removals, replica_losses};
-use crate::model::capabilities::is_unmanaged;
+use super::{
+    EXIT_GRACE_NS, SETTLE_NS, lanes, old_sessions, open_commits, removals, replica_losses,
+};
+use crate::model::capabilities::{is_unmanaged, watches_exits};
 use crate::model::decisions::Decisions;
 use crate::model::replicas::ReplicatedLog;
 
@@ -58,6 +61,13 @@ pub(super) fn all<'a>(
     }
     permissions.extend(replica_losses::permissions(history, decisions, logs, &damages));
     permissions.extend(unmanaged_brokers(history));
+    // In a Compose project, a start follows each exit at once.
+    for exit in faults.crashes.iter().filter(|_| watches_exits(history)) {
+        let started = Moment { index: exit.index, time_ns: exit.time_ns };
+        let node = Scope::Nodes([exit.value.node.clone()].into());
+        permissions.extend(start_without_quorum(&index, started, node));
+    }
+    permissions.extend(old_sessions::permissions(history));
     permissions.sort();
     permissions.dedup();
     permissions.extend(removals::permissions(history));
@@ -332,17 +342,23 @@ impl<'a> Grant<'a, '_> {
         starts_ns.min().unwrap_or(u64::MAX)
     }
 
-    /// Permits a restarted node to exit if other faults may have kept it from registering.
     fn start_without_quorum(&self) -> Option<Permission> {
-        let started = self.fault.heal_requested?;
-        let deadline_ns = started.time_ns.saturating_add(REGISTRATION_TIMEOUT_NS);
-        let until_ns = self.index.disrupted_until_ns(started.time_ns);
-        let cause = "a start while other faults may have kept the controllers unreachable";
-        (until_ns >= deadline_ns).then(|| {
-            let permission = Permission::draft(Act::Exit, cause, self.nodes(), Size::Unbounded);
-            permission.since(started.index, deadline_ns).until(deadline_ns + EXIT_GRACE_NS)
-        })
+        start_without_quorum(self.index, self.fault.heal_requested?, self.nodes())
     }
+}
+
+/// Permits the `nodes` that have `started` to exit if other faults may have kept them from registering.
+fn start_without_quorum(
+    index: &FaultIndex<'_>,
+    started: Moment,
+    nodes: Scope,
+) -> Option<Permission> {
+    let deadline_ns = started.time_ns.saturating_add(REGISTRATION_TIMEOUT_NS);
+    let cause = "a start while other faults may have kept the controllers unreachable";
+    (index.disrupted_until_ns(started.time_ns) >= deadline_ns).then(|| {
+        let permission = Permission::draft(Act::Exit, cause, nodes, Size::Unbounded);
+        permission.since(started.index, deadline_ns).until(deadline_ns + EXIT_GRACE_NS)
+    })
 }
 
 fn replica(partition: Option<&str>, node: Option<&str>) -> Option<Scope> {

@@ -25,6 +25,7 @@ mod guarantee;
 mod lanes;
 pub(crate) mod late_requests;
 mod losses;
+mod old_sessions;
 mod open_commits;
 mod outages;
 mod periods;

@@ -5,6 +5,8 @@
 //! therefore serves if it responds, and another one lists it as alive. Whether its replicas catch up
 //! is for the checkers to decide.
 
+use std::time::Duration;
+
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -44,12 +46,27 @@ pub async fn check_serving(
 
 /// Returns the address of `node` in the metadata of `broker`.
 async fn listed_address(node: NodeName, broker: &str) -> Result<Option<String>, WireError> {
+    let listed = listed_brokers(broker, broker, BROKER_TIMEOUT).await?;
+    let own = listed.into_iter().find(|it| it.0 == node);
+    Ok(own.map(|(_, host, port)| wire::endpoint(&host, port.into())))
+}
+
+/// Returns the ID, host and port of each broker in the metadata of `broker`, which listens at `target`.
+pub(crate) async fn listed_brokers(
+    broker: &str,
+    target: &str,
+    timeout: Duration,
+) -> Result<Vec<(NodeName, String, u16)>, WireError> {
     let request = requests::metadata(&[]);
-    let exchange =
-        async { Connection::open(broker).await?.send(versions::METADATA, &request).await };
-    let brokers = request_timeout(BROKER_TIMEOUT).run(broker, exchange).await?.brokers;
-    let listed = brokers.iter().find(|it| it.node_id.0.cast_unsigned() == node.id());
-    Ok(listed.map(|it| wire::endpoint(&it.host, it.port)))
+    let exchange = async {
+        Connection::open_via(broker, target).await?.send(versions::METADATA, &request).await
+    };
+    let brokers = request_timeout(timeout).run(broker, exchange).await?.brokers;
+    let listed = brokers.iter().filter_map(|it| {
+        let node = NodeName::new(it.node_id.0.cast_unsigned());
+        Some((node, it.host.to_string(), it.port.try_into().ok()?))
+    });
+    Ok(listed.collect())
 }
 
 /// Checks that the listener at `address` processes requests, for a caller that cannot request

@@ -10,6 +10,7 @@ use history::{Capability, LogPattern};
 
 use crate::backend::{Backend, BackendError, Output, Signal, Status};
 use crate::nodes::node::{Launch, NodeName, NodeSpec};
+use crate::nodes::node_logs::log_patterns;
 use crate::nodes::system::{ClockSource, System, SystemError};
 use crate::shared::host::packets::Dropped;
 
@@ -57,6 +58,10 @@ impl System for ExternalSystem {
     fn log_patterns(&self) -> Vec<LogPattern> {
         Vec::new()
     }
+
+    fn is_unmanaged(&self) -> bool {
+        true
+    }
 }
 
 /// An [`ExternalSystem`] whose brokers may lack the API versions that some checkers need.
@@ -65,6 +70,8 @@ pub struct DiscoveredSystem {
     pub base: ExternalSystem,
     /// The reason why each of those checkers has no evidence.
     pub skipped: BTreeMap<String, String>,
+    /// True if the rig sees the exits and the logs of the nodes.
+    pub is_watched: bool,
 }
 
 impl System for DiscoveredSystem {
@@ -105,11 +112,23 @@ impl System for DiscoveredSystem {
     }
 
     fn unobserved(&self) -> BTreeMap<String, String> {
-        self.base.unobserved().into_iter().chain(self.skipped.clone()).collect()
+        let resign = "its probe writes a quota, and the rig did not start the cluster";
+        let own = [("leaders.resign".to_owned(), resign.to_owned())].into();
+        let mut unobserved = if self.is_watched { own } else { self.base.unobserved() };
+        unobserved.extend(self.skipped.clone());
+        unobserved
     }
 
     fn log_patterns(&self) -> Vec<LogPattern> {
-        self.base.log_patterns()
+        if !self.is_watched {
+            return self.base.log_patterns();
+        }
+        [log_patterns::all(), log_patterns::kafka_events(), log_patterns::highwater_events()]
+            .concat()
+    }
+
+    fn is_unmanaged(&self) -> bool {
+        self.base.is_unmanaged()
     }
 }
 

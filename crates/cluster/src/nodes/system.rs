@@ -115,6 +115,11 @@ pub trait System: Send + Sync {
         BTreeMap::new()
     }
 
+    /// Returns true if the rig has not started the cluster.
+    fn is_unmanaged(&self) -> bool {
+        false
+    }
+
     /// Returns the messages to look for in the nodes' logs. If several match a line, only the first
     /// is used.
     fn log_patterns(&self) -> Vec<LogPattern> {
@@ -153,6 +158,7 @@ pub trait System: Send + Sync {
             capabilities: self.capabilities().to_vec(),
             log_patterns: self.log_patterns(),
             unobserved: self.unobserved(),
+            unmanaged: self.is_unmanaged(),
         }
     }
 }

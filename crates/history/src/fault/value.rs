@@ -186,7 +186,7 @@ fn known_effects<'de, D: serde::Deserializer<'de>>(
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CrashedValue {
     pub node: String,
-    /// `None` if the node was paused or had never been started.
+    /// `None` if the node was paused or had never been started, or if the rig could not get the code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<i32>,
     /// A description of the node's state, such as `its process had exited with code 1`.
@@ -194,12 +194,21 @@ pub struct CrashedValue {
     /// What the nemesis did about it.
     #[serde(default)]
     pub done: String,
+    /// The node's `zookeeper.session.timeout.ms`, if it uses `ZooKeeper`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zookeeper_session_ms: Option<u64>,
 }
 
 impl CrashedValue {
     /// Creates the event for a node that was restarted although its process had not exited.
     pub fn not_running(node: String, found: String) -> Self {
-        Self { node, exit_code: None, found, done: "started again".to_owned() }
+        Self {
+            node,
+            exit_code: None,
+            found,
+            done: "started again".to_owned(),
+            zookeeper_session_ms: None,
+        }
     }
 
     /// Creates the event for a node that was restarted after it had exited with `code`.

@@ -89,4 +89,7 @@ pub struct SystemValue {
     /// The checkers or anomalies for which the run records no evidence, with the reasons.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub unobserved: BTreeMap<String, String>,
+    /// True if the rig did not start the cluster. That also follows if `node-crash` is unobserved.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unmanaged: bool,
 }

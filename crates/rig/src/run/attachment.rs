@@ -210,7 +210,9 @@ impl Attachment {
         let in_dir =
             |node: &NodeSpec| NodeSpec { dir: dir.join(node.name.to_string()), ..node.clone() };
         let nodes = self.nodes.iter().map(in_dir).collect();
-        Cluster::external(Box::new(self.state().system.clone()), nodes, plan.queue.keys())
+        let is_watched = plan.cluster.existing.as_ref().is_some_and(|it| it.project.is_some());
+        let system = DiscoveredSystem { is_watched, ..self.state().system.clone() };
+        Cluster::external(Box::new(system), nodes, plan.queue.keys())
     }
 
     /// Returns the replicas that the partitions had at the start of the run.

@@ -68,7 +68,7 @@ impl HookSource {
         Self::for_project(Project::for_healing(name), Limits::default())
     }
 
-    pub fn project(&self) -> Option<&Project> {
+    pub fn project(&self) -> Option<&Arc<Project>> {
         match &self.faults {
             Faults::Project(project) => Some(project),
             Faults::File(..) | Faults::Pods(_) => None,
@@ -86,7 +86,7 @@ impl HookSource {
         let existing = plan.cluster.existing.clone().unwrap_or_default();
         let service = Service {
             brokers: existing.brokers.into_values().collect(),
-            controllers: self.project().map(Project::controllers).unwrap_or_default(),
+            controllers: self.project().map(|it| it.controllers()).unwrap_or_default(),
             security_protocol: existing.security_protocol,
             recovery_limit_ms: plan.recovery_limit_ms,
         };

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use cluster::{Cluster, LogTail, NodeName, NodeSpec, log_patterns};
 use cluster::{external_kills, take_final_shortages, take_shortages};
 use history::ObserverEvent;
-use history::{LogPattern, NodeEvent, Record, ShortageValue};
+use history::{Key, LogPattern, NodeEvent, Record, ShortageValue};
 use import::kafka_node_events;
 use tokio::sync::broadcast::{Receiver, Sender};
 use tracing::debug;
@@ -24,6 +24,8 @@ pub(super) struct NodeLogs {
     tails: Mutex<Vec<(NodeName, LogTail)>>,
     recorder: Arc<dyn Record>,
     logged: Sender<(NodeName, NodeEvent)>,
+    /// The run's partitions, if the cluster has others, whose configs the checkers do not know.
+    own_keys: Option<Vec<Key>>,
 }
 
 /// Returns a reader that recognizes Kafka's messages as an import does, and others by `patterns`.
@@ -44,7 +46,24 @@ impl NodeLogs {
             tails: Mutex::new(tails.collect()),
             recorder,
             logged: Sender::new(MAX_UNREAD_EVENTS),
+            own_keys: cluster.is_external().then(|| cluster.observed_keys()),
         }
+    }
+
+    /// Also reads the logs of the dedicated `controllers` of an existing cluster, which has only brokers
+    /// as nodes.
+    pub(super) fn add_controllers(
+        &self,
+        cluster: &Cluster,
+        controllers: impl Iterator<Item = NodeName>,
+    ) {
+        let Some(broker) = cluster.nodes().first() else { return };
+        let patterns = cluster.system().log_patterns();
+        let tails = controllers.map(|name| {
+            let dir = broker.dir.with_file_name(name.to_string());
+            (name, tail(NodeSpec { name, dir, ..broker.clone() }, &patterns))
+        });
+        self.tails.lock().unwrap_or_else(PoisonError::into_inner).extend(tails);
     }
 
     /// Takes over the positions of `previous`, which then reads nothing more.
@@ -65,6 +84,12 @@ impl NodeLogs {
             let events =
                 tail.poll().inspect_err(|error| debug!("{node}: cannot read its log: {error}"));
             for value in events.unwrap_or_default() {
+                if let Some((keys, partition)) =
+                    self.own_keys.as_ref().zip(value.partition.as_deref())
+                    && !keys.contains(&Key::from(partition))
+                {
+                    continue;
+                }
                 self.recorder.record(ObserverEvent::NodeLog(value.clone()).into());
                 // Sending fails only if no program is running.
                 let _ = self.logged.send((*node, value.event));

@@ -133,8 +133,8 @@ impl ProbeRequests {
     }
 }
 
-/// The probes that need Kafka's replication, on a cluster that only the run changes.
-struct OwnClusterProbes {
+/// The Fetch probes that need Kafka's replication.
+struct FetchProbes {
     follower_consumer: RawConsumer,
     session: FetchSession,
     follower_reads: bool,
@@ -151,7 +151,9 @@ pub struct Observer {
     /// Topics of lanes, of which only the replicas are probed.
     lane_topics: Vec<String>,
     consumer: RawConsumer,
-    own: Option<OwnClusterProbes>,
+    fetches: Option<FetchProbes>,
+    /// True if the cluster is the run's, so that probes may write to it and read its other topics.
+    owns_cluster: bool,
     probe_requests: Option<broadcast::Receiver<mpsc::Sender<()>>>,
     verifier: Arc<RecordVerifier>,
     rng: Stream,
@@ -177,7 +179,8 @@ impl Observer {
             keys,
             lane_topics: Vec::new(),
             consumer: RawConsumer::default(),
-            own: None,
+            fetches: None,
+            owns_cluster: false,
             probe_requests: None,
             verifier,
             rng,
@@ -191,11 +194,17 @@ impl Observer {
         Self { assignment, ..self }
     }
 
-    /// Also follows the node's leadership, fetches in a session, and fetches from the partitions that
-    /// the node follows. With `follower_reads`, also fetches from other racks (KIP-392).
-    pub(crate) fn with_all_probes(self, follower_reads: bool) -> Self {
+    /// Also fetches in a session, and from the partitions that the node follows. With `follower_reads`,
+    /// also fetches from other racks (KIP-392).
+    pub(crate) fn with_fetch_probes(self, follower_reads: bool) -> Self {
         let (follower_consumer, session) = (RawConsumer::of_followers(), FetchSession::default());
-        Self { own: Some(OwnClusterProbes { follower_consumer, session, follower_reads }), ..self }
+        Self { fetches: Some(FetchProbes { follower_consumer, session, follower_reads }), ..self }
+    }
+
+    /// Like [`Self::with_fetch_probes`]. Also follows the node's leadership, which writes a quota, and
+    /// probes the coordinators' topics.
+    pub(crate) fn with_all_probes(self, follower_reads: bool) -> Self {
+        Self { owns_cluster: true, ..self.with_fetch_probes(follower_reads) }
     }
 
     pub(crate) fn with_probed_keys(self, keys: Vec<Key>) -> Self {
@@ -212,7 +221,7 @@ impl Observer {
 
     /// Fetches from the partitions that the node leads, or else follows, and records the responses.
     async fn fetch(&mut self, recorder: &dyn Record, leads: bool) -> Vec<FetchValue> {
-        let (consumer, event): (_, fn(_) -> _) = match &mut self.own {
+        let (consumer, event): (_, fn(_) -> _) = match &mut self.fetches {
             _ if leads => (&mut self.consumer, ObserverEvent::Fetch),
             Some(own) => (&mut own.follower_consumer, ObserverEvent::FollowerFetch),
             None => return Vec::new(),
@@ -251,7 +260,7 @@ impl Observer {
         plain: &[FetchValue],
         recorder: &dyn Record,
     ) -> Result<(), ProbeError> {
-        let Some(own) = &mut self.own else { return Ok(()) };
+        let Some(own) = &mut self.fetches else { return Ok(()) };
         if let Some(value) = own.session.repeat(&self.node, plain, PROBE_TIMEOUT).await? {
             recorder.record(ObserverEvent::SessionFetch(value).into());
         }
@@ -268,7 +277,7 @@ impl Observer {
         // One partition selects its whole topic.
         let topics =
             COORDINATOR_TOPICS.into_iter().chain(self.lane_topics.iter().map(String::as_str));
-        let others = topics.filter(|_| self.own.is_some()).map(|topic| Key::new(topic, 0));
+        let others = topics.filter(|_| self.owns_cluster).map(|topic| Key::new(topic, 0));
         self.probed_keys.iter().cloned().chain(others).collect()
     }
 
@@ -290,7 +299,7 @@ impl Observer {
         let (node, keys) = (self.node.clone(), Arc::clone(&self.probed_keys));
         let samples = if keys.len() > MAX_OFTEN_SAMPLED { 1 } else { LEADERSHIP_SAMPLES };
         let interval = Duration::from_millis(self.probing.interval_ms) / samples;
-        let leadership = (self.own.is_some()).then(|| {
+        let leadership = self.owns_cluster.then(|| {
             follow_leadership(&node, &keys, interval.max(MIN_LEADERSHIP_INTERVAL), &*recorder)
         });
         let replica_keys = self.replica_keys();

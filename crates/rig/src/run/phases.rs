@@ -30,6 +30,7 @@ use std::time::Duration;
 
 use checkers::Verdict;
 use cluster::Cluster;
+use cluster::compose::Project;
 use cluster::probe::CoordinatorKind;
 use history::{ObserverEvent, RigFailureValue};
 use history::{PromiseValue, Record};
@@ -218,8 +219,8 @@ impl Run<'_> {
         let run = Run { plan: &adapted.plan, workloads, ..self.clone() };
         let started = (driver, Arc::clone(&cluster));
         let failure = async {
-            match self.hooks.as_ref().and_then(HookSource::project) {
-                Some(project) => project.failure().await,
+            match self.project() {
+                Some(project) => project.watch(self.recorder.clone()).await,
                 None => cluster.backend().failure().await,
             }
         };
@@ -243,6 +244,10 @@ impl Run<'_> {
             return false;
         }
         true
+    }
+
+    fn project(&self) -> Option<&Arc<Project>> {
+        self.hooks.as_ref().and_then(HookSource::project)
     }
 
     fn record_failure(&self, reason: String) {
@@ -277,6 +282,9 @@ impl Run<'_> {
         self.host.carried.record(&*recorder);
         let decisions = Box::pin(Decisions::start(self.plan, &cluster, recorder.clone())).await;
         let node_logs = self.host.node_logs(&cluster, Arc::clone(&recorder));
+        if let Some(project) = self.project() {
+            node_logs.add_controllers(&cluster, project.controllers().into_keys());
+        }
         let mut nemesis_runner = self.nemesis_runner(&cluster, Arc::clone(&faults))?;
         let probe_requests = ProbeRequests::new();
         let reactions = Arc::new(Reactions::new(self.recorder.clone()));

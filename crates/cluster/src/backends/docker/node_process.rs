@@ -6,27 +6,29 @@
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;
-use std::os::fd::AsRawFd as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::time::Duration;
+
+use procfs::net::TcpState;
+use procfs::process::{FDTarget, Process};
 
 use super::storage;
 use crate::nodes::node::Role;
 use crate::shared::host::proc_stat::descendants_of;
 
-const MAX_CONFIG_BYTES: u64 = 1 << 20;
-/// Every node's file has one of these, unlike the file of a client or of Log4j.
-const NODE_CONFIGS: [&str; 2] = ["process.roles", "zookeeper.connect"];
+/// A broker with `ZooKeeper` has one of these, unlike a tool that connects to `ZooKeeper` too.
+const BROKER_CONFIGS: [&str; 4] = ["broker.id", "node.id", "log.dirs", "log.dir"];
 const PLAINTEXT: &str = "PLAINTEXT";
 // Kafka's defaults.
 const DEFAULT_LISTENERS: &str = "PLAINTEXT://:9092";
 const DEFAULT_LOG_DIR: &str = "/tmp/kafka-logs";
+const ZOOKEEPER_PORT: &str = "2181";
 const DEFAULT_SESSION_MS: u64 = 9_000;
 const DEFAULT_ZOOKEEPER_SESSION_MS: u64 = 18_000;
 
 /// A parser of Java properties.
-pub(crate) type ParseProperties = fn(&[u8]) -> Result<BTreeMap<String, String>, String>;
+pub type ParseProperties = fn(&[u8]) -> Result<BTreeMap<String, String>, String>;
 
 /// The host and port of each listener, by its name in upper case.
 pub(super) type Listeners<'a> = BTreeMap<String, (&'a str, u16)>;
@@ -90,6 +92,37 @@ impl NodeProcess {
             advertised.remove(&name.trim().to_uppercase());
         }
         advertised
+    }
+
+    /// Returns true if the process has a socket that listens on one of its listeners' ports.
+    pub(super) fn is_listening(&self) -> bool {
+        let Ok(process) = Process::new(self.pid.cast_signed()) else { return false };
+        let ports: Vec<u16> = self.bound_listeners().into_values().map(|(_, port)| port).collect();
+        let sockets = [process.tcp(), process.tcp6()].into_iter().flatten().flatten();
+        let listening = sockets
+            .filter(|it| it.state == TcpState::Listen && ports.contains(&it.local_address.port()));
+        let inodes: Vec<u64> = listening.map(|it| it.inode).collect();
+        let mut files = process.fd().into_iter().flatten().flatten();
+        files.any(|it| matches!(it.target, FDTarget::Socket(inode) if inodes.contains(&inode)))
+    }
+
+    /// Returns the host of each controller or `ZooKeeper` server, with its port and any chroot path.
+    pub(super) fn metadata_servers(&self) -> Vec<(&str, String)> {
+        let names = [
+            "controller.quorum.voters",
+            "controller.quorum.bootstrap.servers",
+            "zookeeper.connect",
+        ];
+        let lists = names.iter().filter_map(|name| self.config(name));
+        let servers = lists.flat_map(|list| {
+            let (servers, chroot) = list.split_once('/').unwrap_or((list, ""));
+            servers.split(',').map(move |server| {
+                let server = server.rsplit('@').next().unwrap_or(server).trim();
+                let (host, port) = server.rsplit_once(':').unwrap_or((server, ZOOKEEPER_PORT));
+                (host, format!("{port}/{chroot}").trim_end_matches('/').to_owned())
+            })
+        });
+        servers.collect()
     }
 
     /// Returns the name of the listener of the controllers.
@@ -160,14 +193,12 @@ fn configs_of(pid: u32, parse: ParseProperties) -> Option<BTreeMap<String, Strin
     let overrides = parse(&overrides.map(|pair| pair[1]).collect::<Vec<_>>().join(&b'\n')).ok()?;
     words.iter().skip(1).find_map(|word| {
         let path = Path::new(OsStr::from_bytes(word.strip_prefix(b"--config=").unwrap_or(word)));
-        let opened = storage::resolve(pid, path).ok()?;
-        let found = format!("/proc/self/fd/{}", opened.as_raw_fd());
-        fs::metadata(&found).ok().filter(|it| it.is_file() && it.len() <= MAX_CONFIG_BYTES)?;
         // A script that writes the file can have a line such as `node.id=1` too.
-        let text = fs::read(found).ok().filter(|it| !it.starts_with(b"#!"))?;
+        let text = storage::read_small(pid, path).filter(|it| !it.starts_with(b"#!"))?;
         let mut configs = parse(&text).ok()?;
-        let is_config = NODE_CONFIGS.iter().any(|name| configs.contains_key(*name));
+        let has_mode = ["process.roles", "zookeeper.connect"].map(|it| configs.contains_key(it));
         configs.extend(overrides.clone());
-        is_config.then_some(configs)
+        let is_broker = BROKER_CONFIGS.iter().any(|name| configs.contains_key(*name));
+        (has_mode[0] || (has_mode[1] && is_broker)).then_some(configs)
     })
 }

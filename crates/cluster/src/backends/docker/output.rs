@@ -1,7 +1,7 @@
 //! Copies the output of a container that the rig has not created into a node's log, as it is written.
 //!
 //! The engine ends its stream when the container exits. After the next start, a new request continues
-//! behind the time of the last line, so each line is written once, whoever has restarted the container.
+//! after the time of the last line, so each line is written once, whoever has restarted the container.
 
 use std::fs::{self, File};
 use std::io::Write as _;
@@ -13,7 +13,7 @@ use serde_json::Value;
 use tokio::time::sleep;
 
 use super::engine::Engine;
-use super::stream::{Frames, Lines};
+use super::stream::{Frames, Lines, timestamp};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -36,7 +36,7 @@ pub(super) async fn follow(
             continue;
         }
         followed_start = start.clone();
-        let from = format!("{}.{:09}", since.timestamp(), since.timestamp_subsec_nanos());
+        let from = timestamp(since);
         let flags = ["stdout", "stderr", "timestamps", "follow"].map(|flag| (flag, "1"));
         let query = [&flags[..], &[("since", &from)]].concat();
         let mut response = engine.stream(&format!("{path}/logs"), &query).await?;

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use nix::sys::statfs::{FsType, HUGETLBFS_MAGIC, TMPFS_MAGIC, fstatfs};
 
+const MAX_CONFIG_BYTES: u64 = 1 << 20;
 /// The last is `RAMFS_MAGIC`.
 const IN_MEMORY: [FsType; 3] = [TMPFS_MAGIC, HUGETLBFS_MAGIC, FsType(0x8584_58f6)];
 
@@ -21,6 +22,14 @@ pub(super) fn resolve(pid: u32, path: &Path) -> io::Result<OwnedFd> {
     let path = fs::read_link(format!("/proc/{pid}/cwd"))?.join(path);
     let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC);
     Ok(openat2(&root, &path, how.resolve(ResolveFlag::RESOLVE_IN_ROOT))?)
+}
+
+/// Returns the contents of what process `pid` finds at `path`, if that is a regular file of a config's size.
+pub(super) fn read_small(pid: u32, path: &Path) -> Option<Vec<u8>> {
+    let opened = resolve(pid, path).ok()?;
+    let found = format!("/proc/self/fd/{}", opened.as_raw_fd());
+    fs::metadata(&found).ok().filter(|it| it.is_file() && it.len() <= MAX_CONFIG_BYTES)?;
+    fs::read(found).ok()
 }
 
 /// Returns `dir`, or an entry of it, if process `pid` finds that in memory.

@@ -1,5 +1,12 @@
 //! Parses Docker's streamed responses: progress lines and multiplexed stdout and stderr.
 
+use chrono::{DateTime, Utc};
+
+/// Formats `time` as the start of a stream of events or output.
+pub(super) fn timestamp(time: DateTime<Utc>) -> String {
+    format!("{}.{:09}", time.timestamp(), time.timestamp_subsec_nanos())
+}
+
 /// A buffer that splits a byte stream into lines.
 #[derive(Debug, Default)]
 pub(super) struct Lines {

@@ -5,6 +5,8 @@
 //! deleted atomically.
 
 use std::io;
+use std::net::Ipv4Addr;
+use std::ops::RangeInclusive;
 use std::os::fd::OwnedFd;
 
 use netlink_packet_core::{NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE};
@@ -49,6 +51,11 @@ const NETWORK_HEADER: u32 = 1;
 const TRANSPORT_HEADER: u32 = 2;
 const EQUAL: u32 = 0;
 const NOT_EQUAL: u32 = 1;
+const AT_MOST: u32 = 3;
+const AT_LEAST: u32 = 5;
+/// Address offsets in an IPv4 header.
+const SOURCE_OFFSET: u32 = 12;
+const DESTINATION_OFFSET: u32 = 16;
 /// Queue flag that makes the kernel accept packets if no process is bound to the queue.
 const QUEUE_BYPASS: u16 = 1;
 
@@ -97,20 +104,49 @@ pub(crate) fn drop_packets(dropped: &Dropped) -> io::Result<()> {
 /// Adds a `table` of drop rules that the kernel removes when the returned socket is closed. Needs
 /// Linux 5.12.
 pub(crate) fn drop_packets_while_open(table: &str, dropped: &Dropped) -> io::Result<OwnedFd> {
+    add_while_open(table, &drop_chains(dropped))
+}
+
+/// Like [`drop_packets_while_open`], for the packets that arrive from `sources` or leave to
+/// `destinations`.
+pub(crate) fn drop_addresses_while_open(
+    table: &str,
+    sources: &[RangeInclusive<Ipv4Addr>],
+    destinations: &[RangeInclusive<Ipv4Addr>],
+) -> io::Result<OwnedFd> {
+    let rules = |offset, ranges: &[RangeInclusive<Ipv4Addr>]| {
+        let rule = |range: &RangeInclusive<Ipv4Addr>| {
+            let (first, last) = (range.start().octets(), range.end().octets());
+            let address = load(NETWORK_HEADER, offset, 4);
+            vec![address, compare(AT_LEAST, &first), compare(AT_MOST, &last), drop_it()]
+        };
+        ranges.iter().map(rule).collect()
+    };
+    let (arriving, leaving) =
+        (rules(SOURCE_OFFSET, sources), rules(DESTINATION_OFFSET, destinations));
+    add_while_open(table, &chains_of(arriving, leaving))
+}
+
+fn add_while_open(table: &str, chains: &[Chain]) -> io::Result<OwnedFd> {
     let attributes = vec![
         Attribute::text(TABLE_NAME, table),
         Attribute::net_number(TABLE_FLAGS, TABLE_FLAG_OWNER),
     ];
-    fill(vec![change(NEW_TABLE, NLM_F_CREATE, attributes)], table, &drop_chains(dropped))
+    fill(vec![change(NEW_TABLE, NLM_F_CREATE, attributes)], table, chains)
 }
 
 fn drop_chains(dropped: &Dropped) -> [Chain; 2] {
     let rules = |packets: &[Packets]| {
         packets.iter().map(|which| [matching(which), vec![drop_it()]].concat()).collect()
     };
-    let arriving = Chain { name: "arriving", hook: INPUT, rules: rules(&dropped.arriving) };
-    let leaving = Chain { name: "leaving", hook: OUTPUT, rules: rules(&dropped.leaving) };
-    [arriving, leaving]
+    chains_of(rules(&dropped.arriving), rules(&dropped.leaving))
+}
+
+fn chains_of(arriving: Vec<Vec<Attribute>>, leaving: Vec<Vec<Attribute>>) -> [Chain; 2] {
+    [
+        Chain { name: "arriving", hook: INPUT, rules: arriving },
+        Chain { name: "leaving", hook: OUTPUT, rules: leaving },
+    ]
 }
 
 /// Sends matching packets to `NFQUEUE` queue `number`, except those with `mark`. Packets
@@ -246,9 +282,6 @@ fn expression(name: &str, data: Vec<Attribute>) -> Attribute {
 
 /// Returns expressions that match `packets`.
 fn matching(packets: &Packets) -> Vec<Attribute> {
-    /// Address offsets in an IPv4 header.
-    const SOURCE_OFFSET: u32 = 12;
-    const DESTINATION_OFFSET: u32 = 16;
     let mut all = Vec::new();
     for (address, offset) in [(packets.from, SOURCE_OFFSET), (packets.to, DESTINATION_OFFSET)] {
         if let Some(address) = address {

@@ -86,6 +86,8 @@ impl Run<'_> {
             );
             if cluster.replication() == Replication::Isr && !cluster.is_external() {
                 observer = observer.with_all_probes(self.plan.cluster.features.follower_reads);
+            } else if cluster.replication() == Replication::Isr && self.project().is_some() {
+                observer = observer.with_fetch_probes(false);
             }
             let observer =
                 observer.with_assignment(self.assignment()).with_probe_requests(probe_requests);

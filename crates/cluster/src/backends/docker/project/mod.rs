@@ -2,9 +2,13 @@
 //!
 //! | file | purpose |
 //! |---|---|
-//! | `member.rs` | a node's container, and the config file of its process |
-//! | `routes.rs` | chooses the listener at which this host reaches the brokers |
-//! | `faults.rs` | kills, pauses and partitions containers, and restores them |
+//! | `member.rs` | a node's container and process |
+//! | `resolver.rs` | resolves a name as a container does |
+//! | `clusters.rs` | groups the nodes into clusters, and selects one |
+//! | `routes.rs` | finds the brokers' IDs, and the listener at which this host reaches them |
+//! | `faults.rs` | kills and pauses containers, and restores them |
+//! | `links.rs`, `layout.rs` | cuts links, and keeps them cut across restarts |
+//! | `watch.rs` | records the nodes' exits, and stores their output |
 //!
 //! Invariants:
 //! - Only containers with the project's label are touched, and always by their IDs.
@@ -12,42 +16,45 @@
 //!   asked to kill, so restart policies stay as they are.
 //! - Packet filters belong to a socket of the rig, and end with it.
 
+mod clusters;
 mod faults;
+mod layout;
+mod links;
 mod member;
+mod resolver;
 mod routes;
+mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use std::{fmt, fs};
+use std::time::Duration;
 
+use chrono::{DateTime, Utc};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 use wire::security;
 
-pub use self::faults::{BlockedLink, ContainerSite};
-pub(crate) use self::member::ParseProperties;
+pub use self::faults::ContainerSite;
+use self::links::Links;
 use self::member::{Container, Member};
 use self::routes::{Address, Route};
+pub use self::watch::ProjectLogs;
 use super::engine::Engine;
 use super::engine_error::EngineError;
 use super::hosts::HostsFile;
 use super::monitor::Monitor;
-use super::stream::split_outputs;
+pub use super::node_process::ParseProperties;
 use crate::backend::BackendError;
-use crate::nodes::config::node_secrets::hide_named_secrets;
 use crate::nodes::node::{NodeName, Role};
 use crate::shared::text::suggestions::no_such;
 
 const PROJECT_LABEL: &str = "com.docker.compose.project";
 /// The time in which a new container may still be writing its node's config.
 const STARTUP_TIME: Duration = Duration::from_secs(30);
-/// Kafka's default `broker.session.timeout.ms`.
-const DEFAULT_SESSION_MS: u64 = 9_000;
-/// Kafka's default `zookeeper.session.timeout.ms`.
-const DEFAULT_ZOOKEEPER_SESSION_MS: u64 = 18_000;
-const MAX_LOG_LINES: &str = "2000000";
+/// The time in which the engine notices that a container has exited.
+const EXIT_DELAY: Duration = Duration::from_secs(2);
 
 /// The reason why a project cannot be tested.
 #[derive(Debug, thiserror::Error)]
@@ -61,71 +68,107 @@ pub enum ProjectError {
     Starting(String),
 }
 
-/// The nodes of a project.
+/// The nodes of one cluster in a project.
 #[derive(Default)]
 pub struct Project {
     name: String,
     members: BTreeMap<NodeName, Member>,
     /// The advertised address of each broker.
     addresses: BTreeMap<NodeName, Address>,
+    /// The containers of the brokers from which the others fetch through the host.
+    indirect: Vec<String>,
     /// The containers with the image of a node that are not running.
     stopped: Vec<String>,
+    /// The value of `--bootstrap-server` that selects each other cluster.
+    other_clusters: Vec<String>,
     engine: OnceCell<Engine>,
     hosts: Mutex<HostsFile>,
     monitor: Monitor,
-    /// Held while a container starts, because the engine gives each the lowest free address.
+    links: Links,
+    /// The nodes that have not served since the rig killed or paused them.
+    held: Mutex<BTreeSet<NodeName>>,
+    /// Held while a container starts, because the engine gives each the lowest free address, and one
+    /// end of each cut link must have its filter.
     starting: tokio::sync::Mutex<()>,
-    /// The time of the discovery, in seconds since the epoch.
-    found_at: u64,
+    found_at: DateTime<Utc>,
 }
 
 impl Project {
-    /// Finds the nodes of project `name`, without changing anything.
-    pub async fn find(name: &str, parse: ParseProperties) -> Result<Self, ProjectError> {
+    /// Finds the cluster of project `name` that has a broker in `bootstrap`, or else the largest one,
+    /// without changing anything.
+    ///
+    /// A new container with the image of a node may become one, but may also be a job that keeps
+    /// restarting. It therefore counts as starting only if it began before the caller has `waited`.
+    pub async fn find(
+        name: &str,
+        bootstrap: Option<&str>,
+        waited: Duration,
+        parse: ParseProperties,
+    ) -> Result<Self, ProjectError> {
         let engine = Engine::connect().await.map_err(BackendError::from)?;
-        let (mut members, mut others) = (BTreeMap::<NodeName, Member>::new(), Vec::new());
+        let (mut nodes, mut others) = (Vec::new(), Vec::new());
         for id in containers_of(&engine, name).await? {
             let Some(container) = Container::inspect(&engine, &id).await? else { continue };
             match Member::read(&engine, container, parse).await? {
-                Ok(member) => {
-                    let (node, own) = (member.node, member.container.name.clone());
-                    if let Some(other) = members.insert(node, member) {
-                        return Err(ProjectError::Unsuitable(format!(
-                            "{} and {own} both have the node ID {}, but a run tests one cluster",
-                            other.container.name,
-                            node.id()
-                        )));
-                    }
-                }
+                Ok(member) => nodes.push(member),
                 Err(container) => others.push(container),
             }
         }
-        let has_brokers = members.values().any(|it| it.role.is_broker());
+        let has_brokers = nodes.iter().any(|it| it.process.role().is_broker());
         let may_be_node = |other: &&Container| {
-            !has_brokers || members.values().any(|it| it.container.image == other.image)
+            !has_brokers || nodes.iter().any(|it| it.container.image == other.image)
         };
-        let is_new = |other: &&Container| other.age().is_some_and(|age| age < STARTUP_TIME);
+        let min_age = if has_brokers { waited } else { Duration::ZERO };
+        let is_new = |other: &&Container| {
+            other.age().is_some_and(|it| (min_age..STARTUP_TIME).contains(&it))
+        };
         let stopped = others.iter().filter(may_be_node).filter(|it| it.age().is_none());
         let stopped = stopped.map(|it| it.name.clone()).collect();
         if let Some(new) = others.iter().filter(may_be_node).find(is_new) {
             return Err(ProjectError::Starting(format!("{} runs no broker yet", new.name)));
         } else if !has_brokers {
             return Err(ProjectError::Unsuitable(format!(
-                "no container of {name} runs a broker, which is a process that names a properties \
-                 file with node.id or broker.id; for other brokers, use --bootstrap-server and --hooks"
+                "no container of {name} runs a broker, which is a process that names a broker's \
+                 properties file; for other brokers, use --bootstrap-server and --hooks"
             )));
         }
-        let addresses = routes::choose(&members, security::current().protocol());
-        let addresses = addresses.map_err(ProjectError::Unsuitable)?;
-        let found_at = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
-        Ok(Self {
-            members,
-            addresses,
-            stopped,
-            engine: engine.into(),
-            found_at,
-            ..Self::for_healing(name)
-        })
+        let mut clusters = clusters::group(nodes, &others).await;
+        let selected = clusters::select(&clusters, bootstrap).map_err(ProjectError::Unsuitable)?;
+        let nodes = clusters.remove(selected);
+        let other_clusters = clusters.iter().map(clusters::selector).collect();
+        let mut project =
+            Self { stopped, other_clusters, engine: engine.into(), ..Self::for_healing(name) };
+        project.add(nodes, bootstrap.unwrap_or_default()).await?;
+        Ok(Self { found_at: Utc::now(), ..project })
+    }
+
+    /// Adds the `nodes` of a cluster, under the IDs that its brokers list.
+    async fn add(&mut self, nodes: Vec<Member>, bootstrap: &str) -> Result<(), ProjectError> {
+        let (brokers, controllers): (Vec<_>, Vec<_>) =
+            nodes.into_iter().partition(|it| it.process.role().is_broker());
+        security::current().await_token().await.map_err(ProjectError::Starting)?;
+        let protocol = security::current().protocol();
+        let listed = routes::choose(&Vec::from_iter(&brokers), protocol, bootstrap).await?;
+        for broker in &brokers {
+            if routes::replicates_indirectly(broker).await {
+                self.indirect.push(broker.container.name.clone());
+            }
+        }
+        let brokers = listed.iter().map(|(node, _)| *node).zip(brokers);
+        let controllers = controllers.into_iter();
+        let controllers = controllers.filter_map(|it| Some((NodeName::new(it.process.id()?), it)));
+        for (node, member) in brokers.chain(controllers) {
+            let own = member.container.name.clone();
+            if let Some(other) = self.members.insert(node, member) {
+                return Err(ProjectError::Unsuitable(format!(
+                    "{} and {own} are in one cluster, but both have the node ID {}",
+                    other.container.name,
+                    node.id()
+                )));
+            }
+        }
+        self.addresses = listed.into_iter().collect();
+        Ok(())
     }
 
     /// Returns a project that can only restore its containers.
@@ -140,9 +183,9 @@ impl Project {
     /// Lets this thread, and the threads and processes that it starts from now on, resolve the names
     /// that the brokers advertise.
     pub fn resolve_names(&self) -> Result<(), BackendError> {
-        let named = self.addresses.iter().filter(|(_, it)| it.needs_name());
-        let entries = named.filter_map(|(node, it)| {
-            Some((*node, it.host.clone(), *self.members.get(node)?.container.addresses.first()?))
+        let entries = self.addresses.iter().filter_map(|(node, it)| {
+            let addresses = &self.members.get(node)?.container.addresses;
+            Some((*node, it.host.clone(), *addresses.get(it.network_of_name()?)?))
         });
         *self.hosts() = HostsFile::mount(entries.collect())?;
         Ok(())
@@ -159,12 +202,12 @@ impl Project {
     }
 
     pub fn roles(&self) -> BTreeMap<NodeName, Role> {
-        self.members.iter().map(|(node, it)| (*node, it.role)).collect()
+        self.members.iter().map(|(node, it)| (*node, it.process.role())).collect()
     }
 
     /// Returns the address of each dedicated controller, for [`Self::direct_addresses`].
     pub fn controllers(&self) -> BTreeMap<NodeName, String> {
-        let dedicated = self.members.iter().filter(|(_, it)| it.role == Role::Controller);
+        let dedicated = self.members.iter().filter(|(_, it)| !it.process.role().is_broker());
         dedicated.filter_map(|(node, it)| Some((*node, routes::controller_address(it)?))).collect()
     }
 
@@ -176,10 +219,11 @@ impl Project {
         let Some((host, Ok(port))) = parts.map(|(host, port)| (host, port.parse::<u16>())) else {
             return Ok(Vec::new());
         };
-        let engine = self.engine().await.map_err(BackendError::from)?;
+        let (engine, host) =
+            (self.engine().await.map_err(BackendError::from)?, host.to_lowercase());
         for id in containers_of(engine, &self.name).await? {
             let found = Container::inspect(engine, &id).await?;
-            let Some(it) = found.filter(|it| it.names.contains(host) && !it.has_host_network)
+            let Some(it) = found.filter(|it| it.names.contains(&host) && !it.has_host_network)
             else {
                 continue;
             };
@@ -187,7 +231,7 @@ impl Project {
                 return Err(ProjectError::Starting(format!("{} is not running", it.name)));
             }
             let port = it.published.get(&port).unwrap_or(&port);
-            return Ok(it.addresses.iter().map(|address| format!("{address}:{port}")).collect());
+            return Ok(it.addresses.values().map(|address| format!("{address}:{port}")).collect());
         }
         Ok(Vec::new())
     }
@@ -204,15 +248,7 @@ impl Project {
 
     /// Returns the time after which the cluster gives up on a silent broker.
     pub fn session_timeout(&self) -> Duration {
-        let of = |member: &Member| {
-            let (name, default) = if member.config("process.roles").is_some() {
-                ("broker.session.timeout.ms", DEFAULT_SESSION_MS)
-            } else {
-                ("zookeeper.session.timeout.ms", DEFAULT_ZOOKEEPER_SESSION_MS)
-            };
-            member.config(name).and_then(|it| it.parse().ok()).unwrap_or(default)
-        };
-        Duration::from_millis(self.members.values().map(of).max().unwrap_or(DEFAULT_SESSION_MS))
+        self.members.values().map(|it| it.process.session_timeout()).max().unwrap_or_default()
     }
 
     /// Returns the reason why no node may be killed.
@@ -222,52 +258,25 @@ impl Project {
 
     /// Returns the reason why packet filters cannot separate the nodes.
     pub fn obstacle_to_partitions(&self) -> Option<String> {
-        self.members.values().find_map(|member| {
-            let name = &member.container.name;
-            member.container.obstacle_to_filters().or_else(|| {
-                routes::replicates_indirectly(member)
-                    .then(|| format!("the other brokers do not reach {name} at its own address"))
-            })
+        self.members.values().find_map(|it| it.container.obstacle_to_filters()).or_else(|| {
+            let name = self.indirect.first()?;
+            Some(format!("the other brokers do not reach {name} at its own address"))
         })
     }
 
-    /// Resolves once the engine has stopped, or another program has signalled or paused a node.
-    pub async fn failure(&self) -> String {
-        let ids: Vec<_> = self.members.values().map(|it| &it.container.id).collect();
-        let started =
-            async { self.monitor.start(self.engine().await?, json!({ "container": ids })).await };
-        match started.await {
-            Ok(()) => self.monitor.failure().await,
-            Err(error) => error.to_string(),
-        }
+    fn member(&self, node: NodeName) -> Result<&Member, BackendError> {
+        let missing = || BackendError::state(node, "use it", "no container of the project runs it");
+        self.members.get(&node).ok_or_else(missing)
     }
 
-    /// Stores each node's output since the discovery in `NODE/logs/stdout.log` under `dir`. Returns a
-    /// message for each failure.
-    pub async fn store_logs(&self, dir: &Path) -> Vec<String> {
-        let mut problems = Vec::new();
-        for (node, Member { container, .. }) in &self.members {
-            let store = async {
-                let since = self.found_at.to_string();
-                let query =
-                    [("stdout", "1"), ("stderr", "1"), ("since", &since), ("tail", MAX_LOG_LINES)];
-                let path = format!("/containers/{}/logs", container.id);
-                let bytes = self.engine().await?.bytes(&path, &query).await?;
-                let text = if container.has_terminal {
-                    String::from_utf8_lossy(&bytes).into_owned()
-                } else {
-                    <[String; 2]>::from(split_outputs(&bytes)).concat()
-                };
-                let text: String = text.split_inclusive('\n').map(hide_named_secrets).collect();
-                let logs = dir.join(node.to_string()).join("logs");
-                fs::create_dir_all(&logs)?;
-                anyhow::Ok(fs::write(logs.join("stdout.log"), security::current().redact(&text))?)
-            };
-            if let Err(error) = store.await {
-                problems.push(format!("cannot store the log of {}: {error}", container.name));
-            }
-        }
-        problems
+    /// Describes the container of `node` as it is now.
+    async fn inspect(&self, node: NodeName) -> Result<Container, BackendError> {
+        let (engine, id) = (self.engine().await?, &self.member(node)?.container.id);
+        Ok(Container::inspect(engine, id).await?.unwrap_or_default())
+    }
+
+    fn held(&self) -> MutexGuard<'_, BTreeSet<NodeName>> {
+        self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn engine(&self) -> Result<&Engine, EngineError> {
@@ -284,17 +293,25 @@ impl fmt::Display for Project {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "the Compose project {} has these nodes:", self.name)?;
         for (node, member) in &self.members {
-            let role = match member.role {
+            let role = match member.process.role() {
                 Role::Broker => "broker",
                 Role::Controller => "controller",
                 Role::Combined => "broker and controller",
             };
             write!(f, "\n  {node}: {}, {role}", member.container.name)?;
             match self.addresses.get(node) {
-                Some(it) if it.route == Route::Container => write!(f, ", at {it} in its network")?,
+                Some(it @ Address { route: Route::Container(_), .. }) => {
+                    write!(f, ", at {it} in its network")?;
+                }
                 Some(it) => write!(f, ", at {it}")?,
                 None => {}
             }
+        }
+        for bootstrap in &self.other_clusters {
+            write!(
+                f,
+                "\n  another cluster is not tested; --bootstrap-server {bootstrap} selects it"
+            )?;
         }
         self.stopped.iter().try_for_each(|name| write!(f, "\n  {name} is not running"))
     }
@@ -319,7 +336,8 @@ async fn containers_of(engine: &Engine, project: &str) -> Result<Vec<String>, Pr
             "no container of {project} is running; start them with `docker compose -p {project} start`"
         )
     } else if Path::new(project).is_file() || project.contains('/') {
-        "expected the name of a running project, as `docker compose ls` lists it, and not a path"
+        "expected the name of a running project, as `docker compose ls` lists it; to test a copy of a \
+         file, use --system FILE"
             .to_owned()
     } else if projects.is_empty() {
         "the Docker engine has no Compose project; start yours with `docker compose up --detach`"
