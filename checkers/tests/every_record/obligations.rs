@@ -44,6 +44,19 @@ fn needs_each_kind(name: &str) -> Result<(), Failed> {
     assert!(blind.checks.keys().eq(whole.checks.keys()), "{:?}", blind.checks.keys());
     assert_eq!(blind.checks["leaders.resign"].status, CheckStatus::Skipped);
 
+    // A system that the user has configured still owes what its capabilities promise.
+    let system = recording.lines().find(|it| it.contains(r#""f":"system""#)).ok_or("no system")?;
+    let (head, _) = system.split_once(r#""f":"#).ok_or("no kind")?;
+    let discovery = format!(r#"{head}"f":"discovery","value":{{"brokers":{{}}}}}}"#);
+    let discovered = recording.replacen(system, &format!("{system}\n{discovery}"), 1);
+    for (kinds, id, status) in [
+        (&["probe"][..], "obligations.probes", CheckStatus::Inconclusive),
+        (&["disk", "log"], "obligations.disks", CheckStatus::Inconclusive),
+        (&["node-log"], "obligations.node-logs", CheckStatus::Skipped),
+    ] {
+        assert_eq!(judge_without(&discovered, kinds, 0)?.checks[id].status, status, "{id}");
+    }
+
     let unmanaged = r#""unobserved":{"node-crash":"not observed"},"capabilities":["#;
     let recording = recording.replacen(r#""capabilities":["#, unmanaged, 1);
     let checks = judge_without(&recording, &["session-fetch", "follower-fetch"], 0)?.checks;

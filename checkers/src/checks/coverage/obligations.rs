@@ -88,11 +88,16 @@ impl Run<'_> {
         let mut capabilities = self.history.system.iter().flat_map(|system| &system.capabilities);
         if is_unmanaged(self.history) {
             Some("the rig did not start the cluster")
-        } else if self.history.discovery.is_some() || !capabilities.any(|it| *it == capability) {
+        } else if !capabilities.any(|it| *it == capability) {
             Some("the system is not known to support it")
         } else {
             None
         }
+    }
+
+    /// Returns a reason if the user has configured the nodes, which may then turn a feature off.
+    fn users_configs(&self) -> Option<&'static str> {
+        self.history.discovery.is_some().then_some("the system is not known to support it")
     }
 
     /// Returns true if the interval is long enough to owe a probe.
@@ -133,7 +138,7 @@ impl Run<'_> {
             return Waived("the plan names no system");
         }
         let is_promised = !history.promises.is_empty()
-            || self.lacks(Capability::KafkaDiskFormat).is_some()
+            || self.lacks(Capability::KafkaDiskFormat).or(self.users_configs()).is_some()
             || self.partitions().next().is_none();
         require(history.system.is_some() && is_promised, "description of the system and its topics")
     }
@@ -191,7 +196,7 @@ impl Run<'_> {
 
     fn fetches(&self) -> Obligation {
         let (history, plan) = (self.history, self.plan);
-        if let Some(reason) = self.unprobed() {
+        if let Some(reason) = self.unprobed().or(self.users_configs()) {
             return Waived(reason);
         } else if history.fetches.is_empty() {
             return Unmet("Fetch probe".to_owned());
@@ -249,7 +254,7 @@ impl Run<'_> {
         let mut patterns = self.history.system.iter().flat_map(|system| &system.log_patterns);
         let election = LogMeaning::Event { event: NodeEvent::Election };
         let is_unknown = !patterns.any(|it| it.meaning == election);
-        let reason = self.lacks(Capability::KafkaDiskFormat);
+        let reason = self.lacks(Capability::KafkaDiskFormat).or(self.users_configs());
         let reason = reason.or(is_unknown.then_some("the system's messages are not known"));
         let is_present = !self.history.node_logs.is_empty() || self.partitions().next().is_none();
         reason.map_or_else(|| require(is_present, "message from a node's log"), Waived)

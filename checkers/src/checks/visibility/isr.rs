@@ -34,6 +34,7 @@ impl<'a> Shrinks<'a> {
         let mut patterns = history.system.iter().flat_map(|system| &system.log_patterns);
         // A user's config may log elections, but no shrinks.
         let are_logged = !is_unmanaged(history)
+            && history.discovery.is_none()
             && patterns.any(|it| it.meaning == LogMeaning::Event { event: NodeEvent::IsrShrink });
         let mut shrinks: BTreeMap<_, Vec<_>> = BTreeMap::new();
         // An interrupted run may not have read the last messages.

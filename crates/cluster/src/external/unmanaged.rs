@@ -120,11 +120,7 @@ impl System for DiscoveredSystem {
     }
 
     fn log_patterns(&self) -> Vec<LogPattern> {
-        if !self.is_watched {
-            return self.base.log_patterns();
-        }
-        [log_patterns::all(), log_patterns::kafka_events(), log_patterns::highwater_events()]
-            .concat()
+        if self.is_watched { log_patterns::any_broker() } else { self.base.log_patterns() }
     }
 
     fn is_unmanaged(&self) -> bool {

@@ -15,7 +15,7 @@ use cluster::docker::ImageChoice;
 use cluster::{
     ClockSource, Launch, NodeName, NodeSpec, Ports, ReadyCheck, Role, System, SystemError,
 };
-use history::{Capability, Effect};
+use history::{Capability, Effect, LogPattern};
 use nemesis::{FaultKind, Needs};
 
 use super::definition::{Definition, Installation, Setup, Topology};
@@ -289,6 +289,10 @@ impl System for Copied {
 
     fn capabilities(&self) -> &[Capability] {
         self.0.capabilities()
+    }
+
+    fn log_patterns(&self) -> Vec<LogPattern> {
+        cluster::log_patterns::any_broker()
     }
 
     fn ports(&self, node: NodeName) -> Ports {

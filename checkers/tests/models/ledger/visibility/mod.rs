@@ -114,7 +114,7 @@ fn high_watermark_needs_the_minimum_isr_only_on_releases_with_elr() {
 
 #[test]
 fn cached_isr_binds_a_leader_until_it_logs_a_shrink() {
-    let shrink_at = |high_watermark: Option<i64>| {
+    let shrink_at = |high_watermark: Option<i64>, has_users_logging: bool| {
         let pattern = json!({ "text": "x", "meaning": { "kind": "event", "event": "isr-shrink" } });
         let system = json!({
             "name": "x", "version": "1", "capabilities": ["replica-probes"], "log_patterns": [pattern],
@@ -122,11 +122,15 @@ fn cached_isr_binds_a_leader_until_it_logs_a_shrink() {
         let shrink = json!({
             "node": "n1", "event": "isr-shrink", "line": 1, "partition": "t-0", "offset": high_watermark,
         });
-        let script = cluster().observe("system", system).replica(1, (1, 0), &ALL, (5, 5));
+        let mut script = cluster().observe("system", system).replica(1, (1, 0), &ALL, (5, 5));
+        if has_users_logging {
+            script = script.observe("discovery", json!({ "brokers": {} }));
+        }
         let script = script.replica(1, (1, 0), &ALL, (5, 5)).followers((1, 0), [5, 4]);
         script.observe("node-log", shrink).probed_with("partition_epoch", &json!(-1)).violations()
     };
-    assert_eq!([Some(5), Some(4), None].map(shrink_at), ["isr-invalid", "", ""]);
+    assert_eq!([Some(5), Some(4), None].map(|it| shrink_at(it, false)), ["isr-invalid", "", ""]);
+    assert_eq!(shrink_at(Some(5), true), "");
 }
 
 #[test]

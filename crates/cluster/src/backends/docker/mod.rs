@@ -20,6 +20,7 @@
 
 mod auxiliary;
 mod base;
+mod connected;
 mod container;
 mod context;
 pub(crate) mod copy;

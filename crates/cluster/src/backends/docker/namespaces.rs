@@ -5,12 +5,14 @@ use std::io;
 use std::os::fd::{AsRawFd as _, FromRawFd as _, OwnedFd};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::time::{Duration, Instant};
 
 use nix::NixPath as _;
 use nix::errno::Errno;
 use nix::libc;
 use nix::sched::{CloneFlags, setns, unshare};
 use nix::unistd::geteuid;
+use tokio::time::sleep;
 
 use super::container;
 use super::engine::Engine;
@@ -18,6 +20,9 @@ use crate::backend::BackendError;
 use crate::nodes::node::{NodeName, NodeSpec};
 use crate::shared::host::netns::on_own_thread;
 
+/// The time in which the engine notices that a container has exited, also on a busy host.
+const EXIT_DELAY: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
 /// Flags from `linux/mount.h`.
 const OPEN_TREE_CLONE: libc::c_int = 1;
 const MOVE_MOUNT_F_EMPTY_PATH: libc::c_int = 4;
@@ -46,6 +51,22 @@ pub(super) struct Process {
 /// Opens the namespaces of container `id`, whose network belongs to container `holder`. Returns
 /// `None` if it is not running.
 pub(super) async fn open(
+    engine: &Engine,
+    node: NodeName,
+    id: &str,
+    holder: &str,
+) -> Result<Option<Process>, BackendError> {
+    let started_at = Instant::now();
+    loop {
+        match try_open(engine, node, id, holder).await {
+            // The engine still reports the pid of a process that has just exited.
+            Err(_) if started_at.elapsed() < EXIT_DELAY => sleep(POLL_INTERVAL).await,
+            opened => return opened,
+        }
+    }
+}
+
+async fn try_open(
     engine: &Engine,
     node: NodeName,
     id: &str,

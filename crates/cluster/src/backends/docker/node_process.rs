@@ -202,3 +202,8 @@ fn configs_of(pid: u32, parse: ParseProperties) -> Option<BTreeMap<String, Strin
         (has_mode[0] || (has_mode[1] && is_broker)).then_some(configs)
     })
 }
+
+pub(super) fn is_loopback(host: &str) -> bool {
+    host.eq_ignore_ascii_case("localhost")
+        || host.parse().is_ok_and(|it: std::net::IpAddr| it.is_loopback())
+}

@@ -44,6 +44,11 @@ pub fn all() -> Vec<LogPattern> {
     [jvm(), rust(), libc()].concat()
 }
 
+/// Returns the patterns for a user's container, which may run Kafka or the in-repo broker.
+pub fn any_broker() -> Vec<LogPattern> {
+    [all(), kafka_events(), highwater_events()].concat()
+}
+
 fn events(messages: &[(&str, NodeEvent)]) -> Vec<LogPattern> {
     let pattern = |&(text, event): &(&str, NodeEvent)| LogPattern {
         text: text.to_owned(),

@@ -39,7 +39,7 @@ pub(super) fn items(value: &Value) -> impl Iterator<Item = &Value> {
 }
 
 /// Returns true if `text` has `host` before a port.
-pub(super) fn names_host(text: &str, host: &str) -> bool {
+fn names_host(text: &str, host: &str) -> bool {
     let words = text.split(|c: char| !c.is_ascii_alphanumeric() && !"._-:".contains(c));
     words
         .filter_map(|word| word.rsplit_once(':'))

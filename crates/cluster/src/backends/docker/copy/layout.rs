@@ -6,15 +6,13 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use wire::security::is_secret;
 
-use super::super::node_process::NodeProcess;
+use super::super::connected::merge;
+use super::super::node_process::{NodeProcess, is_loopback};
 use super::file::ComposeFile;
 use crate::nodes::config::node_secrets::hide_named_secrets;
 use crate::nodes::node::{NodeName, Ports, Role};
 
 const PLAINTEXT: &str = "PLAINTEXT";
-/// The configs that name the other members of a node's cluster.
-const PEER_CONFIGS: [&str; 3] =
-    ["controller.quorum.voters", "controller.quorum.bootstrap.servers", "zookeeper.connect"];
 
 /// The cluster in a Compose file.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -90,31 +88,19 @@ impl Layout {
 /// Two nodes are in one cluster if one names the other as a controller, or both name the same ZooKeeper
 /// and path.
 fn largest_cluster(file: &ComposeFile, seen: &BTreeMap<String, Seen>) -> BTreeSet<String> {
-    let mut clusters: Vec<(BTreeSet<String>, BTreeSet<String>)> = Vec::new();
-    for (name, node) in seen {
-        let peers = PEER_CONFIGS.iter().filter_map(|it| node.process.config(it)).map(str::to_owned);
-        let peers: Vec<String> = peers.collect();
-        let by_address = seen.iter().filter(|(_, other)| {
-            peers.iter().any(|it| super::file::names_host(it, &other.address))
+    let servers = |name: &String, node: &Seen| {
+        let named = node.process.metadata_servers().into_iter().flat_map(|(host, rest)| {
+            let path = rest.find('/').map_or("", |at| &rest[at..]);
+            let by_address = seen.iter().filter(|it| it.1.address == host).map(|it| it.0.clone());
+            let services = file.named_in(&[format!("{host}:0")]).into_iter().chain(by_address);
+            // Equal addresses name the same server, even if that is no service.
+            let address = (!is_loopback(host)).then(|| format!("{host}:{rest}"));
+            services.map(|it| it + path).chain(address).collect::<Vec<_>>()
         });
-        let path = node.process.config("zookeeper.connect").and_then(|it| it.split_once('/'));
-        let named = file.named_in(&peers).into_iter().chain(by_address.map(|it| it.0.clone()));
-        let ends = named.map(|it| it + path.map_or("", |(_, path)| path));
-        // Equal lists name the same servers, even if those are no services.
-        let lists = peers.iter().filter(|it| !it.contains("localhost")).cloned();
-        let mut own = (
-            BTreeSet::from([name.clone()]),
-            ends.chain(lists).chain([name.clone()]).collect::<BTreeSet<_>>(),
-        );
-        for (members, ends) in
-            clusters.extract_if(.., |it| !it.1.is_disjoint(&own.1)).collect::<Vec<_>>()
-        {
-            own.0.extend(members);
-            own.1.extend(ends);
-        }
-        clusters.push(own);
-    }
-    let members = clusters.into_iter().map(|it| it.0);
+        named.chain([name.clone()]).collect()
+    };
+    let clusters = merge(seen.iter().map(|(name, node)| (servers(name, node), name.clone())));
+    let members = clusters.into_iter().map(BTreeSet::from_iter);
     members.min_by_key(|it| (usize::MAX - it.len(), it.clone())).unwrap_or_default()
 }
 

@@ -27,7 +27,7 @@ use super::super::leftovers::remove_run;
 use super::super::node_process::{NodeProcess, ParseProperties};
 use super::super::reaper::Reaper;
 use super::super::stream::split_outputs;
-use super::super::{container, namespaces, one_off, storage, subnet};
+use super::super::{container, namespaces, storage, subnet};
 use super::file::{ComposeFile, CopyError};
 use super::layout::{Layout, Seen};
 use super::rewrite::refusal;
@@ -177,8 +177,8 @@ impl Original {
                 if seen.contains_key(service) {
                     continue;
                 }
-                let process =
-                    main_pid(site.engine, id).await?.and_then(|pid| NodeProcess::find(pid, parse));
+                let main = namespaces::open(site.engine, NodeName::new(0), id, id).await?;
+                let process = main.and_then(|it| NodeProcess::find(it.pid.cast_unsigned(), parse));
                 let address = placements.get(service).map(|it| it.address.to_string());
                 if let Some(node) = process.zip(address).and_then(|it| describe(service, it)) {
                     seen.insert(service.clone(), node);
@@ -220,15 +220,6 @@ impl Original {
             "{who} node, which is a process that names a properties file with process.roles or \
              zookeeper.connect{said}{failures}"
         )))
-    }
-}
-
-/// Returns the first process of container `id`, after checking that it is one of this host.
-async fn main_pid(engine: &Engine, id: &str) -> Result<Option<u32>, BackendError> {
-    match namespaces::open(engine, NodeName::new(0), id, id).await {
-        // The engine still lists a process that has just exited.
-        Err(_) if one_off::wait(engine, id, SETTLING_TIME).await?.is_some() => Ok(None),
-        opened => Ok(opened?.map(|it| it.pid.cast_unsigned())),
     }
 }
 

@@ -8,8 +8,10 @@ use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 
+use super::super::connected::merge;
+use super::super::node_process::is_loopback;
 use super::member::{Container, Member};
-use super::resolver::{is_loopback, resolve};
+use super::resolver::resolve;
 
 /// The nodes of one cluster.
 pub(super) type Cluster = Vec<Member>;
@@ -42,23 +44,6 @@ async fn servers_of(member: &Member, all: &[&Container]) -> BTreeSet<String> {
     });
     servers.extend(join_all(lookups).await.into_iter().flatten());
     servers
-}
-
-/// Merges the items that are connected by common keys.
-fn merge<T>(items: impl IntoIterator<Item = (BTreeSet<String>, T)>) -> Vec<Vec<T>> {
-    let mut groups: Vec<(BTreeSet<String>, Vec<T>)> = Vec::new();
-    for (mut keys, item) in items {
-        let mut merged = Vec::new();
-        for (more, items) in
-            groups.extract_if(.., |it| !it.0.is_disjoint(&keys)).collect::<Vec<_>>()
-        {
-            keys.extend(more);
-            merged.extend(items);
-        }
-        merged.push(item);
-        groups.push((keys, merged));
-    }
-    groups.into_iter().map(|(_, items)| items).collect()
 }
 
 fn brokers(cluster: &Cluster) -> impl Iterator<Item = &Member> {
@@ -98,13 +83,6 @@ mod tests {
 
     use super::super::member::tests::member;
     use super::*;
-
-    #[test]
-    fn nodes_are_merged_through_any_chain_of_servers() {
-        let keys = |text: &str| text.split(' ').map(str::to_owned).collect();
-        let nodes = [("a", 1), ("b", 2), ("c", 3), ("a b", 4)].map(|(text, id)| (keys(text), id));
-        assert_eq!(merge(nodes), [vec![3], vec![1, 2, 4]]);
-    }
 
     #[test]
     fn named_cluster_is_selected_and_otherwise_only_the_largest() {

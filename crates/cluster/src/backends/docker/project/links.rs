@@ -13,12 +13,11 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
-use tokio::time::sleep;
 
 use super::super::namespaces;
+use super::Project;
 use super::layout::{Applied, Filter, Layout, Link, Place, leak};
 use super::member::Container;
-use super::{EXIT_DELAY, Project};
 use crate::backend::BackendError;
 use crate::mechanisms::local_nodes::blocking;
 use crate::mechanisms::netlink::drop_addresses_while_open;
@@ -224,14 +223,7 @@ impl Project {
     /// Returns the network namespace of `node`, or `None` if it is down.
     async fn network_of(&self, node: NodeName) -> Result<Option<NetworkNamespace>, BackendError> {
         let (engine, id) = (self.engine().await?, &self.member(node)?.container.id);
-        let started_at = Instant::now();
-        loop {
-            match namespaces::open(engine, node, id, id).await {
-                // The engine still reports the pid of a process that has just exited.
-                Err(_) if started_at.elapsed() < EXIT_DELAY => sleep(RESEND_INTERVAL).await,
-                opened => return Ok(opened?.map(|it| NetworkNamespace(it.network))),
-            }
-        }
+        Ok(namespaces::open(engine, node, id, id).await?.map(|it| NetworkNamespace(it.network)))
     }
 
     /// Returns whether a datagram arrives within `timeout`, or `None` if an end is down meanwhile.

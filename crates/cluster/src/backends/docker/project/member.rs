@@ -10,7 +10,7 @@ use wire::endpoint;
 use super::super::engine::Engine;
 use super::super::namespaces;
 use super::super::node_process::{NodeProcess, ParseProperties};
-use super::{EXIT_DELAY, PROJECT_LABEL};
+use super::PROJECT_LABEL;
 use crate::backend::BackendError;
 use crate::nodes::node::NodeName;
 use crate::shared::host::proc_stat::age;
@@ -115,11 +115,7 @@ impl Member {
     ) -> Result<Result<Self, Container>, BackendError> {
         // This also checks that the pid is one of this host.
         let (id, any_node) = (&container.id, NodeName::new(0));
-        let main = match namespaces::open(engine, any_node, id, id).await {
-            // A short job has exited, and the engine has not noticed yet.
-            Err(_) if container.age().is_none() && has_exited(engine, &container).await => None,
-            opened => opened?,
-        };
+        let main = namespaces::open(engine, any_node, id, id).await?;
         Ok(match main.and_then(|it| NodeProcess::find(it.pid.cast_unsigned(), parse)) {
             Some(process) => Ok(Self { container, process, parse }),
             None => Err(container),
@@ -142,13 +138,6 @@ impl Member {
         }
         self.process.volatile_data(name)
     }
-}
-
-/// Returns true if the engine soon reports that the process of `container` has ended.
-async fn has_exited(engine: &Engine, container: &Container) -> bool {
-    tokio::time::sleep(EXIT_DELAY).await;
-    let now = Container::inspect(engine, &container.id).await;
-    now.is_ok_and(|now| now.is_none_or(|it| it.pid != container.pid))
 }
 
 #[cfg(test)]

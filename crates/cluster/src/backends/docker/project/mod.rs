@@ -53,8 +53,6 @@ use crate::shared::text::suggestions::no_such;
 const PROJECT_LABEL: &str = "com.docker.compose.project";
 /// The time in which a new container may still be writing its node's config.
 const STARTUP_TIME: Duration = Duration::from_secs(30);
-/// The time in which the engine notices that a container has exited.
-const EXIT_DELAY: Duration = Duration::from_secs(2);
 
 /// The reason why a project cannot be tested.
 #[derive(Debug, thiserror::Error)]

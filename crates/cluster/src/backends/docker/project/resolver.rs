@@ -3,12 +3,13 @@
 //! The C library cannot do that for the rig, because it would load the container's NSS modules as root.
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, UdpSocket};
+use std::net::{Ipv4Addr, UdpSocket};
 use std::path::Path;
 use std::time::Duration;
 
 use tokio::task::spawn_blocking;
 
+use super::super::node_process::is_loopback;
 use super::super::storage;
 use super::member::Container;
 use crate::shared::host::netns::NetworkNamespace;
@@ -20,10 +21,6 @@ const DNS_TIMEOUT: Duration = Duration::from_secs(2);
 const HEADER: [u8; 12] = [0, 1, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
 /// The type A and the class IN.
 const IPV4_RECORD: [u8; 4] = [0, 1, 0, 1];
-
-pub(super) fn is_loopback(host: &str) -> bool {
-    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
-}
 
 /// Returns the addresses that `host` has in `container`, except for loopback addresses.
 pub(super) async fn resolve(container: &Container, host: &str) -> Vec<Ipv4Addr> {

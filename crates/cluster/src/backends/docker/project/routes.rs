@@ -11,9 +11,10 @@ use std::time::Duration;
 use futures_util::future::{join_all, select_ok};
 use wire::endpoint;
 
+use super::super::node_process::is_loopback;
 use super::ProjectError;
 use super::member::{Container, Member};
-use super::resolver::{is_loopback, resolve};
+use super::resolver::resolve;
 use crate::external::service::listed_brokers;
 use crate::nodes::node::NodeName;
 
