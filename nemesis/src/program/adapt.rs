@@ -1,13 +1,13 @@
 //! Fits a program that was written for the rig's own cluster to one whose timeouts and roles are given.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cluster::network::Plane;
 use history::Effect;
 
 use super::step::{Action, Program, Start};
-use crate::fault_step::{FaultStep, HealStep, HealTarget};
+use crate::fault_step::{FaultStep, HealTarget};
 use crate::selector::Selector;
 use crate::steps::{self, PartitionArgs};
 
@@ -33,20 +33,20 @@ impl Program {
     /// controllers then keep their quorum, as they would with dedicated ones.
     #[must_use]
     pub fn sparing_quorum(mut self) -> Self {
-        let mut changed = BTreeSet::new();
+        let mut heals = BTreeMap::new();
         for step in &mut self.steps {
             match &mut step.action {
                 Action::FaultStep(fault) => {
                     if let Some(restricted) = on_brokers(fault) {
-                        changed.insert(fault.label().to_owned());
+                        heals.extend(restricted.heal().map(|it| (fault.label().to_owned(), it)));
                         *fault = restricted;
                     }
                 }
                 Action::HealStep(heal) => {
-                    if matches!(&heal.what, HealTarget::Label(label) if changed.contains(label)) {
-                        let text = format!("{heal} on {}", Plane::Brokers);
-                        let renamed = HealStep::read(&text.split(' ').collect::<Vec<_>>());
-                        *heal = renamed.and_then(Result::ok).unwrap_or_else(|| heal.clone());
+                    if let HealTarget::Label(label) = &heal.what
+                        && let Some(restricted) = heals.get(label)
+                    {
+                        *heal = restricted.clone();
                     }
                 }
                 _ => {}
