@@ -17,6 +17,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use checkers::counted;
+use checkers::diagnosis::DefectId;
 use history::lane::{LanePlan, Step as LaneStep};
 use nemesis::{Action, Program, Step};
 use rig::process::exit::Failure;
@@ -65,6 +66,8 @@ pub struct Minimized {
     /// `None` if the search ended before the scenario was confirmed. It may have ended the
     /// confirmation early.
     pub confirmation: Option<Tally>,
+    /// The diagnosed causes that every confirming reproduction had.
+    pub causes: Vec<DefectId>,
     /// True if a correct broker passed the steps.
     pub has_reference: bool,
     /// False if the budget or the user ended the search.
@@ -411,7 +414,7 @@ impl<T: Trials> Search<'_, T> {
             info!("confirming a scenario of {}", counted(steps_of(&scenario).len() as u64, "step"));
             let rate = if self.accepted.is_empty() { min_rate } else { rate };
             let trial = Trial::new(Purpose::Confirmation, confirming_attempts, rate);
-            let tally = self.run_one(&scenario, trial).await?.tally;
+            let TrialResult { tally, causes, .. } = self.run_one(&scenario, trial).await?;
             let is_passable = tally.reproduced > 0
                 && Trial::new(trial.purpose, tally.conclusive, min_rate).accepts(tally);
             let has_ended = self.trials.has_ended();
@@ -419,6 +422,7 @@ impl<T: Trials> Search<'_, T> {
             let found = Minimized {
                 scenario,
                 confirmation: is_passable.then_some(tally),
+                causes,
                 has_reference,
                 is_complete,
                 substitute: None,

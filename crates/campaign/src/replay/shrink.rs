@@ -168,8 +168,16 @@ impl<'a> ClusterTrials<'a> {
         };
         let lanes = verdicts.flat_map(|it| it.lanes);
         let failed = lanes.filter(|lane| lane.failures.iter().any(is_target));
+        let mut causes =
+            results.reproductions.first().map(|it| it.causes.clone()).unwrap_or_default();
+        causes.retain(|cause| {
+            cause.cause().is_some()
+                && results.reproductions.iter().all(|it| it.causes.contains(cause))
+        });
+        causes.dedup();
         TrialResult {
             tally: *tally,
+            causes,
             substitute: self.substitute_in(results, purpose),
             satisfied: satisfied.reduce(|all, next| &all & &next),
             failed_lanes: failed.map(|lane| lane.name).collect::<BTreeSet<_>>(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use checkers::diagnosis::DefectId;
 use rig::process::exit::Failure;
 use rig::scenario::Scenario;
 use serde::{Deserialize, Serialize};
@@ -112,6 +113,9 @@ pub struct TrialResult {
     /// An anomaly of the recording that every attempt had, unless all reproduced the target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) substitute: Option<String>,
+    /// The diagnosed causes that every reproduction had.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) causes: Vec<DefectId>,
     /// True if some attempts had no verdict, and all of those because of the candidate's own steps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) is_untestable: bool,
@@ -120,6 +124,11 @@ pub struct TrialResult {
 impl TrialResult {
     /// Adds the result of the trial's repeat.
     pub(super) fn merge(&mut self, repeat: Self) {
+        if self.tally.reproduced == 0 {
+            self.causes = repeat.causes;
+        } else if repeat.tally.reproduced > 0 {
+            self.causes.retain(|it| repeat.causes.contains(it));
+        }
         self.tally.reproduced += repeat.tally.reproduced;
         self.tally.conclusive += repeat.tally.conclusive;
         self.tally.inconclusive += repeat.tally.inconclusive;

@@ -77,6 +77,16 @@ impl Target {
         causes
     }
 
+    /// Replaces a cause that is not among the `observed` ones. Another cause of its family, or the same
+    /// check of a lane, also counts as a reproduction.
+    #[must_use]
+    pub fn as_observed(&self, observed: &[DefectId]) -> Self {
+        let own = self.defects.iter().filter_map(|it| {
+            if it.cause().is_none() || observed.contains(it) { Some(it) } else { observed.first() }
+        });
+        Self { anomalies: self.anomalies.clone(), defects: own.cloned().collect() }
+    }
+
     /// Narrows the target to the anomaly of `diagnosis`, and to its cause if that is known.
     #[must_use]
     pub fn narrowed(&self, diagnosis: Option<&Diagnosis>) -> Self {
@@ -129,6 +139,24 @@ mod tests {
                 defects: vec![DefectId::parse(defect)],
             };
             assert_eq!(target.is_shown_by(&signed(name, cause)), expected, "{defect}, {cause:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_cause_that_the_attempts_had_is_kept() {
+        let ids = |text: &str| text.split_whitespace().map(DefectId::parse).collect::<Vec<_>>();
+        for (recorded, observed, expected) in [
+            ("log.record-skipped", "isr.member-lost-records", "isr.member-lost-records"),
+            (
+                "log.record-skipped",
+                "isr.member-lost-records log.record-skipped",
+                "log.record-skipped",
+            ),
+            ("log.record-skipped", "", ""),
+            ("lane.lost-record", "isr.member-lost-records", "lane.lost-record"),
+        ] {
+            let target = Target { defects: ids(recorded), ..Target::default() };
+            assert_eq!(target.as_observed(&ids(observed)).defects, ids(expected));
         }
     }
 

@@ -98,10 +98,8 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
         let end = if interrupts.is_stopped() { End::Interrupt } else { End::Budget };
         Ok::<_, Failure>(Searched { found, undecided, ended_by: (!is_complete).then_some(end) })
     })?;
-    let substitute = found.as_ref().and_then(|it| it.substitute.clone());
-    let substitute = substitute.map(|it| Target::of_anomalies(vec![it]));
-    let (replaced, target) =
-        (substitute.as_ref().map(|_| target), substitute.as_ref().unwrap_or(target));
+    let replaced = found.as_ref().and_then(|it| it.substitute.as_ref()).map(|_| target);
+    let target = &found.as_ref().map_or_else(|| target.clone(), |it| shown_by(it, target));
     let tally = found.as_ref().and_then(|it| it.confirmation);
     let files = found.as_ref().map(|it| write_files(args, (target, plan), it, &dir)).transpose()?;
     let (scenario, regression_test) = files.unzip();
@@ -150,6 +148,15 @@ pub(in crate::cli::commands) fn shrink(args: &ShrinkArgs) -> Result<Exit, Failur
         console.print(&lines.join("\n"))?;
     }
     Ok(if tally.is_some() { Exit::Valid } else { Exit::Unknown })
+}
+
+/// Returns what the scenario of `found` has shown, which may differ from the `target` of the search.
+fn shown_by(found: &Minimized, target: &Target) -> Target {
+    match &found.substitute {
+        Some(anomaly) => Target::of_anomalies(vec![anomaly.clone()]),
+        None if found.confirmation.is_none() || target.outage().is_some() => target.clone(),
+        None => target.as_observed(&found.causes),
+    }
 }
 
 /// Returns the tiers of scenarios that precede the whole recording, and what their attempts must show.

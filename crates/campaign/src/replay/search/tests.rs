@@ -34,6 +34,7 @@ impl Trials for Model {
             let reproduced = conclusive * percent / 100;
             let fails = |it: &&LanePlan| it.phases.concat().contains(&LaneStep::Delete);
             TrialResult {
+                causes: Vec::new(),
                 tally: Tally { reproduced, conclusive, inconclusive: 0 },
                 satisfied: None,
                 is_untestable: false,
