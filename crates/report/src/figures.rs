@@ -43,6 +43,16 @@ pub struct Figures {
     pub missed_faults: Vec<String>,
     /// The verdict's warnings, such as CPU contention.
     pub warnings: Vec<String>,
+    /// `None` if the verdict has no ledger.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub writes: Option<Writes>,
+}
+
+/// The numbers of writes in the ledger.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Writes {
+    pub acknowledged: u64,
+    pub lost: u64,
 }
 
 /// Latencies of the sends that were scheduled within some period.
@@ -122,6 +132,10 @@ pub fn figures(history: &History, verdict: &Verdict, warm_up_ms: u64) -> Figures
     });
     let rebalances = history.setups.values().flatten();
     Figures {
+        writes: verdict
+            .ledger
+            .as_ref()
+            .map(|it| Writes { acknowledged: it.acknowledged, lost: it.lost }),
         longest_gap_ms: lengths_after(cluster_gaps(history, 0).iter(), warm_ns).max().map(millis),
         longest_partition_gap_ms: lengths_after(gaps(), warm_ns).max().map(millis),
         partition_downtime_ms: (!partitions.is_empty())

@@ -3,6 +3,7 @@
 //! | file | purpose | pure |
 //! |---|---|---|
 //! | `mod.rs` | estimates and tests each metric | yes |
+//! | `conclusion.rs` | the opening sentences | yes |
 //! | `metrics.rs` | selects the metrics to compare | yes |
 //! | `warnings.rs` | CPU contention, missing faults and other caveats | yes |
 //! | `behavior/` | compares scenarios step by step | no |
@@ -10,6 +11,7 @@
 //! | `table.rs` | text and Markdown output | yes |
 
 pub mod behavior;
+mod conclusion;
 mod metrics;
 mod stored;
 mod table;
@@ -45,6 +47,8 @@ pub struct Column {
 /// The comparison table.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Comparison {
+    /// The result in sentences.
+    pub conclusion: Vec<String>,
     pub columns: Vec<String>,
     /// Number of runs per column.
     pub runs: Vec<usize>,
@@ -96,6 +100,7 @@ pub fn compare(columns: &[Column], shuffle_seed: u64) -> Comparison {
         rows.push(row(columns, metric, &row_shifts));
     }
     Comparison {
+        conclusion: conclusion::sentences(columns, &speed),
         columns: columns.iter().map(|column| column.name.clone()).collect(),
         runs: columns.iter().map(|column| column.samples.len()).collect(),
         behaviour,
@@ -149,7 +154,7 @@ fn estimate(values: &[f64], unit: Unit) -> Option<Interval> {
 
 #[cfg(test)]
 mod tests {
-    use report::figures::Latencies;
+    use report::figures::{Latencies, Writes};
 
     use super::*;
 
@@ -176,6 +181,28 @@ mod tests {
             table.contains("lost-write | 0 of 40 (0 to 8.8%) | 1 of 40 (0.4 to 13%) |"),
             "{table}"
         );
+    }
+
+    #[test]
+    fn comparison_opens_with_the_verdicts_the_lost_writes_and_the_times() {
+        let mut columns = [column("a", &[5.0; 5], None), column("b", &[50.0; 5], Some("e"))];
+        columns[1].samples[0].anomalies.push("lost-write".to_owned());
+        columns[1].samples[1].verdict = Validity::Unknown;
+        for (run, lost) in columns[1].samples.iter_mut().zip([7, 0, 0, 0, 0]) {
+            run.figures.writes = Some(Writes { acknowledged: 20, lost });
+        }
+        let comparison = compare(&columns, 1);
+        assert_eq!(
+            comparison.conclusion,
+            [
+                "a is VALID in 5 of 5 runs.",
+                "b is INVALID in 1 of 5 runs (lost-write), and UNKNOWN in 1. It lost 7 of 100 acknowledged writes.",
+                "\"no fault: send p99\" is 50.0 ms on b, against 5.0 ms on a.",
+            ]
+        );
+        assert!(text(&comparison).trim_start().starts_with("- a is VALID"));
+        let few = [column("a", &[5.0; 2], None), column("b", &[50.0; 2], None)];
+        assert!(compare(&few, 1).conclusion[2].contains("too few runs"));
     }
 
     #[test]

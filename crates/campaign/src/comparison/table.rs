@@ -15,6 +15,9 @@ pub fn markdown(comparison: &Comparison) -> String {
 
 fn render(comparison: &Comparison, format: Format) -> String {
     let mut document = Document::new(format);
+    for sentence in &comparison.conclusion {
+        document.bullet(sentence.clone());
+    }
     for (title, rows, unit) in
         [("behavior", &comparison.behaviour, ""), ("speed", &comparison.speed, " ms")]
     {
