@@ -12,6 +12,7 @@ use campaign::night::{Entry, entries, point};
 use campaign::reporting::Point;
 use campaign::subdirectories;
 use rig::process::exit::Failure;
+use rig::run::build::software_name;
 use rig::run::store::{self, RunDir};
 use serde::{Deserialize, Serialize};
 
@@ -149,7 +150,7 @@ impl Rows {
         let row = RunRow {
             run: run.path().strip_prefix(&self.store).ok()?.display().to_string(),
             started_at: test.started_at.clone(),
-            system: plan.cluster.label(),
+            system: software_name(&plan.cluster, test.build.as_ref()),
             verdict: word,
             anomalies: verdict
                 .iter()

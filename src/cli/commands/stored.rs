@@ -14,6 +14,7 @@ use report::plain_text::sanitized;
 use report::terminal::{Shown, run_report, verdict_report};
 use rig::process::console::print;
 use rig::process::exit::{Exit, Failure};
+use rig::run::build::software_name;
 use rig::run::campaign_dir::CampaignDir;
 use rig::run::input::Input;
 use rig::run::store::{self, RunDir};
@@ -81,7 +82,7 @@ fn lines(rows: &[Value]) -> String {
             text,
             "{:<48} {:<14} {:<10} seed {:<18} {}",
             field("run"),
-            field("system"),
+            field(if row["build"].is_null() { "system" } else { "build" }),
             field("verdict"),
             row["seed"],
             field("anomalies")
@@ -117,6 +118,7 @@ fn row(run: &RunDir) -> Value {
     json!({
         "run": short_name(path),
         "system": system,
+        "build": test.as_ref().ok().map(|it| software_name(&it.plan.cluster, it.build.as_ref())),
         "seed": seed,
         "verdict": verdict,
         "anomalies": anomalies,

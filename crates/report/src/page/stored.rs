@@ -6,10 +6,13 @@ use checkers::Validity;
 use checkers::Verdict;
 use checkers::diagnosis::overview::Overview;
 use history::History;
+use rig::plan::Plan;
 use rig::process::exit::Failure;
 use rig::process::parent::is_one_of_many;
+use rig::run::build::{Build, software_name};
 use rig::run::input::Input;
 use rig::run::store::{RunDir, TestFile, near};
+use serde::Deserialize as _;
 use tracing::warn;
 use workloads::Acks;
 
@@ -60,7 +63,12 @@ pub fn page_of_input(
     let started_at =
         input.started_ns().map(|ns| chrono::DateTime::from_timestamp_nanos(ns).to_rfc3339());
     let overview = overview.map(|it| Screen::new(it, Limits::PAGE));
-    let (title, known_issues) = (input.name.clone(), known.sentences.clone());
+    let plan = input.history.plan.as_ref().and_then(|it| Plan::deserialize(it).ok());
+    // An import records neither.
+    let software = plan.zip(Build::recorded(&input.history));
+    let software = software.map(|(plan, build)| software_name(&plan.cluster, Some(&build)) + ", ");
+    let (title, known_issues) =
+        (software.unwrap_or_default() + &input.name, known.sentences.clone());
     let descriptions = known.descriptions();
     let header =
         Header { title, started_at, known_issues, descriptions, overview, ..Header::default() };
@@ -97,7 +105,7 @@ fn title(test: &TestFile) -> String {
     let subject = subject.or(file.map(|name| format!("application {}", name.display())));
     let subject =
         subject.unwrap_or_else(|| format!("workload {}", test.plan.workload_names().join(",")));
-    format!("{}, {subject}", cluster.label())
+    format!("{}, {subject}", software_name(cluster, test.build.as_ref()))
 }
 
 /// Returns `min.insync.replicas` from the topic config, or else from any node's config.
@@ -131,6 +139,7 @@ fn facts(test: &TestFile) -> Vec<(String, String)> {
     if plan.cluster.controllers > 0 {
         facts.insert(1, ("Controllers", plan.cluster.controllers.to_string()));
     }
+    facts.extend(test.build.as_ref().map(|it| ("Build", it.to_string())));
     if !plan.drawn.is_empty() {
         facts.push(("Randomized options", plan.drawn.join(" ")));
     }

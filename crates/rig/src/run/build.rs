@@ -7,7 +7,7 @@ use history::History;
 use serde::{Deserialize, Serialize};
 
 use super::build_hashes::{BuildHashes, hash};
-use crate::plan::BUILD_KEY;
+use crate::plan::{BUILD_KEY, ClusterPlan};
 use crate::process::quoting::sanitized;
 
 const IMAGE: &str = ", image ";
@@ -93,6 +93,16 @@ impl Build {
     }
 }
 
+/// Names the software of `cluster`. A fork usually has the version of a release, so its name begins with
+/// its source.
+pub fn software_name(cluster: &ClusterPlan, build: Option<&Build>) -> String {
+    let path = cluster.program.as_ref().or(cluster.kafka_home.as_ref());
+    let file = path.map(|it| it.file_name().unwrap_or(it.as_os_str()).display().to_string());
+    let Some(source) = cluster.kafka_image.clone().or(file) else { return cluster.label() };
+    let build = build.map_or_else(|| cluster.label(), Build::to_string);
+    sanitized(&format!("{source} (own build of {build})"))
+}
+
 impl fmt::Display for Build {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let hash = self.sha256.iter().map(|hash| format!(", sha256:{hash:.12}"));
@@ -118,6 +128,18 @@ impl fmt::Display for Build {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn own_build_is_never_named_as_its_release() {
+        let mut cluster = crate::plan::Plan::default().cluster;
+        let release = cluster.label();
+        let build =
+            Build { version: release.clone(), sha256: Some("ab".repeat(32)), ..Build::default() };
+        assert_eq!(software_name(&cluster, Some(&build)), release);
+        cluster.kafka_home = Some("/builds/fork/.".into());
+        let expected = format!("fork (own build of {release}, sha256:abababababab)");
+        assert_eq!(software_name(&cluster, Some(&build)), expected);
+    }
 
     #[test]
     fn build_shows_the_hash_of_its_file_and_detects_a_rebuild() {
