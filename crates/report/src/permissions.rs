@@ -24,9 +24,11 @@ pub(super) fn example_text(example: &Example, permissions: &[UsedPermission]) ->
     cited_by_line(&example.text, &causes.chain(example.ops.iter().copied()).collect::<Vec<_>>())
 }
 
-/// Describes an entry of [`UsedPermission::waived`]. Those that are no anomalies are put in words.
+/// Describes an entry of [`UsedPermission::waived`].
 fn describe_waived(what: &str, count: u64) -> String {
     match what {
+        // The summary keeps "lost" for violations.
+        "lost-write" => format!("{} discarded", counted(count, "write")),
         "uncompared-probes" => format!("{} not compared", counted(count, "replica sample")),
         "uncompared-fetches" => format!("{} not compared", counted(count, "Fetch response")),
         "uncompared-disks" => format!("{} not compared", counted(count, "on-disk log")),
@@ -79,6 +81,7 @@ mod tests {
     fn allowed_anomaly_has_the_count_of_its_permission_and_a_violation_its_own() {
         let row = "a fault on t-0: truncation-below-hw x 3, 2 Fetch responses not compared";
         assert_eq!(permission_rows(&permissions()), [row]);
+        assert_eq!(describe_waived("lost-write", 11), "11 writes discarded");
         for (valid, expected) in [(true, 3), (false, 2)] {
             let anomaly = json!({ "count": 2, "class": "safety", "valid": valid, "examples": [] });
             let anomaly = from_value(anomaly).unwrap();

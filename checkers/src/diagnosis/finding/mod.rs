@@ -170,11 +170,23 @@ impl Diagnosis {
         };
         let ids = match &self.ids {
             Some((first, last)) if first == last => format!(" (id {first})"),
-            Some((first, last)) => format!(" (ids {first} to {last})"),
+            Some((first, last)) if self.is_run_of_ids(first, last) => {
+                format!(" (ids {first} to {last})")
+            }
+            Some((first, last)) => format!(" (first id {first}, last id {last})"),
             None => String::new(),
         };
         let separator = if range.is_empty() { "" } else { ": " };
         format!("{range}{separator}{effect}{ids}")
+    }
+
+    /// Returns true if there are as many numbers from `first` to `last` as offsets. Concurrent producers
+    /// write their ids in any order.
+    fn is_run_of_ids(&self, first: &str, last: &str) -> bool {
+        let span = first.parse::<i64>().ok().zip(last.parse::<i64>().ok());
+        let [ids, offsets] =
+            [span, self.offsets].map(|it| it.and_then(|(from, to)| to.checked_sub(from)));
+        ids.is_some() && ids == offsets
     }
 }
 

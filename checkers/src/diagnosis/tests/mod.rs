@@ -92,6 +92,8 @@ fn loss_on_isolated_leader_yields_one_diagnosis_with_range_and_consequences() {
     let found = fixture.fault("partition", "n1->n2").write(&[1, 2]).heal().fail_over();
     assert_eq!((&*found.cause, found.basis), ("acks-1.isolated-leader", Basis::Observed));
     assert_eq!(found.extent(), "t-0, offsets 1-2: 2 writes lost (ids 11 to 12)");
+    let unordered = Diagnosis { ids: Some(("84".into(), "82".into())), ..found.clone() };
+    assert!(unordered.extent().ends_with("(first id 84, last id 82)"));
     assert!(found.summary.starts_with("The producer used acks=1: leader n1"), "{found:?}");
     assert!(found.summary.contains("n2 became leader in epoch 2 at offset 1"), "{found:?}");
     assert_eq!(found.consequences["inconsistent-offsets"], 2);
