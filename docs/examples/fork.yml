@@ -1,6 +1,5 @@
-# Nights and pull requests of a fork of Kafka, on one GitHub runner. The fork's repository has the
-# suites in highwater/, with systems = ["kafka@."]. Start with `highwater nightly init highwater/nightly.toml`.
-# Set the variables HIGHWATER_REPOSITORY and HIGHWATER_COMMIT to this project's URL and to a commit of it.
+# Nights and pull requests of a fork of Kafka, on one GitHub runner. `highwater nightly init --fork` writes this
+# file, and the suites in highwater/.
 #
 # After a failed night, run `gh run download RUN --name highwater-1` in your checkout. Each command of the
 # report then works there. `highwater findings accept` changes highwater/known-issues.toml, which you commit.
@@ -22,27 +21,30 @@ jobs:
     concurrency: highwater-${{ github.head_ref || 'nightly' }}
     env:
       IS_NIGHT: ${{ github.event_name != 'pull_request' }}
+      # A pull request from another fork gets no repository variables.
+      HIGHWATER_REPOSITORY: https://example.com/highwater.git
+      HIGHWATER_COMMIT: 86e889a5
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-java@v4
         with: { distribution: temurin, java-version: 17, cache: gradle }
       - run: ./gradlew jar
+      # A night is incomplete without the scenarios that set a node's clock.
+      - if: env.IS_NIGHT == 'true'
+        run: sudo apt-get update -qq && sudo apt-get install -y -qq faketime
       # actions/cache saves only after a successful job, so both caches are saved explicitly.
       - id: rig
         uses: actions/cache/restore@v4
         with:
           path: ~/.cargo/bin/highwater
-          key: highwater-${{ vars.HIGHWATER_COMMIT }}
+          key: highwater-${{ env.HIGHWATER_COMMIT }}
       - if: steps.rig.outputs.cache-hit != 'true'
-        run: cargo install --locked --git "${REPOSITORY:?}" --rev "${COMMIT:?}" highwater
-        env:
-          REPOSITORY: ${{ vars.HIGHWATER_REPOSITORY }}
-          COMMIT: ${{ vars.HIGHWATER_COMMIT }}
+        run: cargo install --locked --git "$HIGHWATER_REPOSITORY" --rev "$HIGHWATER_COMMIT" highwater
       - if: steps.rig.outputs.cache-hit != 'true'
         uses: actions/cache/save@v4
         with:
           path: ~/.cargo/bin/highwater
-          key: highwater-${{ vars.HIGHWATER_COMMIT }}
+          key: highwater-${{ env.HIGHWATER_COMMIT }}
       - name: Restore the earlier nights and their builds
         if: env.IS_NIGHT == 'true'
         uses: actions/cache/restore@v4

@@ -47,7 +47,7 @@ pub(crate) use self::given::given_flags;
 pub(crate) use self::histories::{CheckArgs, ExportArgs, ImportArgs};
 pub(crate) use self::hunt::HuntArgs;
 pub(crate) use self::input::InputArgs;
-pub(crate) use self::nightly::{FetchArgs, MergeArgs, NightlyArgs, NightlyCommand};
+pub(crate) use self::nightly::{FetchArgs, InitArgs, MergeArgs, NightlyArgs, NightlyCommand};
 pub(crate) use self::prove::ProveArgs;
 pub(crate) use self::replay::{By, IncidentArgs, ReplayArgs, ShrinkArgs};
 pub(crate) use self::report::{ExplainArgs, ReportArgs, ServeArgs, ShowArgs};

@@ -76,15 +76,27 @@ pub(crate) struct NightlyArgs {
     pub(crate) findings: FindingsArgs,
 }
 
+/// Arguments of `nightly init`.
+#[derive(Debug, Args)]
+pub(crate) struct InitArgs {
+    /// Output file.
+    #[arg(default_value = "nightly.toml", value_name = "FILE")]
+    pub(crate) file: PathBuf,
+    /// In a checkout of Kafka, write a GitHub workflow and its suites for nights and pull requests.
+    #[arg(long, conflicts_with = "file", requires = "rig")]
+    pub(crate) fork: bool,
+    /// The Git repository from which the workflow installs Highwater.
+    ///
+    /// The commit defaults to that of this program.
+    #[arg(long, value_name = "URL[#COMMIT]", requires = "fork")]
+    pub(crate) rig: Option<String>,
+}
+
 /// Subcommands of `nightly`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum NightlyCommand {
     /// Write a commented suite file to customize.
-    Init {
-        /// Output file.
-        #[arg(default_value = "nightly.toml", value_name = "FILE")]
-        file: PathBuf,
-    },
+    Init(InitArgs),
     /// Combine the shards of a night into one summary, test report and history.
     Merge(MergeArgs),
     /// Print the built-in known-issues file.

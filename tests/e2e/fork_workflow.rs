@@ -126,6 +126,7 @@ impl Fork {
 pub(crate) fn finding_is_explained_bisected_and_accepted_from_its_artifact() {
     let fork = Fork { dir: TestDir::new() };
     fork.script("bin/sudo", r#"case $1 in --*) shift ;; esac; exec "$@""#);
+    fork.script("bin/apt-get", "");
     fork.script("bin/cargo", "exec ./gradlew");
     // Kafka's jars have their commit, but a script has none.
     let rig = r#"exec highwater "$@" --build-label "$(git rev-parse HEAD)""#;

@@ -15,5 +15,6 @@ mod subject;
 pub(crate) use attempts::{Attempted, Batch};
 pub use attempts::{Options, bisect};
 pub(crate) use releases::is_release;
+pub use releases::last_release_up_to;
 pub use result::Bisection;
 pub use subject::Subject;

@@ -23,11 +23,22 @@ pub(super) fn around(affected: &str, seeks_fix: bool) -> Vec<String> {
     RELEASES.into_iter().filter(is_searched).map(|release| format!("kafka:{release}")).collect()
 }
 
+/// Returns the `--system` value of the last release that is not later than `version`.
+pub fn last_release_up_to(version: &str) -> Option<String> {
+    around(version, false).pop()
+}
+
 #[cfg(test)]
 mod tests {
     use rig::scenario::track_record;
 
     use super::*;
+
+    #[test]
+    fn snapshot_descends_from_the_last_release_before_it() {
+        let releases = ["4.1.3-SNAPSHOT", "3.9.1", "2.8.0", "trunk"].map(last_release_up_to);
+        assert_eq!(releases, [Some("kafka:4.1.2".into()), Some("kafka:3.9.1".into()), None, None]);
+    }
 
     #[test]
     fn releases_are_ordered_and_include_every_fix_of_the_track_record() {

@@ -1,10 +1,10 @@
 //! `highwater nightly`.
 
 mod dry_run;
+mod init;
 mod output;
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -34,14 +34,10 @@ use crate::cli::{FetchArgs, MergeArgs, NightlyArgs, NightlyCommand};
 
 /// The file that `nightly init` writes by default.
 const USUAL_SUITE: &str = "nightly.toml";
-/// The file that it writes beside the suite.
-const KNOWN_ISSUES: &str = "known-issues.toml";
-const KNOWN_ISSUES_HEADER: &str =
-    "# Findings that do not fail a night. `highwater findings accept ID` adds one.\n";
 
 pub(super) fn nightly(args: &NightlyArgs) -> Result<Exit, Failure> {
     match &args.command {
-        Some(NightlyCommand::Init { file }) => init(file),
+        Some(NightlyCommand::Init(args)) => init::init(args),
         Some(NightlyCommand::KnownIssues) => print(&known::built_in()?).map(|()| Exit::Valid),
         Some(NightlyCommand::Merge(args)) => announcing_error(&args.notify, merge(args)),
         Some(NightlyCommand::Fetch(args)) => fetch(args),
@@ -240,34 +236,4 @@ fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     let frame = runtime()?
         .block_on(async { explain_findings(&args.results, frame, &Interrupts::watch()?).await })?;
     output.finish(&args.results, &summary(&night.manifest.cases, &night.entries, &history, frame))
-}
-
-fn init(file: &Path) -> Result<Exit, Failure> {
-    let create = |path: &Path, text: &str| File::create_new(path)?.write_all(text.as_bytes());
-    let wrong = |path: &Path, error: io::Error| {
-        let reason = match error.kind() {
-            io::ErrorKind::AlreadyExists => {
-                "the file exists; remove it, or use `highwater nightly init FILE`".to_owned()
-            }
-            _ => error.to_string(),
-        };
-        Failure::usage(format!("{}: {reason}", path.display()))
-    };
-    let known = file.with_file_name(if file.ends_with(KNOWN_ISSUES) {
-        "accepted.toml"
-    } else {
-        KNOWN_ISSUES
-    });
-    create(file, &night::generated(&known)).map_err(|error| wrong(file, error))?;
-    // Several suites can share their known issues.
-    let also = match create(&known, KNOWN_ISSUES_HEADER) {
-        Ok(()) => format!(" and {}", known.display()),
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => String::new(),
-        Err(error) => return Err(wrong(&known, error)),
-    };
-    let file = file.display();
-    print(&format!(
-        "wrote {file}{also}; `highwater nightly {file} --dry-run` shows what it would run"
-    ))?;
-    Ok(Exit::Valid)
 }
