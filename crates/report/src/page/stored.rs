@@ -6,13 +6,11 @@ use checkers::Validity;
 use checkers::Verdict;
 use checkers::diagnosis::overview::Overview;
 use history::History;
-use rig::plan::Plan;
 use rig::process::exit::Failure;
 use rig::process::parent::is_one_of_many;
 use rig::run::build::{Build, software_name};
 use rig::run::input::Input;
 use rig::run::store::{RunDir, TestFile, near};
-use serde::Deserialize as _;
 use tracing::warn;
 use workloads::Acks;
 
@@ -63,10 +61,8 @@ pub fn page_of_input(
     let started_at =
         input.started_ns().map(|ns| chrono::DateTime::from_timestamp_nanos(ns).to_rfc3339());
     let overview = overview.map(|it| Screen::new(it, Limits::PAGE));
-    let plan = input.history.plan.as_ref().and_then(|it| Plan::deserialize(it).ok());
-    // An import records neither.
-    let software = plan.zip(Build::recorded(&input.history));
-    let software = software.map(|(plan, build)| software_name(&plan.cluster, Some(&build)) + ", ");
+    // A history never names the source of its build, so only the checksum identifies a fork.
+    let software = Build::recorded(&input.history).map(|it| format!("{it}, "));
     let (title, known_issues) =
         (software.unwrap_or_default() + &input.name, known.sentences.clone());
     let descriptions = known.descriptions();
