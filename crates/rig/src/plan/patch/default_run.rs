@@ -108,6 +108,9 @@ impl PlanPatch {
         let has_controllers = cluster.system.definition().topology().has_controllers;
         defaults.cluster.controllers = (has_controllers && cluster.brokers > 1).then_some(1);
         defaults.workload.producers = Some(PRODUCERS);
+        // A copy keeps its own timeouts, and a cold JVM. Each expired send would replace its producer,
+        // and that load keeps a small host from ever catching up.
+        defaults.producer.delivery_timeout = cluster.session_timeout().map(|_| DELIVERY_TIMEOUT);
         // Elsewhere the usual rate stays, because races between writes need it.
         let has_store = cluster.fault_services().iter().any(|it| it.1 == Some(Protocol::Http));
         defaults.workload.rate = has_store.then_some(OBJECT_STORE_RATE_PER_S);
