@@ -187,6 +187,7 @@ fn refusals() {
     fails("--system-config min.insync.replicas=2", 0, "3 brokers");
     fails("--system-config min.insync.replicas=1", 64, "set min.insync.replicas in compose.yml");
     fails("--format json", 0, r#""delivery_timeout_ms": 20000"#);
+    fails("", 0, "200 operations per second");
     fails("--brokers 5", 64, "has --brokers 3 and --controllers 1");
     fails("--nemesis power-off", 64, "which a copy of a Compose file lacks");
     let file = team.read("compose.yml");

@@ -21,6 +21,8 @@ const PRODUCERS: u32 = 6;
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 /// A broker may store each batch as an object. At the usual rate it would spend a run in a backlog.
 const OBJECT_STORE_RATE_PER_S: f64 = 100.0;
+/// At the usual rate, Kafka on two cores does not catch up between the episodes.
+const COPY_RATE_PER_S: f64 = 200.0;
 /// Time for one cycle of episodes on an application that starts within a few seconds.
 const APPLICATION_TIME_LIMIT: Duration = Duration::from_secs(100);
 
@@ -108,12 +110,15 @@ impl PlanPatch {
         let has_controllers = cluster.system.definition().topology().has_controllers;
         defaults.cluster.controllers = (has_controllers && cluster.brokers > 1).then_some(1);
         defaults.workload.producers = Some(PRODUCERS);
-        // A copy keeps its own timeouts, and a cold JVM. Each expired send would replace its producer,
-        // and that load keeps a small host from ever catching up.
-        defaults.producer.delivery_timeout = cluster.session_timeout().map(|_| DELIVERY_TIMEOUT);
         // Elsewhere the usual rate stays, because races between writes need it.
         let has_store = cluster.fault_services().iter().any(|it| it.1 == Some(Protocol::Http));
         defaults.workload.rate = has_store.then_some(OBJECT_STORE_RATE_PER_S);
+        // Only a copy has timeouts that the rig cannot shorten. Its partitions stall for a long time, and
+        // each expired send replaces its producer, while cold JVMs need the CPU.
+        if cluster.session_timeout().is_some() {
+            defaults.producer.delivery_timeout = Some(DELIVERY_TIMEOUT);
+            defaults.workload.rate = Some(COPY_RATE_PER_S);
+        }
         Ok(Some(defaults.then(self).draft()?).filter(Plan::is_steered))
     }
 
