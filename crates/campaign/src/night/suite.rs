@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use cluster::no_such;
 use cluster::security::hide_secret;
+use history::Capability;
 use rig::plan::client::ClientChoice;
 use rig::plan::flag::GivenFlag;
 use rig::plan::patch::PlanPatch;
@@ -366,7 +367,7 @@ fn matrix_cases(
     let mut choices = Vec::new();
     for system in &file.systems {
         let short = run_flags(parse_system(system)?.0);
-        let mut unlimited = short.to_vec();
+        let mut unlimited = short.clone();
         unlimited.retain(|flag| flag.name != "time-limit");
         for Combination { labels, flags } in file.combinations() {
             if file.without.iter().any(|without| without.excludes_names(system, &labels)) {
@@ -424,13 +425,16 @@ fn matrix_case(
         words.extend(listed.patch.inline_configs(given).iter().flat_map(GivenFlag::words));
     }
     let completes_cycle = plan.completes_cycle();
+    // Replica probes add the states of replication, most of which need three replicas.
+    let can_reach_half =
+        plan.replication_factor >= 3 || !plan.cluster.system.supports(Capability::ReplicaProbes);
     let case = TestCase {
         info: info(name.to_owned(), system, &plan.cluster),
         kind: Kind::Test,
         software,
         timeout: Some(Timeout::of_plan(&plan)),
         time_limit_ms: plan.expected_ms(),
-        is_steered: plan.is_steered() && plan.cluster.app.is_none(),
+        is_steered: plan.is_steered() && plan.cluster.app.is_none() && can_reach_half,
         cluster: plan.cluster,
         client: plan.client,
         flags: Some(listed),

@@ -97,10 +97,12 @@ impl Job {
 
 /// Returns the default flags of a campaign's short runs. The low recovery limit keeps one stuck
 /// cluster from using up the budget, and frequent probes catch short-lived states.
-pub fn run_flags(system: SystemKind) -> [GivenFlag; 3] {
-    let recovery_limit = system.tuning().recovery_limit;
-    [("time-limit", "15s"), ("recovery-limit", recovery_limit), ("probe-interval", "200ms")]
-        .map(|(name, value)| GivenFlag::new(name, value))
+pub fn run_flags(system: SystemKind) -> Vec<GivenFlag> {
+    // A copy keeps its own timeouts, for which only the plan's limit allows.
+    let has_short_timeouts = system.definition().session_timeout().is_none();
+    let recovery = has_short_timeouts.then_some(("recovery-limit", system.tuning().recovery_limit));
+    let flags = [Some(("time-limit", "15s")), recovery, Some(("probe-interval", "200ms"))];
+    flags.into_iter().flatten().map(|(name, value)| GivenFlag::new(name, value)).collect()
 }
 
 /// Returns the number of CPUs available to this process.

@@ -212,6 +212,21 @@ fn scenario_that_the_system_cannot_run_is_unsupported() {
 }
 
 #[test]
+fn single_broker_with_probes_owes_no_share_of_the_risky_states() {
+    for (capabilities, expected) in [("'replica-probes'", false), ("", true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let manifest = format!(
+            "program = 'sh'\nargs = ['{{{{properties}}}}']\ncapabilities = [{capabilities}]\nmax-brokers = 1"
+        );
+        std::fs::write(dir.path().join("system.toml"), manifest).unwrap();
+        let suite = format!("systems = ['{}']\nfaults.default = ''", dir.path().display());
+        let case = cases(&suite, &[]).unwrap().pop().unwrap();
+        assert!(resolve(&[&case.flags.unwrap().patch]).unwrap().is_steered());
+        assert_eq!(case.is_steered, expected, "{capabilities}");
+    }
+}
+
+#[test]
 fn every_case_and_its_command_get_the_software_of_the_suite() {
     for (system, flags) in [
         ("highwater", "--program /bin/sh --ready-limit=7s"),
