@@ -38,12 +38,39 @@ const SCENARIO: &str = r#"
     """
 "#;
 
+/// The follower's metadata cache has the new topic, while its log is still that of the deleted one.
+const SLOW_RECREATION: &str = r#"
+    title = "A follower is slow to replace the log of a recreated topic"
+    about = ""
+    steps = """
+    let F,G = followers of t-0
+    send 5 to t-0
+    await hw of t-0 on F reaches 5
+    hold responses Fetch from controllers to F
+    sleep 1s
+    delete t
+    create t
+    hold-thread F at entry of ReplicaManager.applyDelta
+    release responses Fetch from controllers to F
+    sleep 2s
+    probe
+    release
+    expect recovery within 30s
+    probe
+    """
+"#;
+
 pub(crate) fn trials() -> Vec<Trial> {
     vec![
         trial(
             "failpoints::kafka_is_held_halted_and_failed_at_methods",
             &[Need::Namespaces, Need::Kafka, Need::Maven],
             kafka_is_held_halted_and_failed_at_methods,
+        ),
+        trial(
+            "failpoints::log_of_a_deleted_topic_is_not_probed_as_its_successor",
+            &[Need::Namespaces, Need::Kafka, Need::Maven],
+            log_of_a_deleted_topic_is_not_probed_as_its_successor,
         ),
         trial("failpoints::other_systems_reject_them", &[], other_systems_reject_them),
     ]
@@ -72,6 +99,15 @@ fn kafka_is_held_halted_and_failed_at_methods() {
     assert!(held["reached"].as_u64() > Some(0), "{held}");
     assert_eq!((&halted["reached"], &halted["exit_code"]), (&json!(1), &json!(143)), "{halted}");
     assert_eq!(thrown["reached"], 1, "{thrown}");
+}
+
+fn log_of_a_deleted_topic_is_not_probed_as_its_successor() {
+    let test_dir = TestDir::new();
+    let results = test_dir.path().display().to_string();
+    let file = format!("{results}/slow.toml");
+    fs::write(&file, SLOW_RECREATION).expect("a scenario");
+    let output = highwater(&["scenario", "run", &file, "--system", "kafka", "--results", &results]);
+    assert_eq!(output.status.code(), Some(0), "{}", output_text(&output));
 }
 
 fn other_systems_reject_them() {

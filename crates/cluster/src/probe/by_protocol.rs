@@ -12,6 +12,9 @@
 //! The epoch cache is read after the high watermark, below which it cannot change. All later
 //! requests carry the leader epoch from the first, so a replica in another epoch rejects them (R31)
 //! and the results belong to one epoch. They share a connection, so they reach one process.
+//!
+//! Kafka updates its metadata cache before its logs, and a recreated topic starts again in epoch 0.
+//! The Fetch therefore names the topic by its ID, so that the deleted topic's log rejects it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,10 +54,13 @@ pub async fn replicas_by_protocol(
         let mut request = fetch(&metadata, &before);
         // Before Kafka 2.4, a follower serves only the debugging replica ID.
         let served = connection.supported_versions(ApiKey::Fetch as i16);
-        if served.is_some_and(|served| served.end() < versions::FETCH.end()) {
+        if served.as_ref().is_some_and(|served| served.end() < versions::FETCH.end()) {
             request.replica_id = LogOffset::End.replica_id();
         }
-        let fetch_offsets = read_fetch(&connection.send(versions::FENCED_FETCH, &request).await?);
+        let has_ids = served.is_some_and(|it| it.contains(versions::FETCH_BY_ID.start()))
+            && request.topics.iter().all(|it| !it.topic_id.is_nil());
+        let versions = if has_ids { versions::FETCH_BY_ID } else { versions::FENCED_FETCH };
+        let fetch_offsets = read_fetch(&request, connection.send(versions, &request).await?);
         let epochs = fetch_offsets
             .keys()
             .filter_map(|key| Some((key, metadata.get(key)?.view.leader_epoch)));
@@ -96,11 +102,21 @@ fn fetch(metadata: &BTreeMap<Key, PartitionMetadata>, ends: &BTreeMap<Key, i64>)
         let leader_epoch = metadata.get(key)?.view.leader_epoch;
         Some(target(key, leader_epoch)?.at(*end))
     });
-    requests::fetch(&positions.collect::<Vec<_>>(), 1)
+    let mut request = requests::fetch(&positions.collect::<Vec<_>>(), 1);
+    for topic in &mut request.topics {
+        let key = topic.partitions.first().map(|it| Key::new(&topic.topic, it.partition));
+        let id = key.and_then(|it| metadata.get(&it)?.topic_id.parse().ok());
+        topic.topic_id = id.unwrap_or_default();
+    }
+    request
 }
 
-fn read_fetch(response: &FetchResponse) -> BTreeMap<Key, FetchOffsets> {
-    fetched_partitions(response)
+fn read_fetch(request: &FetchRequest, mut response: FetchResponse) -> BTreeMap<Key, FetchOffsets> {
+    let names: BTreeMap<_, _> = request.topics.iter().map(|it| (it.topic_id, &it.topic)).collect();
+    for topic in response.responses.iter_mut().filter(|it| !it.topic_id.is_nil()) {
+        topic.topic = names.get(&topic.topic_id).map(|it| (*it).clone()).unwrap_or_default();
+    }
+    fetched_partitions(&response)
         .filter(|(_, partition)| ResponseError::try_from_code(partition.error_code).is_none())
         .map(|(key, partition)| {
             let fetch_offsets = FetchOffsets {
@@ -150,9 +166,12 @@ fn combine(
 mod tests {
     use super::super::view::PartitionView;
 
+    use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
     use wire::requests::CONSUMER;
 
     use super::*;
+
+    const ID: &str = "e6e24cd6-e0ec-43d2-a6cf-f71ccf65b859";
 
     fn metadata(leader: u32) -> BTreeMap<Key, PartitionMetadata> {
         let view = PartitionView {
@@ -162,7 +181,7 @@ mod tests {
             replicas: [NodeName::new(1), NodeName::new(2)].into(),
             ..PartitionView::default()
         };
-        let metadata = PartitionMetadata { view, topic_id: "a".to_owned(), elr: Some(vec![3]) };
+        let metadata = PartitionMetadata { view, topic_id: ID.to_owned(), elr: Some(vec![3]) };
         [(Key::from("t-0"), metadata)].into()
     }
 
@@ -193,6 +212,22 @@ mod tests {
         assert_eq!(combine(me, &metadata(1), &at(9), &fetch_offsets(), &at(8)), []);
         assert_eq!(combine(me, &metadata(1), &at(9), &BTreeMap::new(), &at(9)), []);
         assert_eq!(combine(me, &metadata(1), &at(9), &fetch_offsets(), &none), []);
+    }
+
+    #[test]
+    fn log_of_a_deleted_topic_is_not_read_as_that_of_its_successor() {
+        let request = fetch(&metadata(1), &at(9));
+        let id = request.topics[0].topic_id;
+        assert_eq!(id.to_string(), ID);
+        let read = |error_code| {
+            let partition = PartitionData::default().with_error_code(error_code);
+            let partitions = vec![partition.with_high_watermark(9).with_log_start_offset(2)];
+            let topic =
+                FetchableTopicResponse::default().with_topic_id(id).with_partitions(partitions);
+            read_fetch(&request, FetchResponse::default().with_responses(vec![topic]))
+        };
+        assert_eq!(read(0), fetch_offsets());
+        assert!(read(ResponseError::InconsistentTopicId.code()).is_empty());
     }
 
     #[test]

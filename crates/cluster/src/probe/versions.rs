@@ -23,6 +23,7 @@ pub(crate) const FETCH: Versions = 4..=12;
 pub(crate) const FENCED_FETCH: Versions = 9..=12;
 /// Version 12 added the last fetched epoch, and 13 replaces topic names with IDs.
 pub(crate) const DIVERGING_FETCH: Versions = 12..=12;
+pub(crate) const FETCH_BY_ID: Versions = 13..=13;
 pub(crate) const LIST_OFFSETS: Versions = 1..=7;
 pub(crate) const FENCED_LIST_OFFSETS: Versions = 4..=7;
 pub(crate) const CREATE_TOPICS: Versions = 2..=7;
